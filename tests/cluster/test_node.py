@@ -8,6 +8,7 @@ import pathlib
 import re
 import signal
 import socketserver
+import subprocess
 import threading
 import time
 
@@ -63,8 +64,15 @@ def test_readme(t):
     for path, text in programs:
         if "follow: true" in text:  # test_node_readers.py runs it, and ends it with a signal
             continue
-        equal(t.run("node", path, env=env).ok().out.decode().splitlines(),
-              re.findall("// prints: (.*)", text), f"output of {path}")
+        expected = re.findall("// prints: (.*)", text)
+        if ".run(" not in text:
+            equal(t.run("node", path, env=env).ok().out.decode().splitlines(), expected,
+                  f"output of {path}")
+            continue
+        runner = spawn(["node", path], stdout=subprocess.PIPE, encoding="utf-8", env=env)
+        equal([runner.stdout.readline().strip() for _ in expected], expected, f"output of {path}")
+        runner.terminate()
+        equal(runner.wait(60), 0, "the exit status of the runner")
 
 
 def with_cluster(t: Test) -> dict[str, str]:

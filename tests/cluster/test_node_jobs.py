@@ -1,12 +1,10 @@
-"""Tests the workers of client/node, with the scenarios of clients/module_jobs.mjs."""
+"""Tests the workers of client/node, with clients/module_jobs.mjs and module_runner.mjs."""
 
 import subprocess
 
 import pytest
 from faulty_proxy import FaultyProxy
-from harness import SLOW, Test, equal, spawn
-from jobs import linked_member
-from links import CLIENT
+from harness import Test, equal, spawn
 from node_client import copy_of
 from npm import CLIENTS
 
@@ -22,26 +20,15 @@ def started(argv: list[str]) -> "subprocess.Popen[str]":
     return process
 
 
-@pytest.mark.parametrize("name", ["mistakes+management", "lost", "results+stops", "many"])
+@pytest.mark.parametrize("name", ["mistakes+shapes+blocked", "unreached+batchResults",
+                                  "stops+unfinished", "many"])
 def test_a_scenario_holds(t: Test, name: str) -> None:
     t.run(*scenario(t, t.cluster(1).endpoints, name)).ok()
 
 
-def test_leases_are_renewed_also_for_the_next_job(t: Test) -> None:
-    t.run(*scenario(t, t.cluster(1).endpoints, "renewal", str(int(2000 * SLOW)))).ok()
-
-
-def test_jobs_of_a_batch_end_singly_or_together(t: Test) -> None:
-    names = "batches+batchResults+batchRenewal"
-    t.run(*scenario(t, t.cluster(1).endpoints, names, str(int(2000 * SLOW)))).ok()
-
-
-def test_a_lease_and_a_wait_outlast_the_leader(t: Test) -> None:
-    c = t.cluster(3)
-    process = started(scenario(t, c.endpoints, "failover"))
-    c.leader().kill()
-    process.communicate()
-    equal(process.returncode, 0, "the exit status")
+@pytest.mark.parametrize("name", ["mistakes+outcomes+grace+signals+timeLimit", "threads+bound"])
+def test_a_runner_holds(t: Test, name: str) -> None:
+    t.run("node", copy_of(t, CLIENTS / "module_runner.mjs"), t.cluster(1).endpoints, name).ok()
 
 
 def test_a_worker_keeps_its_process_alive_until_a_signal(t: Test) -> None:
@@ -55,20 +42,10 @@ def test_a_worker_keeps_its_process_alive_until_a_signal(t: Test) -> None:
     equal((process.communicate()[0], process.returncode), ("stopped\n", 0), "the end")
 
 
-def test_a_change_whose_reply_was_lost_succeeds(t: Test) -> None:
+def test_closing_the_client_ends_a_waiting_done(t: Test) -> None:
     proxy = FaultyProxy(t.cluster(1)[1])
-    passes, drops = {"method": "Work", "passes": 2}, {"method": "Work", "after": 1, "grpc": 14}
-    proxy.plan(*[passes] * 3, drops, passes, drops,
-               *({**drops, "method": name} for name in ("AppendStream", "RetryJobs", "SkipJob")))
-    t.run(*scenario(t, proxy.address, "repeated")).ok()
-    equal(proxy.plan(), 0, "the faults that have not happened")
-
-
-def test_a_repeated_done_takes_no_further_job(t: Test) -> None:
-    proxy = FaultyProxy(t.cluster(1)[1])
-    proxy.plan({"method": "Work", "passes": 2}, *[{"method": "Work", "after": 1, "grpc": 14}] * 2)
-    t.run(*scenario(t, proxy.address, "ahead")).ok()
-    equal(proxy.plan(), 0, "the faults that have not happened")
+    proxy.plan({"method": "Work", "passes": 2}, {"method": "Work", "always": True, "grpc": 14})
+    t.run(*scenario(t, proxy.address, "closes")).ok()
 
 
 def test_a_lasting_refusal_causes_one_warning(t: Test) -> None:
@@ -78,16 +55,3 @@ def test_a_lasting_refusal_causes_one_warning(t: Test) -> None:
     proxy.plan()
     process.communicate()
     equal(process.returncode, 0, "the exit status")
-
-
-def test_a_renewal_without_the_right_loses_the_lease(t: Test) -> None:
-    proxy = FaultyProxy(t.cluster(1)[1])
-    proxy.plan({"method": "Work", "passes": 2},
-               {"method": "Work", "grpc": 7, "outcome": "not-applied"})
-    t.run(*scenario(t, proxy.address, "denied")).ok()
-
-
-def test_large_results_on_a_slow_link_cost_no_attempt(t: Test) -> None:
-    c, links = linked_member(t)
-    links.join(CLIENT, [1], round_trip_ms=20, mbit=3)
-    t.run(*scenario(t, c.endpoints, "upload")).ok()

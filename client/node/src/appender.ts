@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { Call } from "./call.js";
 import { BUNDLE_BYTES, type Cluster } from "./cluster.js";
 import {
-  ConditionFailed, expected, isRefusal, LeaseLost, MemberError, noLog, ReplogError,
+  ConditionFailed, expected, isOutage, isRefusal, LeaseLost, MemberError, noLog, ReplogError,
   SessionTakenOver,
 } from "./errors.js";
 import { watchExit } from "./exit.js";
@@ -94,10 +94,14 @@ export class Appender {
   }
 
   append(submission: Submission): Promise<AppendResult> {
-    const { isNumbered, isPatient, timeoutMs, after } = submission;
+    const { isNumbered, isPatient, persists, timeoutMs, after } = submission;
     const refusal = isNumbered ? this.#ended : this.#closed;
     if (refusal) throw refusal;
-    const extend = () => (isPatient ? this.#answeredMs + timeoutMs : 0);
+    const extend = () => {
+      const waits = persists?.() && (!this.#lastFailure || isOutage(this.#lastFailure));
+      if (waits) return performance.now() + timeoutMs;
+      return isPatient ? this.#answeredMs + timeoutMs : 0;
+    };
     const pending = new Pending(submission, extend, (p) => this.#expire(p));
     pending.isHeld = !!after;
     void after?.then(() => {

@@ -8,7 +8,7 @@ import {
 import { Identity } from "./identity.js";
 import type { Seat } from "./lanes.js";
 import { Member } from "./member.js";
-import { Backoff } from "./time.js";
+import { Backoff, type Wait } from "./time.js";
 import { credentials, describeFiles } from "./tls.js";
 import type { ClientOptions } from "./types.js";
 import {
@@ -30,7 +30,7 @@ const READS: Method[] = ["Get", "GetMany", "ListConsumers", "ListLogs", "ListJob
  */
 type Kind = "short" | "long" | "renewal" | "lasting";
 
-interface Repetition {
+interface Repetition extends Wait {
   inDoubt?: object;
   deadlineMs?: number;
   kind?: Kind;
@@ -160,8 +160,8 @@ export class Cluster {
   async #repeat<M extends Method>(
     method: M, fields: Fields, options: Repetition,
   ): Promise<{ reply: Replies[M]; isRepeated: boolean }> {
-    const { inDoubt, kind, earlier, sinceVersion } = options;
-    const { deadlineMs = performance.now() + this.timeoutMs } = options;
+    const { inDoubt, kind, earlier, sinceVersion, persists, timeoutMs = this.timeoutMs } = options;
+    let { deadlineMs = performance.now() + timeoutMs } = options;
     const tried = new Set<string>(); // since a member has lacked the method
     const service = serviceOf(method, fields);
     const writes = !READS.includes(method);
@@ -196,8 +196,12 @@ export class Cluster {
           throw new ReplogError(error.status, error.message, outcome, error);
         this.lastFailure = error;
         await backoff.pause(deadlineMs);
+        if (!this.isClosed && persists?.()) {
+          deadlineMs = performance.now() + timeoutMs;
+          continue;
+        }
         if (performance.now() + 5 < deadlineMs) continue; // a timer can fire slightly early
-        const text = `no reply to ${method} within ${this.timeoutMs} ms`;
+        const text = `no reply to ${method} within ${timeoutMs} ms`;
         throw new ReplogError(error.status, `${text}; last failure: ${error.message}`, outcome,
           error);
       }

@@ -54,7 +54,8 @@ export class LeaseLost extends ReplogError {
   constructor(
     /** The seq of the job. */
     readonly seq: bigint,
-    cause = "another worker may have it; if the program was paused or blocked, raise leaseMs",
+    cause = "another worker may have it, or its time limit has passed; "
+      + "if the program was paused or blocked, raise leaseMs",
   ) {
     super("ABORTED", `the lease of job ${seq} has ended: ${cause}`, "not-applied",
       { code: "lease-lost" });
@@ -129,6 +130,13 @@ const REFUSALS: Status[] = [
 /** Returns true if a request was rejected, and a repetition would be rejected too. */
 export function isRefusal(error: ReplogError): boolean {
   return REFUSALS.includes(error.status);
+}
+
+const OUTAGES: Status[] = ["UNAVAILABLE", "DEADLINE_EXCEEDED", "INTERNAL", "CANCELLED"];
+
+/** Returns true if a request has failed for lack of a connection or a leader. */
+export function isOutage(error: unknown): boolean {
+  return error instanceof ReplogError && OUTAGES.includes(error.status);
 }
 
 /** Returns the error for a missing log. */

@@ -6,11 +6,13 @@ export type { Code } from "./cause.js";
 export { Client } from "./client.js";
 export { ConditionFailed, LeaseLost, ReplogError, SessionTakenOver } from "./errors.js";
 export type { Outcome, Status } from "./errors.js";
-export type { DoneOptions, Job, JobBatch } from "./job.js";
+export type { DoneOptions, Job } from "./job.js";
+export type { JobBatch } from "./job_batch.js";
 export type { Log } from "./log.js";
 export { formatPosition, parsePosition } from "./position.js";
 export type { OnDone, Producer } from "./producer.js";
 export type { Reader, Scan } from "./reader.js";
+export type { Handler, RunOptions } from "./runner.js";
 export * from "./types.js";
 export type { Worker } from "./worker.js";
 

@@ -1,38 +1,37 @@
-import { invalid, LeaseLost, validate } from "./errors.js";
+import { DONE, failed, givenBack, released } from "./ending.js";
+import { positive, validate } from "./errors.js";
 import type { HeldLease, Leases } from "./leases.js";
 import type { Log } from "./log.js";
-import { checked, checkedPlain, durationMs } from "./options.js";
-import type { Use } from "./queue.js";
+import { checked } from "./options.js";
 import { allowShadowing } from "./record.js";
+import type { Wait } from "./time.js";
 import type {
-  AppendResult, Condition, Header, ReadRecord, RecordExtras, ReleaseOptions, Write,
+  AppendResult, Condition, FailOptions, Header, ReadRecord, RecordExtras, ReleaseOptions, Write,
 } from "./types.js";
 import type { JobLease, Replies } from "./wire.js";
 
-const MAX_DELAY_MS = 12 * 3600 * 1000;
-
-/** Options for the results of a job. */
+/** Options for finishing a job. */
 export interface DoneOptions {
   /** The client or one of its named logs. Default: the log of the consumer. */
   log?: Log;
   /** Finishes the job only if all of these hold in that log, at most 64. */
   conditions?: readonly Condition[];
+  /** Limits the wait. Default: no limit until the worker stops, and then that of the client. */
+  timeoutMs?: number;
 }
+
+/**
+ * The job that an append finishes.
+ * @internal
+ */
+export type Finish = JobLease & Pick<Wait, "persists">;
 
 /**
  * Appends the results of a job.
  * @internal
  */
 export type AppendResults =
-  (writes: readonly Write[], options: DoneOptions, job: JobLease) => Promise<AppendResult>;
-
-/** Returns the delay for a request, in which 0 would mean the usual one. */
-function delayOf(options: ReleaseOptions, leases: Leases): number | undefined {
-  const { delayMs } = checkedPlain("release", options);
-  if (delayMs === undefined) return undefined;
-  validate(leases.taker.queue.log, "delayMs needs a consumer of a named log: omit it");
-  return durationMs("delayMs", delayMs, 0, MAX_DELAY_MS) || 1;
-}
+  (writes: readonly Write[], options: DoneOptions, job: Finish) => Promise<AppendResult>;
 
 /** A record that is leased to one worker. The client renews the lease until the job ends. */
 export class Job implements Omit<ReadRecord, "endsBatch"> {
@@ -44,7 +43,7 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
   readonly value: Buffer;
   /** The time of the append, in microseconds since 1970. */
   readonly timeUs: bigint;
-  /** 1 for the first lease of the job. */
+  /** 1 for the first lease of the job. It rises with each failure. */
   readonly attempt: number;
   /** Identifies the lease, and rises with each one of this job. */
   readonly token: bigint;
@@ -68,6 +67,11 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
     this.#lease = lease;
     this.#leases = leases;
     this.#append = append;
+  }
+
+  /** @internal */
+  static leaseOf(job: Job): HeldLease {
+    return job.#lease;
   }
 
   get offset(): bigint | undefined {
@@ -95,7 +99,7 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
     return !!this.#lease.loss;
   }
 
-  /** Is aborted when `lost` becomes true. Its reason is a {@link LeaseLost}. */
+  /** Is aborted when `lost` becomes true, with a LeaseLost, and when `run` gives the job back. */
   get signal(): AbortSignal {
     return this.#lease.signal;
   }
@@ -103,6 +107,7 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
   /**
    * Finishes the job, and appends the writes in the same atomic step. Returns their place, or
    * undefined if there are none. After any failure but LeaseLost, the lease is still renewed.
+   * It waits through an outage, and also finishes a `lost` job that was not leased again.
    * @throws LeaseLost, ConditionFailed, or another ReplogError: see its `outcome`.
    */
   async done(
@@ -112,57 +117,39 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
     const { conditions = [] } = checked("done", options);
     // A log looks like empty options, so the results would become jobs of the consumer's log.
     validate(!("append" in options), "options of done are a log: call done(writes, { log })");
+    const leases = this.#leases, { queue: { consumer, log }, persists } = leases.taker;
+    const wait: Wait = options.timeoutMs === undefined ? { persists }
+      : { timeoutMs: positive("timeoutMs", options.timeoutMs) };
     if (writes.length) {
-      const { consumer, log } = this.#leases.taker.queue, { seq, token } = this.#lease;
-      return this.#leases.endOne(this.#lease,
-        () => this.#append(writes, options, { seq, token, consumer, log }));
+      const { seq, token } = this.#lease;
+      return leases.endByAppend(this.#lease,
+        () => this.#append(writes, options, { seq, token, consumer, log, ...wait }));
     }
     validate(conditions?.length === 0, "conditions need a batch: pass a put or a del to done()");
-    return this.#end("done");
+    return leases.endOne(this.#lease, DONE, wait);
   }
 
   /**
    * Reports that this attempt has failed. The job returns after a delay, or is parked.
+   * @param reason A string or an Error. A named log keeps its first 256 bytes.
    * @throws LeaseLost, or another ReplogError.
    */
-  async release(options: ReleaseOptions = {}): Promise<void> {
-    await this.#end("release", delayOf(options, this.#leases));
+  async fail(reason: unknown, options?: FailOptions): Promise<void> {
+    await this.#leases.endOne(this.#lease, failed(reason, options, this.#leases.taker.queue.log));
   }
 
-  #end(use: Use, delayMs?: number): Promise<undefined> {
-    return this.#leases.endOne(this.#lease, () => this.#leases.send(use, [this.#lease], delayMs));
+  /** Works like `fail`, without a reason. */
+  async release(delayMs?: number | ReleaseOptions): Promise<void> {
+    await this.#leases.endOne(this.#lease, released(delayMs, this.#leases.taker.queue.log));
+  }
+
+  /**
+   * Returns a job that has not failed, at once or after a delay. This costs no attempt, unless the
+   * consumer has only one.
+   * @throws LeaseLost, or another ReplogError.
+   */
+  async giveBack(delayMs?: number | ReleaseOptions): Promise<void> {
+    await this.#leases.endOne(this.#lease, givenBack(delayMs, this.#leases.taker.queue.log));
   }
 }
 allowShadowing(Job);
-
-/**
- * Jobs that were leased together. Its methods end all that have not ended yet, in one call. If
- * any job is `lost`, they still end the others, and then throw {@link LeaseLost}.
- */
-export interface JobBatch extends ReadonlyArray<Job> {
-  /** Finishes the jobs. The same call leases the next batch. */
-  done(): Promise<void>;
-  /** Reports that this attempt of each job has failed. */
-  release(options?: ReleaseOptions): Promise<void>;
-}
-
-/**
- * Returns a batch of the jobs, which have all the open ones of these leases.
- * @internal
- */
-export function batchOf(jobs: Job[], leases: Leases): JobBatch {
-  const end = async (use: Use, delayMs?: number) => {
-    await leases.endRest(use, delayMs);
-    const lost = jobs.filter((job) => job.lost);
-    if (!lost.length) return;
-    throw new LeaseLost(lost[0].seq, `the batch has lost ${lost.length} of ${jobs.length} jobs, `
-      + "and has ended the others; if the program was paused or blocked, raise leaseMs");
-  };
-  const done = async (...results: unknown[]) => {
-    if (results[0] !== undefined) throw invalid("a batch takes no results: pass them to job.done");
-    await end("done");
-  };
-  const release = async (options: ReleaseOptions = {}) => end("release", delayOf(options, leases));
-  const methods = { done: { value: done }, release: { value: release } };
-  return Object.defineProperties([...jobs], methods) as Job[] & JobBatch;
-}

@@ -1,6 +1,7 @@
-import { expected, LeaseLost, MemberError, ReplogError } from "./errors.js";
-import type { Queue, Use } from "./queue.js";
-import { Backoff, Waiters } from "./time.js";
+import { DONE, type Ending, UNUSED } from "./ending.js";
+import { expected, isRefusal, LeaseLost, MemberError, ReplogError } from "./errors.js";
+import type { Queue } from "./queue.js";
+import { Backoff, type Wait, Waiters } from "./time.js";
 import type { Lease, Replies } from "./wire.js";
 
 const RENEWALS_PER_LEASE = 3;
@@ -13,7 +14,11 @@ export interface Taker {
   wanted(): number;
   /** Receives the reply that may have those jobs. */
   keep(reply: Replies["Work"]): void;
+  /** Returns true while `done` waits through an outage. */
+  persists: () => boolean;
 }
+
+type HeldEnd = readonly [HeldLease, Ending];
 
 /** The state of one lease. */
 export class HeldLease implements Lease {
@@ -21,7 +26,15 @@ export class HeldLease implements Lease {
   isRenewed = true;
   isEnding = false;
   isEndingSingly = false;
+  /** True if this client has ended the lease, or has given it up. */
+  hasEnded = false;
+  /** True if the program has taken the job out of its batch. */
+  isReached = false;
   loss?: LeaseLost;
+  /** The error of the last call that was to end the lease. */
+  failure?: unknown;
+  /** The ending of that call, if a repetition may succeed. An append has none. */
+  ending?: Ending;
   #controller?: AbortController; // made on demand, because it costs more than the rest of a job
 
   constructor(readonly seq: bigint, readonly token: bigint) {}
@@ -32,9 +45,20 @@ export class HeldLease implements Lease {
     return this.#controller.signal;
   }
 
+  noteEnd(): void {
+    this.isRenewed = false;
+    this.hasEnded = true;
+    this.loss = undefined;
+  }
+
   lose(reason: LeaseLost): void {
     this.isRenewed = false;
-    this.loss = reason;
+    this.loss ??= reason;
+    this.abort(reason);
+  }
+
+  /** Aborts a signal that is in use. */
+  abort(reason: ReplogError): void {
     this.#controller?.abort(reason);
   }
 }
@@ -42,11 +66,14 @@ export class HeldLease implements Lease {
 /** Renews the leases of one reply together, and ends them singly or together. */
 export class Leases {
   readonly all: HeldLease[];
+  /** True if a loop over the batch has ended. Jobs that are not reached then count as unused. */
+  isIterated = false;
   readonly #periodMs: number;
   readonly #waiters = new Waiters();
   #timer?: NodeJS.Timeout;
   #isInDoubt = false; // a failed call may have ended leases, and leased further jobs
   #isGivenBack = false; // `close` has ended leases that the program had not ended
+  #isClosed = false;
 
   constructor(readonly taker: Taker, { jobs, leaseMs }: Replies["Work"]) {
     this.all = jobs.map(({ record, token }) => new HeldLease(record.seq, token));
@@ -59,66 +86,111 @@ export class Leases {
     return this.all.filter((lease) => lease.isRenewed);
   }
 
-  /** Ends one lease by a request. */
-  async endOne<T>(lease: HeldLease, request: () => Promise<T>): Promise<T> {
-    this.taker.queue.cluster.checkOpen();
+  /** Ends one lease. Only the leader knows whether a lost one can still finish its job. */
+  async endOne(lease: HeldLease, ending: Ending, wait: Wait = {}): Promise<undefined> {
+    this.#beginOne(lease, ending === DONE);
+    await this.#send([[lease, ending]], wait);
     if (lease.loss) throw lease.loss;
-    if (lease.isEnding || !lease.isRenewed) throw alreadyEnded(`job ${lease.seq}`);
-    lease.isEndingSingly = true;
-    const result = await this.#end([lease], request);
-    if (lease.loss) throw lease.loss;
-    return result;
+  }
+
+  /** Finishes one job by the append of its results. */
+  async endByAppend<T>(lease: HeldLease, append: () => Promise<T>): Promise<T> {
+    this.#beginOne(lease, true);
+    lease.ending = undefined;
+    return this.#end([lease], async () => {
+      const result = await append();
+      lease.noteEnd();
+      return result;
+    });
   }
 
   /**
-   * Ends all open leases in one call. "done" leaves out those that are ending singly: if that
-   * fails, their jobs must not finish without their results.
+   * Ends the remaining leases of a batch in one call. "done" leaves out those that are ending
+   * singly: if that fails, their jobs must not finish without their results.
    */
-  async endRest(use: Use, delayMs?: number): Promise<void> {
-    const single = new Set(this.all.filter((lease) => use === "done" && lease.isEndingSingly));
-    while (this.#isEnding) await this.#waiters.until(() => !this.#isEnding);
+  async endRest(leases: HeldLease[], ending: Ending): Promise<void> {
+    const isDone = ending === DONE, others = leases.filter((l) => !(isDone && l.isEndingSingly));
+    while (this.#isEnding) await this.settled();
     this.taker.queue.cluster.checkOpen();
     if (this.#isGivenBack) throw alreadyEnded(`the batch of job ${this.all[0].seq}`);
-    const rest = this.open.filter((lease) => !single.has(lease));
-    if (rest.length) await this.#end(rest, () => this.send(use, rest, delayMs));
+    const mayFinish = (l: HeldLease) => !l.hasEnded && (!l.failure || l.ending === DONE);
+    await this.#sendAll(others.filter((l) => l.isRenewed || (isDone && mayFinish(l))), ending);
   }
 
-  /** Ends the leases that the program has not ended. If this fails, they pass by themselves. */
-  async close(use: Use): Promise<void> {
-    while (this.#isEnding) await this.#waiters.until(() => !this.#isEnding);
-    if (this.open.length) {
-      const ending = this.endRest(use);
-      this.#isGivenBack = true;
-      await ending.catch(expected);
-    }
-    for (const lease of this.all) lease.isRenewed = false;
-    clearTimeout(this.#timer);
+  /**
+   * Repeats the endings that have failed, and ends the other open leases in the given way. If this
+   * fails, or without a way, they pass by themselves.
+   */
+  async close(ending?: Ending): Promise<void> {
+    while (this.#isEnding) await this.settled();
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    const rest = this.all.filter((l) => l.ending === DONE || (l.isRenewed && (l.ending ?? ending)));
+    this.#isGivenBack = rest.length > 0;
+    if (rest.length) await this.#sendAll(rest, ending ?? UNUSED).catch(expected);
+    for (const lease of rest) if (lease.isRenewed) lease.noteEnd();
+    if (!this.open.length) clearTimeout(this.#timer);
   }
 
-  /** Makes the call that ends leases. The one that finishes the last jobs leases the next ones. */
-  async send(use: Use, leases: HeldLease[], delayMs?: number): Promise<undefined> {
-    const { taker } = this, isLast = leases.length === this.open.length;
-    const take = use === "done" && isLast && !this.#isInDoubt ? taker.wanted() : 0;
-    const sent = delayMs ? leases.map(({ seq, token }) => ({ seq, token, delayMs })) : leases;
-    const { reply, lostSeqs } = await taker.queue.end(use, sent, take);
-    if (take) taker.keep(reply);
-    for (const lease of leases) if (lostSeqs.has(lease.seq)) lease.lose(new LeaseLost(lease.seq));
+  /** Waits for the calls that are ending leases. */
+  settled(): Promise<unknown> {
+    return this.#waiters.until(() => !this.#isEnding);
   }
 
   get #isEnding(): boolean {
     return this.all.some((lease) => lease.isEnding);
   }
 
+  #beginOne(lease: HeldLease, isDone: boolean): void {
+    this.taker.queue.cluster.checkOpen();
+    if (lease.loss && !isDone) throw (lease.failure = lease.loss);
+    if (lease.isEnding || lease.hasEnded) throw alreadyEnded(`job ${lease.seq}`);
+    lease.isEndingSingly = true;
+  }
+
+  /** Ends leases in one way, except for those that have their own. */
+  async #sendAll(leases: HeldLease[], ending: Ending): Promise<void> {
+    const ends = leases.map((lease): HeldEnd =>
+      [lease, lease.ending ?? (this.isIterated && !lease.isReached ? UNUSED : ending)]);
+    const persists = ends.some(([, own]) => own === DONE) ? this.taker.persists : undefined;
+    if (ends.length) await this.#send(ends, { persists });
+  }
+
+  /** Makes the call that ends leases. The one that finishes the last jobs leases the next ones. */
+  #send(ends: HeldEnd[], wait: Wait): Promise<void> {
+    const { taker } = this, leases = ends.map(([lease]) => lease);
+    const isRepeated = this.#isInDoubt && ends.some(([l, { use }]) => l.ending?.use === use);
+    const isLast = leases.length === this.open.length && !this.#isClosed
+      && ends.every(([lease, ending]) => ending === DONE && lease.isRenewed);
+    const take = isLast && !this.#isInDoubt ? taker.wanted() : 0;
+    for (const [lease, ending] of ends) lease.ending = ending;
+    return this.#end(leases, async () => {
+      const { reply, lostSeqs } =
+        await taker.queue.end(ends, take, wait, isRepeated ? "unknown" : undefined);
+      if (isLast) taker.keep(reply);
+      for (const lease of leases) {
+        lease.ending = undefined;
+        if (lostSeqs.has(lease.seq)) lease.lose(lease.failure = new LeaseLost(lease.seq));
+        else lease.noteEnd();
+      }
+    });
+  }
+
   async #end<T>(leases: HeldLease[], request: () => Promise<T>): Promise<T> {
     for (const lease of leases) lease.isEnding = true;
     try {
-      const result = await request();
-      for (const lease of leases) lease.isRenewed = false;
-      return result;
+      return await request();
     } catch (error) {
       if (error instanceof LeaseLost) leases[0].lose(error); // of an append, which has one lease
       this.#isInDoubt ||= error instanceof ReplogError && error.outcome === "unknown";
-      throw error;
+      const isRefused = error instanceof ReplogError && isRefusal(error);
+      for (const lease of leases) {
+        lease.failure = error;
+        if (isRefused) lease.ending = undefined;
+      }
+      const isLost = error instanceof LeaseLost
+        || (isRefused && error.outcome === "not-applied" && leases.every((lease) => lease.loss));
+      throw isLost ? leases[0].loss : error;
     } finally {
       for (const lease of leases) lease.isEnding = lease.isEndingSingly = false;
       this.#waiters.notify();

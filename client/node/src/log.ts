@@ -1,28 +1,26 @@
 import type { Appender } from "./appender.js";
 import { BatchEncoder, type Encoded } from "./batch.js";
 import type { Cluster } from "./cluster.js";
-import {
-  expected, type Outcome, positive, ReplogError, validate, validateName, validateRange,
-} from "./errors.js";
+import { settingsOf, toConsumer, toListed } from "./consumers.js";
+import { expected, type Outcome, positive, ReplogError, validate, validateName } from "./errors.js";
+import type { Finish } from "./job.js";
 import { getMany } from "./keys.js";
 import { checked } from "./options.js";
 import { validatePosition } from "./position.js";
 import { Producer } from "./producer.js";
 import { Queue } from "./queue.js";
 import { Reader, Scan } from "./reader.js";
+import { type Handler, Runner, type RunOptions } from "./runner.js";
 import { cancelTimer, listTimers } from "./timers.js";
 import type { Turns } from "./turns.js";
 import type {
-  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, ListedConsumer,
-  LogReference, Pair, Pairs, Position, ProducerOptions, ReadOptions, ScanOptions, Timer, Truncation,
-  WorkOptions, Write,
+  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, JobSettings,
+  ListedConsumer, LogReference, Pair, Pairs, Position, ProducerOptions, ReadOptions, ScanOptions,
+  Timer, Truncation, WorkOptions, Write,
 } from "./types.js";
-import { bytes, type JobLease, type Method, type Replies, validateUint64 } from "./wire.js";
+import { bytes, type Method, type Replies, validateUint64 } from "./wire.js";
 import { Worker } from "./worker.js";
 
-const MIN_LEASE_MS = 100;
-const MAX_LEASE_MS = 12 * 3600 * 1000;
-const MAX_ATTEMPTS = 1000000;
 const NO_OPTIONS: AppendOptions = {};
 
 /**
@@ -40,9 +38,6 @@ export interface Shared {
   producers: Set<Producer>;
   turns: Turns;
 }
-
-/** Removes the lag and the jobs, which members only report in a list. */
-const withoutLag = ({ lag: _, jobs: __, ...consumer }: ListedConsumer): Consumer => consumer;
 
 /**
  * The records, keys and consumers of one log. A client is that of the default log, and its method
@@ -85,7 +80,7 @@ export class Log {
   }
 
   /** Rejects instead of throwing. `async` would cost two further promises. */
-  #append(writes: readonly Write[], options: AppendOptions, job?: JobLease): Promise<AppendResult> {
+  #append(writes: readonly Write[], options: AppendOptions, job?: Finish): Promise<AppendResult> {
     try {
       validate(Array.isArray(writes), "writes must be an array: call append([put(key, value)])");
       if (options !== NO_OPTIONS) checked("append", options);
@@ -96,7 +91,7 @@ export class Log {
     }
   }
 
-  #submit(batch: Encoded, options: AppendOptions, job?: JobLease): Promise<AppendResult> {
+  #submit(batch: Encoded, options: AppendOptions, job?: Finish): Promise<AppendResult> {
     const { cluster, appender, allAppender, placing } = this.#shared, { ack, conditions } = options;
     const timeoutMs = positive("timeoutMs", options.timeoutMs ?? cluster.timeoutMs);
     const isPatient = (options.timeoutMs ?? cluster.options.timeoutMs) === undefined;
@@ -108,6 +103,7 @@ export class Log {
       isNumbered: ack !== "leader",
       timeoutMs,
       isPatient,
+      persists: job?.persists,
       after: placing.size ? Promise.all(placing) : undefined,
     });
   }
@@ -179,22 +175,46 @@ export class Log {
 
   /**
    * Creates a consumer, or returns the existing one unchanged. Fails with ALREADY_EXISTS if that
-   * differs in `shared`, or in a given setting for jobs.
+   * differs in `shared`, or in a given setting for jobs that `setConsumer` has not changed.
    */
   async createConsumer(name: string, options: ConsumerOptions = {}): Promise<Consumer> {
-    const { shared, ordered, leaseMs, attempts } = checked("createConsumer", options);
-    validateRange("leaseMs", leaseMs, MIN_LEASE_MS, MAX_LEASE_MS);
-    validateRange("attempts", attempts, 1, MAX_ATTEMPTS);
+    const { ordered, leaseMs, attempts } = checked("createConsumer", options);
+    const settings = settingsOf(options, (log) => this.#nameOf(log), false);
+    const hasPolicy = !!(settings.timeLimitMs || settings.backoff || settings.deadLetter);
+    const { shared = hasPolicy || undefined } = options;
+    validate(!hasPolicy || (shared && this.#name), "timeLimitMs, backoffMs and deadLetter need a "
+      + "shared consumer of a named log: use client.log(name), without shared: false");
     validate(shared || !(ordered || leaseMs || attempts),
       "ordered, leaseMs and attempts are settings of a shared consumer: add shared: true");
     validateUint64({ nextSeq: options.nextSeq, holdLimitBytes: options.holdLimitBytes });
-    const consumer = { ...options, name };
-    return withoutLag((await this.#call("CreateConsumer", { consumer })).consumer);
+    const consumer = { ...options, ...settings, shared, name };
+    return toConsumer((await this.#call("CreateConsumer", { consumer })).consumer);
+  }
+
+  /**
+   * Changes the given settings of a shared consumer of a named log, and keeps its jobs. 0, [] and
+   * "" restore the defaults.
+   */
+  async setConsumer(name: string, settings: JobSettings): Promise<Consumer> {
+    const fields = settingsOf(checked("setConsumer", settings), (log) => this.#nameOf(log), true);
+    validate(Object.values(fields).some((value) => value !== undefined), "setConsumer has nothing "
+      + "to change: pass leaseMs, attempts, timeLimitMs, backoffMs or deadLetter");
+    return this.#queue(name).set(fields);
+  }
+
+  /** Makes a shared consumer of a named log lease no further jobs. Running ones go on. */
+  async pauseConsumer(name: string): Promise<Consumer> {
+    return this.#queue(name).set({ paused: true });
+  }
+
+  /** Ends the pause of a consumer. */
+  async resumeConsumer(name: string): Promise<Consumer> {
+    return this.#queue(name).set({ paused: false });
   }
 
   /** Returns the consumers in the order of their names. */
   async listConsumers(): Promise<ListedConsumer[]> {
-    return (await this.#call("ListConsumers", {})).consumers;
+    return (await this.#call("ListConsumers", {})).consumers.map(toListed);
   }
 
   /**
@@ -210,7 +230,7 @@ export class Log {
     const request = { name, clusterId, nextSeq, seek };
     const reply = seek ? this.#changeOnce("CommitPosition", request)
       : this.#call("CommitPosition", request);
-    return withoutLag((await reply).consumer);
+    return toConsumer((await reply).consumer);
   }
 
   /** Deletes a consumer, so that it no longer holds back truncation. */
@@ -218,13 +238,22 @@ export class Log {
     await this.#changeOnce("DeleteConsumer", { name });
   }
 
+  /**
+   * Calls the handler for the jobs of a shared consumer, until SIGTERM, SIGINT or `signal`. A
+   * return finishes the job unless the handler has ended it, and an exception fails it. Jobs that
+   * outlast `graceMs` or a second signal are given back. Rejects like the loop of a {@link Worker}.
+   */
+  async run(name: string, handler: Handler, options: RunOptions = {}): Promise<void> {
+    await new Runner(name, handler, options, () => this.work(name)).run();
+  }
+
   /** Returns a worker of a shared consumer, for `for await`. Open several for concurrent jobs. */
   work(name: string, options: WorkOptions = {}): Worker {
     const { signal } = checked("work", options), shared = this.#shared, queue = this.#queue(name);
-    return new Worker(queue, shared.turns, (writes, { log = this, conditions }, job) => {
+    return new Worker(queue, shared.turns, (writes, { log = this, conditions, timeoutMs }, job) => {
       validate(log instanceof Log && log.#shared === shared,
         "log must belong to the client of the worker: pass client.log(name), or the client");
-      return log.#append(writes, { conditions }, job);
+      return log.#append(writes, { conditions, timeoutMs }, job);
     }, signal);
   }
 
@@ -241,9 +270,17 @@ export class Log {
     return this.#queue(name).retry(seq);
   }
 
-  /** Ends an open or parked job without a worker. Fails with NOT_FOUND if there is no such job. */
+  /**
+   * Ends a job without a worker: an open or parked one, or in a named log one that still waits.
+   * Fails with NOT_FOUND if there is no such job.
+   */
   async skipJob(name: string, seq: bigint): Promise<void> {
     await this.#queue(name).skip(seq);
+  }
+
+  /** Ends all parked jobs. Returns their number, like `retryJobs`. */
+  async skipParkedJobs(name: string): Promise<bigint> {
+    return this.#queue(name).skipParked();
   }
 
   /**

@@ -1,9 +1,11 @@
 /** Checks options at run time: a misspelled `conditions` would remove the guard. */
 import { invalid, shown, typeOf, validate } from "./errors.js";
 import type { DoneOptions } from "./job.js";
+import type { RunOptions } from "./runner.js";
 import type {
-  AppendOptions, ClientOptions, ConsumerOptions, DeleteOptions, LogOptions, ProducerOptions,
-  ReadOptions, ReleaseOptions, Retention, ScanOptions, SendOptions, Tls, WorkOptions, WriteOptions,
+  AppendOptions, ClientOptions, ConsumerOptions, DeleteOptions, FailOptions, JobSettings,
+  LogOptions, ProducerOptions, ReadOptions, ReleaseOptions, Retention, ScanOptions, SendOptions,
+  Tls, WorkOptions, WriteOptions,
 } from "./types.js";
 
 /** Returns the names of the options in T. The compiler ensures that none is missing. */
@@ -29,9 +31,16 @@ const KNOWN = {
   }),
   createConsumer: names<ConsumerOptions>({
     nextSeq: 1, hold: 1, holdLimitBytes: 1, shared: 1, ordered: 1, leaseMs: 1, attempts: 1,
+    timeLimitMs: 1, backoffMs: 1, deadLetter: 1,
   }),
+  setConsumer: names<JobSettings>({
+    leaseMs: 1, attempts: 1, timeLimitMs: 1, backoffMs: 1, deadLetter: 1,
+  }),
+  run: names<RunOptions>({ concurrency: 1, signal: 1, graceMs: 1, handleSignals: 1, onError: 1 }),
   work: names<WorkOptions>({ signal: 1 }),
-  done: names<DoneOptions>({ log: 1, conditions: 1 }),
+  done: names<DoneOptions>({ log: 1, conditions: 1, timeoutMs: 1 }),
+  fail: names<FailOptions>({ delayMs: 1, retry: 1 }),
+  giveBack: names<ReleaseOptions>({ delayMs: 1 }),
   release: names<ReleaseOptions>({ delayMs: 1 }),
   commitPosition: ["seek"],
   createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
@@ -40,7 +49,7 @@ const KNOWN = {
 };
 
 const FLAGS = ["fixedEndpoints", "stale", "reverse", "fromEnd", "follow", "hold", "shared",
-  "ordered", "seek", "noKv", "force"];
+  "ordered", "seek", "noKv", "force", "retry", "handleSignals"];
 const TEXTS = ["sessionName", "consumer", "token"];
 
 /** Checks the options whose values no other function checks. Allows values of a clear meaning. */

@@ -7,6 +7,14 @@ const STALL_MS = 1000;
 let starts = 0;
 let turn: Promise<unknown> = Promise.resolve();
 
+/** For how long a call is repeated. */
+export interface Wait {
+  /** Replaces the timeout of the client. */
+  timeoutMs?: number;
+  /** While this returns true, an outage starts the timeout again. */
+  persists?: () => boolean;
+}
+
 /** Spreads tasks over turns of the event loop. Thousands at once would make PINGs time out. */
 export function pace(): Promise<unknown> {
   if (++starts % STARTS_PER_TURN === 0) turn = turn.then(() => nextTurn());

@@ -243,8 +243,25 @@ export interface ScanOptions {
   reverse?: boolean;
 }
 
-/** The settings of a consumer. */
-export interface ConsumerOptions {
+/** The settings of a shared consumer that can change. The last three need a named log. */
+export interface JobSettings {
+  /** The job of a silent worker returns after this time. Default: 30,000. */
+  leaseMs?: number;
+  /** A job is parked after this number of failures. Default: 5. */
+  attempts?: number;
+  /** An attempt fails after this time, despite renewals: 100 ms to 7 days. Default: no limit. */
+  timeLimitMs?: number;
+  /**
+   * The delays after the first, second, ... failure; the last one repeats. Up to 16, each up to 7
+   * days. Default: 1 s, doubling up to 5 minutes.
+   */
+  backoffMs?: readonly number[];
+  /** Another named log, to which parked jobs move. It must exist. */
+  deadLetter?: LogReference;
+}
+
+/** The settings of a consumer. `timeLimitMs`, `backoffMs` and `deadLetter` imply `shared`. */
+export interface ConsumerOptions extends JobSettings {
   /** The first record that it has not processed. Default: the beginning of the log. */
   nextSeq?: bigint;
   /** Makes truncation wait for the consumer. Default: false. */
@@ -255,17 +272,18 @@ export interface ConsumerOptions {
   shared?: boolean;
   /** With `shared`: a job waits until all earlier ones with its key have ended. */
   ordered?: boolean;
-  /** With `shared`: the job of a silent worker returns after this time. Default: 30,000. */
-  leaseMs?: number;
-  /** With `shared`: a job is parked after this number of leases. Default: 5. */
-  attempts?: number;
 }
 
-/** A named position that the cluster stores. */
-export interface Consumer extends Required<ConsumerOptions> {
+/** A named position that the cluster stores. The optional properties exist only if they are set. */
+export interface Consumer
+  extends Required<Omit<ConsumerOptions, "timeLimitMs" | "backoffMs" | "deadLetter">> {
   name: string;
   /** True if records that it has not processed were given up. */
   lost: boolean;
+  timeLimitMs?: number;
+  backoffMs?: number[];
+  deadLetter?: string;
+  paused?: boolean;
 }
 
 /** A consumer in the result of `listConsumers`. */
@@ -290,15 +308,23 @@ export interface JobCounts {
   oldestMs: bigint;
 }
 
-/** An open or parked job. */
+/** An open or parked job. The optional properties need a named log, and are not enumerable. */
 export interface JobInfo {
   seq: bigint;
   /** "PENDING": it waits for a worker, its delay, or an earlier job of its key. */
   state: "PENDING" | "LEASED" | "PARKED";
-  /** The number of its leases so far. */
+  /** The number of its failures, and of a running lease. */
   attempts: number;
   /** The time of the append, in microseconds since 1970. */
   timeUs: bigint;
+  /** The process that has or had its last lease. */
+  worker?: string;
+  /** The reason of its last failure. */
+  reason?: string;
+  /** The end of the delay of a pending job, which may be past. */
+  dueUs?: bigint;
+  /** The beginning of a running lease. */
+  leasedUs?: bigint;
 }
 
 /** Options of a worker. */
@@ -311,6 +337,12 @@ export interface WorkOptions {
 export interface ReleaseOptions {
   /** In a named log: replaces the usual delay before the next attempt. At most 12 hours. */
   delayMs?: number;
+}
+
+/** Options for the failure of a job or batch. */
+export interface FailOptions extends ReleaseOptions {
+  /** false: parks the job, whatever attempts it has left. */
+  retry?: boolean;
 }
 
 /** A member or a consumer for which truncation waits. */

@@ -16,6 +16,8 @@ export interface Submission {
   timeoutMs: number;
   /** True if the timeout starts again whenever an earlier append is answered. */
   isPatient: boolean;
+  /** While this returns true, an outage starts the timeout again. */
+  persists?: () => boolean;
   /** The append is not sent before this is fulfilled. */
   after?: Promise<unknown>;
 }

@@ -12,8 +12,6 @@ import type {
 export interface Lease {
   seq: bigint;
   token: bigint;
-  /** Only in a release. */
-  delayMs?: number;
 }
 
 /** The field `job` of an append. */
@@ -21,6 +19,9 @@ export interface JobLease extends Lease {
   consumer: string;
   log?: string;
 }
+
+/** The message Consumer. */
+export type RawConsumer = ListedConsumer & { backoff: { delaysMs: number[] } | null };
 
 /** The fields of each reply that the module uses. */
 export interface Replies {
@@ -36,9 +37,10 @@ export interface Replies {
   Get: Pair;
   GetMany: { values: Buffer[]; seqs: bigint[]; asOfSeq: bigint };
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
-  CreateConsumer: { consumer: ListedConsumer };
-  CommitPosition: { consumer: ListedConsumer; preparedSeq: bigint };
-  ListConsumers: { consumers: ListedConsumer[] };
+  CreateConsumer: { consumer: RawConsumer };
+  SetConsumer: { consumer: RawConsumer };
+  CommitPosition: { consumer: RawConsumer; preparedSeq: bigint };
+  ListConsumers: { consumers: RawConsumer[] };
   DeleteConsumer: { preparedSeq: bigint };
   Truncate: Truncation;
   CreateLog: { info: LogInfo };
@@ -53,7 +55,7 @@ export interface Replies {
   };
   ListJobs: { jobs: JobInfo[]; nextSeq: bigint };
   RetryJobs: { retried: bigint };
-  SkipJob: object;
+  SkipJob: { skipped: bigint };
   ListTimers: { timers: (Omit<Timer, "kind"> & { kind: string | number })[]; nextPage: Buffer };
   CancelTimer: object;
 }

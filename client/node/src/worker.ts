@@ -1,7 +1,9 @@
 import type { Call } from "./call.js";
 import type { Cluster } from "./cluster.js";
-import { expected, isRefusal, ReplogError, shown, validate } from "./errors.js";
-import { type AppendResults, batchOf, Job, type JobBatch } from "./job.js";
+import { INTERRUPTED, RELEASED, UNUSED } from "./ending.js";
+import { expected, isRefusal, LeaseLost, ReplogError, shown, validate } from "./errors.js";
+import { type AppendResults, Job } from "./job.js";
+import { batchOf, type JobBatch } from "./job_batch.js";
 import { Leases, type Taker } from "./leases.js";
 import { onAbort } from "./loops.js";
 import type { Queue } from "./queue.js";
@@ -14,35 +16,36 @@ const WAIT_MS = 20000;
 const REPLY_MS = 10000; // a call may last this much longer than its wait
 // The reply to a call of this age may be on its way with a job, which a cancellation would lose.
 const GRACE_MS = 200;
+const CLAIM_MS = 1000; // or a third of the lease: a job that was leased ahead returns after this
 const WARN_AFTER_MS = 10000; // of failed calls for a job; a failover is shorter
 const WARN_EVERY_MS = 60000; // for all workers of a client
 
 const warnedMs = new WeakMap<Cluster, number>();
-const abandoned = new FinalizationRegistry<() => unknown>((giveBack) => giveBack());
+const abandoned = new FinalizationRegistry<() => unknown>((cancel) => cancel());
 
 /**
- * Ends the leases of unused jobs when their client is closed, or their worker is garbage. The
- * returned function cancels that.
+ * Runs a task when the client is closed, unless the task is garbage by then. The returned function
+ * cancels that.
  */
-function guard(queue: Queue, leases: Leases): () => void {
-  const all = leases.all.map(({ seq, token }) => ({ seq, token })), { cluster } = queue;
+function onClose(cluster: Cluster, task: () => Promise<unknown>): () => void {
+  const reference = new WeakRef(task);
   const cancel = () => {
-    cluster.closers.delete(giveBack);
-    abandoned.unregister(all);
+    cluster.closers.delete(close);
+    abandoned.unregister(reference);
   };
-  const giveBack = async () => {
+  const close = async () => {
     cancel();
-    await queue.end("unused", all).catch(expected);
+    await reference.deref()?.();
   };
-  cluster.closers.add(giveBack);
-  abandoned.register(leases, giveBack, all);
-  if (cluster.isClosed) void giveBack();
+  if (!cluster.isClosed) cluster.closers.add(close);
+  abandoned.register(task, cancel, reference);
   return cancel;
 }
 
 /**
  * Returns the jobs of a shared consumer to one `for await` loop, one at a time. The next turn and
- * the end of the loop release a job that is not done. The loop waits through any outage. It throws:
+ * the end of the loop release a job that has not ended, or give it back after `stop`. The loop
+ * waits through any outage. It throws:
  *
  * - NOT_FOUND: the consumer or its log does not exist.
  * - FAILED_PRECONDITION: the consumer is not shared.
@@ -56,16 +59,25 @@ export class Worker implements AsyncIterable<Job> {
   readonly #signal?: AbortSignal;
   #maxJobs = 1; // of one turn
   #next?: { jobs: Job[]; leases: Leases }; // leased, and not returned to the loop yet
-  #unguard?: () => void;
+  #present?: Leases; // of this turn
+  #claimByMs?: number; // the next turn is prompt until then
+  #claimTimer?: NodeJS.Timeout;
+  #isPrompt = true; // the last turn has ended soon after its `done`
+  #returning?: Promise<void>; // the call for unclaimed jobs
   #failingSinceMs?: number; // all calls for a job have failed since then
   #hasLoop = false;
   #isStopped = false;
+  #isLeft = false; // by `break` or an exception, and not after a stop
   #interrupt?: () => void; // ends the present wait
 
   /** @internal */
   constructor(queue: Queue, turns: Turns, append: AppendResults, signal?: AbortSignal) {
-    const wanted = () => (this.#isStopping ? 0 : this.#maxJobs);
-    this.#taker = { queue, wanted, keep: (reply) => this.#keep(reply) };
+    this.#taker = {
+      queue,
+      wanted: () => (this.#isPrompt && !this.#isStopping ? this.#maxJobs : 0),
+      keep: (reply) => this.#keepAhead(reply),
+      persists: () => !this.#isStopping,
+    };
     this.#append = append;
     this.#turns = turns;
     this.#signal = signal;
@@ -73,7 +85,8 @@ export class Worker implements AsyncIterable<Job> {
 
   /**
    * Ends the loop after its present job, or ends its wait. Close the client only after the loop,
-   * which first returns its leases.
+   * which first returns its leases. A job that is left unfinished from now on costs no attempt, so
+   * report a failure with `job.fail`.
    */
   stop(): void {
     if (this.#isStopped) return;
@@ -88,12 +101,17 @@ export class Worker implements AsyncIterable<Job> {
 
   /**
    * Iterates over batches of up to `maxJobs` jobs, from 1 to 256, and waits only for the first job
-   * of each. A crash costs each job of the batch an attempt.
+   * of each.
    */
   batches(maxJobs: number): AsyncIterable<JobBatch> {
     validate(Number.isInteger(maxJobs) && maxJobs >= 1 && maxJobs <= MAX_JOBS,
       `maxJobs is ${shown(maxJobs, "number")}: pass a whole number from 1 to ${MAX_JOBS}`);
     return { [Symbol.asyncIterator]: () => this.#begin(maxJobs, batchOf) };
+  }
+
+  /** @internal */
+  withLeases(): AsyncIterable<{ job: Job; leases: Leases }> {
+    return { [Symbol.asyncIterator]: () => this.#begin(1, ([job], leases) => ({ job, leases })) };
   }
 
   #begin<T>(maxJobs: number, itemOf: (jobs: Job[], leases: Leases) => T): AsyncIterator<T, void> {
@@ -107,6 +125,7 @@ export class Worker implements AsyncIterable<Job> {
     return {
       next: () => loop.next(),
       return: () => {
+        this.#isLeft ||= !this.#isStopping;
         this.stop(); // a generator only returns after its present wait
         return loop.return();
       },
@@ -117,24 +136,61 @@ export class Worker implements AsyncIterable<Job> {
     return this.#isStopped || !!this.#signal?.aborted;
   }
 
+  get #isInterrupted(): boolean {
+    return this.#isStopping && !this.#isLeft;
+  }
+
   async *#loop<T>(itemOf: (jobs: Job[], leases: Leases) => T): AsyncGenerator<T, void> {
+    const { cluster } = this.#taker.queue, unguard = onClose(cluster, this.#endWithClient);
     try {
       while (!this.#isStopping) {
-        this.#taker.queue.cluster.checkOpen();
-        this.#unguard?.();
+        cluster.checkOpen();
+        if (!this.#claim()) await this.#returnNext();
         const leases = this.#next?.leases, jobs = this.#next?.jobs.filter((job) => !job.lost);
         this.#next = undefined;
+        this.#present = leases;
         try {
           if (leases && jobs?.length) yield itemOf(jobs, leases);
           else await this.#wait();
         } finally {
-          await leases?.close("release");
+          await leases?.close(this.#isInterrupted ? INTERRUPTED : RELEASED);
         }
       }
     } finally {
-      this.#unguard?.();
-      await this.#next?.leases.close("unused");
+      await this.#returnNext();
+      unguard();
     }
+  }
+
+  readonly #endWithClient = async () => {
+    const leases = this.#present, running = leases?.open.filter((l) => !l.isEnding && !l.ending);
+    await leases?.close(this.#isInterrupted ? INTERRUPTED : undefined);
+    for (const lease of running ?? []) lease.lose(new LeaseLost(lease.seq, "client was closed"));
+    await this.#returnNext();
+  };
+
+  /** Returns false if this turn comes too late for jobs that were leased ahead. */
+  #claim(): boolean {
+    if (this.#claimByMs === undefined) return true;
+    clearTimeout(this.#claimTimer);
+    this.#isPrompt = performance.now() < this.#claimByMs; // a blocked event loop delays the timer
+    this.#claimByMs = undefined;
+    return this.#isPrompt;
+  }
+
+  /** Returns the jobs that the program has not received to the consumer. */
+  #returnNext(): Promise<void> | undefined {
+    clearTimeout(this.#claimTimer);
+    if (this.#next) this.#returning = this.#next.leases.close(UNUSED);
+    this.#next = undefined;
+    return this.#returning;
+  }
+
+  #keepAhead(reply: Replies["Work"]): void {
+    const claimMs = Math.min(CLAIM_MS, reply.leaseMs / 3);
+    this.#claimByMs = performance.now() + claimMs;
+    this.#keep(reply);
+    if (this.#next) this.#claimTimer = setTimeout(() => this.#returnNext(), claimMs);
   }
 
   #keep(reply: Replies["Work"]): void {
@@ -142,7 +198,6 @@ export class Worker implements AsyncIterable<Job> {
     const leases = new Leases(this.#taker, reply);
     const jobs = reply.jobs.map((job, i) => new Job(job, leases.all[i], leases, this.#append));
     this.#next = { jobs, leases };
-    this.#unguard = guard(this.#taker.queue, leases);
   }
 
   /** Waits until the worker has its next job, or stops. */

@@ -1,12 +1,13 @@
 // Runs scenarios with workers of client/node: module_jobs.mjs ENDPOINTS NAME[+NAME] [ARGUMENT]
+// They cover what is specific to Node; test_conformance_jobs*.py has the rules of all clients.
 // None closes its client, so each also checks that a stopped worker lets the process end.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { Client, ConditionFailed, del, LeaseLost, put } from "replog";
+import { Client, ConditionFailed, LeaseLost, put } from "replog";
 
-const [endpoints, scenario, ...args] = process.argv.slice(2);
-const fixedEndpoints = ["repeated", "denied", "ahead", "refused"].includes(scenario);
+const [endpoints, scenario] = process.argv.slice(2);
+const fixedEndpoints = ["refused", "closes"].includes(scenario);
 const client = new Client(endpoints, { timeoutMs: 60000, fixedEndpoints });
 const invalid = { status: "INVALID_ARGUMENT" };
 const leaseLost = { name: "LeaseLost", status: "ABORTED", outcome: "not-applied" };
@@ -51,30 +52,29 @@ async function until(holds) {
   while (!(await holds())) await sleep(10);
 }
 
-async function keys(log) {
-  const found = [];
-  for await (const { key } of log.read()) if (key.length) found.push(`${key}`);
-  return found;
-}
+const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
 const scenarios = {
-  async batches() {
-    const log = await named("batches"), seqs = await fillReady(log, 14, { attempts: 1 });
-    for (const size of [undefined, 0, 1.5, 257])
-      assert.throws(() => log.work("w").batches(size), invalid);
-    const loop = loopOf(log.work("w").batches(4)), first = await next(loop);
-    assert.deepEqual(first.map((job) => job.seq), seqs.slice(0, 4));
-    await first[0].done();
-    assert.equal((await states(log)).filter((state) => state === "LEASED 1").length, 3);
-    await log.skipJob("w", seqs[1]);
-    await Promise.all([first[2].done([put("result", "")], { log: client }),
-      assert.rejects(first.done(), { ...leaseLost, seq: seqs[1] })]);
-    assert.deepEqual(first.map((job) => job.signal.aborted), [false, true, false, false]);
-
-    const forgotten = await next(loop), last = await next(loop);
-    await assert.rejects(forgotten.done(), { status: "FAILED_PRECONDITION" });
-    await Promise.all([last.done(), loop.return()]);
-    assert.deepEqual(await states(log), [...Array(4).fill("PARKED 1"), "PENDING 0", "PENDING 0"]);
+  async unreached() {
+    const ways = {
+      done: [(batch) => batch.done(), ["PENDING 0", "PENDING 0"]],
+      left: [() => {}, ["PARKED 1", "PENDING 0", "PENDING 0"]],
+      indexed: [(batch) => batch.fail(`${batch[2].key}`), ["PARKED 1", "PENDING 0", "PARKED 1"]],
+      mapped: [(batch) => (batch.map((job) => job.seq), batch.done()), []],
+    };
+    for (const [name, [end, expected]] of Object.entries(ways)) {
+      const log = await named(name);
+      await fillReady(log, 3, { attempts: 1 });
+      let left;
+      for await (left of log.work("w").batches(3)) {
+        assert.ok(Array.isArray(left) && left.length === 3);
+        for (const _ of left) break;
+        await end(left);
+        break;
+      }
+      if (name === "left") await assert.rejects(left.done(), { status: "FAILED_PRECONDITION" });
+      assert.deepEqual(await states(log), expected, name);
+    }
   },
 
   async batchResults() {
@@ -89,35 +89,23 @@ const scenarios = {
     assert.deepEqual(await states(log), ["PARKED 1"]);
   },
 
-  // The argument is the lease.
-  async batchRenewal() {
-    const log = await named("batch"), leaseMs = Number(args[0]);
-    await fillReady(log, 3, { leaseMs });
-    for await (const batch of log.work("w").batches(3)) {
-      await log.skipJob("w", batch[0].seq);
-      await until(() => batch[0].lost);
-      await sleep(1.5 * leaseMs);
-      await assert.rejects(batch.done(), leaseLost);
-      assert.deepEqual(batch.map((job) => job.lost), [true, false, false]);
-      assert.deepEqual(await states(log), []);
-      break;
-    }
-  },
-
   async mistakes() {
-    for (const options of [{ ordered: true }, { leaseMs: 500 }, { shared: true, lease_ms: 500 },
+    for (const options of [{ timeLimitMs: 500 }, { ordered: true }, { leaseMs: 500 },
+      { shared: true, lease_ms: 500 },
       ...[99, 500n, 2 ** 32 + 500].map((leaseMs) => ({ shared: true, leaseMs })),
       ...[0, 1.5].map((attempts) => ({ shared: true, attempts }))])
       await assert.rejects(client.createConsumer("w", options), invalid);
     for (const call of [[], ["a b"], ["w", { take: 2 }], ["w", { signal: new AbortController() }]])
       assert.throws(() => client.work(...call), invalid);
+    for (const settings of [{}, { paused: true }, { timeLimitMs: 99 }, { backoffMs: 1000 },
+      { backoffMs: ["1s"] }, { backoffMs: Array(17).fill(1) }, { deadLetter: client }])
+      await assert.rejects(client.log("q").setConsumer("w", settings), invalid);
+    for (const size of [undefined, 0, 1.5, 257])
+      assert.throws(() => client.work("w").batches(size), invalid);
     for (const seq of [0n, 1, null]) await assert.rejects(client.retryJobs("w", seq), invalid);
     await assert.rejects(client.skipJob("w"), invalid);
 
     await fill(client, 1);
-    await client.createConsumer("plain");
-    await assert.rejects(next(loopOf(client.work("missing"))), { status: "NOT_FOUND" });
-    await assert.rejects(next(loopOf(client.work("plain"))), { status: "FAILED_PRECONDITION" });
     const worker = client.work("w"), writes = [put("k", "v")];
     for await (const job of worker) {
       assert.throws(() => loopOf(worker), /only one loop/);
@@ -125,108 +113,68 @@ const scenarios = {
         [writes, client], [writes, client.log("results")],
         [writes, { log: new Client(endpoints) }], [[], { conditions: [{ key: "k", seq: 0n }] }]])
         await assert.rejects(job.done(...call), invalid);
+      for (const call of [[], [{ retry: false }], ["r", 5], ["r", { retry: "false" }]])
+        await assert.rejects(job.fail(...call), invalid);
       assert.equal(await job.done([]), undefined);
       await assert.rejects(job.release(), /already done or released/);
       break;
     }
   },
 
-  async management() {
-    const log = await named("q"), settings = { ordered: true, leaseMs: 60000, attempts: 1 };
-    const seqs = await fill(log, 3, settings);
-    for await (const job of log.work("w")) {
-      if (job.seq === seqs[0]) await job.release();
-      if (job.seq === seqs[2]) break;
-    }
-    assert.deepEqual(await states(log), Array(3).fill("PARKED 1"));
-    const [{ shared, ordered, leaseMs, attempts, jobs }] = await log.listConsumers();
-    assert.deepEqual({ shared, ordered, leaseMs, attempts }, { shared: true, ...settings });
-    assert.deepEqual([jobs.waiting, jobs.open, jobs.parked], [0n, 0n, 3n]);
-    assert.equal(await log.retryJobs("w", seqs[0]), 1n);
-    await assert.rejects(log.retryJobs("w", seqs[0]), { status: "FAILED_PRECONDITION" });
-    await log.skipJob("w", seqs[0]);
-    await assert.rejects(log.skipJob("w", seqs[0]), { status: "NOT_FOUND" });
-    assert.equal(await log.retryJobs("w"), 2n);
-    assert.deepEqual(await states(log), Array(2).fill("PENDING 0"));
+  // Programs for version 0.5 compare and serialize these objects.
+  async shapes() {
+    const log = await named("shapes");
+    await fill(log, 1);
+    const old = await log.createConsumer("w", { shared: true });
+    assert.deepEqual(Object.keys(old).sort(), ["attempts", "deleted", "hold", "holdLimitBytes",
+      "leaseMs", "lost", "name", "nextSeq", "ordered", "shared"]);
+    assert.deepEqual(await log.setConsumer("w", { backoffMs: [5] }), { ...old, backoffMs: [5] });
+    await (await next(loopOf(log.work("w")))).fail(new RangeError("text"), { delayMs: 600000 });
+    const [info] = await log.jobs("w");
+    assert.deepEqual([Object.keys(info), info.reason, typeof info.dueUs],
+      [["seq", "state", "attempts", "timeUs"], "RangeError: text", "bigint"]);
   },
 
-  async renewal() {
-    const leaseMs = Number(args[0]), seqs = await fill(client, 3, { leaseMs });
-    const loops = [0, 1].map(() => loopOf(client.work("w")));
-    const held = await next(loops[0]), finished = await next(loops[1]);
-    await finished.done(); // leases the third job ahead
-    const conditions = [{ key: "k", seq: 1n }];
-    await assert.rejects(held.done([put("k", "")], { conditions }), ConditionFailed);
-    await sleep(1.3 * leaseMs);
-    assert.deepEqual(await states(client), ["LEASED 1", "LEASED 1"]);
-    const ahead = await next(loops[1]);
-    assert.deepEqual([held.seq, held.op, `${held.key}`, `${held.value}`, ahead.seq, ahead.attempt],
-      [seqs[0], "PUT", "k0", "v0", seqs[2], 1]);
-    await Promise.all([held.done(), ahead.done()]);
-    assert.deepEqual([held.lost, finished.lost, await states(client)], [false, false, []]);
-  },
-
-  async denied() {
-    await fill(client, 1, { leaseMs: 1500 });
-    const job = await next(loopOf(client.work("w")));
-    await until(() => job.lost);
-    assert.match(job.signal.reason.message, /from the proxy/);
-  },
-
-  /** On a slow link, the results take longer than the lease. */
-  async upload() {
-    await fill(client, 1, { leaseMs: 2000, attempts: 1 });
-    const out = await named("out");
-    for await (const job of client.work("w")) {
-      await job.done([put("k", Buffer.alloc(2 ** 20))], { log: out });
-      break;
-    }
-    assert.deepEqual(await states(client), []);
-  },
-
-  async lost() {
-    const log = await named("q"), [seq] = await fill(log, 1, { leaseMs: 100, attempts: 100 });
+  async blocked() {
+    const log = await named("blocked");
+    const seqs = await fillReady(log, 2, { leaseMs: 100, attempts: 100 });
     const loop = loopOf(log.work("w")), blocked = await next(loop);
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 400);
-    await until(() => blocked.lost);
-    assert.ok(blocked.signal.reason instanceof LeaseLost);
-    await assert.rejects(blocked.done(), { ...leaseLost, seq });
-    const again = await next(loop);
-    assert.ok(again.seq === seq && again.attempt > 1 && again.token > blocked.token);
+    block(300);
+    await blocked.done();
+    block(300); // the job that was leased ahead may have another worker now
+    const job = await next(loop);
+    assert.deepEqual([blocked.lost, job.seq, job.attempt], [false, seqs[1], 1]);
     await log.deleteConsumer("w");
-    await until(() => again.signal.aborted);
-    await assert.rejects(loop.next(), { status: "NOT_FOUND" });
-
-    // With a long lease, only the call that ends it notices the loss.
-    await fill(client, 3, { leaseMs: 3600000 });
-    const ends = [(j) => j.done([put("late", "")]), (j) => j.done(), (j) => j.release()];
-    for await (const job of client.work("w")) {
-      await client.skipJob("w", job.seq);
-      await Promise.all([client.append([put("before", "")]),
-        assert.rejects(ends.shift()(job), leaseLost), client.append([put("after", "")])]);
-      assert.ok(job.lost && job.signal.aborted);
-      if (!ends.length) break;
-    }
-    assert.deepEqual((await keys(client)).slice(3), Array(3).fill(["before", "after"]).flat());
+    await until(() => job.signal.aborted);
+    assert.ok(job.lost && job.signal.reason instanceof LeaseLost);
+    await assert.rejects(job.done(), { ...leaseLost, seq: job.seq });
   },
 
-  async results() {
-    const [log, other] = [await named("q"), await named("other")];
-    await fill(log, 3);
-    const loop = loopOf(log.work("w"));
-    await (await next(loop)).done([put("default", "")], { log: client });
-    const job = await next(loop), writes = [put("other", "")];
-    const when = (seq) => ({ log: other, conditions: [{ key: "other", seq }] });
-    await assert.rejects(job.done(writes, when(1n)), ConditionFailed);
-    await assert.rejects(job.done(writes, { log: client.log("missing") }), /there is no log/);
-    const { firstSeq } = await job.done(writes, when(0n));
-    assert.equal((await other.get("other")).seq, firstSeq);
-    await (await next(loop)).done([del("own")]);
-    const result = await next(loop);
-    assert.deepEqual([result.op, `${result.key}`], ["DELETE", "own"]);
-    await result.done();
-    assert.deepEqual([await keys(client), await keys(other), await states(log)],
-      [["default"], ["other"], []]);
+  async unfinished() {
+    const ways = {
+      breaks: [({ loop }) => loop.return(), 1],
+      aborts: [({ loop, controller }) => (controller.abort(), loop.return()), 0],
+      closes: [({ other, controller }) => (controller.abort(), other.close()), 0],
+    };
+    for (const [name, [leave, attempts]] of Object.entries(ways)) {
+      const log = await named(name), other = new Client(endpoints);
+      await fill(log, 1);
+      const controller = new AbortController();
+      const loop = loopOf(other.log(name).work("w", { signal: controller.signal }));
+      await loop.next();
+      await leave({ loop, other, controller });
+      assert.deepEqual(await states(log), [`PENDING ${attempts}`], name);
+      await loop.return();
+    }
+  },
+
+  // The test lets a proxy fail all calls after the first job.
+  async closes() {
+    await fill(client, 1);
+    const other = new Client(endpoints, { timeoutMs: 100, fixedEndpoints });
+    const done = (await next(loopOf(other.work("w")))).done();
+    assert.equal(await Promise.race([done, sleep(400, "waits")]), "waits");
+    await Promise.all([assert.rejects(done, { outcome: "unknown" }), other.close()]);
   },
 
   async stops() {
@@ -301,23 +249,6 @@ const scenarios = {
     assert.deepEqual(await states(client), []);
   },
 
-  // One worker holds a job and another one waits, while the test kills the leader.
-  async failover() {
-    const [log, results] = [await named("q"), await named("results")];
-    await fill(log, 1, { leaseMs: 6000 });
-    const held = await next(loopOf(log.work("w")));
-    const impatient = new Client(endpoints, { timeoutMs: 1 }).log("q");
-    const waiting = next(loopOf(impatient.work("w")));
-    const killed = once(process.stdin.resume(), "end");
-    console.log("ready");
-    await killed;
-    await held.done([put("held", "")], { log: results });
-    await log.append([put("later", "")]);
-    const later = await waiting;
-    assert.deepEqual([`${later.key}`, later.attempt, held.lost, await keys(results)],
-      ["later", 1, false, ["held"]]);
-  },
-
   // Nothing but the worker keeps the process alive.
   async waits() {
     await create(client);
@@ -329,13 +260,6 @@ const scenarios = {
       if (job.key.length) console.log(`${job.key}`);
     }
     console.log("stopped");
-  },
-
-  // The test lets a proxy drop two replies to `done`.
-  async ahead() {
-    await fill(client, 5, { leaseMs: 600000 });
-    await (await next(loopOf(client.work("w")))).done();
-    assert.deepEqual((await states(client)).filter((s) => s !== "PENDING 0"), ["LEASED 1"]);
   },
 
   // The test lets a proxy refuse all calls for a job, until the warning.
@@ -356,20 +280,6 @@ const scenarios = {
     assert.deepEqual(new Set((await jobs).map((job) => job.seq)), new Set(seqs));
     assert.deepEqual(warnings.map((warning) => warning.code), ["REPLOG_WORKER_FAILING"]);
     assert.match(warnings[0].message, /consumer w .*RESOURCE_EXHAUSTED.*from the proxy/);
-  },
-
-  // The test lets a proxy drop the first reply to each change.
-  async repeated() {
-    const seqs = await fill(client, 3, { attempts: 1 });
-    const jobs = [];
-    for (const _ of seqs) jobs.push(await next(loopOf(client.work("w"))));
-    await jobs[0].done();
-    await jobs[1].release();
-    await jobs[2].done([put("result", "")]);
-    assert.equal(await client.retryJobs("w", seqs[1]), 1n);
-    await client.skipJob("w", seqs[1]);
-    assert.ok((await client.jobs("w")).every((job) => job.seq > seqs[2]));
-    assert.deepEqual((await keys(client)).slice(3), ["result"]);
   },
 };
 

@@ -1,0 +1,69 @@
+import { DONE, type Ending, failed, givenBack, released } from "./ending.js";
+import { LeaseLost, validate } from "./errors.js";
+import { Job } from "./job.js";
+import type { Leases } from "./leases.js";
+import type { FailOptions, ReleaseOptions } from "./types.js";
+
+/**
+ * Jobs that were leased together. Its methods end all that have not ended yet, in one call. If
+ * any job is `lost`, they still end the others, and then throw {@link LeaseLost}. If a loop over
+ * the batch was left early, the jobs that the program has never accessed return unused instead.
+ */
+export interface JobBatch extends ReadonlyArray<Job> {
+  /** Finishes the jobs. The same call leases the next batch. */
+  done(): Promise<void>;
+  /** Works like {@link Job.fail} for each job. */
+  fail(reason: unknown, options?: FailOptions): Promise<void>;
+  /** Works like {@link Job.release} for each job. */
+  release(delayMs?: number | ReleaseOptions): Promise<void>;
+  /** Works like {@link Job.giveBack} for each job. */
+  giveBack(delayMs?: number | ReleaseOptions): Promise<void>;
+}
+
+/** Returns a view of a batch that notes which jobs the program has reached. */
+function watched(batch: Job[], leases: Leases): Job[] {
+  const reach = <T>(value: T) => {
+    if (value instanceof Job) Job.leaseOf(value).isReached = true;
+    return value;
+  };
+  function* loop(hasIndex: boolean) {
+    try {
+      for (let i = 0; i < batch.length; i++)
+        yield hasIndex ? [i, reach(batch[i])] : reach(batch[i]);
+    } finally {
+      leases.isIterated = true;
+    }
+  }
+  return new Proxy(batch, {
+    get: (_, key) => (key === Symbol.iterator || key === "values" || key === "entries"
+      ? () => loop(key === "entries") : reach(Reflect.get(batch, key))),
+  });
+}
+
+/**
+ * Returns a batch of the jobs, which have all the open ones of these leases.
+ * @internal
+ */
+export function batchOf(jobs: Job[], leases: Leases): JobBatch {
+  const { log } = leases.taker.queue;
+  const end = async (ending: Ending) => {
+    await leases.endRest(jobs.map(Job.leaseOf), ending);
+    const lost = jobs.filter((job) => job.lost);
+    if (!lost.length) return;
+    throw new LeaseLost(lost[0].seq, `the batch has lost ${lost.length} of ${jobs.length} jobs, `
+      + "and has ended the others; if the program was paused or blocked, raise leaseMs");
+  };
+  const methods: Omit<JobBatch, keyof Job[]> = {
+    async done(results?: unknown) {
+      validate(results === undefined, "a batch takes no results: pass them to job.done");
+      await end(DONE);
+    },
+    fail: async (reason, options) => end(failed(reason, options, log)),
+    release: async (delayMs) => end(released(delayMs, log)),
+    giveBack: async (delayMs) => end(givenBack(delayMs, log)),
+  };
+  const batch = [...jobs];
+  for (const [name, value] of Object.entries(methods))
+    Object.defineProperty(batch, name, { value });
+  return watched(batch, leases) as Job[] & JobBatch;
+}

@@ -1,0 +1,184 @@
+import { inspect } from "node:util";
+import { INTERRUPTED, reasonOf } from "./ending.js";
+import {
+  ConditionFailed, isOutage, ReplogError, typeOf, validate, validateRange,
+} from "./errors.js";
+import { Job } from "./job.js";
+import type { Leases } from "./leases.js";
+import { onAbort } from "./loops.js";
+import { checkedPlain, durationMs } from "./options.js";
+import { onTermination } from "./signals.js";
+import { Waiters } from "./time.js";
+import type { Worker } from "./worker.js";
+
+const MAX_CONCURRENCY = 1024; // a consumer leases no more jobs
+const GRACE_MS = 25000; // Kubernetes kills a process after 30 s
+const MAX_TIMER_MS = 2 ** 31 - 1;
+const SPARE_HANDLERS = 64;
+
+/**
+ * Does the work of a job. The signal is `job.signal`. To give up when that is aborted, throw: a
+ * return means that the work is complete.
+ */
+export type Handler = (job: Job, signal: AbortSignal) => unknown;
+
+/** Options of `run`. */
+export interface RunOptions {
+  /** The number of concurrent jobs, at most 1,024. Default: 1. */
+  concurrency?: number;
+  /** Begins the shutdown when it is aborted. */
+  signal?: AbortSignal;
+  /** The time for which a shutdown waits for running handlers. Default: 25,000. */
+  graceMs?: number;
+  /** false: leaves SIGTERM and SIGINT to the program. */
+  handleSignals?: boolean;
+  /** Receives exceptions and lost leases, instead of a process warning. It is not awaited. */
+  onError?: (error: unknown, job: Job) => unknown;
+}
+
+/** Returns an error with its stack, indented and without control characters. */
+function printable(error: unknown): string {
+  return inspect(error).replace(/[^\P{Cc}\n]/gu, "?").replace(/^/gm, "  ");
+}
+
+/**
+ * Runs a handler in the loops of several workers, until a shutdown.
+ * @internal
+ */
+export class Runner {
+  readonly #workers: Worker[];
+  readonly #graceMs: number;
+  readonly #running = new Set<Leases>();
+  readonly #waiters = new Waiters(); // for fewer stragglers
+  #stragglers = 0; // handlers that have lost their job, and no longer occupy a worker
+  #hasWarned = false;
+  #grace?: NodeJS.Timeout; // set during the shutdown
+  #isOver = false; // the results of handlers no longer count
+
+  constructor(readonly name: string, readonly handler: Handler, readonly options: RunOptions,
+    newWorker: () => Worker) {
+    validate(typeof handler === "function", `handler is ${typeOf(handler)}: pass a function`);
+    const { concurrency = 1, graceMs = GRACE_MS, onError } = checkedPlain("run", options);
+    validateRange("concurrency", concurrency, 1, MAX_CONCURRENCY);
+    validate(onError === undefined || typeof onError === "function",
+      `onError is ${typeOf(onError)}: pass a function, or omit it`);
+    this.#graceMs = durationMs("graceMs", graceMs, 0, MAX_TIMER_MS);
+    this.#workers = Array.from({ length: concurrency }, newWorker);
+  }
+
+  async run(): Promise<void> {
+    const { signal, handleSignals = true } = this.options, failures: unknown[] = [];
+    const unlisten = [signal && onAbort(signal, () => this.#stop())];
+    if (handleSignals) unlisten.push(this.#listen());
+    // Neither renewals nor a hanging handler keep the process and the leases alive.
+    const alive = setInterval(() => this.#running, MAX_TIMER_MS);
+    await Promise.all(this.#workers.map((worker) => this.#work(worker).catch((error) => {
+      failures.push(error);
+      this.#stop();
+    })));
+    this.#isOver = true;
+    clearInterval(alive);
+    clearTimeout(this.#grace);
+    for (const end of unlisten) end?.();
+    if (failures.length) throw failures[0];
+  }
+
+  #listen(): () => void {
+    let signals = 0;
+    const unlisten = onTermination(() => {
+      if (++signals === 1) return this.#stop();
+      unlisten(); // a third one ends the process
+      this.#interrupt();
+    });
+    return unlisten;
+  }
+
+  #stop(): void {
+    this.#grace ??= setTimeout(() => this.#interrupt(), this.#graceMs);
+    for (const worker of this.#workers) worker.stop();
+    this.#waiters.notify();
+  }
+
+  #interrupt(): void {
+    this.#isOver = true;
+    for (const leases of this.#running) {
+      void leases.close(INTERRUPTED); // first, because an aborted handler may call `fail`
+      leases.all[0].abort(new ReplogError("CANCELLED", "the runner has shut down"));
+    }
+  }
+
+  async #work(worker: Worker): Promise<void> {
+    for await (const { job, leases } of worker.withLeases()) {
+      this.#running.add(leases);
+      const aborted = new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+      const task = this.#handle(job, leases);
+      await Promise.race([task, aborted]);
+      this.#running.delete(leases);
+      if (job.lost) await this.#leave(job, task);
+    }
+  }
+
+  /** Lets the handler of a lost job go on without its worker, as soon as the limit permits. */
+  async #leave(job: Job, task: Promise<void>): Promise<void> {
+    const limit = Math.max(SPARE_HANDLERS, this.#workers.length);
+    let hasEnded = false, isCounted = false;
+    void this.#report(job.signal.reason, job);
+    void task.then(() => {
+      hasEnded = true;
+      if (isCounted) this.#stragglers--;
+      this.#waiters.notify();
+    });
+    if (this.#stragglers >= limit && !this.#hasWarned) {
+      this.#hasWarned = true;
+      process.emitWarning(`replog: ${limit} handlers of consumer ${this.name} still run after `
+        + "losing their jobs, and further ones lower the concurrency: end them by their signal",
+      { code: "REPLOG_HANDLERS_HANG" });
+    }
+    const mayGoOn = () => hasEnded || this.#grace || this.#stragglers < limit;
+    while (!mayGoOn()) await this.#waiters.until(mayGoOn);
+    isCounted = !hasEnded;
+    if (isCounted) this.#stragglers++;
+  }
+
+  /** Runs the handler, and ends its job. Never rejects. */
+  async #handle(job: Job, leases: Leases): Promise<void> {
+    const lease = Job.leaseOf(job), { handler } = this;
+    try {
+      await handler(job, job.signal);
+      const isAwaited = !lease.isEnding;
+      if (!isAwaited) await leases.settled();
+      if (this.#isOver || lease.hasEnded) return;
+      // The job must not finish without its results, unless the handler has seen them refused.
+      const { failure } = lease;
+      if (failure && !(isAwaited && failure instanceof ConditionFailed)) throw failure;
+      await job.done();
+    } catch (error) {
+      await this.#fail(error, job, leases).catch((failure) => {
+        if (!job.lost) void this.#report(failure, job);
+      });
+    }
+  }
+
+  async #fail(error: unknown, job: Job, leases: Leases): Promise<void> {
+    const lease = Job.leaseOf(job);
+    const comesFrom = (signal?: AbortSignal) =>
+      signal?.aborted && [error, (error as Error)?.cause].includes(signal.reason);
+    if (this.#isOver || comesFrom(job.signal) || comesFrom(this.options.signal)) return;
+    void this.#report(error, job);
+    await leases.settled();
+    const isCutShort = this.#grace && error === lease.failure && isOutage(error);
+    // The worker repeats an ending that is due, and gives back what the shutdown has cut short.
+    if (lease.isRenewed && !lease.ending && !isCutShort) await job.fail(reasonOf(error));
+  }
+
+  async #report(error: unknown, job: Job): Promise<void> {
+    const warn = (cause: unknown) => process.emitWarning(
+      `replog: job ${job.seq} of consumer ${this.name} has failed in attempt ${job.attempt}`,
+      { code: "REPLOG_JOB_FAILED", detail: printable(cause) });
+    try {
+      await (this.options.onError ?? warn)(error, job);
+    } catch (failure) {
+      warn(new AggregateError([error, failure], "onError has thrown"));
+    }
+  }
+}
