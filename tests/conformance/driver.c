@@ -1,4 +1,6 @@
 /* The driver of the C library for the conformance tests. README.md describes its protocol. */
+#include "driver.h"
+
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -26,16 +28,13 @@ struct append {
 };
 
 static const char *const outcomes[] = {"unknown", "not-applied", "applied"};
-static replog_client *owner, *client; /* `client` is `owner`, or a handle of it */
+replog_client *owner, *client;
 static replog_reader *reader;
 static replog_producer *producer;
-static struct buffer sent; /* the lines of its callbacks */
-static replog_worker *worker;
-static replog_job jobs[REPLOG_MAX_BATCH_JOBS];
-static size_t n_jobs;
+static struct buffer sent;                  /* the lines of its callbacks */
 static replog_extras *extras, *last_extras; /* of the present item, and of the last record */
 static bool shows_extras;
-static replog_error err;
+replog_error err;
 static struct append appends[MAX_APPENDS];
 static size_t n_appends;
 static replog_reader *followers[REPLOG_MAX_READERS];
@@ -43,32 +42,32 @@ static size_t n_followers;
 static atomic_size_t next_follower, n_failed;
 
 /* Returns the value of NAME=VALUE in a list that ends with NULL, or NULL. */
-static char *option(char **words, const char *name) {
+char *option(char **words, const char *name) {
     size_t n = strlen(name);
     for (; *words; words++)
         if (strncmp(*words, name, n) == 0 && (*words)[n] == '=') return *words + n + 1;
     return NULL;
 }
 
-static uint64_t number(const char *text) {
+uint64_t number(const char *text) {
     return text ? strtoull(text, NULL, 10) : 0;
 }
 
 /* Decodes xHEX in place, and returns the number of bytes. */
-static size_t decode(char *text) {
+size_t decode(char *text) {
     size_t n = text ? strlen(text) / 2 : 0;
     for (size_t i = 0; i < n; i++)
         text[i] = (char)strtoul((char[]){text[2 * i + 1], text[2 * i + 2], 0}, NULL, 16);
     return n;
 }
 
-static void print_bytes(const void *bytes, size_t n) {
+void print_bytes(const void *bytes, size_t n) {
     printf(" x");
     for (size_t i = 0; i < n; i++) printf("%02x", ((const uint8_t *)bytes)[i]);
 }
 
 /* Begins the last line of an answer. Returns true if that is "ok". */
-static bool answer(replog_status status) {
+bool answer(replog_status status) {
     if (status)
         printf("error %s %s", replog_status_name(status), err.text);
     else
@@ -85,7 +84,7 @@ static void on_result(void *user, replog_status status, const replog_append_resu
         append->result = *result;
 }
 
-static bool is_item(const char *word) {
+bool is_item(const char *word) {
     return word && word[strcspn(word, ":=")] == ':';
 }
 
@@ -112,8 +111,8 @@ static replog_status take_options(char *list, replog_error *why) {
 }
 
 /* Adds items to a batch. Conditions after the last one with a log go into the options. */
-static replog_status take_items(char **items, replog_batch *batch, replog_append_options *options,
-                                replog_error *why) {
+replog_status take_items(char **items, replog_batch *batch, replog_append_options *options,
+                         replog_error *why) {
     static replog_condition conditions[MAX_WORDS];
     replog_status status = REPLOG_OK;
     uint32_t n = 0;
@@ -145,7 +144,7 @@ static void print_value(const char *before, const replog_header *h) {
 }
 
 /* Ends the line of a record or a job. `offset` may be NULL. */
-static void print_extras(const uint64_t *offset, const replog_extras *x) {
+void print_extras(const uint64_t *offset, const replog_extras *x) {
     int64_t time_ms;
     replog_header h;
     if (shows_extras) {
@@ -283,58 +282,6 @@ static void flush_producer(char **words) {
     if (sent.size_bytes) fwrite(sent.data, 1, sent.size_bytes, stdout);
     buffer_free(&sent);
     answer(status);
-}
-
-static void close_worker(void) {
-    replog_worker_close(worker);
-    worker = NULL;
-}
-
-static void open_worker(const char *name) {
-    close_worker();
-    answer(replog_worker_open(client, name, &worker, &err));
-}
-
-static void take(char **words) {
-    uint32_t ms = (uint32_t)number(words[1]);
-    replog_status status =
-        replog_worker_next_batch(worker, ms > 0, ms, jobs, number(words[0]), &n_jobs, &err);
-    for (const replog_job *job = jobs; job < jobs + n_jobs; job++) {
-        printf("job %" PRIu64, job->entry.seq);
-        print_bytes(job->entry.key, job->entry.key_bytes);
-        print_bytes(job->entry.value, job->entry.value_bytes);
-        printf(" %u", job->attempt);
-        size_t i = (size_t)(job - jobs);
-        uint64_t offset;
-        print_extras(replog_worker_offset(worker, i, &offset) ? &offset : NULL,
-                     replog_worker_extras(worker, i));
-    }
-    answer(status == REPLOG_NOT_FOUND || status == REPLOG_DEADLINE_EXCEEDED ? REPLOG_OK : status);
-}
-
-static void finish(char **words) {
-    replog_status status = REPLOG_OK;
-    for (char *list = option(words, "release"); list && (!status || status == REPLOG_ABORTED);)
-        status = replog_worker_release_at(worker, number(strsep(&list, ",")), 0, &err);
-    if (!status || status == REPLOG_ABORTED) status = replog_worker_done(worker, 0, &err);
-    for (size_t i = 0; i < n_jobs; i++)
-        if (replog_worker_is_lost_at(worker, i)) printf("lost %" PRIu64 "\n", jobs[i].entry.seq);
-    answer(status);
-}
-
-static void finish_with_results(char **items) {
-    replog_append_options options = {0};
-    replog_batch *batch = replog_batch_new();
-    CHECK(batch);
-    replog_status status = take_items(items, batch, &options, &err);
-    if (!status) status = replog_worker_append_at(worker, 0, client, batch, &options, NULL, &err);
-    replog_batch_free(batch);
-    answer(status);
-}
-
-static void release_later(char **words) {
-    answer(option(words, "one") ? replog_worker_release_later_at(worker, 0, number(*words), 0, &err)
-                                : replog_worker_release_later(worker, number(*words), 0, &err));
 }
 
 static void list_timers(void) {
@@ -602,6 +549,7 @@ static void run(char *line) {
     char *name = strtok(line, " \n");
     words[1] = NULL;
     for (size_t n = 0; (words[n] = strtok(NULL, " \n")); n++) CHECK(n < MAX_WORDS);
+    run_job_command(name, words);
     if (strcmp(name, "submit") == 0) submit(words);
     if (strcmp(name, "results") == 0) results();
     if (strcmp(name, "outcome") == 0) printf("ok %s", outcomes[err.outcome]);
@@ -611,11 +559,6 @@ static void run(char *line) {
     if (strcmp(name, "producer") == 0) open_producer(words);
     if (strcmp(name, "send") == 0) send_records(words);
     if (strcmp(name, "flush") == 0) flush_producer(words);
-    if (strcmp(name, "worker") == 0) open_worker(words[0]);
-    if (strcmp(name, "take") == 0) take(words);
-    if (strcmp(name, "finish") == 0) finish(words);
-    if (strcmp(name, "done") == 0) finish_with_results(words);
-    if (strcmp(name, "release") == 0) release_later(words);
     if (strcmp(name, "extras") == 0) shows_extras = answer(REPLOG_OK);
     if (strcmp(name, "header") == 0) find_header(words[0]);
     if (strcmp(name, "timers") == 0) list_timers();

@@ -32,10 +32,11 @@ try {
   print("error", error.status, error.message);
   process.exit(1);
 }
-const results = [], callbacks = [];
+const results = [], callbacks = [], keptLoops = [];
 let log = client, reader, records, outcome, cause, follows, waiting, followers = [];
 let listSize; // of the reader's loop; undefined: it returns single records
-let producer, newWorker, jobLoop, batchSize, batch;
+let producer, newWorker, worker, jobLoop, batchSize;
+let taken, batch; // a job or a batch, and its jobs
 let showsExtras, lastRecord;
 
 const isItem = (word) => /^(put|delete|if):/.test(word);
@@ -85,6 +86,20 @@ async function replaceLoop(size) {
 async function endJobLoop() {
   await jobLoop?.return();
   jobLoop = batchSize = undefined;
+}
+
+const numberOf = (word) => word && Number(word);
+const logOf = (name) => (name === "-" ? client : client.log(name));
+const jobOf = (words) => batch[settings(words).index ?? 0];
+
+/** Returns a string in which a lone surrogate stands for bytes that are not UTF-8. */
+const textOf = (data) => `${data}`.replaceAll("\ufffd", "\ud800");
+
+function queueOptions(words) {
+  const o = settings(words);
+  return { leaseMs: numberOf(o.lease_ms), attempts: numberOf(o.attempts),
+    timeLimitMs: numberOf(o.time_limit_ms), deadLetter: o.dead_letter === "-" ? "" : o.dead_letter,
+    backoffMs: o.backoff === "-" ? [] : o.backoff?.split(",").map(Number) };
 }
 
 /** Returns the next step of the reader's loop, or undefined after an optional time limit. */
@@ -196,22 +211,28 @@ const commands = {
       }
     }
   },
-  async worker(name) {
+  async worker(name, keep) {
+    if (keep) {
+      keptLoops.push(jobLoop);
+      jobLoop = undefined;
+    }
     await endJobLoop();
     newWorker = log.work.bind(log, name);
   },
   // A worker has one loop with one size, and no time limit. So other sizes get a new worker.
   async take(size, limitMs) {
     if (size !== batchSize) await endJobLoop();
-    jobLoop ??= loopOf(newWorker().batches(Number(size)));
+    if (!jobLoop) worker = newWorker();
+    jobLoop ??= loopOf(size === "one" ? worker : worker.batches(Number(size)));
     batchSize = size;
-    batch = undefined;
+    taken = undefined;
     try {
-      batch = (await within(Number(limitMs) + CALL_MS, jobLoop.next()))?.value;
+      taken = (await within(Number(limitMs) + CALL_MS, jobLoop.next()))?.value;
     } finally {
-      if (!batch) await endJobLoop();
+      if (!taken) await endJobLoop();
     }
-    for (const job of batch ?? [])
+    batch = !taken ? [] : size === "one" ? [taken] : [...taken];
+    for (const job of batch)
       print("job", job.seq, hex(job.key), hex(job.value), job.attempt, ...extrasOf(job));
   },
   async finish(...words) {
@@ -221,15 +242,55 @@ const commands = {
           if (!batch[index].lost) throw error;
         });
       }
-      await batch.done();
+      await taken.done();
     } finally {
       for (const job of batch) if (job.lost) print("lost", job.seq);
     }
   },
   async done(...words) {
-    await batch[0].done(...parseBatch(words));
+    const { log: name, timeout_ms: ms } = settings(words);
+    const options = { log: name && logOf(name), timeoutMs: numberOf(ms) };
+    const result = await jobOf(words).done(...parseBatch(words, options));
+    return result && [result.firstSeq];
   },
-  release: (ms, one) => (one === "one=1" ? batch[0] : batch).release({ delayMs: Number(ms) }),
+  release: (ms, one) =>
+    (one === "one=1" ? batch[0] : taken).release(ms === "-" ? undefined : { delayMs: Number(ms) }),
+  fail(reason, ...words) {
+    const { delay, retry } = settings(words);
+    return jobOf(words).fail(textOf(bytes(reason)),
+      { delayMs: numberOf(delay), retry: retry && retry === "1" });
+  },
+  "give-back": (...words) => jobOf(words).giveBack(numberOf(settings(words).delay)),
+  stop: () => worker.stop(),
+  lost: () => batch.filter((job) => job.lost).map((job) => job.seq),
+  async "create-queue"(name, ...words) {
+    const { ordered, start } = settings(words);
+    await log.createConsumer(name, { shared: true, ordered: ordered === "1",
+      nextSeq: start && BigInt(start), ...queueOptions(words) });
+  },
+  async "set-queue"(name, ...words) {
+    await log.setConsumer(name, queueOptions(words));
+  },
+  async pause(name) {
+    await log.pauseConsumer(name);
+  },
+  async resume(name) {
+    await log.resumeConsumer(name);
+  },
+  async queue(name) {
+    const c = (await log.listConsumers()).find((consumer) => consumer.name === name);
+    return [c.jobs.waiting, c.jobs.open, c.jobs.parked, Number(c.ordered), c.leaseMs, c.attempts,
+      c.timeLimitMs ?? 0, c.backoffMs ?? "-", c.deadLetter ?? "-", Number(c.paused ?? false)];
+  },
+  async jobs(name) {
+    for (const j of await log.jobs(name)) {
+      print("info", j.seq, j.state, j.attempts, j.timeUs, hex(Buffer.from(j.worker ?? "")),
+        hex(Buffer.from(j.reason ?? "")), j.dueUs ?? 0, j.leasedUs ?? 0);
+    }
+  },
+  retry: async (name, seq) => [await log.retryJobs(name, seq && BigInt(seq))],
+  skip: async (name, seq) =>
+    (seq === "parked" ? [await log.skipParkedJobs(name)] : log.skipJob(name, BigInt(seq))),
   extras() {
     showsExtras = true;
   },
@@ -332,7 +393,7 @@ const commands = {
   "delete-consumer": (name) => log.deleteConsumer(name),
   truncate: async (seq) => [(await log.truncate(BigInt(seq))).firstSeq],
   use(name) {
-    log = name === "-" ? client : client.log(name);
+    log = logOf(name);
   },
   async "create-log"(name, ...words) {
     const options = settings(words), noKv = options.no_kv === "1";

@@ -1,6 +1,7 @@
 """Connects client/python to the conformance tests. README.md describes the protocol."""
 
 import gc
+import inspect
 import sys
 import time
 from collections import deque
@@ -168,14 +169,20 @@ def write_sent(sent: Sent) -> replog.ReplogError | None:
     return last
 
 
-def released_of(words: Sequence[str]) -> list[int]:
-    return [int(index) for index in options_of(words).get("release", "").split(",") if index]
-
-
-def write_lost(jobs: Sequence[Any]) -> None:
-    for job in jobs:
-        if job.lost:
-            write_line("lost", job.seq)
+def queue_options(words: Sequence[str]) -> dict[str, Any]:
+    options: dict[str, Any] = {}
+    for name, text in options_of(words).items():
+        if name == "backoff":
+            options[name] = [int(ms) / 1000 for ms in text.split(",") if ms != "-"]
+        elif name == "dead_letter":
+            options[name] = "" if text == "-" else text
+        elif name in ("time_limit_ms", "delay"):
+            options[name.removesuffix("_ms")] = int(text) / 1000
+        elif name in ("ordered", "retry"):
+            options[name] = text == "1"
+        elif name != "index":
+            options["next_seq" if name == "start" else name] = int(text)
+    return options
 
 
 def open_client(kind, endpoints, *words):
@@ -193,7 +200,118 @@ def open_client(kind, endpoints, *words):
         sys.exit(1)
 
 
-class Commands:
+async def settled(result: Any) -> Any:
+    return await result if inspect.isawaitable(result) else result
+
+
+def completed(result: Any) -> Any:
+    """Returns the result of a command of the synchronous client, whose coroutines never wait."""
+    try:
+        return result.send(None) if inspect.iscoroutine(result) else result
+    except StopIteration as end:
+        return end.value
+
+
+class JobCommands:
+    """Has the commands for jobs, for both clients."""
+
+    client: Any
+    log: Any
+    shows_extras: bool
+    taker: Any = None
+    kept: tuple[object, ...] = ()
+    taken: Any = None  # a job or a batch
+    held: Sequence[Any] = ()  # its jobs
+
+    def job(self, words: Sequence[str]) -> Any:
+        return self.held[int(options_of(words).get("index", 0))]
+
+    async def worker(self, name: str, *words: str) -> None:
+        if "keep=1" in words:
+            self.kept += (self.taker, self.taken)
+        elif self.taker:
+            await settled(self.taker.close())
+        self.taker = self.log.work(name)
+
+    async def take(self, count: str, ms: str) -> None:
+        if count == "one":
+            self.taken = await settled(self.taker.poll(int(ms) / 1000))
+            self.held = [self.taken] if self.taken else []
+        else:
+            self.taken = await settled(self.taker.poll_batch(int(count), int(ms) / 1000))
+            self.held = list(self.taken or ())
+        for job in self.held:
+            write_line("job", job.seq, job.key, job.value, job.attempt,
+                       *extra_words(job, self.shows_extras))
+
+    async def finish(self, *words: str) -> None:
+        try:
+            for index in filter(None, options_of(words).get("release", "").split(",")):
+                await settled(self.held[int(index)].release())
+            await settled(self.taken.done())
+        finally:
+            for seq in await self.lost():
+                write_line("lost", seq)
+
+    async def done(self, *items: str) -> Words:
+        writes, options = append_of([item for item in items if ":" in item])
+        words = [item for item in items if ":" not in item]
+        if log := options_of(words).get("log"):
+            options["log"] = self.client if log == "-" else self.client.log(log)
+        result = await settled(self.job(words).done(*writes, timeout=timeout_of(words), **options))
+        return [result.first_seq] if writes else []
+
+    async def release(self, ms: str, *words: str) -> None:
+        target = self.held[0] if "one=1" in words else self.taken
+        await settled(target.release() if ms == "-" else target.release(int(ms) / 1000))
+
+    async def fail(self, reason: str, *words: str) -> None:
+        text = decode(reason).decode(errors="surrogateescape")
+        await settled(self.job(words).fail(text, **queue_options(words)))
+
+    async def give_back(self, *words: str) -> None:
+        await settled(self.job(words).give_back(**queue_options(words)))
+
+    async def stop(self) -> None:
+        self.taker.stop()
+
+    async def lost(self) -> Words:
+        return [job.seq for job in self.held if job.lost]
+
+    async def create_queue(self, name: str, *words: str) -> None:
+        await settled(self.log.create_consumer(name, shared=True, **queue_options(words)))
+
+    async def set_queue(self, name: str, *words: str) -> None:
+        await settled(self.log.set_consumer(name, **queue_options(words)))
+
+    async def pause(self, name: str) -> None:
+        await settled(self.log.pause_consumer(name))
+
+    async def resume(self, name: str) -> None:
+        await settled(self.log.resume_consumer(name))
+
+    async def queue(self, name: str) -> Words:
+        (c,) = [c for c in await settled(self.log.list_consumers()) if c.name == name]
+        return (c.jobs.waiting, c.jobs.open, c.jobs.parked, int(c.ordered), c.lease_ms, c.attempts,
+                c.time_limit_ms, ",".join(map(str, c.backoff_ms)) or "-", c.dead_letter or "-",
+                int(c.paused))
+
+    async def jobs(self, name: str) -> None:
+        for j in await settled(self.log.jobs(name)):
+            write_line("info", j.seq, j.state, j.attempts, j.time_us, j.worker.encode(),
+                       j.reason.encode(), j.due_us, j.leased_us)
+
+    async def retry(self, name: str, *seq: str) -> Words:
+        return [await settled(self.log.retry_jobs(name, *map(int, seq)))]
+
+    async def skip(self, name: str, seq: str) -> Words:
+        if seq == "parked":
+            return [await settled(self.log.skip_parked_jobs(name))]
+        await settled(self.log.skip_job(name, int(seq)))
+        return []
+
+
+class Commands(JobCommands):
     """Has a method for each command, which returns the words after `ok`."""
 
     def __init__(self, client, timeout_s):
@@ -252,32 +370,6 @@ class Commands:
         finally:
             if error := write_sent(self.sent):
                 self.error = error
-
-    def worker(self, name: str) -> None:
-        if hasattr(self, "jobs"):
-            self.jobs.close()
-        self.jobs = self.log.work(name)
-
-    def take(self, count: str, ms: str) -> None:
-        self.batch = self.jobs.poll_batch(int(count), int(ms) / 1000)
-        for job in self.batch or ():
-            write_line("job", job.seq, job.key, job.value, job.attempt,
-                       *extra_words(job, self.shows_extras))
-
-    def finish(self, *words: str) -> None:
-        try:
-            for index in released_of(words):
-                self.batch[index].release()
-            self.batch.done()
-        finally:
-            write_lost(self.batch)
-
-    def done(self, *items: str) -> None:
-        writes, options = append_of(items)
-        self.batch[0].done(*writes, **options)
-
-    def release(self, ms: str, *words: str) -> None:
-        (self.batch[0] if "one=1" in words else self.batch).release(delay=int(ms) / 1000)
 
     def extras(self) -> None:
         self.shows_extras = True
@@ -430,7 +522,8 @@ def main():
     for line in sys.stdin:
         name, *arguments = line.split()
         try:
-            write_line("ok", *getattr(commands, name.replace("-", "_"))(*arguments) or ())
+            command = getattr(commands, name.replace("-", "_"))
+            write_line("ok", *completed(command(*arguments)) or ())
         except replog.ReplogError as error:
             commands.error = error
             write_line("error", error.status, error.text)

@@ -17,7 +17,7 @@ async def take_one(reader: replog.aio.Reader) -> replog.aio.Reader:
     return reader
 
 
-class Commands:
+class Commands(driver.JobCommands):
     """Has a method for each command, which returns the words after `ok`."""
 
     reader: replog.aio.Reader
@@ -82,32 +82,6 @@ class Commands:
         finally:
             if error := driver.write_sent(self.sent):
                 self.error = error
-
-    async def worker(self, name: str) -> None:
-        if hasattr(self, "jobs"):
-            await self.jobs.close()
-        self.jobs = self.log.work(name)
-
-    async def take(self, count: str, ms: str) -> None:
-        self.batch = await self.jobs.poll_batch(int(count), int(ms) / 1000)
-        for job in self.batch or ():
-            write_line("job", job.seq, job.key, job.value, job.attempt,
-                       *driver.extra_words(job, self.shows_extras))
-
-    async def finish(self, *words: str) -> None:
-        try:
-            for index in driver.released_of(words):
-                await self.batch[index].release()
-            await self.batch.done()
-        finally:
-            driver.write_lost(self.batch)
-
-    async def done(self, *items: str) -> None:
-        writes, options = driver.append_of(items)
-        await self.batch[0].done(*writes, **options)
-
-    async def release(self, ms: str, *words: str) -> None:
-        await (self.batch[0] if "one=1" in words else self.batch).release(delay=int(ms) / 1000)
 
     async def extras(self) -> None:
         self.shows_extras = True

@@ -101,11 +101,11 @@ class Driver:
         equal(self.process.wait(TIMEOUT_S), 0, "exit status of the driver")
 
 
-def for_each_language(behaviour):
+def for_each_language(behaviour, kind=Driver):
     """Defines the tests. `behaviour` receives the Test, and a function that opens a client."""
     for language in LANGUAGES:
         def test(t, language=language):
-            behaviour(t, functools.partial(Driver, t, language))
+            behaviour(t, functools.partial(kind, t, language))
         test.__module__ = behaviour.__module__
         test.pytestmark = getattr(behaviour, "pytestmark", [])
         behaviour.__globals__[f"test_{behaviour.__name__}_in_{language}"] = test
