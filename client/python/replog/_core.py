@@ -183,8 +183,9 @@ class Core:
                               settings: Settings, timeout: float | None) -> Consumer:
         fields = {field: value for field, value in settings.fields(self).items()
                   if value and value != pb.Backoff()}
-        if fields.keys() - {"lease_ms", "attempts"}:
-            check_named(log, "a consumer with time_limit, backoff or dead_letter")
+        feature = "a consumer with time_limit, backoff or dead_letter"
+        if is_new := bool(fields.keys() - {"lease_ms", "attempts"}):
+            check_named(log, feature)
             shared = True
         if not shared and (ordered or fields):
             raise ReplogError("INVALID_ARGUMENT", "ordered, lease_ms and attempts are settings of "
@@ -192,8 +193,9 @@ class Core:
         request = pb.CreateConsumerRequest(log=log, consumer=message(
             pb.Consumer, name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes,
             shared=shared, ordered=ordered, **fields))
-        reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
-                                         self._limit_s(timeout), writes=True)
+        with _needs_0_6(feature) if is_new else contextlib.nullcontext():
+            reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
+                                             self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
 
     async def set_consumer(self, log: str, name: str, settings: Settings,
@@ -289,8 +291,9 @@ class Core:
 
     async def skip_parked_jobs(self, log: str, name: str, timeout: float | None) -> int:
         request = message(pb.SkipJobRequest, consumer=name, parked=True, log=log)
-        reply = await self._members.call("SkipJob", request, pb.SkipJobReply,
-                                         self._limit_s(timeout), writes=True)
+        with _needs_0_6("skip_parked_jobs"):
+            reply = await self._members.call("SkipJob", request, pb.SkipJobReply,
+                                             self._limit_s(timeout), writes=True)
         return int(reply.skipped)
 
     async def timers(self, log: str, page: bytes,
@@ -533,14 +536,15 @@ class Core:
 
 @contextlib.contextmanager
 def _needs_0_6(function: str) -> Iterator[None]:
-    """Explains the error of a member that lacks a method."""
+    """Explains the error of a member that lacks a method or a field."""
     try:
         yield
     except ReplogError as error:
-        if error.status != "UNIMPLEMENTED":
+        lacks_method = error.status == "UNIMPLEMENTED"
+        if not (lacks_method or error.cause == "unknown-field"):
             raise
         raise ReplogError(error.status, f"{function} needs version 0.6: upgrade all members",
-                          error.outcome, "old-members") from error
+                          error.outcome, "old-members" if lacks_method else error.cause) from error
 
 
 def _may_be_lost(append: Append) -> bool:
