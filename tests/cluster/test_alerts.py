@@ -78,10 +78,10 @@ def park_a_job(t, c, alerts):
     jobs = Jobs(logs, "").create(attempts=1)
     jobs.work(release=[jobs.one()])
     yield from alerts.fires("ReplogJobsParked", log_id=0, consumer=jobs.name)
-    for _ in range(16):
-        list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 1024)))
-        jobs.work(release=jobs.take(1024))
-    yield from repeating(lambda: jobs.work(release=jobs.take(1024)),
+    for _ in range(64):
+        list(logs.stream("Append", logs.stub.batch([(b"k", b"")] * 256)))
+        jobs.work(release=jobs.take())
+    yield from repeating(lambda: jobs.work(release=jobs.take()),
                          alerts.fires("ReplogJobsAtLimit", consumer=jobs.name))
 
 
