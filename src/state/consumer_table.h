@@ -55,7 +55,7 @@ void consumer_table_checkpoint(struct consumer_table *t,
 /* Adds a consumer from the store. Returns false if out of memory. */
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
 
-/* The form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h,
+/* Appends the form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h,
  * placed_seq (8) unless it is 0, and the policy if it is set. */
 void consumer_encode_stored(const struct consumer *consumer, struct buffer *out);
 /* Decodes a consumer and adds it. DATA_LOSS: the entry is malformed. */

@@ -89,7 +89,7 @@ struct job_details {
 bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, struct job_details *details,
                       uint64_t *next_seq);
 
-/* These also serve SkipJob. */
+/* Encodes and decodes the reply of RetryJobs, and also that of SkipJob. */
 void retry_jobs_encode_reply(struct buffer *out, uint64_t n_retried);
 bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried);
 

@@ -1,8 +1,8 @@
 /* job_choice.h: decides which job of a window a request gets.
  *
  * Each lane is served in the order of its seqs. Retries and first attempts take turns, so neither
- * holds up the other. Only for a request with a holder: the rules of enum job_lane apply, and a last
- * attempt is alone in its reply, so that the failure of a batch parks no job. */
+ * holds up the other. Only for a request with a holder: the rules of enum job_lane apply, and a
+ * last attempt is alone in its reply, so that the failure of a batch parks no job. */
 #ifndef CORE_REQUESTS_JOB_CHOICE_H
 #define CORE_REQUESTS_JOB_CHOICE_H
 

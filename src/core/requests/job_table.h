@@ -7,7 +7,7 @@
 
 #include "state/job_fetch.h"
 
-/* The lines in which jobs stand when nothing delays or blocks them. */
+/* The lines in which jobs wait when nothing delays or blocks them. */
 enum job_lane {
     LANE_FIRST,   /* it has not failed yet */
     LANE_RETRY,   /* it has */
@@ -23,7 +23,7 @@ enum job_set {
     SET_NEW,
     SET_LEASED,
     SET_RECORD,                          /* its record is in memory */
-    SET_READY,                           /* plus a lane: it stands there, with its record */
+    SET_READY,                           /* plus a lane: it is in that lane, with its record */
     SET_LACKING = SET_READY + JOB_LANES, /* plus a lane: without it */
     JOB_SETS = SET_LACKING + JOB_LANES
 };

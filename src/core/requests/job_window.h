@@ -34,7 +34,8 @@ struct job_window {
     uint64_t drain_ms;          /* from then on, any holder gets that job */
 };
 
-/* Fills a window that is zero, apart from the fields of its owner. job_leases_resume must follow. */
+/* Fills a window that is zero, apart from the fields of its owner. job_leases_resume must
+ * follow. */
 void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_holders *holders);
 /* Frees its memory, and makes it zero. */
 void job_window_clear(struct job_window *w);
@@ -63,7 +64,8 @@ struct job_record *job_window_take_record(struct job_window *w, struct job *job)
 
 /* Returns the open or parked job with that seq, or NULL. */
 struct job *job_window_find(const struct job_window *w, uint64_t seq);
-/* Returns true if the seq was skipped, or precedes the first new job without being open or parked. */
+/* Returns true if the seq was skipped, or precedes the first new job without being open or
+ * parked. */
 bool job_window_has_ended(struct job_window *w, uint64_t seq);
 /* Opens new jobs up to the first one that is ready, and returns it. The caller must lease it. NULL:
  * there is none, or the window is at a limit. */
