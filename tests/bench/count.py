@@ -26,6 +26,12 @@ def control(c: Cluster, *args: str) -> None:
         c.group.output("control", ["callgrind_control", *args, str(node.pid)], 60)
 
 
+def seal(c: Cluster, log: str) -> None:
+    """Writes the buffered records of a named log, so that each is counted with its own load."""
+    if log:
+        c.run("--timeout", 60000, "checkpoint")
+
+
 def counted(o: argparse.Namespace, build: str, directory: object, log: str) -> Figures:
     def prepare(c: Cluster) -> None:
         c.nodes_bin = directory
@@ -39,9 +45,11 @@ def counted(o: argparse.Namespace, build: str, directory: object, log: str) -> F
         for dump, (row, (inflight, batch, *rate)) in enumerate(LOADS.items(), 1):
             load = ("--inflight", inflight, "--batch", batch, "--warmup", 0, *rate)
             c.load(log, 3 * o.scale, *load)
+            seal(c, log)
             before = c.metrics(leader)["commit_seq"]
             control(c, "-i", "on")
             c.load(log, 8 * o.scale, *load)
+            seal(c, log)
             if c.wait_whole() != leader:
                 raise Failed("the leader has changed")
             control(c, "-i", "off")
