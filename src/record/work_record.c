@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 
-enum { HAS_DETAILS = 0x80, IS_EXCUSED = 1, IS_OVERDUE = 2 };
+enum { HAS_DETAILS = 0x80, IS_EXCUSED = 1, IS_OVERDUE = 2, INTERRUPTION = 4 };
 #define HAS_SKIPPED UINT32_C(0x80000000)
 
 void job_state_encode(const struct job_state *job, const struct job_texts *texts,
@@ -17,7 +17,8 @@ void job_state_encode(const struct job_state *job, const struct job_texts *texts
     buffer_u64(out, job->token);
     if (!has_details) return;
     buffer_u8(out, job->doubts);
-    buffer_u8(out, (uint8_t)(job->is_excused * IS_EXCUSED | job->is_overdue * IS_OVERDUE));
+    buffer_u8(out, (uint8_t)(job->is_excused * IS_EXCUSED | job->is_overdue * IS_OVERDUE |
+                             job->interruptions * INTERRUPTION));
     buffer_u32(out, job->lease_ms);
     buffer_u64(out, job->at_us);
     buffer_u8(out, (uint8_t)texts->worker.size_bytes);
@@ -32,6 +33,7 @@ static struct job_texts decode_details(struct cursor *c, struct job_state *job) 
     uint8_t flags = cursor_u8(c);
     job->is_excused = flags & IS_EXCUSED;
     job->is_overdue = flags & IS_OVERDUE;
+    job->interruptions = flags / INTERRUPTION;
     job->lease_ms = cursor_u32(c);
     job->at_us = cursor_u64(c);
     texts.worker.size_bytes = cursor_u8(c);
@@ -39,7 +41,7 @@ static struct job_texts decode_details(struct cursor *c, struct job_state *job) 
     texts.reason.size_bytes = cursor_u32(c);
     texts.reason.data = cursor_bytes(c, texts.reason.size_bytes);
     c->failed |= job->stage == JOB_ENDED || job->doubts > JOB_MAX_DOUBTS ||
-                 job->is_excused > job->doubts || flags > (IS_EXCUSED | IS_OVERDUE) ||
+                 job->is_excused > job->doubts || job->interruptions > JOB_MAX_INTERRUPTIONS ||
                  texts.worker.size_bytes > REPLOG_MAX_WORKER_BYTES ||
                  texts.reason.size_bytes > REPLOG_MAX_REASON_BYTES;
     return texts;

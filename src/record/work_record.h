@@ -11,8 +11,9 @@
  * From LEVEL_JOBS on, the highest bit of a field announces more:
  *
  *   n_parked  n_skipped (4) follows
- *   stage     details follow the job: doubts (1), is_excused + 2 * is_overdue (1), lease_ms (4),
- *             at_us (8), length of the worker (1), worker, length of the reason (4), reason
+ *   stage     details follow the job: doubts (1), is_excused + 2 * is_overdue + 4 * interruptions
+ *             (1), lease_ms (4), at_us (8), length of the worker (1), worker, length of the reason
+ *             (4), reason
  *
  * All integers are little-endian. */
 #ifndef RECORD_WORK_RECORD_H
@@ -29,7 +30,7 @@ enum job_stage {
     JOB_NEW = 5      /* only in a leader's memory: the record was read, and is not opened yet */
 };
 
-enum { JOB_MAX_DOUBTS = 3 };
+enum { JOB_MAX_DOUBTS = 3, JOB_MAX_INTERRUPTIONS = 20 };
 
 /* A record of the log, as a job. Pending and leased jobs are called open. */
 struct job_state {
@@ -46,6 +47,7 @@ struct job_state {
     uint8_t doubts;    /* leases that have passed without costing an attempt, since its release */
     bool is_excused;   /* the passed lease of `token` is one of them */
     bool is_overdue;   /* that lease has reached the time limit */
+    uint8_t interruptions; /* releases without a delay that have cost no attempt */
 };
 /* Further details: a valid name and UTF-8, within the limits of replog/limits.h. May be empty. */
 struct job_texts {

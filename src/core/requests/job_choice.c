@@ -7,7 +7,8 @@ static bool is_closed(const struct job_window *w) {
 }
 
 bool job_choice_bars(const struct job_window *w, const struct job_holder *holder, uint64_t now_ms) {
-    return is_closed(w) || (holder && (holder->n_lone || now_ms < holder->drain_ms));
+    return is_closed(w) ||
+           (holder && ((holder->n_lone && now_ms < holder->lone_ms) || now_ms < holder->drain_ms));
 }
 
 bool job_choice_has_suspects(const struct job_window *w) {
@@ -27,7 +28,9 @@ static bool is_single(const struct job_window *w, const struct job *job,
 
 static struct job *first_of(struct job_window *w, enum job_lane lane,
                             const struct job_taker *taker) {
-    struct job *job = job_table_first(&w->table, SET_READY + (unsigned)lane);
+    unsigned set = SET_READY + (unsigned)lane;
+    struct job *job = lane == LANE_RETRY ? job_window_next_in_round(w, &w->leased_retries, set)
+                                         : job_table_first(&w->table, set);
     return job && taker->n_taken && is_single(w, job, taker) ? NULL : job;
 }
 
@@ -59,6 +62,7 @@ static struct job *choose(struct job_window *w, const struct job_taker *taker, u
         if (!job) job = job_window_open(w);
     }
     w->is_turn_of_retries = job || !retry;
+    if (retry && !job) w->leased_retries.seq = retry->state.seq;
     return job ? job : retry;
 }
 

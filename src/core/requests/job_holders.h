@@ -13,6 +13,7 @@ struct job_holder {
     size_t n_leased, n_suspects, n_lone; /* its leases, and those of these lanes */
     uint64_t passed_ms;                  /* when one of them last passed */
     uint64_t drain_ms;                   /* it gets no usual jobs before this time */
+    uint64_t lone_ms;                    /* likewise, while it has a lone job */
     size_t name_bytes;
     uint8_t name[];
 };

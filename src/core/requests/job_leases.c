@@ -5,7 +5,8 @@
 enum {
     FIRST_DELAY_MS = 1000, /* or the lease, if that is shorter; it doubles with each attempt */
     MAX_DELAY_MS = 300000,
-    JITTER_PART = 4 /* jitter adds up to this part of a delay */
+    LONE_MS = 600000, /* a lone job gets company after this time: it may wait for another job */
+    JITTER_PART = 4   /* jitter adds up to this part of a delay */
 };
 
 static bool may_run_again(const struct job_window *w) {
@@ -38,8 +39,14 @@ static uint64_t overdue_ms(const struct job_window *w, const struct job *job) {
     return end_ms > 0 ? (uint64_t)end_ms : 1;
 }
 
+static void keep_alone(const struct job *job) {
+    if (job->holder && job_lane_of(job) == LANE_LONE && job->begun_ms > -LONE_MS)
+        job->holder->lone_ms = (uint64_t)(job->begun_ms + LONE_MS);
+}
+
 static void renew(struct job_window *w, struct job *job, uint64_t now_ms) {
     job->renewed_ms = now_ms;
+    if (job->state.stage == JOB_LEASED) keep_alone(job);
     job->state.lease_ms = (uint32_t)max_u64(job->state.lease_ms, job_leases_duration_ms(w));
     job_table_set_timer(&w->table, job, min_u64(now_ms + job->state.lease_ms, overdue_ms(w, job)));
 }
@@ -91,6 +98,7 @@ static void set_leased(struct job_window *w, struct job *job, struct job_holder 
     job->state.is_excused = job->state.is_overdue = job->lacks_space = false;
     job_holder_assign(&job->holder, holder);
     job_count_lease(job, 1);
+    keep_alone(job);
     job_window_save(w, job);
 }
 
@@ -134,19 +142,24 @@ static enum job_stage stage_after_failure(const struct job_window *w, const stru
 
 static void return_free(struct job_window *w, struct job *job, uint64_t delay_ms,
                         struct job_time now) {
-    job_count_lease(job, -1);
     job->state.attempts--;
     job->state.token = 0;
     set_stage(w, job, JOB_PENDING, delay_ms, now);
 }
 
 void job_lease_give_back(struct job_window *w, struct job *job) {
+    job_count_lease(job, -1);
     return_free(w, job, 0, (struct job_time){0});
 }
 
 static void release(struct job_window *w, struct job *job, const struct work_lease *lease,
                     struct job_time now) {
-    if (lease->is_interrupted && may_run_again(w)) {
+    job_count_lease(job, -1);
+    job->state.doubts = 0; /* its worker has survived it */
+    /* A job whose own failure makes its program stop would otherwise come first for ever. */
+    bool is_endless = !lease->delay_ms && job->state.interruptions == JOB_MAX_INTERRUPTIONS;
+    if (lease->is_interrupted && may_run_again(w) && !is_endless) {
+        if (!lease->delay_ms) job->state.interruptions++;
         return_free(w, job, lease->delay_ms, now);
         return;
     }
@@ -159,8 +172,7 @@ static void release(struct job_window *w, struct job *job, const struct work_lea
         return_free(w, job, delay_ms, now);
         return;
     }
-    job_count_lease(job, -1);
-    job->state.token = job->state.doubts = 0;
+    job->state.token = 0;
     set_stage(w, job, lease->no_retry ? JOB_PARKED : stage_after_failure(w, job), delay_ms, now);
 }
 
@@ -224,6 +236,14 @@ static void confirm(struct job_window *w, struct job *job, struct job_holder *ho
     renew(w, job, now_ms);
 }
 
+/* Libraries of version 0.5 send `done` for a job that the program has abandoned as lost. */
+static void revoke_lease(struct job_window *w, struct job *job) {
+    if (job->state.stage == JOB_LEASED) return;
+    job->state.token = 0;
+    job->state.is_excused = job->state.is_overdue = false;
+    job_window_save(w, job);
+}
+
 void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_holder *holder,
                    struct job_time now) {
     struct job *job = job_lease_find(w, lease->seq, lease->token);
@@ -231,6 +251,7 @@ void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_ho
     if (!job || (needs_time && (job->state.is_overdue || now.ms >= overdue_ms(w, job)))) {
         lease->is_lost = true;
         lease->has_ended = job_window_has_ended(w, lease->seq);
+        if (job && !holder && lease->use == LEASE_RENEW) revoke_lease(w, job);
         return;
     }
     if (job->state.stage != JOB_LEASED && lease->use != LEASE_DONE) revive(w, job, holder, now);

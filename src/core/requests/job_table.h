@@ -12,7 +12,7 @@ enum job_lane {
     LANE_FIRST,   /* it has not failed yet */
     LANE_RETRY,   /* it has */
     LANE_SUSPECT, /* workers have died with it twice: a holder gets one such job at a time */
-    LANE_LONE,    /* three times: its holder gets no other job */
+    LANE_LONE,    /* three times: its holder gets no other job for some minutes */
     LANE_DEAD,    /* it is parked, and would move to a dead-letter log */
     JOB_LANES
 };

@@ -18,7 +18,7 @@ static bool is_at_limit(const struct job_window *w) {
     size_t n_open = job_window_count(w, SET_OPEN), n_parked = job_window_count(w, SET_PARKED);
     return n_parked >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
            n_open + n_parked >= scaled(w, REPLOG_MAX_CONSUMER_JOBS) ||
-           (n_open >= w->max_open && *w->all_jobs >= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
+           (n_open + n_parked >= w->max_open && *w->all_jobs >= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
 }
 
 /* ---- The state of a job */
@@ -65,6 +65,14 @@ void job_window_save(struct job_window *w, struct job *job) {
     if (job->reason) texts.reason = slice_of_text(job->reason);
     job_window_place(w, job);
     job_state_encode(&job->state, w->writes_details ? &texts : NULL, &w->changes);
+}
+
+struct job *job_window_next_in_round(struct job_window *w, struct job_round *round, unsigned set) {
+    if (job_window_count(w, set) == 0) return NULL;
+    struct job *job = job_table_after(&w->table, set, round->seq);
+    if (job && job->state.seq < round->end_seq) return job;
+    *round = (struct job_round){.end_seq = w->fetch_seq};
+    return job_table_first(&w->table, set);
 }
 
 /* ---- Records */
@@ -128,7 +136,11 @@ void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fe
     do w->listed_lane = (w->listed_lane + 1) % JOB_LANES;
     while (!(lanes >> w->listed_lane & 1));
     f->unreadable_seq = w->unreadable_seq[w->listed_lane];
-    list_after(w, f->unreadable_seq, f);
+    const struct job *next =
+        w->listed_lane == LANE_RETRY && !f->unreadable_seq
+            ? job_window_next_in_round(w, &w->fetched_retries, SET_LACKING + LANE_RETRY)
+            : NULL;
+    list_after(w, next ? next->state.seq - 1 : f->unreadable_seq, f);
     if (f->n_seqs == 0) list_after(w, 0, f);
     if (w->consumer.is_ordered && w->listed_lane == LANE_FIRST && !f->unreadable_seq &&
         w->record_bytes < BLOCKED_BYTES)
@@ -163,6 +175,8 @@ void job_window_fetched(struct job_window *w, struct job_fetch *f) {
         f->records = r->next;
         r->next = NULL;
         struct job *job;
+        if (r->record.seq < f->from_seq && w->listed_lane == LANE_RETRY)
+            w->fetched_retries.seq = r->record.seq;
         if (r->record.seq >= f->from_seq)
             add_new(w, r);
         else if ((job = job_window_find(w, r->record.seq)) && !job->due_ms && !job->record)

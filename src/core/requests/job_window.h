@@ -9,6 +9,12 @@
 #include "core/requests/job_holders.h"
 #include "core/requests/job_table.h"
 
+/* One pass over the jobs before end_seq, which has served those up to `seq`. Retries are served in
+ * rounds, because the oldest ones could otherwise return again and again before all others. */
+struct job_round {
+    uint64_t seq, end_seq;
+};
+
 struct job_window {
     /* Set by its owner */
     struct consumer consumer; /* with the present settings */
@@ -24,12 +30,14 @@ struct job_window {
     uint64_t passed, counted_seq;       /* as in struct job_tally */
     unsigned listed_lane;               /* of the last fetch with `seqs` */
     uint64_t unreadable_seq[JOB_LANES]; /* as in the last such fetch of each lane */
-    size_t record_bytes, new_bytes;     /* of all its records, and of those of new jobs */
-    struct buffer changes;              /* encoded jobs */
-    struct job_tally written;           /* of the last WORK record */
+    struct job_round fetched_retries;
+    size_t record_bytes, new_bytes; /* of all its records, and of those of new jobs */
+    struct buffer changes;          /* encoded jobs */
+    struct job_tally written;       /* of the last WORK record */
 
     /* For job_choice.c */
     bool is_turn_of_retries;
+    struct job_round leased_retries;
     struct job_holder *drained; /* makes room for a job of LANE_LONE; NULL: none */
     uint64_t drain_ms;          /* from then on, any holder gets that job */
 };
@@ -70,6 +78,8 @@ bool job_window_has_ended(struct job_window *w, uint64_t seq);
 /* Opens new jobs up to the first one that is ready, and returns it. The caller must lease it. NULL:
  * there is none, or the window is at a limit. */
 struct job *job_window_open(struct job_window *w);
+/* Returns the job of a set whose turn it is, or NULL. Begins another round if necessary. */
+struct job *job_window_next_in_round(struct job_window *w, struct job_round *round, unsigned set);
 /* Returns the lane that a job has whenever it is pending. */
 enum job_lane job_lane_of(const struct job *job);
 /* Counts a lease for its holder: `n` is 1 at its beginning, and -1 at its end. */
