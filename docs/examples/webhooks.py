@@ -29,7 +29,8 @@ def deliver(job: Job) -> None:
     with closing(CONNECTIONS[url.scheme](url.netloc, timeout=10)) as connection:
         connection.request("POST", (url.path or "/") + (url.query and f"?{url.query}"), job.value, {
             "Content-Type": "application/json",
-            "Idempotency-Key": job.id,  # the same in each attempt: the receiver can drop duplicates
+            # The receiver can drop duplicates, also those of a dead letter that was sent back.
+            "Idempotency-Key": (job.header("replog-dead-id") or b"").decode() or job.id,
             "X-Trace-Id": trace_id,
         })
         reply = connection.getresponse()

@@ -46,6 +46,10 @@ def test_a_dead_letter_has_the_record_and_its_origin(t):
                  for name, value in origin.items()]
         equal((list(letter.headers), letter.ttl_ms, letter.offset),
               (r.headers[:2] + added, 0, offset), "the headers, TTL and offset")
+    append(jobs, headers=letters[1].headers)
+    jobs.fail(1)
+    equal([h.value.decode() for h in dead_letters(jobs)[-1].headers if h.name == "replog-dead-id"],
+          [f"{records[1].seq}-{records[1].time_us}"], "the id after a second move")
     c.cli("verify").ok()
 
 
@@ -73,6 +77,7 @@ def test_a_job_stays_parked_while_it_cannot_move(t):
     jobs.logs("DeleteLog", log="dead", force=True)
     jobs.fail(3)
     equal((jobs.add(1), (0, 1, 3)), (seqs([jobs.one()]), jobs.counts()), "without the log")
+    wait(lambda: "dead_letter_log_missing" in c[1].log(), 20, "the warning of the log")
     jobs.logs.create("dead")
     equal(origins(dead_letters(jobs, (0, 1, 2))), [fits], "the dead letters")
     wait(lambda: "dead_letter_too_large" in c[1].log(), 20, "the warning")

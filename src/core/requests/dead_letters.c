@@ -30,21 +30,25 @@ static void add_number(struct headers *h, const char *name, uint64_t number) {
     add_text(h, name, slice_of_text(text));
 }
 
-/* Replaces the origin of an earlier move, so that a job that is sent back again does not grow. */
+/* Replaces the origin of an earlier move, so that a job that is sent back again does not grow. Its
+ * first id stays, as its idempotency key. */
 static struct headers headers_of(const struct job_queue *q, const struct job *job) {
     const struct job_record *r = job->record;
     struct headers h = {0};
     struct record_header old;
     char id[48];
-    for (struct slice rest = r->extras.headers; extras_next_header(&rest, &old);)
+    (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, job->state.seq, r->time_us);
+    struct slice first_id = slice_of_text(id);
+    for (struct slice rest = r->extras.headers; extras_next_header(&rest, &old);) {
+        if (slice_compare(old.name, slice_of_text(PREFIX "id")) == 0) first_id = old.value;
         if (old.name.size_bytes < strlen(PREFIX) ||
             memcmp(old.name.data, PREFIX, strlen(PREFIX)) != 0)
             add(&h, &old);
-    (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, job->state.seq, r->time_us);
+    }
     add_text(&h, PREFIX "log", slice_of_text(q->log_name));
     add_text(&h, PREFIX "consumer", slice_of_text(q->name));
     add_number(&h, PREFIX "seq", job->state.seq);
-    add_text(&h, PREFIX "id", slice_of_text(id));
+    add_text(&h, PREFIX "id", first_id);
     add_number(&h, PREFIX "attempts", job->state.attempts);
     add_text(&h, PREFIX "reason", slice_of_text(job->reason ? job->reason : ""));
     CHECK_MEMORY(!h.bytes.failed);

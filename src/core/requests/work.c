@@ -260,6 +260,18 @@ static void expire(struct core *c, struct job_queue *q, struct core_effects *fx)
     }
 }
 
+static void log_parked(struct core *c, const struct job_queue *q) {
+    const char *dead_letter = q->window.consumer.policy.dead_letter;
+    log_problem(c->options.log, LOG_WARN, "job_parked", log_text("log", q->log_name),
+                log_text("consumer", q->name),
+                log_u64("parked", job_window_count(&q->window, SET_PARKED)),
+                log_text("dead_letter", dead_letter));
+    if (dead_letter[0] && !log_table_find(c->catalog.table, slice_of_text(dead_letter)))
+        log_problem(c->options.log, LOG_WARN, "dead_letter_log_missing",
+                    log_text("log", q->log_name), log_text("consumer", q->name),
+                    log_text("dead_letter", dead_letter));
+}
+
 /* Applies the timers and the new requests of a queue to its window. */
 static void apply_all(struct core *c, struct job_queue *q, struct core_effects *fx) {
     struct work_wait *w;
@@ -276,11 +288,7 @@ static void apply_all(struct core *c, struct job_queue *q, struct core_effects *
         if (!w->is_applied && !w->obstacle) apply(c, q, w, fx);
         q->last_wait = &w->next;
     }
-    if (job_window_count(&q->window, SET_PARKED) > n_parked)
-        log_problem(c->options.log, LOG_WARN, "job_parked", log_text("log", q->log_name),
-                    log_text("consumer", q->name),
-                    log_u64("parked", job_window_count(&q->window, SET_PARKED)),
-                    log_text("dead_letter", q->window.consumer.policy.dead_letter));
+    if (job_window_count(&q->window, SET_PARKED) > n_parked) log_parked(c, q);
     dead_letters_move(c, q, fx);
     job_choice_review(&q->window);
 }
