@@ -51,16 +51,18 @@ def replog(source: pathlib.Path = ROOT, *targets: str) -> pathlib.Path:
 
 
 def last_release() -> pathlib.Path:
-    """Returns a directory with its replogd."""
+    """Returns a directory with its replogd and bench-workers."""
     commit = re.findall(r"\b[0-9a-f]{40}\b", (ROOT / "tests/releases/releases.txt").read_text())[-1]
 
     def fill(directory: pathlib.Path) -> None:
         step("git", "clone", "-q", "--no-checkout", ROOT, source := directory / "source")
         step("git", "checkout", "-q", commit, cwd=source)
-        shutil.copy(replog(source, "replogd") / "replogd", directory)
+        build = replog(source, "replogd", "bench-workers").parent
+        for program in ("bin/replogd", "tests/bench-workers"):
+            shutil.copy(build / program, directory)
         shutil.rmtree(source)
 
-    return cached(CACHE, [], fill, f"bench-release-{commit[:7]}")
+    return cached(CACHE, [], fill, f"bench-programs-{commit[:7]}")
 
 
 @functools.cache
@@ -137,7 +139,7 @@ def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
              ("kafka", "libraries"): kafka_classes,
              ("jetstream",): lambda: (go_program("nats"), nats_tool()),
              ("etcd", "links"): lambda: go_program("etcd"),
-             ("instructions",): last_release}
+             ("instructions", "empty-jobs"): last_release}
     for prefixes, build in needs.items():
         if any(name.startswith(prefixes) for name in groups):
             build()

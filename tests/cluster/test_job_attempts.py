@@ -38,20 +38,28 @@ def test_a_passed_lease_finishes_its_parked_job_after_a_failover(t):
 
 
 def test_only_done_works_after_the_time_limit(t):
-    jobs = new_queue(t.cluster(1), time_limit_ms=200)
+    jobs = new_queue(t.cluster(1), time_limit_ms=200, backoff={"delays_ms": [HOUR_MS]})
     (seq,), job = jobs.add(1), jobs.one()
-    wait(lambda: jobs.work(renew=[job]).lost, 20, "renewals end")
+    jobs.await_expiry()
     equal((jobs.listed(), jobs.details()[0].reason),
           ([(seq, "PENDING", 1)], "the time limit has passed"), "the job")
-    equal(lost(jobs.work(release=[job])), [(seq, False)], "a release")
+    for use in ("renew", "release"):
+        equal(lost(jobs.named("host:1").work(**{use: [job]})), [(seq, False)], use)
     equal((lost(jobs.work(done=[job])), jobs.listed()), ([], []), "its end")
+    (seq,), job = jobs.add(1), jobs.one()
+    wait(lambda: jobs.work(renew=[job]).lost, 20, "renewals end")
+    equal(lost(jobs.work(done=[job])), [(seq, False)], "a job that an unnamed worker has abandoned")
 
 
-def test_an_interruption_is_free_unless_there_is_one_attempt(t):
+def test_twenty_interruptions_are_free_unless_there_is_one_attempt(t):
     jobs = new_queue(t.cluster(1), attempts=2)
     (seq,) = jobs.add(1)
-    jobs.fail(3, interrupted=True)
+    jobs.fail(20, interrupted=True)
     equal(jobs.listed(), [(seq, "PENDING", 0)], "the job")
+    jobs.fail(1, interrupted=True)
+    equal(jobs.listed(), [(seq, "PENDING", 1)], "after one more")
+    jobs("SkipJob", seq=seq)
+    (seq,) = jobs.add(1)
     jobs.set(attempts=1)
     jobs.fail(1, interrupted=True)
     equal(jobs.listed(), [(seq, "PARKED", 1)], "a job that may have run")

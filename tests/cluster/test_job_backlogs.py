@@ -61,5 +61,5 @@ def test_due_retries_and_new_jobs_do_not_starve_each_other(t):
     for _ in range(100):
         jobs.release(batch := next(jobs.batches(10)))
         leased += seqs(batch)
-    n_new, n_old = len(set(leased) & set(new)), sum(seq <= old[-1] for seq in leased)
+    n_new, n_old = len(set(leased) & set(new)), len(set(leased) & set(old))
     check(min(n_new, n_old) > len(leased) // 10, f"{n_new} new jobs, and {n_old} retries")

@@ -1,6 +1,7 @@
 """A process with several workers, for torture/workers.py. Arguments: ENDPOINTS LOG NAME
 
-The result of a job is a record in the log "results", with its key and its value."""
+The result of a job is a record in the log "results", with its key and its value. A bad job fails
+for good, with its value as the reason."""
 
 import logging
 import random
@@ -20,6 +21,8 @@ def work(client, worker):
             try:
                 if random.random() < 0.001:
                     job.release()
+                elif job.value.endswith(b"bad"):
+                    job.fail(job.value.decode(), retry=False)
                 else:
                     job.done(replog.put(job.key, job.value), log=results)
             except replog.LeaseLost:

@@ -1,5 +1,6 @@
 """The faults of kill_loop.py, while workers are killed, stopped and paused, too. Each job must have
 exactly one result, and those of an ordered consumer must be in the order of their keys' jobs.
+That consumer's settings keep changing, and its bad jobs have a dead letter as their result.
 """
 import concurrent.futures
 import os
@@ -20,6 +21,7 @@ LEASE_MS, BATCH, KEYS = 1000, 100, 200
 # log: whether its consumer is ordered. "" is the default log.
 LOGS = {"": False, "ordered": True}
 STEP = 1000  # results between two rounds of faults, which bounds the number of rounds
+BAD_EVERY = 23  # jobs of the ordered log
 PROCESSES = 2  # for each log
 # A test has a minimum for each of these counts. The first two are those of members.
 FAULTS = ("kills", "pauses", "workers killed", "workers paused")
@@ -33,14 +35,16 @@ class Workers(kill_loop.KillLoop):
         self.min_faults, self.n_produced = min_faults, 0
         self.output = os.path.join(t.dir, "workers.out")
         self.counts.update(dict.fromkeys(
-            ("results", "workers killed", "workers stopped", "workers paused", "leases lost"), 0))
+            ("results", "workers killed", "workers stopped", "workers paused", "leases lost",
+             "settings", "dead letters"), 0))
 
     def connect(self):
         return self.lib.Client(self.cluster.endpoints, timeout=PATIENCE_S)
 
     def jobs_of(self, name):
         """Returns the keys and values of the jobs of a log."""
-        return [(f"{name}/{i % KEYS}".encode(), f"{name} {i}".encode())
+        return [(f"{name}/{i % KEYS}".encode(),
+                 f"{name} {i}{' bad' * (LOGS[name] and i % BAD_EVERY == 0)}".encode())
                 for i in range(self.n_jobs // len(LOGS))]
 
     def fewest_faults(self):
@@ -89,6 +93,20 @@ class Workers(kill_loop.KillLoop):
                 process.kill()
                 process.wait()
 
+    def configure(self, rng):
+        with self.connect() as client:
+            log = client.log("ordered")
+            while self.is_running:
+                log.set_consumer("w", attempts=rng.randrange(1000, 2000),
+                                 lease_ms=rng.randint(LEASE_MS // 2, LEASE_MS),
+                                 time_limit=rng.choice((2, 60)), backoff=[rng.uniform(0.01, 0.5)],
+                                 dead_letter=rng.choice(("", "results", "results")))
+                log.pause_consumer("w")
+                time.sleep(rng.uniform(0, 0.1))
+                log.resume_consumer("w")
+                self.counts["settings"] += 1
+                time.sleep(rng.uniform(0.2, 1))
+
     def truncate(self):
         """The consumers must protect their jobs."""
         status = self.cluster.status(call_ms=500)
@@ -104,7 +122,11 @@ class Workers(kill_loop.KillLoop):
         return self.counts["results"]
 
     def compare(self, client):
-        results = [(r.key, r.value) for r in client.log("results").read(1)]
+        records = list(client.log("results").read(1))
+        results = [(r.key, r.value) for r in records]
+        dead = [(r.value, dict(r.headers)["replog-dead-reason"]) for r in records if r.headers]
+        equal(dead, [(v, v) for _, v in results if v.endswith(b"bad")], "the dead letters")
+        self.counts["dead letters"] = len(dead)
         for name, is_ordered in LOGS.items():
             got = [r for r in results if r[0].startswith(f"{name}/".encode())]
             order = (lambda job: job[0]) if is_ordered else None
@@ -117,7 +139,7 @@ class Workers(kill_loop.KillLoop):
     def run(self):
         self.start(self.cluster.nodes)
         self.cluster.ready()
-        with self.connect() as client, concurrent.futures.ThreadPoolExecutor(2) as pool:
+        with self.connect() as client, concurrent.futures.ThreadPoolExecutor(3) as pool:
             for name in ("ordered", "results"):
                 client.create_log(name, no_kv=True)
             for name, is_ordered in LOGS.items():
@@ -125,12 +147,14 @@ class Workers(kill_loop.KillLoop):
                 end = log.append(self.lib.put("", "")).last_seq  # the record of `ready` is no job
                 log.create_consumer("w", next_seq=end + 1, shared=True, ordered=is_ordered,
                                     lease_ms=LEASE_MS, attempts=1000)
+            client.log("ordered").set_consumer("w", dead_letter="results")  # needs all members
             loads = [pool.submit(load, random.Random(self.rng.random()))
-                     for load in (self.produce, self.disturb)]
+                     for load in (self.produce, self.disturb, self.configure)]
             try:
                 while (n := self.count_results(client)) < self.n_jobs and not loads[1].done():
-                    if loads[0].done():
-                        loads[0].result()
+                    for load in loads:
+                        if load.done():
+                            load.result()
                     self.faults(3)
                     is_paced = self.fewest_faults() < self.min_faults
                     goal = min(n + STEP, self.n_produced if is_paced else self.n_jobs)
