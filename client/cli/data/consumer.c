@@ -28,8 +28,8 @@ const char help_consumer[] =
     "\n"
     "A consumer is a named position in the log. 'replog read --consumer NAME' continues there.\n"
     "The records of a shared consumer are jobs instead, which 'replog work NAME' runs.\n"
-    "set, pause and resume need a named log. So do --time-limit, --backoff and --dead-letter,\n"
-    "which imply --shared.\n"
+    "set, pause and resume need a named log. So do --time-limit, --backoff and --dead-letter.\n"
+    "These three, --attempts and --lease-ms imply --shared.\n"
     "\n"
     "  create  begins at the first record of the log. An existing consumer is left as it is\n"
     "  set     changes the given settings of a shared consumer. All jobs keep their state\n"
@@ -353,10 +353,9 @@ static int complete_options(enum verb verb, bool is_parked, struct whole_consume
     if (verb == PAUSE || verb == RESUME)
         whole->policy = (struct job_policy){.changed = SETTING_PAUSED, .is_paused = verb == PAUSE};
     if (verb != CREATE) return CLI_DONE;
-    if (given & (SETTING_TIME_LIMIT | SETTING_BACKOFF | SETTING_DEAD_LETTER))
-        c->base.hold = c->sharing.shared = true;
-    if ((given || c->sharing.ordered) && !c->sharing.shared)
-        return cli_usage("consumer", "--ordered, --lease-ms and --attempts need --shared");
+    if (given) c->base.hold = c->sharing.shared = true;
+    if (c->sharing.ordered && !c->sharing.shared)
+        return cli_usage("consumer", "--ordered is for jobs, which need --shared");
     if (c->sharing.shared && c->base.hold_limit_bytes)
         return cli_usage("consumer", "a shared consumer keeps all its jobs: omit --hold-limit");
     return CLI_DONE;
