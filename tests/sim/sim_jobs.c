@@ -191,8 +191,8 @@ static bool help(struct sim_tenant *t, const struct sim_queue *q) {
     return true;
 }
 
-/* Finishes the jobs of the worker, and takes new ones. Delayed, blocked and parked jobs get help only
- * after that, so they must not hold up the others. */
+/* Finishes the jobs of the worker, and takes new ones. Delayed, blocked and parked jobs get help
+ * only after that, so they must not hold up the others. */
 static void work_on(struct sim_worker *w, const struct sim_queue *q, bool is_urgent) {
     struct sim_tenant *t = w->tenant;
     bool must_get = w->n_leases == 0 && sim_oracle_has_ready_job(t->sim, w->log);

@@ -351,6 +351,7 @@ static struct oracle_job decode_job(struct oracle *o, struct cursor *c) {
     uint8_t flags = cursor_u8(c);
     job.is_excused = flags & 1;
     job.is_overdue = flags & 2;
+    job.interruptions = flags >> 2;
     job.lease_ms = cursor_u32(c);
     job.at_us = cursor_u64(c);
     job.worker = decode_text(o, c, cursor_u8(c));

@@ -29,7 +29,7 @@ struct oracle_job {
     bool is_excused, has_details;
     /* As stored; zeros without details */
     bool is_overdue;
-    uint8_t doubts;
+    uint8_t doubts, interruptions;
     uint32_t lease_ms;
     uint64_t at_us;
     const char *worker, *reason;
@@ -65,7 +65,7 @@ enum oracle_end {
     END_DONE,
     END_RESULTS,
     END_RETURNED, /* it was released, or not used */
-    END_REVOKED   /* its parked job was retried, or has become a dead letter */
+    END_REVOKED   /* by a retry, a dead letter, or the refused renewal of an unnamed worker */
 };
 
 struct oracle_release {

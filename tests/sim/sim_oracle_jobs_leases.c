@@ -5,7 +5,13 @@
 
 #include "sim_oracle_jobs_impl.h"
 
-enum { FIRST_DELAY_MS = 1000, MOST_DELAY_MS = 300000, DRAIN_MS = 30000 };
+enum {
+    FIRST_DELAY_MS = 1000,
+    MOST_DELAY_MS = 300000,
+    DRAIN_MS = 30000,
+    LONE_MS = 600000,
+    FREE_INTERRUPTIONS = 20
+};
 
 #define FAIL(rule, ...) oracle_fail_job(o, rule, job->seq, __VA_ARGS__)
 
@@ -89,7 +95,8 @@ static void check_company(const struct oracle *o, const struct oracle_queue *q,
     for (size_t i = q->first_unfinished; i < q->n_opened; i++) {
         const struct oracle_job *other = &q->jobs[i];
         if (other->stage != STAGE_LEASED || other->worker != job->worker) continue;
-        if (other->doubts == LONE_DOUBTS ||
+        if ((other->doubts == LONE_DOUBTS &&
+             !oracle_may_be_overdue(o, lease_of(o, other), LONE_MS)) ||
             (job->doubts == SUSPECT_DOUBTS && other->doubts == SUSPECT_DOUBTS) ||
             (job->doubts == LONE_DOUBTS && sim_age_ms(o->sim, q->id) < DRAIN_MS))
             FAIL("[job-company]", "with %u doubts joins job %" PRIu64 " with %u at worker %s",
@@ -198,7 +205,7 @@ static bool is_failure(const struct oracle_queue *q, const struct oracle_job *jo
 
 static bool is_given_back(const struct oracle *o, const struct oracle_job *job,
                           const struct oracle_job *next, uint32_t delay_ms) {
-    return is_free(job, next) && next->doubts == job->doubts && next->reason == job->reason &&
+    return is_free(job, next) && next->reason == job->reason &&
            has_delay(o, next, (struct delay){delay_ms, delay_ms});
 }
 
@@ -207,13 +214,16 @@ static bool fits(struct oracle *o, const struct oracle_lease *l, const struct or
     const struct oracle_queue *q = l->queue;
     const struct delay chosen = {r->delay_ms, r->delay_ms};
     bool may_run_again = q->sharing.attempts > 1;
-    if (r->delay_ms && !next->has_details) return false;
-    if (r->is_interrupted && may_run_again) return is_given_back(o, job, next, r->delay_ms);
+    if (next->doubts || (r->delay_ms && !next->has_details)) return false;
+    if (r->is_interrupted && may_run_again &&
+        (r->delay_ms || job->interruptions < FREE_INTERRUPTIONS))
+        return is_given_back(o, job, next, r->delay_ms) &&
+               next->interruptions == job->interruptions + (next->has_details && !r->delay_ms);
     if (next->has_details && !r->is_interrupted && next->reason != r->reason) return false;
     if (is_free(job, next)) /* full disks may have refused its results */
         return l->has_results && may_run_again && !r->no_retry &&
                has_delay(o, next, r->delay_ms ? chosen : usual_delay(q, next->attempts));
-    return is_failure(q, job, next, r->no_retry) && !next->doubts &&
+    return is_failure(q, job, next, r->no_retry) &&
            has_delay(o, next, r->delay_ms ? chosen : usual_delay(q, next->attempts));
 }
 
@@ -224,7 +234,8 @@ static void release(struct oracle *o, const struct oracle_job *job, const struct
         l->fits_release = true;
         sim_counters(o->sim)->delayed_jobs += r->delay_ms > 0;
     }
-    l->fits_unused = is_given_back(o, job, next, 0);
+    l->fits_unused = is_given_back(o, job, next, 0) && next->doubts == job->doubts &&
+                     next->interruptions == job->interruptions;
     oracle_end_lease(o, job, END_RETURNED);
 }
 
@@ -309,13 +320,25 @@ static bool is_restated(const struct oracle_job *job, const struct oracle_job *n
            next->attempts == job->attempts && next->lease_ms > job->lease_ms;
 }
 
+/* Returns true if a worker without a name loses its token by a renewal after the time limit. */
+static bool is_revoked(const struct oracle *o, const struct oracle_job *job,
+                       const struct oracle_job *next) {
+    if (!job->token || next->token || next->stage != job->stage ||
+        next->attempts != job->attempts || next->at_us != job->at_us)
+        return false;
+    const struct oracle_lease *l = lease_of(o, job);
+    return l->end && !l->worker && l->n_asked[LEASE_RENEW] &&
+           (job->is_overdue || oracle_may_be_overdue(o, l, l->queue->policy.time_limit_ms));
+}
+
 void oracle_check_change(struct oracle *o, const struct oracle_queue *q,
                          const struct oracle_job *job, struct oracle_job *next) {
     if (next->stage == STAGE_ENDED) {
         if (!job->token && !oracle_was_asked(o, q, job, true))
             FAIL("[job-done]", "ends without a lease, and nobody has skipped it");
         oracle_end_lease(o, job, END_DONE);
-    } else if (is_restated(job, next)) {
+    } else if (is_restated(job, next) || is_revoked(o, job, next)) {
+        if (!next->token) oracle_end_lease(o, job, END_REVOKED);
         next->timed_seq = job->timed_seq;
         next->due_us = job->due_us;
     } else if (job->stage == STAGE_LEASED) {

@@ -100,6 +100,7 @@ static bool may_be_lost(const struct oracle *o, const struct sim_work *work,
                         const struct oracle_lease *l, enum lease_use use) {
     const struct oracle_queue *q = l->queue;
     if (l->ended_seq || q->ended_seq != UINT64_MAX) return true;
+    if (use == LEASE_RENEW && !work->worker[0]) return false; /* that refusal ends the lease */
     if (use == LEASE_DONE || use == LEASE_UNUSED || !l->stopped_seq) return false;
     return l->overdue_seq ||
            q->managed_seq > (work->is_of_library ? l->token : work->before.floor) ||
