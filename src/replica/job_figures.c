@@ -99,8 +99,9 @@ void job_figures_complete(struct job_figures *f) {
     }
     bool is_cluster_full = f->jobs.open + f->jobs.parked >= REPLOG_MAX_CLUSTER_JOBS;
     for (struct consumer_figures *c = f->consumers; c < f->consumers + f->n; c++) {
-        bool is_full = c->jobs.open + c->jobs.parked >= REPLOG_MAX_CONSUMER_JOBS ||
-                       (is_cluster_full && c->jobs.open >= REPLOG_MAX_OPEN_JOBS);
+        uint64_t n = c->jobs.open + c->jobs.parked;
+        bool is_full =
+            n >= REPLOG_MAX_CONSUMER_JOBS || (is_cluster_full && n >= REPLOG_MAX_OPEN_JOBS);
         c->is_at_limit = c->jobs.parked >= REPLOG_MAX_PARKED_JOBS || (is_full && c->jobs.waiting);
     }
     qsort(f->consumers, f->n, sizeof *f->consumers, compare_urgency);

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "core/requests/job_choice.h"
 
-enum { STAGE_QUEUES = 6, STAGE_SEQS = 600 };
+enum { STAGE_QUEUES = 7, STAGE_SEQS = 1600 };
 
 struct queue {
     struct job_window w;

@@ -141,6 +141,116 @@ static void jitter_adds_up_to_a_quarter(void **state) {
                  (uint64_t[]){5000, 1, max_ms, max_ms, 0});
 }
 
+/* Each job fails, and is due again before the next lease. */
+static void check_rounds(uint64_t n_jobs) {
+    stage_begin(1);
+    struct queue *q = queue_new((struct consumer){.lease_ms = 100, .attempts = 10000}, 64, n_jobs);
+    for (uint64_t i = 0; i < 6 * n_jobs; i++) {
+        struct work_lease lease = take(q, NULL);
+        lease.delay_ms = 1;
+        assert_true(use(q, NULL, lease, LEASE_RELEASE));
+        if (i + 1 >= n_jobs) pass_time(1);
+    }
+    for (uint64_t seq = 1; seq <= n_jobs; seq++)
+        assert_in_range(job_window_find(&q->w, seq)->state.attempts, 4, 8);
+    stage_end();
+}
+
+static void no_retry_starves_behind_older_ones(void **state) {
+    (void)state;
+    check_rounds(3);
+    check_rounds(2 * JOB_FETCH_SEQS + 50);
+    check_rounds(STAGE_SEQS - 1);
+}
+
+/* ---- The ends of a lease */
+
+/* Returns a queue of two jobs. The first one has all doubts, and is due. */
+static struct queue *queue_with_lone_job(struct job_holder *holder) {
+    struct queue *q = queue_new((struct consumer){.lease_ms = 2000, .attempts = 5}, 64, 1);
+    for (int i = 0; i < JOB_MAX_DOUBTS; i++) {
+        assert_int_equal(take(q, holder).seq, 1);
+        elect();          /* the new leader cannot know that the job has arrived */
+        pass_time(10000); /* the lease */
+        pass_time(10000); /* the delay */
+    }
+    assert_int_equal(job_window_find(&q->w, 1)->state.doubts, JOB_MAX_DOUBTS);
+    q->last_seq++;
+    return q;
+}
+
+static void any_release_clears_the_doubts(void **state) {
+    (void)state;
+    stage_begin(1);
+    struct job_holder *h = new_holder();
+    for (uint32_t i = 0; i < 4; i++) {
+        struct queue *q = queue_with_lone_job(h);
+        assert_true(use(q, h, take(q, h), LEASE_UNUSED));
+        assert_int_equal(job_window_find(&q->w, 1)->state.doubts, JOB_MAX_DOUBTS);
+        struct work_lease lease = take(q, h);
+        lease.is_interrupted = i & 1;
+        lease.delay_ms = i & 2;
+        assert_true(use(q, h, lease, LEASE_RELEASE));
+        assert_int_equal(job_window_find(&q->w, 1)->state.doubts, 0);
+        assert_true(!h->n_leased && !h->n_suspects && !h->n_lone);
+    }
+    job_holder_assign(&h, NULL);
+    stage_end();
+}
+
+static void only_twenty_interruptions_without_a_delay_are_free(void **state) {
+    (void)state;
+    stage_begin(1);
+    struct queue *q = queue_new((struct consumer){.lease_ms = 100, .attempts = 5}, 64, 1);
+    for (uint32_t n = 1; n <= 22; n++) {
+        for (uint32_t delay_ms = 0; delay_ms < 2; delay_ms++) {
+            struct work_lease lease = take(q, NULL);
+            lease.is_interrupted = true;
+            lease.delay_ms = delay_ms;
+            assert_true(use(q, NULL, lease, LEASE_RELEASE));
+            assert_int_equal(job_window_find(&q->w, 1)->state.attempts, n > 20 ? n - 20 : 0);
+            pass_time(1000);
+        }
+        elect();
+    }
+    stage_end();
+}
+
+static void a_refused_renewal_without_a_name_ends_the_lease(void **state) {
+    (void)state;
+    stage_begin(1);
+    for (unsigned i = 0; i < 4; i++) {
+        bool has_name = i & 1, renews = i & 2;
+        struct job_holder *h = has_name ? new_holder() : NULL;
+        struct queue *q = queue_new(
+            (struct consumer){.lease_ms = 100, .attempts = 5, .policy.time_limit_ms = 100}, 64, 1);
+        struct work_lease lease = take(q, h);
+        pass_time(100);
+        if (renews) assert_false(use(q, h, lease, LEASE_RENEW));
+        elect();
+        assert_int_equal(use(q, h, lease, LEASE_DONE), has_name || !renews);
+        job_holder_assign(&h, NULL);
+    }
+    stage_end();
+}
+
+static void a_lone_job_bars_its_holder_for_ten_minutes(void **state) {
+    (void)state;
+    stage_begin(1);
+    struct job_holder *h = new_holder();
+    struct queue *q = queue_with_lone_job(h);
+    struct work_lease lone = take(q, h);
+    for (int s = 0; s < 600; s++) {
+        if (s == 300) elect();
+        assert_int_equal(take(q, h).seq, 0);
+        pass_time(1000);
+        assert_true(use(q, h, lone, LEASE_RENEW));
+    }
+    assert_int_equal(take(q, h).seq, 2);
+    job_holder_assign(&h, NULL);
+    stage_end();
+}
+
 /* ---- Limits, which a window scales with its max_open */
 
 enum { MAX_OPEN = 2, SCALE = REPLOG_MAX_OPEN_JOBS / MAX_OPEN };
@@ -188,6 +298,9 @@ static void a_full_cluster_leaves_each_consumer_some_jobs(void **state) {
     while (stage.all_jobs < REPLOG_MAX_CLUSTER_JOBS / SCALE)
         check_limit(small_queue(5, false), LEASE_RELEASE, REPLOG_MAX_CONSUMER_JOBS);
     assert_int_equal(use_all(small_queue(5, false), LEASE_DONE), STAGE_SEQS - 1);
+    struct queue *parking = small_queue(1, false);
+    check_limit(parking, LEASE_RELEASE, REPLOG_MAX_OPEN_JOBS);
+    job_window_clear(&parking->w);
     struct queue *q = small_queue(5, false);
     check_limit(q, LEASE_RELEASE, REPLOG_MAX_OPEN_JOBS);
     job_window_clear(&stage.queues[0].w);
@@ -203,6 +316,7 @@ static void check_same_job(const struct job *a, const struct job *b) {
     assert_true(x->time_us == y->time_us && x->key_hash == y->key_hash);
     assert_true(x->at_us == y->at_us && x->lease_ms == y->lease_ms && x->doubts == y->doubts);
     assert_true(x->is_excused == y->is_excused && x->is_overdue == y->is_overdue);
+    assert_int_equal(x->interruptions, y->interruptions);
     assert_true(a->holder == b->holder && job_is_blocked(a) == job_is_blocked(b));
     assert_string_equal(a->reason ? a->reason : "", b->reason ? b->reason : "");
     assert_int_equal(b->due_ms, x->stage == JOB_LEASED ? stage.now_ms + x->lease_ms : a->due_ms);
@@ -280,6 +394,11 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_job_that_kills_its_process_is_parked_alone),
         cmocka_unit_test(jitter_adds_up_to_a_quarter),
+        cmocka_unit_test(no_retry_starves_behind_older_ones),
+        cmocka_unit_test(any_release_clears_the_doubts),
+        cmocka_unit_test(only_twenty_interruptions_without_a_delay_are_free),
+        cmocka_unit_test(a_refused_renewal_without_a_name_ends_the_lease),
+        cmocka_unit_test(a_lone_job_bars_its_holder_for_ten_minutes),
         cmocka_unit_test(a_consumer_opens_jobs_up_to_its_limits),
         cmocka_unit_test(a_full_cluster_leaves_each_consumer_some_jobs),
         cmocka_unit_test(a_new_leader_loads_the_same_jobs),

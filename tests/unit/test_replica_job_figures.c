@@ -28,6 +28,7 @@ static void a_consumer_at_a_limit_comes_first(void **state) {
         assert_int_equal(is_at_limit(1 - less, REPLOG_MAX_CONSUMER_JOBS, 0, 0), !less);
         assert_int_equal(is_at_limit(1, REPLOG_MAX_OPEN_JOBS, 0, rest - less), !less);
         assert_int_equal(is_at_limit(1, REPLOG_MAX_OPEN_JOBS - less, 0, rest + 1), !less);
+        assert_int_equal(is_at_limit(1, 1, REPLOG_MAX_OPEN_JOBS - 1 - less, rest + 1), !less);
     }
 }
 

@@ -47,7 +47,7 @@ static void expect(bool (*decode)(struct slice), struct buffer *b, const uint8_t
 
 static void jobs_keep_their_bytes(void **state) {
     (void)state;
-    struct job_state job = {1, 2, 3, 4, 5, JOB_PENDING, 6, 7, 3, true, false};
+    struct job_state job = {1, 2, 3, 4, 5, JOB_PENDING, 6, 7, 3, true, false, 20};
     const struct job_texts texts = {slice_of_text("p"), slice_of_text("no")};
     struct work_record r = {.move.consumer = {.name = "w", .next_seq = 9},
                             .tally = {1, 2, 3, 4, 5, 6, 0}};
@@ -55,7 +55,7 @@ static void jobs_keep_their_bytes(void **state) {
     job_state_encode(&job, NULL, &b);
     EXPECT(is_job, &b, 1, U64(1), U32(5), U64(3), U64(2), U64(4));
     job_state_encode(&job, &texts, &b);
-    EXPECT(is_job, &b, 0x81, U64(1), U32(5), U64(3), U64(2), U64(4), 3, 1, U32(7), U64(6), 1, 'p',
+    EXPECT(is_job, &b, 0x81, U64(1), U32(5), U64(3), U64(2), U64(4), 3, 81, U32(7), U64(6), 1, 'p',
            U32(2), 'n', 'o');
     job.stage = JOB_ENDED;
     job_state_encode(&job, &texts, &b);
@@ -138,8 +138,10 @@ static void details_go_round_up_to_their_limits(void **state) {
         job.doubts = (uint8_t)below(JOB_MAX_DOUBTS + 1);
         job.is_excused = job.doubts && below(2);
         job.is_overdue = below(2);
+        job.interruptions = (uint8_t)(seed % (JOB_MAX_INTERRUPTIONS + 2));
         job_state_encode(&job, &texts, &b);
-        if (seed < sizeof text && texts.worker.size_bytes <= REPLOG_MAX_WORKER_BYTES)
+        if (seed < sizeof text && texts.worker.size_bytes <= REPLOG_MAX_WORKER_BYTES &&
+            job.interruptions <= JOB_MAX_INTERRUPTIONS)
             assert_int_equal(damage(is_job, &b), 0);
         else
             assert_false(is_job((struct slice){b.data, b.size_bytes}));
