@@ -75,7 +75,8 @@ static replog_status end_leases_locked(replog_worker *w, const struct job_set *s
     bool are_lost = true;
     for (uint32_t i = 0; i < set->n; i++) {
         struct job_lease *l = &set->leases[i];
-        struct work_lease sent = l->owes_done ? as_done : how;
+        struct work_lease sent = how.use == LEASE_DONE && l->is_given_up ? as_released : how;
+        if (l->owes_done) sent = as_done;
         bool is_done = sent.use == LEASE_DONE;
         l->is_in_doubt &= is_done;
         l->is_ending = l->is_held && (!l->is_lost || is_done);
@@ -123,6 +124,15 @@ static bool has_no_timeout(const replog_worker *w, uint32_t timeout_ms) {
     return !timeout_ms && !w->client->has_timeout;
 }
 
+/* Notes how the application wants a set to end. A job that it gave up can only finish singly. */
+static void note_intent_locked(const struct job_set *set, bool is_done, bool is_single) {
+    for (uint32_t i = 0; i < set->n; i++) {
+        struct job_lease *l = &set->leases[i];
+        l->is_given_up = !is_done || (l->is_given_up && !is_single && !l->owes_done);
+        l->owes_done = false;
+    }
+}
+
 static replog_status end_present(replog_worker *w, const char *function, const size_t *index,
                                  struct work_lease how, uint32_t timeout_ms, replog_error *err) {
     replog_status status = worker_enter(w, function, err);
@@ -134,15 +144,14 @@ static replog_status end_present(replog_worker *w, const char *function, const s
                                      .is_patient = is_patient};
     struct job_set set;
     status = select_locked(w, index, &set, err);
-    for (uint32_t i = 0; !status && i < set.n; i++) set.leases[i].owes_done = false;
+    if (!status) note_intent_locked(&set, is_done, index || !w->is_batch);
     if (!status) status = end_leases_locked(w, &set, how, r, err);
     mutex_unlock(&w->client->mu);
     return status;
 }
 
-static replog_status release(replog_worker *w, const char *function, const size_t *index,
-                             struct work_lease how, uint64_t delay_ms, uint32_t timeout_ms,
-                             replog_error *err) {
+static replog_status check_delay(const replog_worker *w, struct work_lease how, uint64_t delay_ms,
+                                 replog_error *err) {
     if (delay_ms && how.no_retry)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "a job without a retry does not return: omit the delay");
@@ -154,8 +163,20 @@ static replog_status release(replog_worker *w, const char *function, const size_
                          "the delay of a job is %" PRIu64 " ms, limit %u (12 hours): finish the "
                          "job with a record for later instead",
                          delay_ms, REPLOG_MAX_JOB_DELAY_MS);
+    return REPLOG_OK;
+}
+
+static replog_status release(replog_worker *w, const char *function, const size_t *index,
+                             struct work_lease how, uint64_t delay_ms, uint32_t timeout_ms,
+                             replog_error *err) {
+    struct job_set set;
+    replog_status status = check_delay(w, how, delay_ms, err);
     how.delay_ms = (uint32_t)delay_ms;
-    return end_present(w, function, index, how, timeout_ms, err);
+    if (!status) return end_present(w, function, index, how, timeout_ms, err);
+    if (worker_enter(w, function, NULL)) return status;
+    if (!select_locked(w, index, &set, NULL)) note_intent_locked(&set, false, false);
+    mutex_unlock(&w->client->mu);
+    return status;
 }
 
 replog_status replog_worker_done(replog_worker *w, uint32_t timeout_ms, replog_error *err) {

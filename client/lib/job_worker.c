@@ -163,10 +163,17 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
                      REPLOG_MAX_WORKERS);
 }
 
+static bool reveal_loss_locked(struct job_lease *l) {
+    l->is_given_up |= l->is_lost;
+    return l->is_lost;
+}
+
 bool replog_worker_is_lost(replog_worker *w) {
     if (client_is_inherited(w->client)) return true;
     mutex_lock(&w->client->mu);
-    bool is_lost = job_set_check_lost(&w->present, NULL) != REPLOG_OK;
+    bool is_lost = false;
+    for (uint32_t i = 0; i < w->present.n; i++)
+        is_lost |= reveal_loss_locked(&w->present.leases[i]);
     mutex_unlock(&w->client->mu);
     return is_lost;
 }
@@ -174,7 +181,7 @@ bool replog_worker_is_lost(replog_worker *w) {
 bool replog_worker_is_lost_at(replog_worker *w, size_t index) {
     if (client_is_inherited(w->client)) return true;
     mutex_lock(&w->client->mu);
-    bool is_lost = index < w->present.n && w->present.leases[index].is_lost;
+    bool is_lost = index < w->present.n && reveal_loss_locked(&w->present.leases[index]);
     mutex_unlock(&w->client->mu);
     return is_lost;
 }

@@ -16,6 +16,7 @@ struct job_lease {
     bool is_ending;   /* a request that ends it is in flight */
     bool is_in_doubt; /* an earlier one may have finished the job */
     bool owes_done;   /* the application has finished the job without results, but got no reply */
+    bool is_given_up; /* the application has seen it lost, or has tried to release it */
 };
 
 /* The jobs of one reply, in its order. A single job is a set of one. */

@@ -132,7 +132,11 @@ void replog_worker_close(replog_worker *worker);
  * replog_worker_done and replog_worker_release then end all of its jobs that have not ended singly,
  * if there are any. The first one also leases the next batch. If any lease of the batch was lost,
  * they still end the other jobs, and return ABORTED. replog_worker_is_lost is then true.
- * replog_worker_append refuses a batch: use replog_worker_append_at. */
+ * replog_worker_append refuses a batch: use replog_worker_append_at.
+ *
+ * replog_worker_done does not finish a job of a batch whose loss replog_worker_is_lost or
+ * replog_worker_is_lost_at has reported. It releases one whose release was refused. Both can be
+ * finished singly before. */
 replog_status replog_worker_next_batch(replog_worker *worker, bool wait, uint32_t timeout_ms,
                                        replog_job *jobs, size_t max_jobs, size_t *n_jobs,
                                        replog_error *err);

@@ -124,6 +124,22 @@ def a_lost_job_cannot_be_ended(t: Test, connect: Connect) -> None:
 
 
 @for_each_client
+def a_batch_releases_a_job_whose_failure_was_refused(t: Test, connect: Connect) -> None:
+    relay = WorkRelay(t, t.cluster(1)[1])
+    q = connect(relay.address, fixed=1)
+    seqs = q.create(5, backoff=HOUR_MS)
+    q.takes_batch(seqs)
+    for index, end in enumerate([("fail", b"why"), ("give-back",), ("fail", b"why")]):
+        q.refuses("INVALID_ARGUMENT", *end, delay=13 * HOUR_MS, index=index)
+    q.call("done", index=2)
+    relay.is_old = True
+    q.send("fail", b"why", "retry=0", "index=3")
+    check("upgrade" in str(q.receive()[1]), "the refusal of an older member")
+    q.call("finish")
+    equal((q.states(), q.counts()), ({seqs[i]: DELAYED for i in (0, 1, 3)}, (3, 0)), "the jobs")
+
+
+@for_each_client
 def a_batch_ends_singly_or_together(t: Test, connect: Connect) -> None:
     q = connect(t.cluster(1).endpoints)
     seqs = q.create(11, backoff=HOUR_MS)

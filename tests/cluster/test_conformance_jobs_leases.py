@@ -78,7 +78,11 @@ def a_job_beyond_its_time_limit_can_only_be_finished(t: Test, connect: Connect) 
     for size, end in (("one", PLAIN), ("one", WITH_RESULT), (2, ("finish",))):
         seqs = q.add(1 if size == "one" else 2)
         equal(q.take(size), [(seq, 1) for seq in seqs], "the jobs")
-        q.await_loss(*seqs)
+        if size == "one":
+            q.await_loss(*seqs)
+        else:  # the program does not learn of the loss
+            q.await_states(dict.fromkeys(seqs, PARKED))
+            time.sleep(RENEWED_MS / 2000)
         equal({(job.state, job.reason) for job in q.jobs()},
               {("PARKED", b"the time limit has passed")}, "the jobs after the limit")
         q.call(*end)
@@ -90,6 +94,19 @@ def a_job_beyond_its_time_limit_can_only_be_finished(t: Test, connect: Connect) 
     q.await_loss(seq)
     q.loses("give-back")
     q.takes(seq, 2)
+
+
+@for_each_client
+def a_batch_does_not_finish_a_job_that_was_seen_lost(t: Test, connect: Connect) -> None:
+    q = connect(t.cluster(1).endpoints)
+    seqs = q.create(2, time_limit_ms=RENEWED_MS, attempts=1)
+    q.takes_batch(seqs)
+    q.await_loss(*seqs)
+    q.call("done", index=1)
+    for _ in range(2):
+        q.refuses("lease-lost", "finish")
+    q.new_worker()
+    equal(q.states(), {seqs[0]: PARKED}, "the jobs")
 
 
 # ---- Workers that are frozen or killed

@@ -21,12 +21,13 @@ def started(argv: list[str]) -> "subprocess.Popen[str]":
 
 
 @pytest.mark.parametrize("name", ["mistakes+shapes+blocked", "unreached+batchResults",
-                                  "stops+unfinished", "many"])
+                                  "stops+unfinished", "overdue", "many"])
 def test_a_scenario_holds(t: Test, name: str) -> None:
     t.run(*scenario(t, t.cluster(1).endpoints, name)).ok()
 
 
-@pytest.mark.parametrize("name", ["mistakes+outcomes+grace+signals+timeLimit", "threads+bound"])
+@pytest.mark.parametrize("name", ["mistakes+outcomes+grace+signals+timeLimit", "abandoned",
+                                  "threads+bound"])
 def test_a_runner_holds(t: Test, name: str) -> None:
     t.run("node", copy_of(t, CLIENTS / "module_runner.mjs"), t.cluster(1).endpoints, name).ok()
 

@@ -178,7 +178,9 @@ def test_until_empty_ends_if_parked_jobs_cannot_move(t: Test) -> None:
 
 def test_the_time_limit_ends_a_command_and_frees_its_worker(t: Test) -> None:
     c = start_named(t, "--attempts 1 --time-limit 2s", "hangs", "good")
-    got = run(c, "--log q work w --until-empty -- sh -c", "grep good || exec sleep 300").ok()
+    got = run(c, "--log q work w --until-empty -- sh -c",
+              "trap 'exit 0' TERM; grep good || sleep 300").ok()
+    check("has 1 parked job" in got.text, got)
     check(got.out == b"good\n" and "time limit, so the command was ended" in got.text, got)
 
 

@@ -1,6 +1,6 @@
-import { DONE, failed, givenBack, released } from "./ending.js";
+import { DONE, type Ending, failed, givenBack, released } from "./ending.js";
 import { positive, validate } from "./errors.js";
-import type { HeldLease, Leases } from "./leases.js";
+import { type HeldLease, type Leases, releaseOf } from "./leases.js";
 import type { Log } from "./log.js";
 import { checked } from "./options.js";
 import { allowShadowing } from "./record.js";
@@ -94,8 +94,12 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
     return this.#extras.header(name);
   }
 
-  /** True once the client knows that the lease is lost. Another worker may have the job. */
+  /**
+   * True once the client knows that the lease is lost. Another worker may have the job. After that
+   * answer, or any use of `signal`, only its own `done` finishes a lost job.
+   */
   get lost(): boolean {
+    if (this.#lease.loss) this.#lease.isWatched = true;
     return !!this.#lease.loss;
   }
 
@@ -135,12 +139,12 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
    * @throws LeaseLost, or another ReplogError.
    */
   async fail(reason: unknown, options?: FailOptions): Promise<void> {
-    await this.#leases.endOne(this.#lease, failed(reason, options, this.#leases.taker.queue.log));
+    await this.#release((log) => failed(reason, options, log));
   }
 
   /** Works like `fail`, without a reason. */
   async release(delayMs?: number | ReleaseOptions): Promise<void> {
-    await this.#leases.endOne(this.#lease, released(delayMs, this.#leases.taker.queue.log));
+    await this.#release((log) => released(delayMs, log));
   }
 
   /**
@@ -149,7 +153,12 @@ export class Job implements Omit<ReadRecord, "endsBatch"> {
    * @throws LeaseLost, or another ReplogError.
    */
   async giveBack(delayMs?: number | ReleaseOptions): Promise<void> {
-    await this.#leases.endOne(this.#lease, givenBack(delayMs, this.#leases.taker.queue.log));
+    await this.#release((log) => givenBack(delayMs, log));
+  }
+
+  #release(make: (log?: string) => Ending): Promise<void> {
+    const lease = this.#lease, leases = this.#leases;
+    return leases.endOne(lease, releaseOf([lease], () => make(leases.taker.queue.log)));
   }
 }
 allowShadowing(Job);

@@ -1,7 +1,7 @@
 import { DONE, type Ending, failed, givenBack, released } from "./ending.js";
 import { LeaseLost, validate } from "./errors.js";
 import { Job } from "./job.js";
-import type { Leases } from "./leases.js";
+import { type Leases, releaseOf } from "./leases.js";
 import type { FailOptions, ReleaseOptions } from "./types.js";
 
 /**
@@ -10,7 +10,10 @@ import type { FailOptions, ReleaseOptions } from "./types.js";
  * the batch was left early, the jobs that the program has never accessed return unused instead.
  */
 export interface JobBatch extends ReadonlyArray<Job> {
-  /** Finishes the jobs. The same call leases the next batch. */
+  /**
+   * Finishes the jobs, except those that the program has seen lost. Releases those whose release
+   * was refused. The same call leases the next batch.
+   */
   done(): Promise<void>;
   /** Works like {@link Job.fail} for each job. */
   fail(reason: unknown, options?: FailOptions): Promise<void>;
@@ -45,10 +48,10 @@ function watched(batch: Job[], leases: Leases): Job[] {
  * @internal
  */
 export function batchOf(jobs: Job[], leases: Leases): JobBatch {
-  const { log } = leases.taker.queue;
+  const { log } = leases.taker.queue, held = jobs.map(Job.leaseOf);
   const end = async (ending: Ending) => {
-    await leases.endRest(jobs.map(Job.leaseOf), ending);
-    const lost = jobs.filter((job) => job.lost);
+    await leases.endRest(held, ending);
+    const lost = held.filter((lease) => lease.loss);
     if (!lost.length) return;
     throw new LeaseLost(lost[0].seq, `the batch has lost ${lost.length} of ${jobs.length} jobs, `
       + "and has ended the others; if the program was paused or blocked, raise leaseMs");
@@ -58,9 +61,9 @@ export function batchOf(jobs: Job[], leases: Leases): JobBatch {
       validate(results === undefined, "a batch takes no results: pass them to job.done");
       await end(DONE);
     },
-    fail: async (reason, options) => end(failed(reason, options, log)),
-    release: async (delayMs) => end(released(delayMs, log)),
-    giveBack: async (delayMs) => end(givenBack(delayMs, log)),
+    fail: async (reason, options) => end(releaseOf(held, () => failed(reason, options, log))),
+    release: async (delayMs) => end(releaseOf(held, () => released(delayMs, log))),
+    giveBack: async (delayMs) => end(releaseOf(held, () => givenBack(delayMs, log))),
   };
   const batch = [...jobs];
   for (const [name, value] of Object.entries(methods))

@@ -1,4 +1,4 @@
-import { DONE, type Ending, UNUSED } from "./ending.js";
+import { DONE, type Ending, RELEASED, UNUSED } from "./ending.js";
 import { expected, isRefusal, LeaseLost, MemberError, ReplogError } from "./errors.js";
 import type { Queue } from "./queue.js";
 import { Backoff, type Wait, Waiters } from "./time.js";
@@ -35,14 +35,25 @@ export class HeldLease implements Lease {
   failure?: unknown;
   /** The ending of that call, if a repetition may succeed. An append has none. */
   ending?: Ending;
+  /** Replaces the `done` of its batch or runner, because the program has tried to release it. */
+  instead?: Ending;
+  /** True if the program has seen the loss, or has used the signal that reports it. */
+  isWatched = false;
+  /** Lets a runner wait for the signal without using it. */
+  onAbort?: () => void;
   #controller?: AbortController; // made on demand, because it costs more than the rest of a job
 
   constructor(readonly seq: bigint, readonly token: bigint) {}
 
   get signal(): AbortSignal {
-    this.#controller ??= new AbortController();
-    if (this.loss) this.#controller.abort(this.loss);
+    this.#controller ??= observedController(() => (this.isWatched = true));
+    if (this.loss) this.abort(this.loss);
     return this.#controller.signal;
+  }
+
+  /** True if the work may be incomplete because of the loss. Only `job.done` then finishes it. */
+  get isAbandoned(): boolean {
+    return !!this.loss && this.isWatched;
   }
 
   noteEnd(): void {
@@ -59,7 +70,33 @@ export class HeldLease implements Lease {
 
   /** Aborts a signal that is in use. */
   abort(reason: ReplogError): void {
+    const { isWatched } = this;
     this.#controller?.abort(reason);
+    this.isWatched = isWatched; // Node itself may read the signal
+    this.onAbort?.();
+  }
+}
+
+/** Returns a controller that reports each use of its signal. Every handler receives one. */
+function observedController(onUse: () => void): AbortController {
+  const controller = new AbortController(), { signal } = controller;
+  for (const name of ["aborted", "reason", "throwIfAborted", "addEventListener"]) {
+    Object.defineProperty(signal, name, {
+      configurable: true,
+      get: () => (onUse(), Reflect.get(AbortSignal.prototype, name, signal)),
+      set: (value) => (onUse(), Object.defineProperty(signal, name, { value, writable: true })),
+    });
+  }
+  return controller;
+}
+
+/** Returns the release from `make`. Its jobs count as failed, also if that or a member refuses. */
+export function releaseOf(leases: HeldLease[], make: () => Ending): Ending {
+  let ending = RELEASED;
+  try {
+    return (ending = make());
+  } finally {
+    for (const lease of leases) lease.instead = { ...RELEASED, reason: ending.reason };
   }
 }
 
@@ -113,8 +150,9 @@ export class Leases {
     while (this.#isEnding) await this.settled();
     this.taker.queue.cluster.checkOpen();
     if (this.#isGivenBack) throw alreadyEnded(`the batch of job ${this.all[0].seq}`);
-    const mayFinish = (l: HeldLease) => !l.hasEnded && (!l.failure || l.ending === DONE);
-    await this.#sendAll(others.filter((l) => l.isRenewed || (isDone && mayFinish(l))), ending);
+    const mayFinish = (l: HeldLease) =>
+      !l.hasEnded && (l.ending === DONE || !(l.failure || l.isAbandoned));
+    await this.#sendAll(others.filter((l) => this.#isOwed(l) || (isDone && mayFinish(l))), ending);
   }
 
   /**
@@ -125,7 +163,8 @@ export class Leases {
     while (this.#isEnding) await this.settled();
     if (this.#isClosed) return;
     this.#isClosed = true;
-    const rest = this.all.filter((l) => l.ending === DONE || (l.isRenewed && (l.ending ?? ending)));
+    const rest = this.all.filter((l) =>
+      l.ending === DONE || (this.#isOwed(l) && (l.ending ?? ending)));
     this.#isGivenBack = rest.length > 0;
     if (rest.length) await this.#sendAll(rest, ending ?? UNUSED).catch(expected);
     for (const lease of rest) if (lease.isRenewed) lease.noteEnd();
@@ -141,6 +180,15 @@ export class Leases {
     return this.all.some((lease) => lease.isEnding);
   }
 
+  #isUnused(lease: HeldLease): boolean {
+    return this.isIterated && !lease.isReached;
+  }
+
+  /** Returns true if a lease needs an end. A lost one that is unused gets its attempt back. */
+  #isOwed(lease: HeldLease): boolean {
+    return lease.isRenewed || (this.#isUnused(lease) && !lease.hasEnded && !lease.failure);
+  }
+
   #beginOne(lease: HeldLease, isDone: boolean): void {
     this.taker.queue.cluster.checkOpen();
     if (lease.loss && !isDone) throw (lease.failure = lease.loss);
@@ -150,8 +198,8 @@ export class Leases {
 
   /** Ends leases in one way, except for those that have their own. */
   async #sendAll(leases: HeldLease[], ending: Ending): Promise<void> {
-    const ends = leases.map((lease): HeldEnd =>
-      [lease, lease.ending ?? (this.isIterated && !lease.isReached ? UNUSED : ending)]);
+    const ends = leases.map((lease): HeldEnd => [lease, lease.ending
+      ?? (this.#isUnused(lease) ? UNUSED : ending === DONE ? lease.instead ?? DONE : ending)]);
     const persists = ends.some(([, own]) => own === DONE) ? this.taker.persists : undefined;
     if (ends.length) await this.#send(ends, { persists });
   }

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
 import { INTERRUPTED, reasonOf } from "./ending.js";
 import {
@@ -15,10 +16,12 @@ const MAX_CONCURRENCY = 1024; // a consumer leases no more jobs
 const GRACE_MS = 25000; // Kubernetes kills a process after 30 s
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const SPARE_HANDLERS = 64;
+const SIGNAL_GAP_MS = 200; // a signal for all processes may end the child of a handler first
+const GAP_EVERY_MS = 2000; // further failures do not wait for a signal, so that many stay fast
 
 /**
- * Does the work of a job. The signal is `job.signal`. To give up when that is aborted, throw: a
- * return means that the work is complete.
+ * Does the work of a job. The signal is `job.signal`. A return finishes the job, unless that is
+ * lost and the handler has used the signal or seen `job.lost`.
  */
 export type Handler = (job: Job, signal: AbortSignal) => unknown;
 
@@ -52,6 +55,8 @@ export class Runner {
   readonly #waiters = new Waiters(); // for fewer stragglers
   #stragglers = 0; // handlers that have lost their job, and no longer occupy a worker
   #hasWarned = false;
+  #signals = 0;
+  #gapEndMs = -Infinity; // of the last wait for a signal
   #grace?: NodeJS.Timeout; // set during the shutdown
   #isOver = false; // the results of handlers no longer count
 
@@ -84,9 +89,8 @@ export class Runner {
   }
 
   #listen(): () => void {
-    let signals = 0;
     const unlisten = onTermination(() => {
-      if (++signals === 1) return this.#stop();
+      if (++this.#signals === 1) return this.#stop();
       unlisten(); // a third one ends the process
       this.#interrupt();
     });
@@ -110,11 +114,12 @@ export class Runner {
   async #work(worker: Worker): Promise<void> {
     for await (const { job, leases } of worker.withLeases()) {
       this.#running.add(leases);
-      const aborted = new Promise((resolve) => job.signal.addEventListener("abort", resolve));
+      const lease = Job.leaseOf(job);
+      const aborted = new Promise<void>((resolve) => (lease.onAbort = resolve));
       const task = this.#handle(job, leases);
       await Promise.race([task, aborted]);
       this.#running.delete(leases);
-      if (job.lost) await this.#leave(job, task);
+      if (lease.loss) await this.#leave(job, task);
     }
   }
 
@@ -122,7 +127,7 @@ export class Runner {
   async #leave(job: Job, task: Promise<void>): Promise<void> {
     const limit = Math.max(SPARE_HANDLERS, this.#workers.length);
     let hasEnded = false, isCounted = false;
-    void this.#report(job.signal.reason, job);
+    void this.#report(Job.leaseOf(job).loss, job);
     void task.then(() => {
       hasEnded = true;
       if (isCounted) this.#stragglers--;
@@ -151,10 +156,10 @@ export class Runner {
       // The job must not finish without its results, unless the handler has seen them refused.
       const { failure } = lease;
       if (failure && !(isAwaited && failure instanceof ConditionFailed)) throw failure;
-      await job.done();
+      if (!lease.isAbandoned) await (lease.instead ? job.release() : job.done());
     } catch (error) {
       await this.#fail(error, job, leases).catch((failure) => {
-        if (!job.lost) void this.#report(failure, job);
+        if (!lease.loss) void this.#report(failure, job);
       });
     }
   }
@@ -165,10 +170,18 @@ export class Runner {
       signal?.aborted && [error, (error as Error)?.cause].includes(signal.reason);
     if (this.#isOver || comesFrom(job.signal) || comesFrom(this.options.signal)) return;
     void this.#report(error, job);
+    if (lease.isRenewed) await this.#awaitSignal();
     await leases.settled();
-    const isCutShort = this.#grace && error === lease.failure && isOutage(error);
+    const isCutShort = this.#signals || (this.#grace && error === lease.failure && isOutage(error));
     // The worker repeats an ending that is due, and gives back what the shutdown has cut short.
     if (lease.isRenewed && !lease.ending && !isCutShort) await job.fail(reasonOf(error));
+  }
+
+  async #awaitSignal(): Promise<void> {
+    if (this.options.handleSignals === false) return;
+    const nowMs = performance.now();
+    if (nowMs >= this.#gapEndMs + GAP_EVERY_MS) this.#gapEndMs = nowMs + SIGNAL_GAP_MS;
+    while (!this.#grace && performance.now() < this.#gapEndMs) await sleep(10);
   }
 
   async #report(error: unknown, job: Job): Promise<void> {

@@ -7,24 +7,27 @@ import logging
 import queue
 import threading
 from collections.abc import Callable
+from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
 from functools import partial
 from math import inf
-from time import monotonic
+from time import monotonic, sleep
 from typing import Any
 
 from . import _signals
 from ._checks import checked_size, shown
 from ._core import Core
-from ._endings import failure, is_from_signal
+from ._endings import INTERRUPTED, Ending, failure, is_from_signal
 from ._errors import ReplogError
 from ._extras import MAX_POLICY_TIME, Duration, duration_ms
-from ._leases import MAX_WORKERS, close_slots
+from ._leases import MAX_WORKERS, STEP_S, close_slots
 from ._worker import BaseJob, BaseWorker
 
 GRACE_S = 25.0  # Kubernetes kills a process after 30 s
 LOOK_S = 0.1  # between two checks for a stop and for lost leases
 CLEANUP_S = 1.0  # for cancelled handlers, before other workers get their jobs
+SIGNAL_GAP_S = 0.2  # a signal for all processes may end the child of a handler first
+GAP_EVERY_S = 2.0  # further failures do not wait for a signal, so that many of them stay fast
 SPARE_LANES = 64  # replace handlers that hang; at least as many as the concurrency
 
 
@@ -60,6 +63,7 @@ class Runner:
         self._ended = core._members.io.mailbox()  # of lanes
         self._deadline = inf  # the end of the grace
         self._has_signal = False
+        self._gap_end = -inf  # of the last wait for a signal
         self._error: Exception | None = None
 
     async def run(self, wants_signals: bool) -> None:
@@ -73,8 +77,8 @@ class Runner:
             raise self._error
 
     def _on_signal(self) -> None:
-        self._stop(0 if self._has_signal else self._grace_s)
-        self._has_signal = True
+        is_second, self._has_signal = self._has_signal, True
+        self._stop(0 if is_second else self._grace_s)
 
     def _stop(self, grace_s: float) -> None:
         self._deadline = min(self._deadline, monotonic() + grace_s)
@@ -100,13 +104,15 @@ class Runner:
     def _set_hung_aside(self) -> None:
         for lane in list(self._lanes):
             # A renewal also fails if the handler has just ended the job.
-            if (job := lane.job) and job.lost and not (job._n_ending or job._lease.is_ended):
+            job = lane.job
+            if job and job._lease.is_lost and not (job._n_ending or job._lease.is_ended):
                 self._report(job, "its lease or time limit has passed, and its handler "
                              + ("is cancelled" if lane.task else "still runs"))
                 lane.worker.stop()
                 self._lanes.remove(lane)
                 self._hung.add(lane)
                 if lane.task:
+                    job._is_loss_seen = True
                     lane.task.cancel()
 
     def _add_lanes(self) -> None:
@@ -126,6 +132,9 @@ class Runner:
     async def _give_back(self) -> None:
         self._stop(0)
         lanes = self._lanes | self._hung
+        for lane in lanes:
+            if lane.task and lane.job:  # its handler may swallow the cancellation
+                lane.job._instead = lane.job._instead or INTERRUPTED
         try:
             if tasks := [lane.task for lane in lanes if lane.task and lane.task.cancel()]:
                 await asyncio.wait(tasks, timeout=CLEANUP_S)
@@ -161,7 +170,8 @@ class Runner:
             if monotonic() >= self._deadline:
                 return
             self._report(job, type(error).__name__, error)
-            ending = failure(error)
+            lane.job = None
+            ending = await self._ending_after(error, job)
         finally:
             lane.job = None
         if not lane.task and inspect.iscoroutine(result):
@@ -175,9 +185,31 @@ class Runner:
         except ReplogError as error:
             self._report(job, f"{type(error).__name__}: {error}")
 
+    async def _ending_after(self, error: BaseException, job: BaseJob) -> Ending:
+        if monotonic() >= self._gap_end + GAP_EVERY_S:
+            self._gap_end = monotonic() + SIGNAL_GAP_S
+        while (_signals.is_receiver(self._on_signal) and self._deadline == inf
+               and monotonic() < self._gap_end):
+            if self._core.is_blocking():
+                sleep(STEP_S)
+            else:
+                await asyncio.sleep(STEP_S)
+        if self._has_signal:
+            return INTERRUPTED
+        if isinstance(error, BrokenExecutor):
+            # Any job may have broken the pool. If their leases pass, the leader finds out which.
+            await job._slot.tasks.run(partial(_let_pass, job))
+            self._error = self._error or error
+            self._stop(self._grace_s)
+        return failure(error)
+
     def _report(self, job: BaseJob, text: str, error: BaseException | None = None) -> None:
         logging.getLogger("replog").error("replog: %s, job %d, attempt %d: %s", job._slot,
                                           job.seq, job.attempt, text, exc_info=error)
+
+
+async def _let_pass(job: BaseJob) -> None:
+    job._slot.forget([job._lease])
 
 
 def _needs_aio() -> TypeError:

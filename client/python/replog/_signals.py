@@ -41,6 +41,11 @@ def running(on_signal: Callable[[], None], wants_signals: bool) -> Iterator[None
                     signal.signal(number, handler or signal.SIG_DFL)
 
 
+def is_receiver(on_signal: Callable[[], None]) -> bool:
+    """Returns true if a runner receives the signals."""
+    return _runners.get(on_signal, False)
+
+
 def _handle(*_: object) -> None:
     for on_signal, receives in _runners.copy().items():
         if receives:

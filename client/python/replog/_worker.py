@@ -41,16 +41,17 @@ class _Leased:
 
     async def _fail(self, reason: str | BaseException, delay: Duration | None, retry: bool,
                     timeout: float | None) -> None:
-        self._forbid_done(RELEASE)
+        self._forbid_done(RELEASE, is_failed=True)
         await self._release(failure(reason)._replace(no_retry=not retry), delay, timeout)
 
     async def _release(self, ending: Ending, delay: Duration | None, timeout: float | None) -> None:
-        self._forbid_done(Ending("release", ending.reason))
+        self._forbid_done(Ending("release", ending.reason), is_failed=True)
         await self._end(ending._replace(delay_ms=_delay_ms(self._slot, delay)), timeout)
 
-    def _forbid_done(self, instead: Ending) -> None:
+    def _forbid_done(self, instead: Ending, is_failed: bool = False) -> None:
         for job in self._all():
             job._instead, job._lease.wants_done = instead, False
+            job._is_failed |= is_failed
 
     async def _send(self, leases: list[Lease], ending: Ending, timeout: float | None) -> None:
         timeout_s = self._core._limit_s(timeout)
@@ -85,6 +86,8 @@ class BaseJob(_Leased):
         self._worker, self._lease = worker, lease  # the worker stays open while its job exists
         self._core, self._slot = worker._core, worker._slot
         self._instead: Ending | None = None  # of the `done` of its block, after a failed call
+        self._is_failed: bool = False  # the program has tried to release it
+        self._is_loss_seen = False  # by the program, which may have abandoned the work
         self._n_ending = 0  # running calls that end it singly, which its batch must not overtake
         record = lease.job.record
         self.id: str = f"{record.seq}-{record.time_us}"
@@ -103,8 +106,10 @@ class BaseJob(_Leased):
 
     @property
     def lost(self) -> bool:
-        """True once the cluster has refused the lease. `done` may still work; see there."""
-        return self._lease.is_lost
+        """True once the cluster has refused the lease. After that answer, only `done` counts."""
+        if is_lost := self._lease.is_lost:
+            self._is_loss_seen = True
+        return is_lost
 
     def header(self, name: str) -> bytes | None:
         """Returns the value of the last header with this name, or None."""
@@ -155,6 +160,12 @@ class BaseJob(_Leased):
         finally:
             self._n_ending -= 1
 
+    def _drop_if_abandoned(self) -> bool:
+        """Ends the job as lost and returns true, if its work may be incomplete for that reason."""
+        if is_abandoned := self._is_loss_seen and not self._lease.wants_done:
+            self._forget(is_lost=True)
+        return is_abandoned
+
     def _is_ended_by_program(self) -> bool:
         return self._lease.is_ended and not self._lease.is_given_back
 
@@ -163,6 +174,8 @@ class BaseJob(_Leased):
             return
         if ending := ending or self._instead:
             await self._leave_unfinished([self._lease], ending)
+        elif self._drop_if_abandoned():
+            check_none_lost([self._lease])
         else:
             await self._end(DONE, None)
 
@@ -239,23 +252,40 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
         self._core._limit_s(timeout)
         if ending.delay_ms:  # unused jobs would return at once
             self._reach_all()
-        if leases := [job._lease for job in await self._reached(timeout)]:
-            self._last = leases
-            await self._send(leases, ending, timeout)
-        else:
+        if not (jobs := await self._reached(timeout)):
             check_none_lost(self._last)
+        elif ending is DONE:
+            await self._finish(jobs, timeout)
+        else:
+            self._last = [job._lease for job in jobs]
+            await self._send(self._last, ending, timeout)
+
+    async def _finish(self, jobs: Sequence[AnyJob], timeout: float | None) -> None:
+        """Finishes jobs, except those that the program has seen lost or has tried to release."""
+        self._last = leases = [job._lease for job in jobs]
+        groups: dict[Ending | None, list[Lease]] = {}
+        for job in jobs:
+            if not job._drop_if_abandoned():
+                is_failed = job._is_failed and not job._lease.wants_done
+                groups.setdefault(job._instead if is_failed else None, []).append(job._lease)
+        for release in filter(None, groups):
+            with contextlib.suppress(ReplogError):  # their leases pass
+                await self._send(groups[release], release, timeout)
+        if None in groups:
+            with contextlib.suppress(LeaseLost):  # the next line counts all losses
+                await self._send(groups[None], DONE, timeout)
+        check_none_lost(leases)
 
     async def _leave(self, ending: Ending | None) -> None:
         if self._slot.members.owner.is_other():
             return
-        groups: dict[Ending | None, list[Lease]] = {}
+        groups: dict[Ending | None, list[AnyJob]] = {}
         for job in await self._reached(None):
-            groups.setdefault(ending or job._instead, []).append(job._lease)
+            groups.setdefault(ending or job._instead, []).append(job)
         for unfinished in filter(None, groups):
-            await self._leave_unfinished(groups[unfinished], unfinished)
-        if leases := groups.get(None):
-            self._last = leases
-            await self._send(leases, DONE, None)
+            await self._leave_unfinished([job._lease for job in groups[unfinished]], unfinished)
+        if jobs := groups.get(None):
+            await self._finish(jobs, None)
 
 
 class BaseWorker:
@@ -320,7 +350,7 @@ class Job(BaseJob):
     The client renews the lease in the background. A `with` block calls `done` at its normal end,
     unless it has ended the job itself. After an exception it calls `fail`, or `give_back` for a
     shutdown, and raises it again. It also calls `fail` if a `done` with results has failed, and the
-    block has caught the error.
+    block has caught the error. If `lost` has returned True, its end raises LeaseLost instead.
 
     Attributes:
         id: An idempotency key for other systems. Unlike `seq`, it is not reused after a restore.
@@ -380,7 +410,10 @@ class JobBatch(BaseJobBatch[Job]):
     """
 
     def done(self, *, timeout: float | None = None) -> None:
-        """Finishes all jobs that have not ended singly, and leases the next batch."""
+        """Finishes all jobs that have not ended singly, and leases the next batch.
+
+        A job whose `lost` has returned True stays lost. One whose release was refused is released.
+        """
         run(self._end(DONE, timeout))
 
     def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:

@@ -77,6 +77,17 @@ const scenarios = {
     }
   },
 
+  async overdue() {
+    const log = await named("overdue");
+    await fillReady(log, 3, { timeLimitMs: 300, attempts: 1 });
+    for await (const batch of log.work("w").batches(3)) {
+      const [first] = batch;
+      await until(() => first.lost);
+      break;
+    }
+    assert.deepEqual(await states(log), ["PARKED 1", "PENDING 0", "PENDING 0"]);
+  },
+
   async batchResults() {
     const log = await named("batch-results");
     await fillReady(log, 2, { attempts: 1 });

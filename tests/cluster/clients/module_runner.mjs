@@ -56,6 +56,7 @@ const scenarios = {
       finishes: (job) => job.done(results, { log: client }),
       seesRefusal: (job) => assert.rejects(job.done(results, refused), ConditionFailed),
       missesRefusal: (job) => void job.done(results, refused).catch(() => {}),
+      failsBadly: (job) => job.fail("own", { delayMs: -1 }).catch(() => {}),
       losesResults: (job) => job.done(results, { log: client.log("missing") }).catch(() => {}),
     };
     const log = await filled("outcomes", Object.keys(ways)), seen = [];
@@ -63,8 +64,8 @@ const scenarios = {
     await until(() => seen.includes("losesResults"));
     await stop();
     assert.deepEqual(seen, Object.keys(ways));
-    assert.deepEqual((await log.jobs("w")).map((j) => `${j.attempts} ${j.reason.split(":")[0]}`),
-      ["1 TypeError", "1 null", "1 own", "1 ConditionFailed", "1 ReplogError"]);
+    assert.deepEqual((await log.jobs("w")).map((j) => `${j.attempts} ${j.reason?.split(":")[0]}`),
+      ["1 TypeError", "1 null", "1 own", "1 ConditionFailed", "1 undefined", "1 ReplogError"]);
     assert.match(warnings[0].detail, /TypeError: a\?\[2Jb\n +at /);
     assert.deepEqual(warnings.splice(0).map((w) => w.code), Array(4).fill("REPLOG_JOB_FAILED"));
 
@@ -99,11 +100,15 @@ const scenarios = {
     }, { graceMs: HOUR_MS, onError() {} }));
     await until(() => seen.length === 12);
     process.kill(process.pid, "SIGTERM");
-    await until(async () => `${await states(log)}` === `PENDING 1${",LEASED 1".repeat(10)}`);
+    await until(async () => `${await states(log)}` === `PENDING 0${",LEASED 1".repeat(10)}`);
     assert.ok(seen.every((signal) => !signal.aborted));
     process.kill(process.pid, "SIGINT");
     await Promise.all(runs);
-    assert.deepEqual(await states(log), ["PENDING 1", ...Array(10).fill("PENDING 0")]);
+    assert.deepEqual(await states(log), Array(11).fill("PENDING 0"));
+
+    const early = await filled("early", ["fails before the signal"]);
+    await early.run("w", () => assert.fail(), { onError: () => process.kill(process.pid) });
+    assert.deepEqual(await states(early), ["PENDING 0"]);
   },
 
   // Only the runner keeps the process alive while the first handler hangs.
@@ -118,6 +123,24 @@ const scenarios = {
       controller.abort();
     }, { signal: controller.signal, onError: (e, job) => errors.push(`${job.key} ${e.name}`) });
     assert.equal(errors[0], "hangs LeaseLost");
+  },
+
+  async abandoned() {
+    const ways = {
+      asks: (job) => until(() => job.lost),
+      polls: (job) => until(() => job.signal.aborted),
+      listens: (_, signal) => new Promise((resolve) => (signal.onabort = resolve)),
+      passes: (_, signal) => sleep(HOUR_MS, undefined, { signal }).catch(() => {}),
+      catches: (_, signal) => until(() => signal.throwIfAborted()).catch(() => {}),
+      finishes: (job) => until(() => returned === 5 && job.lost).then(() => job.done()),
+    };
+    const log = await filled("abandoned", Object.keys(ways), { timeLimitMs: 300, attempts: 1 });
+    let returned = 0;
+    const stop = start(log, (...all) => ways[all[0].key](...all).then(() => returned++),
+      { concurrency: 6, onError() {} });
+    await until(() => returned === 6);
+    await stop();
+    assert.deepEqual(await states(log), Array(5).fill("PARKED 1"));
   },
 
   async bound() {

@@ -262,6 +262,17 @@ class Both(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([(job.seq, job.state) for job in self.own.jobs(self.name)],
                          [(seq, "PARKED") for seq in seqs[1:3]])
 
+    async def test_a_block_does_not_finish_a_job_that_was_seen_lost(self) -> None:
+        seqs = self.start(3, time_limit=0.3, attempts=1)
+        async with self.log.work(self.name) as worker:
+            with self.assertRaises(LeaseLost):
+                async with await worker.poll_batch(2, T) as batch:
+                    await self.until(lambda: batch[1].lost)
+            with self.assertRaises(LeaseLost):
+                async with await worker.poll(T) as job:
+                    await self.until(lambda: job.lost)
+        self.assertEqual(self.states(), dict.fromkeys(seqs[1:], ("PARKED", 1)))
+
     async def test_a_second_end_reports_the_lost_lease_again(self) -> None:
         seqs = self.start(2)
         async with self.log.work(self.name) as worker, await worker.poll_batch(2, T) as batch:

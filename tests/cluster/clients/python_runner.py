@@ -4,6 +4,7 @@ The handlers of `Both` are coroutines that wait only in `until` and `call`.
 """
 
 import asyncio
+import contextlib
 import inspect
 import multiprocessing
 import os
@@ -13,7 +14,7 @@ import threading
 import time
 import unittest
 from collections.abc import Callable
-from concurrent.futures import ProcessPoolExecutor, ThreadPoolExecutor
+from concurrent.futures import BrokenExecutor, ProcessPoolExecutor, ThreadPoolExecutor
 from typing import Any
 from unittest import mock
 
@@ -109,12 +110,45 @@ class Both(unittest.TestCase):
         self.assertEqual((len(begun), self.jobs()), (3, [("PENDING", 0, "")]))
         self.assertEqual((signal.getsignal(signal.SIGTERM), old.called), (old, False))
 
+    def test_an_exception_around_a_signal_costs_no_attempt(self) -> None:
+        self.start(2)
+        begun = []
+
+        async def handler(job: Any) -> None:
+            begun.append(job)
+            await self.until(lambda: len(begun) == 2)
+            if job.value == b"0":
+                threading.Timer(0.01, terminate).start()
+                raise BrokenExecutor()
+            await self.until(lambda: job._worker.stopped)
+            raise ChildProcessError()
+
+        with self.assertLogs("replog") as logs, mock.patch("replog._runner.SIGNAL_GAP_S", 30):
+            self.serve(handler, concurrency=2)
+        self.assertEqual((len(logs.records), self.jobs()), (2, [("PENDING", 0, "")] * 2))
+
+    def test_a_broken_pool_ends_the_runner_and_leaves_its_leases(self) -> None:
+        self.start(5)
+        begun = []
+
+        async def handler(job: Any) -> None:
+            begun.append(job)
+            await self.until(lambda: len(begun) >= 2)
+            if len(begun) == 5:
+                self.stop.set()
+            raise BrokenExecutor()
+
+        with self.assertLogs("replog"), self.assertRaises(BrokenExecutor):
+            self.serve(handler, concurrency=2, stop=self.stop)
+        self.assertEqual(self.jobs(), [("LEASED", 1, "")] * 2)
+
     def test_the_grace_ends_also_in_another_thread(self) -> None:
         self.start(1)
 
         async def handler(job: Any) -> None:
             self.stop.set()
-            await self.until(self.over.is_set)
+            with contextlib.suppress(asyncio.CancelledError):
+                await self.until(self.over.is_set)
 
         with ThreadPoolExecutor() as threads:
             threads.submit(self.serve, handler, stop=self.stop, grace=0.05).result()
@@ -149,6 +183,21 @@ class Both(unittest.TestCase):
             self.serve(handler, stop=self.stop, grace=600)
         self.assertEqual([job[:2] for job in self.jobs()], [("PARKED", 1)])
         self.assertEqual(ended, [b"0", b"1"] if isinstance(self, Tasks) else [b"1"])
+
+    def test_a_late_return_counts_unless_the_handler_knows_of_the_loss(self) -> None:
+        self.start(2, time_limit=0.3, attempts=1)
+        jobs = []
+
+        async def handler(job: Any) -> None:
+            jobs.append(job)
+            with contextlib.suppress(asyncio.CancelledError):
+                await self.until(lambda: job.lost if job.value == b"0" else job._worker.stopped)
+
+        stop = mock.Mock(is_set=lambda: sum(job._lease.is_ended for job in jobs) == 2)
+        with self.assertLogs("replog"):
+            self.serve(handler, stop=stop, concurrency=2)
+        self.assertEqual([job.seq for job in self.log.jobs("w")],
+                         sorted(job.seq for job in jobs)[:2 if isinstance(self, Tasks) else 1])
 
     def test_children_get_the_default_signals(self) -> None:
         self.start(2)

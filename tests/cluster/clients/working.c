@@ -127,8 +127,9 @@ static void arguments(void) {
     REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 2, &n, &err) && n == 2);
     FAILS(replog_worker_release_at(w, SIZE_MAX, 0, &err), INVALID_ARGUMENT, "2 jobs");
     FAILS(finish(w, jobs, client, NULL), INVALID_ARGUMENT, "replog_worker_append_at");
-    FAILS(replog_worker_fail(w, "", 1, false, 0, &err), INVALID_ARGUMENT, "omit the delay");
-    FAILS(replog_worker_give_back(w, UINT64_C(1) << 32, 0, &err), INVALID_ARGUMENT, "12 hours");
+    FAILS(replog_worker_fail_at(w, 0, "", 1, false, 0, &err), INVALID_ARGUMENT, "omit the delay");
+    FAILS(replog_worker_give_back_at(w, 0, UINT64_C(1) << 32, 0, &err), INVALID_ARGUMENT,
+          "12 hours");
     REQUIRE(!replog_worker_is_lost_at(w, 2) &&
             !replog_worker_fail_at(w, 0, NULL, 0, false, 0, NULL));
     REQUIRE(!replog_worker_done(w, 0, &err) && has_counts(2, 1));
