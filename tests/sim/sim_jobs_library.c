@@ -104,9 +104,9 @@ static void work_long(struct library_worker *w) {
                  lease.seq);
 }
 
-/* Ends all jobs, or the one with index i, as that lease describes. */
-static replog_status call_end(struct library_worker *w, size_t i, bool is_all, replog_error *err) {
-    const struct work_lease *l = &w->leases[i];
+/* Ends all jobs, or the one with index i, as `l` describes. */
+static replog_status call_end(struct library_worker *w, size_t i, bool is_all,
+                              const struct work_lease *l, replog_error *err) {
     const char *reason = (const char *)l->reason.data;
     replog_worker *k = w->worker;
     if (l->use == LEASE_DONE)
@@ -133,10 +133,12 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
     for (size_t i = first; i < end; i++) {
         how.seq = w->leases[i].seq;
         how.token = w->leases[i].token;
+        /* The end of a batch releases a job whose own release was refused. */
+        bool is_given_up = is_done && w->leases[i].use == LEASE_RELEASE;
         w->leases[i] = how;
-        works[i] = announce(w, i, use);
+        works[i] = announce(w, i, is_given_up ? LEASE_RELEASE : use);
     }
-    replog_status status = call_end(w, first, end - first == w->n, &err);
+    replog_status status = call_end(w, first, end - first == w->n, &how, &err);
     sim_trace(t->sim, t->caller.who, "ends job %" PRIu64 " with use %d: %s %s",
               w->leases[first].seq, use, replog_status_name(status), err.text);
     bool has_result = status == REPLOG_OK || status == REPLOG_ABORTED;

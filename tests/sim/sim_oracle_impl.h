@@ -23,6 +23,7 @@ enum append_state {
 /* A dead letter: the copy of a client's record, with other extras. */
 struct oracle_letter {
     uint32_t append, index;
+    uint64_t seq, time_us; /* of that record */
     struct extras extras;
     struct buffer headers;
 };

@@ -12,11 +12,11 @@ bool oracle_is_letter(const struct block_header *h, const uint8_t *bytes) {
     return (h->flags & BLOCK_JOB) && block_job_of(bytes, h->length, h->flags).token == 0;
 }
 
-static void add_origin(struct buffer *headers, const struct oracle_queue *q,
+static void add_origin(struct oracle_letter *l, const struct oracle_queue *q,
                        const struct oracle_job *job) {
     char seq[24], id[48], attempts[24];
     (void)snprintf(seq, sizeof seq, "%" PRIu64, job->seq);
-    (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, job->seq, job->time_us);
+    (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, l->seq, l->time_us);
     (void)snprintf(attempts, sizeof attempts, "%" PRIu32, job->attempts);
     const char *const texts[][2] = {{PREFIX "log", sim_log_name(q->log)},
                                     {PREFIX "consumer", SIM_SHARED_NAME},
@@ -27,11 +27,11 @@ static void add_origin(struct buffer *headers, const struct oracle_queue *q,
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         const struct record_header h = {slice_of_text(texts[i][0]), slice_of_text(texts[i][1]),
                                         false};
-        CHECK(!extras_add_header(headers, i, &h, NULL));
+        CHECK(!extras_add_header(&l->headers, i, &h, NULL));
     }
 }
 
-/* The copy of a dead letter has only its last origin. */
+/* The copy of a dead letter has its last origin, and its first id. */
 static struct oracle_letter *expect_letter(struct oracle *o, const struct oracle_queue *q,
                                            const struct oracle_job *job) {
     const struct oracle_block *b = oracle_job_block(o, job->seq);
@@ -40,9 +40,11 @@ static struct oracle_letter *expect_letter(struct oracle *o, const struct oracle
     CHECK(l);
     l->append = earlier ? earlier->append : b->append;
     l->index = earlier ? earlier->index : (uint32_t)(job->seq - b->first_seq);
+    l->seq = earlier ? earlier->seq : job->seq;
+    l->time_us = earlier ? earlier->time_us : job->time_us;
     const struct extras e = sim_oracle_extras(o->sim, l->append, l->index);
     if (e.headers.size_bytes) buffer_append(&l->headers, e.headers.data, e.headers.size_bytes);
-    add_origin(&l->headers, q, job);
+    add_origin(l, q, job);
     l->extras = (struct extras){.flags = (e.flags | EXTRA_HEADERS) & ~(unsigned)EXTRA_TTL,
                                 .time_ms = e.time_ms,
                                 .headers = {l->headers.data, l->headers.size_bytes}};
