@@ -118,7 +118,7 @@ static void go_to_size(size_t size) {
         if (n_opened < n && below(4)) open_next();
         if (n > 0) change(below(n));
         if (below(1 + n / 16)) continue;
-        job_table_shrink(&table);
+        job_table_fit(&table, 0);
         assert_true(table.capacity <= max_u64(4096, 4 * n + 3));
         check_timers();
         check_set((unsigned)below(JOB_SETS));
@@ -134,7 +134,7 @@ static void the_table_agrees_with_an_array(void **state) {
         for (int round = 0; round < 4; round++) go_to_size(below(300));
         if (seed <= 2) go_to_size(MAX_JOBS);
         go_to_size(0);
-        job_table_shrink(&table);
+        job_table_fit(&table, 0);
         assert_true(table.capacity <= 64);
         job_table_free(&table);
     }

@@ -112,9 +112,9 @@ void job_table_open(struct job_table *t, struct job *job) {
 
 /* ---- Adding and removing */
 
-static void rebuild(struct job_table *t) {
+static void rebuild(struct job_table *t, size_t n_more) {
     struct job_table old = *t;
-    size_t n = old.n_used - old.n_removed, n_blocks = (n + n / 2) / BLOCK_JOBS + 1;
+    size_t n = old.n_used - old.n_removed + n_more, n_blocks = (n + n / 2) / BLOCK_JOBS + 1;
     *t = (struct job_table){.jobs = malloc(n_blocks * BLOCK_JOBS * sizeof *t->jobs),
                             .capacity = n_blocks * BLOCK_JOBS,
                             .blocks = calloc(n_blocks, sizeof *t->blocks),
@@ -133,7 +133,7 @@ static void rebuild(struct job_table *t) {
 }
 
 struct job *job_table_add(struct job_table *t, const struct job_state *state) {
-    if (t->n_used == t->capacity) rebuild(t);
+    if (t->n_used == t->capacity) rebuild(t, 1);
     t->jobs[t->n_used] = (struct job){.state = *state};
     return &t->jobs[t->n_used++];
 }
@@ -155,7 +155,8 @@ struct job *job_table_remove(struct job_table *t, struct job *job) {
     return later;
 }
 
-void job_table_shrink(struct job_table *t) {
-    size_t n = t->n_used - t->n_removed;
-    if (t->capacity > (n ? SMALL_JOBS : BLOCK_JOBS) && n < t->capacity / 4) rebuild(t);
+void job_table_fit(struct job_table *t, size_t n_more) {
+    size_t n = t->n_used - t->n_removed + n_more;
+    bool is_sparse = t->capacity > (n ? SMALL_JOBS : BLOCK_JOBS) && n < t->capacity / 4;
+    if (is_sparse || t->n_used + n_more > t->capacity) rebuild(t, n_more);
 }

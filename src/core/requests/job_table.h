@@ -1,7 +1,7 @@
 /* job_table.h: a container for jobs. It finds them by seq, by set, by timer and by key, without
  * visiting the others. The process ends if it runs out of memory.
  *
- * A pointer to a job is valid until job_table_add or job_table_shrink, also after its removal. */
+ * A pointer to a job is valid until job_table_add or job_table_fit, also after its removal. */
 #ifndef CORE_REQUESTS_JOB_TABLE_H
 #define CORE_REQUESTS_JOB_TABLE_H
 
@@ -67,8 +67,8 @@ struct job *job_table_add(struct job_table *t, const struct job_state *state);
 void job_table_open(struct job_table *t, struct job *job);
 /* Removes an opened job, or the last one. Returns the next job with its key, or NULL. */
 struct job *job_table_remove(struct job_table *t, struct job *job);
-/* Frees memory if most jobs were removed. */
-void job_table_shrink(struct job_table *t);
+/* Makes room for further jobs in one step, or frees memory if most jobs were removed. */
+void job_table_fit(struct job_table *t, size_t n_more);
 
 /* Puts a job into exactly these sets. */
 void job_table_place(struct job_table *t, struct job *job, unsigned sets);

@@ -170,7 +170,7 @@ void job_window_fetched(struct job_window *w, struct job_fetch *f) {
         count_to(w, f->next_seq, f->n_new);
         return;
     }
-    job_table_shrink(&w->table);
+    job_table_fit(&w->table, f->n_new);
     for (struct job_record *r; (r = f->records);) {
         f->records = r->next;
         r->next = NULL;
@@ -206,7 +206,7 @@ void job_window_drop_records(struct job_window *w) {
         (void)job_table_remove(t, last);
     }
     w->new_bytes = 0;
-    job_table_shrink(t);
+    job_table_fit(t, 0);
 }
 
 /* ---- Opening and ending jobs */
@@ -308,6 +308,7 @@ void job_window_load(struct job_window *w, const struct job_fetch *f, struct job
     w->fetch_us = f->tally.n_open ? 0 : f->tally.oldest_us;
     w->passed = f->tally.passed;
     w->counted_seq = f->tally.counted_seq;
+    job_table_fit(&w->table, (size_t)f->tally.n_open + f->tally.n_parked);
     for (struct job_state state; job_state_next(&jobs, &state, &texts);) {
         if (state.stage == JOB_SKIPPED) {
             add_skipped(w, state.seq);
