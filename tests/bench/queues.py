@@ -73,10 +73,11 @@ def empty_rate(o: argparse.Namespace, is_release: bool, batch: int, ordered: boo
 
 def empty_jobs(o: argparse.Namespace) -> Figures:
     kinds = [("singly", 0, False), ("64 in a call", 64, False), ("in order", 0, True)]
-    for what, batch, ordered in kinds * math.ceil(3 * o.scale):
-        new, old = (empty_rate(o, is_release, batch, ordered) for is_release in (False, True))
+    for i, (what, batch, ordered) in enumerate(kinds * math.ceil(4 * o.scale)):
+        turns = (i % 2 == 0, i % 2 == 1)  # each version goes first in half of the rounds
+        rates = {is_release: empty_rate(o, is_release, batch, ordered) for is_release in turns}
         yield from compared("jobs", f"16 workers finish empty jobs {what}, against the last "
-                            "release", new, old, "/s")
+                            "release", rates[False], rates[True], "/s")
 
 
 def start_ms(jobs: Jobs) -> float:
