@@ -48,7 +48,7 @@ def a_divided_batch_reaches_the_command_line_of(t, old):
         equal(logs.seqs("", consumer="c"), [], "records after the position of the consumer")
 
 
-@for_releases(min_level=2)
+@for_releases(min_level=2, is_long=True)
 def a_divided_batch_reaches_the_modules_of(t, old):
     c, logs, records = loaded(t)
     wanted = [f"{seq} {int(ends_batch)}" for seq, _, _, ends_batch in records]

@@ -27,7 +27,7 @@ THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store
 # These take longer than all other unit tests together. --ci runs the first group optimised.
 WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", *(f"test_wal_{name}" for name in (
     "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
-SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_wal_adopt", "test_wal_follow"]
+SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # For pip and apt. main.py removes them from the environment of the tests.

@@ -169,7 +169,7 @@ static void names(void) {
         REQUIRE(!replog_jobs_next(jobs, 0, &(replog_job_info){0}, &err));
         REQUIRE(snprintf(found[i], sizeof found[i], "%s", replog_jobs_worker(jobs)) > 0);
     }
-    REQUIRE(!strcmp(found[0], found[1]) && strcmp(found[0], found[2]));
+    REQUIRE(!strcmp(found[0], found[1]) && strcmp(found[0], found[2]) != 0);
     replog_jobs_close(jobs);
 }
 
