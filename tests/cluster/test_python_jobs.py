@@ -8,10 +8,10 @@ import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from documents import ROOT, text_of
+from documents import ROOT, commands_of, text_of
 from faulty_proxy import FaultyProxy
 from harness import Test, check, equal, spawn, wait
-from jobs import Jobs
+from jobs import Jobs, new_queue
 from named_logs import Logs
 from npm import CLIENTS
 from python_client import PYTHON
@@ -107,3 +107,31 @@ for record in replog.Client("{c.endpoints}").log("webhooks/dead").read():
     equal(sorted(dead.out.decode().splitlines()),
           [f"{trace} the key is no http or https URL", "trace/down HTTP 503",
            "trace/gone HTTP 410"], "the dead letters")
+
+
+BEFORE_THE_POOL = """
+import os, signal, sys, time, replog
+from concurrent.futures import ProcessPoolExecutor
+log = replog.Client(sys.argv[1]).log("q")
+def resize(value):
+    os._exit(1) if value == b"crash" else time.sleep(0.5)
+"""
+
+
+def test_a_job_that_breaks_the_pool_of_the_readme_is_parked_alone(t: Test) -> None:
+    c = t.cluster(1)
+    jobs = new_queue(c, attempts=2, lease_ms=2000)
+    crashing, _ = jobs.add(1, value=b"crash"), jobs.add(3)
+    [recipe] = commands_of("client/python/README.md", "Jobs in a process pool")
+    argv = [*PYTHON, "-c", BEFORE_THE_POOL + recipe.replace("resizers", jobs.name), c.endpoints]
+    workers = []
+
+    def supervise() -> bool:
+        if not workers or workers[-1].poll() is not None:
+            workers.append(spawn(argv, stderr=subprocess.DEVNULL))
+        return jobs.counts()[:2] == (0, 0)
+
+    wait(supervise, 90, "the end of all jobs")
+    workers[-1].terminate()
+    workers[-1].wait(30)
+    equal([job.seq for job in jobs.details()], crashing, "the parked jobs")
