@@ -14,7 +14,6 @@ from s3_site import lose_all_machines
 NAMES = ("replog", "libreplog0", "libreplog-dev")
 PAGE = "docs/operate/install.md"
 LINKING = "docs/use/linking.md"
-HEADERS = [f"replog/{name}.h" for name in ("client", "limits", "status", "wal", "worker")]
 
 
 def test_lintian_finds_no_errors_and_no_warnings(t):
@@ -25,7 +24,8 @@ def test_lintian_finds_no_errors_and_no_warnings(t):
 def test_the_shared_library_has_the_public_functions_and_structs_of_its_version(t):
     for name in NAMES[1:]:
         t.run("dpkg-deb", "-x", package(name), t.dir).ok()
-    includes = "".join(f"#include <{header}>\n" for header in HEADERS)
+    headers = sorted(os.listdir(os.path.join(t.dir, "usr", "include", "replog")))
+    includes = "".join(f"#include <replog/{header}>\n" for header in headers)
     cc = ["cc", "-I", os.path.join(t.dir, "usr", "include"), "-x", "c", "-"]
     source = t.run(*cc, "-E", stdin=includes.encode()).ok().out.decode()
     symbols = t.run("sh", "-c", "nm -D -j --defined-only usr/lib/*/libreplog.so.0",
