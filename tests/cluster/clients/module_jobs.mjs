@@ -135,7 +135,9 @@ const scenarios = {
   // Programs for version 0.5 compare and serialize these objects.
   async shapes() {
     const log = await named("shapes");
-    await fill(log, 1);
+    const [seq] = await fill(log, 1);
+    // The leader moves the position to the first job in the background. There it stays.
+    await until(async () => (await log.listConsumers())[0].nextSeq === seq);
     const old = await log.createConsumer("w", { shared: true });
     assert.deepEqual(Object.keys(old).sort(), ["attempts", "deleted", "hold", "holdLimitBytes",
       "leaseMs", "lost", "name", "nextSeq", "ordered", "shared"]);
