@@ -22,10 +22,11 @@ usage() {
 build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
-    libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev)
+    libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev libzstd-dev libsnappy-dev
+    libisal-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
-    procps util-linux iproute2 strace binutils openssl)
+    procps util-linux iproute2 strace binutils openssl kcat python3-confluent-kafka python3-kafka)
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
@@ -107,7 +108,8 @@ is_usable() {
     libnghttp2-dev | libprotobuf-c-dev | libxxhash-dev | libmicrohttpd-dev) has_library "${1%-dev}" ;;
     libjansson-dev) has_library jansson ;;
     libcurl4-openssl-dev) has_library libcurl ;;
-    liblz4-dev) has_library liblz4 ;;
+    liblz4-dev | libzstd-dev | libisal-dev) has_library "${1%-dev}" ;;
+    libsnappy-dev) has_header snappy-c.h ;;
     libexpat1-dev) has_library expat ;;
     libcmocka-dev) has_library cmocka ;;
     python3-grpcio) has_module grpc ;;

@@ -6,6 +6,7 @@
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/server.h"
+#include "server/kafka/port.h"
 #include "server/methods/services.h"
 #include "server/methods/table.h"
 
@@ -36,6 +37,7 @@ static void apply(struct server *s) {
     retention_warn(s);
     appends_set_limit(s);
     reads_set_limit(s);
+    kafka_set_limit(s);
     struct rpc_client_limits clients = limits_of_clients(o);
     rpc_server_set_limits(s->rpc, &clients);
     limits_raise_files(s);

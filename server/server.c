@@ -15,6 +15,7 @@
 #include "peer.desc.h"
 #include "replog.desc.h"
 #include "replica/archive/archiver.h"
+#include "rpc/tls.h"
 #include "server/aside.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
@@ -23,6 +24,7 @@
 #include "server/call/limits.h"
 #include "server/call/needs.h"
 #include "server/certificates.h"
+#include "server/kafka/port.h"
 #include "server/notify.h"
 #include "server/objects/location.h"
 #include "server/own_address.h"
@@ -79,10 +81,13 @@ static void on_idle(void *user) {
 
 static void on_log_changed(void *user, uint64_t id) {
     reads_log_changed(user, id);
+    kafka_log_changed(user, id);
 }
+
 static void on_tick(void *user) {
     forward_tick(user);
     appends_tick(user);
+    kafka_tick(user);
 }
 
 static void on_fitness(void *user) {
@@ -231,6 +236,8 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                    self ? self->address : o->listen);
     (void)snprintf(options.core.client_address, sizeof options.core.client_address, "%s",
                    o->advertise);
+    (void)snprintf(options.core.kafka_address, sizeof options.core.kafka_address, "%s",
+                   o->kafka_advertise);
     struct replica_owner owner = {.user = s,
                                   .fatal = on_fatal,
                                   .progress = on_progress,
@@ -393,6 +400,8 @@ replog_status server_start(struct server *s, replog_error *err) {
     /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
+    if (status == REPLOG_OK && s->options.kafka_listen[0])
+        status = kafka_start(s, s->tls ? rpc_tls_transport(s->tls) : &transport_tcp, err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);
     if (status != REPLOG_OK) {
@@ -404,6 +413,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     retention_warn(s);
     log_event(&s->log, LOG_INFO, "serving", log_text("listen", s->options.listen),
               log_text("http", s->options.http),
+              log_text("kafka", s->kafka ? s->options.kafka_listen : NULL),
               log_u64("max_connections", s->options.max_connections),
               log_u64("max_readers", s->options.max_readers));
     return REPLOG_OK;
@@ -416,6 +426,7 @@ void server_stop(struct server *s) {
     appends_drain(s);
     forward_drain(s);
     reads_drain(s);
+    kafka_drain(s, DRAIN_MS);
     rpc_server_drain(s->rpc, DRAIN_MS);
     archiver_drain(s->archiver, UPLOAD_MS);
     http_stop(s);

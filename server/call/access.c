@@ -263,6 +263,32 @@ replog_status access_check(struct server *s, const struct rpc_call *call,
 
 /* ---- Callers */
 
+replog_status access_review_client(struct server *s, struct access_client *client,
+                                   replog_error *err) {
+    struct access *a = s->access;
+    struct access_caller caller = {.name = "anonymous", .role = ROLE_MEMBER};
+    replog_status status = REPLOG_OK;
+    uint64_t version = a ? a->version : 1;
+    if (client->version == version) return REPLOG_OK;
+    if (a) {
+        mutex_lock(&a->lock);
+        const struct access_request request = {.identity = client->identity,
+                                               .authorization = client->authorization,
+                                               .trusts_anonymous = a->trusts_anonymous};
+        status = access_identify(a->rules, &request, &caller, err);
+        free(client->grants);
+        client->grants = strdup(caller.grants);
+        mutex_unlock(&a->lock);
+        if (!client->grants) status = error_no_memory(err, "the grants of a client");
+    }
+    if (status == REPLOG_OK && caller.role == ROLE_NONE)
+        status = error_set(err, REPLOG_PERMISSION_DENIED, "\"%s\" has no role", caller.name);
+    memcpy(client->name, caller.name, sizeof client->name);
+    client->role = status ? ROLE_NONE : caller.role;
+    client->version = status ? 0 : version;
+    return status;
+}
+
 void access_find_grants(struct server *s, const struct rpc_call *call, char grants[GRANTS_BYTES]) {
     struct access *a = s->access;
     struct access_caller caller;

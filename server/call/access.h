@@ -43,6 +43,24 @@ replog_status access_check(struct server *s, const struct rpc_call *call,
                            const struct method *method, struct slice log,
                            struct access_ticket *ticket, replog_error *err);
 
+/* The caller of a connection that has no calls. The owner sets the first two fields, and frees
+ * `grants`. */
+struct access_client {
+    const struct rpc_identity *identity; /* NULL: it has no certificate */
+    const char *authorization;           /* "Bearer TOKEN"; NULL: none */
+    uint64_t version;                    /* of the rules from which the rest is; 0: none */
+    enum role role;
+    char *grants;
+    char name[ACCESS_CALLER_BYTES];
+};
+/* Finds its rights, unless the rules are unchanged. Fails like access_identify, or with
+ * PERMISSION_DENIED if it has no role. It then has no rights. */
+replog_status access_review_client(struct server *s, struct access_client *client,
+                                   replog_error *err);
+static inline enum role access_client_role(const struct access_client *client, struct slice log) {
+    return access_role_for(client->role, client->grants ? client->grants : "", log);
+}
+
 enum { ACCESS_OWNER_BYTES = 33 };
 /* Writes the value of the header replog-owner. */
 void access_write_owner(struct session_owner owner, char text[ACCESS_OWNER_BYTES]);

@@ -20,6 +20,7 @@ struct forwards;
 struct reads;
 struct scans;
 struct http;
+struct kafka_port;
 struct status_cache;
 
 /* The first field of all objects that rpc_call_user returns. In the first callback of a call this
@@ -49,6 +50,7 @@ struct server {
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
+    struct kafka_port *_Atomic kafka; /* NULL: the option kafka_listen is not set */
     struct reads *reads;
     struct scans *scans;
     size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */

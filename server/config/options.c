@@ -71,6 +71,11 @@ static const struct spec specs[] = {
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
     {"http_log_names", KIND_SWITCH, AT(http_log_names), 0, 0, 0, "on|off", "off",
      "show the names of logs on that port, which needs no login; off: only their ids"},
+    {"kafka_listen", KIND_TEXT, TEXT(kafka_listen), 0, 0, "HOST:PORT", NULL,
+     "address for Kafka's clients, with TLS if the member uses it; default: none"},
+    {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT", NULL,
+     "address at which they reach this member; default: --kafka-listen, or its\n"
+     "                              port on this member's host if it is 0.0.0.0 or [::]"},
     {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,
@@ -316,15 +321,20 @@ static uint64_t default_reserve(const struct options *o) {
  * of the HTTP port, and the files of the log and the store, which keeps up to 512 open. */
 enum { OTHER_FILES = 1536, FEWEST_CLIENTS = 256, MOST_CLIENTS = 16384 };
 
-uint64_t options_needed_files(const struct options *o) {
-    return o->max_connections + o->max_connections / 16 + OTHER_FILES;
+/* Returns the number of ports that have max_connections each. */
+static uint64_t count_ports(const struct options *o) {
+    return o->kafka_listen[0] ? 2 : 1;
 }
 
-static uint64_t default_connections(void) {
+uint64_t options_needed_files(const struct options *o) {
+    return count_ports(o) * (o->max_connections + o->max_connections / 16) + OTHER_FILES;
+}
+
+static uint64_t default_connections(const struct options *o) {
     struct rlimit files;
     if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_max < OTHER_FILES)
         return FEWEST_CLIENTS;
-    uint64_t n = (files.rlim_max - OTHER_FILES) / 17 * 16;
+    uint64_t n = (files.rlim_max - OTHER_FILES) / count_ports(o) / 17 * 16;
     return n < FEWEST_CLIENTS ? FEWEST_CLIENTS : n > MOST_CLIENTS ? MOST_CLIENTS : n;
 }
 
@@ -552,6 +562,10 @@ static replog_status check_address(const char *name, const char *address, bool i
     return REPLOG_OK;
 }
 
+static bool is_wildcard(const char *host) {
+    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+}
+
 /* Checks an address that this member gives to others. */
 static replog_status check_given(const char *name, const char *address, replog_error *err) {
     char host[OPTIONS_ADDRESS_BYTES];
@@ -559,7 +573,7 @@ static replog_status check_given(const char *name, const char *address, replog_e
     if (!options_split_address(address, host, &port) || strpbrk(address, " \t,"))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not of the form HOST:PORT",
                          name, address);
-    if (strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0)
+    if (is_wildcard(host))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "%s: other machines cannot connect to %s: name an address of this one%s",
                          name, address,
@@ -577,6 +591,28 @@ static replog_status check_tls(const struct options *o, replog_error *err) {
                      !o->tls_cert[0]  ? "--tls-cert"
                      : !o->tls_key[0] ? "--tls-key"
                                       : "--tls-ca");
+}
+
+/* `own` is the address at which other clients reach this member. */
+static replog_status check_kafka(struct options *o, const char *own, bool is_open,
+                                 replog_error *err) {
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    if (!o->kafka_listen[0] && !o->kafka_advertise[0]) return REPLOG_OK;
+    if (!o->kafka_listen[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "--kafka-advertise needs --kafka-listen");
+    if (o->id > INT32_MAX)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--kafka-listen needs an --id up to %d, the limit of Kafka's clients",
+                         INT32_MAX);
+    replog_status st = check_address("--kafka-listen", o->kafka_listen, is_open, err);
+    if (st != REPLOG_OK) return st;
+    if (!o->kafka_advertise[0] && options_split_address(o->kafka_listen, host, &port)) {
+        const char *from = is_wildcard(host) ? own : o->kafka_listen, *colon = strrchr(from, ':');
+        (void)snprintf(o->kafka_advertise, sizeof o->kafka_advertise, "%.*s:%u",
+                       colon ? (int)(colon - from) : 0, from, (unsigned)port);
+    }
+    return check_given("--kafka-advertise", o->kafka_advertise, err);
 }
 
 static replog_status check_together(struct options *o, replog_error *err) {
@@ -600,6 +636,8 @@ static replog_status check_together(struct options *o, replog_error *err) {
     if (st == REPLOG_OK && !self) st = check_given("--listen", o->listen, err);
     if (st == REPLOG_OK && o->advertise[0]) st = check_given("--advertise", o->advertise, err);
     if (st == REPLOG_OK && o->http[0]) st = check_address("--http", o->http, is_open, err);
+    const char *own = o->advertise[0] ? o->advertise : self ? self->address : o->listen;
+    if (st == REPLOG_OK) st = check_kafka(o, own, is_open, err);
     if (st == REPLOG_OK) st = check_tls(o, err);
     if (st != REPLOG_OK) return st;
     if (o->election_ms < 2 * o->heartbeat_ms) {
@@ -614,7 +652,7 @@ static replog_status check_together(struct options *o, replog_error *err) {
                          "%" PRIu32,
                          o->feature_level, level_newest());
     if (o->reserve_bytes == 0) o->reserve_bytes = default_reserve(o);
-    if (o->max_connections == 0) o->max_connections = default_connections();
+    if (o->max_connections == 0) o->max_connections = default_connections(o);
     if (o->max_readers == 0) o->max_readers = default_readers(o);
     return REPLOG_OK;
 }

@@ -30,6 +30,8 @@ struct options {
     char listen[OPTIONS_ADDRESS_BYTES];    /* default: the member's own address */
     char advertise[OPTIONS_ADDRESS_BYTES]; /* for clients; empty: the member's own address */
     char http[OPTIONS_ADDRESS_BYTES];      /* empty: no HTTP page */
+    /* Both are empty without a Kafka port, and both are set with one. */
+    char kafka_listen[OPTIONS_ADDRESS_BYTES], kafka_advertise[OPTIONS_ADDRESS_BYTES];
     char dir[OPTIONS_PATH_BYTES];
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */

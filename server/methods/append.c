@@ -10,6 +10,7 @@
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/call/scope.h"
+#include "server/methods/gate.h"
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "wire/append.h"
@@ -34,14 +35,13 @@ struct append_stream {
     enum user_kind kind; /* must be the first field; USER_OF_CALL */
     struct server *s;
     struct rpc_call *call;
-    LIST_ENTRY(append_stream) of_all;   /* in appends.streams; under appends.lock */
-    TAILQ_ENTRY(append_stream) of_gate; /* in gate->streams; likewise */
+    LIST_ENTRY(append_stream) of_all; /* in appends.streams; under appends.lock */
+    struct gate_waiter waiter;
     struct pace_flow flow;
-    struct gate *gate; /* the gate that pauses the stream, or NULL; likewise */
-    bool is_closed;    /* it has left appends.streams; guarded by appends.lock */
     bool is_cut;       /* see struct core_append */
     struct mutex lock; /* guards all fields below */
-    unsigned refs;     /* one for the call, and one for each request in flight */
+    unsigned refs;     /* one for the call, for `waiter`, and for each request in flight */
+    struct gate *gate; /* the last gate that has paused the stream, or NULL */
     struct append *head, **tail;
     struct append *spare;          /* completed appends, for reuse */
     unsigned n_spare, spare_share; /* the share is counted in appends.spare_shares */
@@ -86,17 +86,9 @@ struct parked {
     struct core_event ev;
 };
 
-/* Limits the total size of appends in flight. */
-struct gate {
-    _Atomic uint64_t limit_bytes;
-    _Atomic uint64_t inflight_bytes;
-    atomic_uint n_streams;               /* number of streams that the gate pauses */
-    TAILQ_HEAD(, append_stream) streams; /* these streams, the oldest first */
-};
-
 struct appends {
-    /* Appends with ACK level ALL wait while any member is unreachable. They have their own gate, so
-     * that they do not delay other appends. */
+    /* Count the bytes of appends in flight. Those with ACK level ALL wait while any member is
+     * unreachable. They have their own gate, so that they do not delay other appends. */
     struct gate gate, gate_all;
     struct mutex lock; /* taken before the lock of a stream */
     LIST_HEAD(, append_stream) streams;
@@ -115,8 +107,8 @@ replog_status appends_start(struct server *s, replog_error *err) {
         free(all);
         return error_no_memory(err, "the appends");
     }
-    TAILQ_INIT(&all->gate.streams);
-    TAILQ_INIT(&all->gate_all.streams);
+    gate_init(&all->gate, 0);
+    gate_init(&all->gate_all, 0);
     s->appends = all;
     appends_set_limit(s);
     mutex_init(&s->appends->lock);
@@ -127,16 +119,29 @@ void appends_set_limit(struct server *s) {
     /* the sum is below the replica's limit, so that streams are paused before appends are
      * rejected */
     atomic_store(&s->appends->gate_bytes, s->options.pending_bytes / 2);
-    atomic_store(&s->appends->gate.limit_bytes, s->options.pending_bytes / 2);
-    atomic_store(&s->appends->gate_all.limit_bytes, s->options.pending_bytes / 4);
+    atomic_store(&s->appends->gate.limit, s->options.pending_bytes / 2);
+    atomic_store(&s->appends->gate_all.limit, s->options.pending_bytes / 4);
     atomic_store(&s->appends->max_parked_bytes, 2 * s->options.pending_bytes);
     uint64_t streams = 2 * s->options.max_connections;
     atomic_store(&s->appends->max_streams, streams > MIN_STREAMS ? streams : MIN_STREAMS);
 }
 
 uint64_t appends_inflight_bytes(struct server *s) {
-    return atomic_load(&s->appends->gate.inflight_bytes) +
-           atomic_load(&s->appends->gate_all.inflight_bytes) + pace_parked_bytes(s->appends->pace);
+    return atomic_load(&s->appends->gate.inflight) + atomic_load(&s->appends->gate_all.inflight) +
+           pace_parked_bytes(s->appends->pace);
+}
+
+struct gate *appends_gate(struct server *s) {
+    return &s->appends->gate;
+}
+
+struct pace *appends_pace(struct server *s) {
+    return s->appends->pace;
+}
+
+bool appends_park(struct server *s, struct pace_flow *flow, struct pace_entry *entry) {
+    stats_add(&s->stats.appends_paced, 1);
+    return pace_park(s->appends->pace, flow, entry, s->appends->max_parked_bytes);
 }
 
 /* ---- Replies */
@@ -187,13 +192,6 @@ static void keep_outcome(struct append *a, const struct replica_reply *r) {
 
 /* ---- The limit of all appends in flight */
 
-/* Adds the append to the count of its gate. Must precede the call of the replica, which may
- * complete the append at once. */
-static void gate_enter(struct append *a, enum ack_level ack) {
-    a->gate = ack == ACK_ALL ? &a->s->appends->gate_all : &a->s->appends->gate;
-    (void)atomic_fetch_add(&a->gate->inflight_bytes, a->bytes);
-}
-
 static void clear_pause(struct append_stream *st, unsigned why) {
     if (st->paused == 0) return;
     st->paused &= ~why;
@@ -205,50 +203,36 @@ static void set_pause(struct append_stream *st, unsigned why) {
     st->paused |= why;
 }
 
-static void ungate_locked(struct append_stream *st) {
-    if (!st->gate) return;
-    (void)atomic_fetch_sub(&st->gate->n_streams, 1);
-    TAILQ_REMOVE(&st->gate->streams, st, of_gate);
-    st->gate = NULL;
+static void stream_release(struct append_stream *st, unsigned n);
+
+static void resume_stream(struct gate_waiter *waiter) {
+    struct append_stream *st =
+        (struct append_stream *)(void *)((char *)waiter - offsetof(struct append_stream, waiter));
     mutex_lock(&st->lock);
     clear_pause(st, PAUSE_GATE);
     mutex_unlock(&st->lock);
-}
-
-static void gate_leave(struct append *a) {
-    struct appends *all = a->s->appends;
-    struct gate *gate = a->gate;
-    uint64_t left = atomic_fetch_sub(&gate->inflight_bytes, a->bytes) - a->bytes;
-    if (left > gate->limit_bytes / 2 || atomic_load(&gate->n_streams) == 0) return;
-    mutex_lock(&all->lock);
-    while (!TAILQ_EMPTY(&gate->streams)) ungate_locked(TAILQ_FIRST(&gate->streams));
-    mutex_unlock(&all->lock);
+    stream_release(st, 1);
 }
 
 /* Pauses the stream if the gate of its last append has too many bytes. */
 static void gate_hold(struct append_stream *st, struct gate *gate) {
-    struct appends *all = st->s->appends;
-    if (atomic_load(&gate->inflight_bytes) <= gate->limit_bytes) return;
-    mutex_lock(&all->lock);
-    if (!st->gate && !st->is_closed) {
+    if (!gate_is_full(gate)) return;
+    mutex_lock(&st->lock);
+    bool waits = !(st->paused & PAUSE_GATE) && !st->over;
+    if (waits) {
         st->gate = gate;
-        TAILQ_INSERT_TAIL(&gate->streams, st, of_gate);
-        (void)atomic_fetch_add(&gate->n_streams, 1);
-        mutex_lock(&st->lock);
+        st->refs++;
         set_pause(st, PAUSE_GATE);
-        mutex_unlock(&st->lock);
-        /* checks again after raising n_streams, because the last append may have completed before
-         * that */
-        if (atomic_load(&gate->inflight_bytes) <= gate->limit_bytes / 2) ungate_locked(st);
     }
-    mutex_unlock(&all->lock);
+    mutex_unlock(&st->lock);
+    if (waits) gate_wait(gate, &st->waiter);
 }
 
 /* ---- Append */
 
 static void unary_done(struct replica_request *request, const struct replica_reply *r) {
     struct append *a = (struct append *)(void *)request;
-    gate_leave(a);
+    gate_leave(a->gate, a->bytes);
     if (r->status == REPLOG_OK && r->append.rejected.condition) {
         server_refuse_condition(a->call, &r->append.rejected);
     } else if (r->status == REPLOG_OK) {
@@ -297,12 +281,15 @@ static bool keep_conditions(struct append *a, struct slice request, struct slice
  * one that counts the append. */
 static inline replog_status submit(struct append *a, const struct core_event *ev,
                                    struct rpc_call *call, struct gate **gate, replog_error *err) {
-    gate_enter(a, ev->append.ack);
-    *gate = a->gate;
+    *gate = a->gate = ev->append.ack == ACK_ALL ? &a->s->appends->gate_all : &a->s->appends->gate;
+    gate_enter(a->gate, a->bytes); /* first, because the replica may complete the append at once */
     replog_status st = server_ask(a->s, &a->request, ev, call, err);
-    if (st != REPLOG_OK) gate_leave(a);
+    if (st != REPLOG_OK) gate_leave(a->gate, a->bytes);
     return st;
 }
+
+static void unpark(struct pace_entry *entry, replog_status status, const char *text);
+static bool cannot_wait(const struct pace_entry *entry);
 
 /* Parks an append. Pauses its stream until it leaves, so that no later one overtakes it. */
 static replog_status park(struct append *a, const struct core_event *ev, struct rpc_call *call,
@@ -314,16 +301,19 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
         (void)error_no_memory(err, "an append");
         return REPLOG_RESOURCE_EXHAUSTED;
     }
-    *p = (struct parked){
-        {.cost = cost, .size_bytes = a->bytes + sizeof *a + sizeof *p}, a, call, *ev};
+    *p = (struct parked){{.cost = cost,
+                          .size_bytes = a->bytes + sizeof *a + sizeof *p,
+                          .leave = unpark,
+                          .cannot_wait = cannot_wait},
+                         a,
+                         call,
+                         *ev};
     if (st) {
         mutex_lock(&st->lock);
         set_pause(st, PAUSE_PACE);
         mutex_unlock(&st->lock);
     }
-    stats_add(&s->stats.appends_paced, 1);
-    if (pace_park(s->appends->pace, st ? &st->flow : NULL, &p->entry, s->appends->max_parked_bytes))
-        return REPLOG_OK;
+    if (appends_park(s, st ? &st->flow : NULL, &p->entry)) return REPLOG_OK;
     free(p); /* the stream ends with this error, and may stay paused */
     (void)error_set(err, REPLOG_RESOURCE_EXHAUSTED,
                     "too many appends with keys wait for the store: retry later");
@@ -482,7 +472,7 @@ static void stream_flush(struct append_stream *st) {
 static void stream_done(struct replica_request *request, const struct replica_reply *r) {
     struct append *a = (struct append *)(void *)request;
     struct append_stream *st = a->stream;
-    gate_leave(a);
+    gate_leave(a->gate, a->bytes);
     keep_outcome(a, r);
     mutex_lock(&st->lock);
     a->done = true;
@@ -535,6 +525,7 @@ static struct append_stream *stream_new(struct server *s, struct rpc_call *call)
     st->kind = USER_OF_CALL;
     st->s = s;
     st->refs = 1;
+    st->waiter.resume = resume_stream;
     st->tail = &st->head;
     mutex_init(&st->lock);
     struct appends *all = s->appends;
@@ -610,15 +601,14 @@ static void stream_closed(struct rpc_call *call, replog_status status, const cha
     if (!st) return;
     struct appends *all = st->s->appends;
     mutex_lock(&all->lock);
-    ungate_locked(st);
     LIST_REMOVE(st, of_all);
     all->n_streams--;
-    st->is_closed = true;
     mutex_unlock(&all->lock);
     mutex_lock(&st->lock);
     st->over = true;
+    struct gate *gate = st->gate;
     mutex_unlock(&st->lock);
-    stream_release(st, 1);
+    stream_release(st, gate && gate_forget(gate, &st->waiter) ? 2 : 1);
 }
 
 const struct rpc_handlers append_stream_handlers = {.message = stream_message,
@@ -677,10 +667,16 @@ static void unpark(struct pace_entry *entry, replog_status status, const char *t
     free(p);
 }
 
-static void refuse_parked(struct pace_entry *list, replog_status status, const char *text) {
-    for (struct pace_entry *next; list; list = next) {
+static bool is_over(const struct pace_entry *entry) {
+    return entry->cannot_wait(entry);
+}
+
+void appends_sweep(struct server *s) {
+    for (struct pace_entry *list = pace_remove(s->appends->pace, is_over), *next; list;
+         list = next) {
         next = list->next;
-        unpark(list, status, text);
+        list->leave(list, REPLOG_RESOURCE_EXHAUSTED,
+                    "the store is too slow for this append with keys: retry later");
     }
 }
 
@@ -688,7 +684,7 @@ static void refuse_parked(struct pace_entry *list, replog_status status, const c
  * fraction of a second, however much the others send. */
 static void follow_links(struct server *s) {
     uint64_t bytes = replica_quorum_bytes(s->replica), most = atomic_load(&s->appends->gate_bytes);
-    atomic_store(&s->appends->gate.limit_bytes, bytes < most / 3 ? 3 * bytes : most);
+    atomic_store(&s->appends->gate.limit, bytes < most / 3 ? 3 * bytes : most);
 }
 
 void appends_tick(struct server *s) {
@@ -704,15 +700,13 @@ void appends_tick(struct server *s) {
     pace_tick(all->pace, &sample);
     struct pace_entry *entry;
     /* More bytes at once could exceed the limits of the replica. */
-    for (uint64_t bytes = 0;
-         bytes <= all->gate.limit_bytes / 2 && (entry = pace_take(all->pace));) {
+    for (uint64_t bytes = 0; bytes <= all->gate.limit / 2 && (entry = pace_take(all->pace));) {
         bytes += entry->size_bytes;
-        unpark(entry, REPLOG_OK, NULL);
+        entry->leave(entry, REPLOG_OK, NULL);
     }
     if (sample.now_ns / 1000000 - all->swept_ms < SWEEP_MS) return;
     all->swept_ms = sample.now_ns / 1000000;
-    refuse_parked(pace_remove(all->pace, cannot_wait), REPLOG_RESOURCE_EXHAUSTED,
-                  "the store is too slow for this append with keys: retry later");
+    appends_sweep(s);
 }
 
 void appends_free(struct server *s) {

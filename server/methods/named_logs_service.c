@@ -18,22 +18,26 @@
  * in the WAL and in the store for a while. */
 enum { FIRST_LOG_SPACE_TIMES = 3 };
 
-bool logs_lack_space(struct unary *u, const char *what) {
-    const struct wal *wal = replica_log(u->s->replica);
-    const struct replica_stats *stats = replica_stats(u->s->replica);
+replog_status logs_check_space(struct server *s, const char *what, replog_error *err) {
+    const struct wal *wal = replica_log(s->replica);
+    const struct replica_stats *stats = replica_stats(s->replica);
     uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_size_bytes(wal),
              free_bytes = stats_get(&stats->disk_free_bytes);
-    char text[240];
     if (wal_level(wal) >= LEVEL_LOGS || !stats_get(&stats->disk_total_bytes) ||
         free_bytes >= needed_bytes)
-        return false;
-    (void)snprintf(
-        text, sizeof text,
+        return REPLOG_OK;
+    return error_set(
+        err, REPLOG_FAILED_PRECONDITION,
         "the first %s needs %" PRIu64
         " MiB of free disk space, %d times the size of the default log, and the leader has %" PRIu64
         " MiB: truncate the default log, or enlarge the disks",
         what, (needed_bytes >> 20) + 1, FIRST_LOG_SPACE_TIMES, free_bytes >> 20);
-    unary_refuse(u, REPLOG_FAILED_PRECONDITION, text);
+}
+
+bool logs_lack_space(struct unary *u, const char *what) {
+    replog_error err;
+    if (logs_check_space(u->s, what, &err) == REPLOG_OK) return false;
+    unary_fail(u, &err);
     return true;
 }
 

@@ -17,9 +17,12 @@ struct pace_flow {
     uint64_t tag; /* virtual time up to which the stream has used its share; 0: none */
 };
 
-/* The first field of a parked append. The caller sets cost and size_bytes. */
+/* The first field of a parked append. The caller sets the fields up to `cannot_wait`. */
 struct pace_entry {
     uint64_t cost, size_bytes;
+    /* For appends_tick: lets it enter the log, or refuses it; and finds those to refuse. */
+    void (*leave)(struct pace_entry *entry, replog_status status, const char *text);
+    bool (*cannot_wait)(const struct pace_entry *entry);
     uint64_t tag, number;    /* the order of leaving */
     struct pace_entry *next; /* in the result of pace_remove */
 };

@@ -31,11 +31,20 @@ replog_status appends_start(struct server *s, replog_error *err);
 void appends_set_limit(struct server *s);
 /* Lets parked appends enter the log as the stores allow. Called in each tick of the replica. */
 void appends_tick(struct server *s);
+/* Refuses the parked appends that cannot wait. appends_tick does that, too. */
+void appends_sweep(struct server *s);
 /* Frees the appends, including parked ones, for services_free. */
 void appends_free(struct server *s);
 /* Ends every append stream once its requests in flight are answered. */
 void appends_drain(struct server *s);
 uint64_t appends_inflight_bytes(struct server *s);
+/* Return the limits that appends share with the batches of the Kafka port. */
+struct gate *appends_gate(struct server *s);
+struct pace *appends_pace(struct server *s);
+struct pace_entry;
+struct pace_flow;
+/* Parks an append like pace_park. */
+bool appends_park(struct server *s, struct pace_flow *flow, struct pace_entry *entry);
 extern const struct rpc_handlers append_handlers, append_stream_handlers;
 extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint_handlers,
     truncate_handlers, init_cluster_handlers, change_member_handlers, move_leader_handlers;
@@ -54,8 +63,10 @@ bool consumer_is_lost(struct log_bounds bounds, const struct consumer *consumer)
 extern const struct rpc_handlers create_log_handlers, set_log_handlers, preview_set_log_handlers,
     delete_log_handlers, list_logs_handlers;
 struct unary;
-/* Returns true, after ending the call, if this member lacks the disk space for the first named log
- * or shared consumer. `what` names it. */
+/* Returns FAILED_PRECONDITION if this member lacks the disk space for the first named log or shared
+ * consumer. `what` names it. */
+replog_status logs_check_space(struct server *s, const char *what, replog_error *err);
+/* Does the same for a call. Returns true if it has ended the call. */
 bool logs_lack_space(struct unary *u, const char *what);
 
 /* ---- work_service.c */

@@ -101,6 +101,7 @@ static const struct method table[] = {
     {PEER "Hash", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
     {PEER "Log", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
     {PEER "Inspect", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
+    {PEER "ChangeLog", ROLE_MEMBER, METHOD_PRIVILEGED, NULL, NULL},
     {HEALTH "Check", ROLE_NONE, 0, NULL, NULL}, /* shows as little as the page /health */
     {HEALTH "Watch", ROLE_NONE, 0, NULL, NULL},
     {"/grpc.reflection.v1." REFLECTION, ROLE_LOGS, 0, NULL, NULL},

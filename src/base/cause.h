@@ -25,6 +25,12 @@
  * set for a store that is busy or unreachable, or for expired credentials. */
 #define CAUSE_OBJECT_REFUSED ((replog_cause)112)
 
+/* Causes of FAILED_PRECONDITION that stay in the process. The batch of an idempotent producer does
+ * not continue its sequence, has an old epoch, or is not the first one of an unknown producer: */
+#define CAUSE_PRODUCER_GAP     ((replog_cause)113)
+#define CAUSE_PRODUCER_FENCED  ((replog_cause)114)
+#define CAUSE_PRODUCER_UNKNOWN ((replog_cause)115)
+
 struct cause {
     replog_cause code;
     uint64_t number; /* a limit, the expected sequence, or a cluster id; 0: none */

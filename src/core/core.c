@@ -30,6 +30,7 @@
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/archive.h"
+#include "core/requests/batches.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
 #include "core/requests/job_queues.h"
@@ -59,6 +60,8 @@ static void set_defaults(struct core_options *o) {
     o->session_use_ms = (uint32_t)or_default(o->session_use_ms, 10000);
     o->max_open_jobs = (uint32_t)or_default(o->max_open_jobs, REPLOG_MAX_OPEN_JOBS);
     o->max_timers = (uint32_t)or_default(o->max_timers, REPLOG_MAX_TIMERS);
+    o->max_producers = (uint32_t)or_default(o->max_producers, PRODUCER_SLOTS);
+    o->producer_use_ms = (uint32_t)or_default(o->producer_use_ms, 300000);
     o->priority = (uint32_t)or_default(o->priority, 50 + 1);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
@@ -128,6 +131,7 @@ void core_close(struct core *c) {
     waits_free(c);
     work_free(c);
     timers_free(c);
+    batches_free(c);
     carry_free(c);
     reads_free(c);
     free(c);
@@ -154,6 +158,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     logs_tick(c, fx);
     work_tick(c, fx);
     timers_tick(c, fx);
+    batches_advance(c, fx);
     reads_tick(c, fx);
     holds_tick(c);
     archiving_tick(c);
@@ -202,6 +207,7 @@ static void on_applied(struct core *c, uint64_t seq, uint64_t bytes, struct core
     c->publish = true;
     conditions_applied(c, fx);
     timers_applied(c, fx);
+    batches_advance(c, fx);
     checkpoint_advance(c, fx);
 }
 
@@ -284,6 +290,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_TIMERS_FOUND:
         timers_found(c, fx);
         break;
+    case CORE_EV_PRODUCERS_LOADED:
+        batches_loaded(c);
+        break;
     case CORE_EV_FETCHED:
         job_queues_fetched(c, event->fetched);
         break;
@@ -306,7 +315,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         vitals_reads_wait(c, event->waited_ms);
         break;
     case CORE_EV_APPEND:
-        admission_append(c, event, fx);
+        (event->append.batch ? batches_append : admission_append)(c, event, fx);
         break;
     case CORE_EV_OPEN_SESSION:
         admission_open_session(c, event, fx);
@@ -328,6 +337,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_CANCEL_TIMER:
         timers_cancel(c, event, fx);
+        break;
+    case CORE_EV_PREPARE_BATCHES:
+        batches_prepare(c, event->token, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);
@@ -485,6 +497,7 @@ void core_client_addresses(const struct core *c,
         if (p->link.hello.process == 0) continue; /* no hello arrived yet */
         out[i].incarnation = p->incarnation;
         snprintf(out[i].address, sizeof out[i].address, "%s", p->client_address);
+        snprintf(out[i].kafka_address, sizeof out[i].kafka_address, "%s", p->kafka_address);
     }
 }
 
@@ -603,6 +616,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
+    out->topics =
+        (struct topics_view){c->catalog.version, batches_are_taken(c), c->role == RAFT_LEADER};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

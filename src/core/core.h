@@ -55,6 +55,13 @@ struct replica_member {
     uint64_t stream; /* the number of its stream to this member; 0: there is none */
 };
 
+/* The part of the view that each request to the Kafka port needs. */
+struct topics_view {
+    uint64_t logs_version; /* rises when a log is created, set or deleted */
+    bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
+    bool leads;
+};
+
 /* A copy of the core's state, for other threads. */
 struct replica_view {
     uint64_t self, term, leader, cluster_id;
@@ -96,6 +103,7 @@ struct replica_view {
     uint64_t n_address_changes; /* rises when core_client_addresses changes */
     unsigned n_holding;         /* number of consumers for which truncation waits (core_holding) */
     struct room_view room;
+    struct topics_view topics;
     bool space_low;      /* this member lacks disk space */
     bool blocks_appends; /* this leader refuses appends for lack of disk space */
     char full[120];      /* ": no disk space on member 2, 3"; empty: this member knows of none */
@@ -147,10 +155,11 @@ struct replica_lags {
 };
 void core_consumer_lags(const struct core *core, struct replica_lags *out);
 
-/* The address at which clients reach a member. Empty: at that of the members. */
+/* The addresses at which clients reach a member. */
 struct replica_client_address {
     uint64_t incarnation;
-    char address[CONFIG_MAX_ADDRESS + 1];
+    char address[CONFIG_MAX_ADDRESS + 1];       /* empty: that of the members */
+    char kafka_address[CONFIG_MAX_ADDRESS + 1]; /* empty: it has no Kafka port */
 };
 /* Stores those that the known members have announced. */
 void core_client_addresses(const struct core *core,

@@ -24,7 +24,7 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = 2 * BLOCK_TTL - 1,
+    ALL_FLAGS = 2 * BLOCK_PRODUCER - 1,
     KEY_BITS = 17,
     KEY_MASK = (1 << KEY_BITS) - 1,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
@@ -421,6 +421,7 @@ static replog_status take_parts(struct cursor *c, const struct block_header *h, 
         ok = n < REPLOG_MAX_PARTS && name_is_valid(p.log) && take_part(c, &p);
         n_records += p.n_records;
         *implied |= p.flags;
+        if (p.kind == PART_PRODUCED) *implied |= BLOCK_PRODUCER;
     }
     if (!ok || table.failed || n_records != h->n_records || table.data != c->data + c->offset)
         return error_set(err, REPLOG_DATA_LOSS, "the parts of the block are malformed");

@@ -65,14 +65,15 @@ enum {
 };
 
 enum block_flag {
-    BLOCK_BATCH = 1,   /* ends with a COMMIT */
-    BLOCK_KEYED = 2,   /* has a PUT or DELETE with a key, which changes the store */
-    BLOCK_CONTROL = 4, /* has a control record other than COMMIT, which concerns the replica */
-    BLOCK_LOG = 8,     /* does not belong to the default log */
-    BLOCK_JOB = 16,    /* its records are the results of a job; never with BLOCK_CONTROL */
-    BLOCK_EXTRAS = 32, /* has a record with extras; only with BLOCK_LOG */
-    BLOCK_PARTS = 64,  /* see block_parts.h; has BLOCK_LOG with an empty name */
-    BLOCK_TTL = 128    /* has a record with EXTRA_TTL */
+    BLOCK_BATCH = 1,     /* ends with a COMMIT */
+    BLOCK_KEYED = 2,     /* has a PUT or DELETE with a key, which changes the store */
+    BLOCK_CONTROL = 4,   /* has a control record other than COMMIT, which concerns the replica */
+    BLOCK_LOG = 8,       /* does not belong to the default log */
+    BLOCK_JOB = 16,      /* its records are the results of a job; never with BLOCK_CONTROL */
+    BLOCK_EXTRAS = 32,   /* has a record with extras; only with BLOCK_LOG */
+    BLOCK_PARTS = 64,    /* see block_parts.h; has BLOCK_LOG with an empty name */
+    BLOCK_TTL = 128,     /* has a record with EXTRA_TTL */
+    BLOCK_PRODUCER = 256 /* has a PART_PRODUCED */
 };
 
 /* The lease with which a block finishes a job. */

@@ -1,6 +1,7 @@
 #include "record/block_parts.h"
 
 #include "base/error.h"
+#include "record/producer.h"
 
 /* ---- Writing */
 
@@ -46,6 +47,23 @@ struct blob *parts_finish(struct parts_builder *b, const struct block_job *job, 
     struct blob *block = block_finish(&b->block, n_records, flags);
     parts_builder_free(b);
     return block;
+}
+
+struct blob *parts_finish_produced(struct block_builder *records, struct slice log,
+                                   uint32_t *n_records, uint16_t *flags) {
+    static const uint8_t zeros[PRODUCER_BYTES];
+    struct parts_builder b = {.block = *records};
+    const struct part part = {
+        .kind = PART_PRODUCED,
+        .flags = records->flags,
+        .n_records = records->n_records,
+        .records.size_bytes = records->failed ? 0 : records->blob->size_bytes - BLOCK_HEADER_BYTES,
+        .log = log,
+        .producer = zeros};
+    *records = (struct block_builder){0};
+    part_encode(&part, &b.table);
+    b.block.flags |= BLOCK_PRODUCER;
+    return parts_finish(&b, NULL, n_records, flags);
 }
 
 void parts_builder_free(struct parts_builder *b) {

@@ -23,6 +23,10 @@ void parts_add(struct parts_builder *b, const struct part *part);
 /* Completes a block with at least one part, like block_finish. `job` may be NULL. */
 struct blob *parts_finish(struct parts_builder *b, const struct block_job *job, uint32_t *n_records,
                           uint16_t *flags);
+/* Completes a block whose one part has the records of `records` and a producer of zeros, like
+ * block_finish. */
+struct blob *parts_finish_produced(struct block_builder *records, struct slice log,
+                                   uint32_t *n_records, uint16_t *flags);
 void parts_builder_free(struct parts_builder *b);
 
 /* ---- Reading a valid block, sealed or not */

@@ -2,9 +2,9 @@
 
 #include "base/error.h"
 
-enum { ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES };
+enum { ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC };
 
-void log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_BYTES]) {
+size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
     const uint64_t numbers[] = {r->id,          r->retain_ms,     r->retain_bytes,
                                 r->seq,         r->mark.data_seq, r->mark.bytes,
                                 r->mark.records};
@@ -12,14 +12,38 @@ void log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_BYTES]
     out[0] = (uint8_t)r->change;
     out[1] = (uint8_t)r->flags;
     for (size_t i = 0; i < sizeof numbers / 8; i++) put_u64(out + 2 + 8 * i, numbers[i]);
+    if (!(r->flags & LOG_OF_TOPIC)) return LOG_RECORD_BYTES;
+    size_t size_bytes = LOG_RECORD_BYTES + 2;
+    put_u16(out + LOG_RECORD_BYTES, (uint16_t)r->topic_mask);
+    for (unsigned i = 0; i < TOPIC_SETTINGS; i++) {
+        if (!(r->topic_mask & 1u << i)) continue;
+        put_u64(out + size_bytes, r->topic[i]);
+        size_bytes += 8;
+    }
+    return size_bytes;
+}
+
+/* Returns true if the rest of the value is valid. */
+static bool take_topic(struct cursor *c, struct log_record *r) {
+    if (!(r->flags & LOG_OF_TOPIC)) return c->offset == c->size_bytes;
+    const uint8_t *mask = cursor_bytes(c, 2);
+    r->topic_mask = mask ? get_u16(mask) : 0;
+    for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
+        if (r->topic_mask & 1u << i) r->topic[i] = cursor_u64(c);
+    return !c->failed && c->offset == c->size_bytes && r->topic_mask >> TOPIC_SETTINGS == 0 &&
+           r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_DOES_BOTH &&
+           r->topic[TOPIC_LAST_PARTITION] < REPLOG_MAX_LOGS;
+}
+
+static replog_status malformed_change(struct slice value, replog_error *err) {
+    return error_set(err, REPLOG_DATA_LOSS, "LOG is malformed: it has %zu bytes", value.size_bytes);
 }
 
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes != LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_TRIM ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_TRIM ||
         (at[1] & ~ALL_FLAGS))
-        return error_set(err, REPLOG_DATA_LOSS, "LOG is malformed: it has %zu bytes",
-                         value.size_bytes);
+        return malformed_change(value, err);
     *r = (struct log_record){.change = (enum log_change)at[0],
                              .flags = at[1],
                              .id = get_u64(at + 2),
@@ -27,7 +51,8 @@ replog_status log_record_decode(struct slice value, struct log_record *r, replog
                              .retain_bytes = get_u64(at + 18),
                              .seq = get_u64(at + 26),
                              .mark = {get_u64(at + 34), get_u64(at + 42), get_u64(at + 50)}};
-    return REPLOG_OK;
+    struct cursor rest = {.data = at, .size_bytes = value.size_bytes, .offset = LOG_RECORD_BYTES};
+    return take_topic(&rest, r) ? REPLOG_OK : malformed_change(value, err);
 }
 
 void carry_record_encode(const struct carry_record *r, uint8_t out[CARRY_HEADER_BYTES]) {

@@ -3,6 +3,7 @@
  *
  *   LOG    enum log_change (1), enum log_flag (1), then 8 bytes each: id, retain_ms, retain_bytes,
  *          seq, and the three numbers of a struct log_mark
+ *          with LOG_OF_TOPIC: topic_mask (2), and 8 bytes for each setting in it
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -36,19 +37,45 @@ enum log_change {
     LOG_TRIM = 5      /* by the leader: the log with `id` begins at `seq`, after `mark` */
 };
 enum log_flag {
-    LOG_NO_KV = 1,     /* CREATE: keyed records stay out of the key-value view */
-    LOG_SETS_MS = 2,   /* SET changes retain_ms */
-    LOG_SETS_BYTES = 4 /* SET changes retain_bytes */
+    LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
+    LOG_SETS_MS = 2,    /* SET changes retain_ms */
+    LOG_SETS_BYTES = 4, /* SET changes retain_bytes */
+    /* CREATE and SET have settings of a topic. Such a SET concerns only the log with `id`, and also
+     * requests that it be dropped up to `seq`. */
+    LOG_OF_TOPIC = 8
 };
+
+/* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */
+enum topic_setting {
+    TOPIC_LAST_PARTITION,  /* in partition 0: the number of the last one. It never falls */
+    TOPIC_START_OFFSET,    /* the records before it count as deleted. It never falls */
+    TOPIC_POLICY,          /* enum topic_policy */
+    TOPIC_APPEND_TIME,     /* 1: the producer's times are not kept */
+    TOPIC_MAX_BATCH_BYTES, /* of a batch as it arrives, plus 1 */
+    TOPIC_TOMBSTONE_MS,    /* compaction keeps a DELETE for this time, plus 1 */
+    TOPIC_MIN_LAG_MS,      /* compaction keeps all records for this time, plus 1 */
+    TOPIC_SETTINGS
+};
+enum topic_policy { TOPIC_DELETES, TOPIC_COMPACTS, TOPIC_DOES_BOTH };
+
 /* Fields that a change does not use are 0. */
 struct log_record {
     enum log_change change;
     unsigned flags;
     uint64_t id, retain_ms, retain_bytes, seq;
     struct log_mark mark;
+    unsigned topic_mask; /* has the bit 1 << setting for each one that the record sets */
+    uint64_t topic[TOPIC_SETTINGS];
 };
-enum { LOG_RECORD_BYTES = 58 };
-void log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_BYTES]);
+enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };
+static inline void log_record_set_topic(struct log_record *record, enum topic_setting setting,
+                                        uint64_t value) {
+    record->flags |= LOG_OF_TOPIC;
+    record->topic_mask |= 1u << setting;
+    record->topic[setting] = value;
+}
+/* Returns the size of the value. */
+size_t log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_MAX_BYTES]);
 /* Returns DATA_LOSS if the value is malformed. */
 replog_status log_record_decode(struct slice value, struct log_record *record, replog_error *err);
 

@@ -5,6 +5,7 @@
  *   if it sets or ends a timer: time_us (8)
  *   if it ends one: timer_seq (8), timer_bytes (4)
  *   if it cancels one: floor_us (8)
+ *   PART_PRODUCED: its producer (producer.h)
  *   length of the log's name (1), name
  *
  * All integers are little-endian. */
@@ -22,16 +23,18 @@ enum part_kind {
     PART_FIRED = 3,     /* has the records that have waited */
     PART_EXPIRED = 4,   /* has the DELETE at the end of a TTL */
     PART_CANCELLED = 5, /* has only a COMMIT */
-    PART_OUTDATED = 6   /* likewise: the key of a TTL was written again */
+    PART_OUTDATED = 6,  /* likewise: the key of a TTL was written again */
+    PART_PRODUCED = 7   /* enters its log at once, and replaces the state of its producer */
 };
 
-enum { PART_MAX_ROW_BYTES = 32 }; /* of a part with records, without the name */
+enum { PART_MAX_ROW_BYTES = 32 }; /* of a part with records, without the name and the producer */
 
 struct part {
     enum part_kind kind;
     uint16_t flags;     /* that its records imply (enum block_flag) */
     uint32_t n_records; /* with the COMMIT, which it needs for more than one */
     struct slice records, log;
+    const uint8_t *producer; /* PRODUCER_BYTES; only in a PART_PRODUCED */
     uint64_t time_us;
     uint64_t timer_seq; /* this and the next one: see state/timer.h */
     uint32_t timer_bytes;
@@ -45,8 +48,11 @@ static inline bool part_sets_timer(const struct part *p) {
 static inline bool part_ends_timer(const struct part *p) {
     return p->kind >= PART_FIRED && p->kind <= PART_OUTDATED;
 }
+static inline bool part_has_timer(const struct part *p) {
+    return part_sets_timer(p) || part_ends_timer(p);
+}
 static inline bool part_enters_log(const struct part *p) {
-    return p->kind == PART_PLAIN || p->kind == PART_FIRED || p->kind == PART_EXPIRED;
+    return !part_has_timer(p) || p->kind == PART_FIRED || p->kind == PART_EXPIRED;
 }
 
 void part_encode(const struct part *part, struct buffer *table);

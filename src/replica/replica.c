@@ -563,7 +563,8 @@ replog_status replica_run(struct replica *r, replog_error *err) {
     if (status == REPLOG_OK) status = run_workers_start(&r->run_workers, r->io, r->store, err);
     if (status == REPLOG_OK) status = store_worker_start(r->applying, err);
     for (int kind = 0; kind < READ_KINDS && status == REPLOG_OK; kind++)
-        status = read_workers_start(r->readers[kind], err);
+        if (kind != READ_KAFKA || r->options.core.kafka_address[0])
+            status = read_workers_start(r->readers[kind], err);
     if (status == REPLOG_OK) status = run_loop_start(r->loop, err);
     if (status == REPLOG_OK && r->scrub) status = scrub_worker_start(r->scrub, err);
     if (status == REPLOG_OK) status = watchdog_start(r->watchdog, err);

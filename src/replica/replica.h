@@ -176,6 +176,12 @@ void replica_discard_store(struct replica *r);
  * that the members use. Returns false if the member is unknown, or has not sent yet whether it
  * advertises one. A `size` of CONFIG_MAX_ADDRESS + 1 is always sufficient. */
 bool replica_client_address(struct replica *r, uint64_t member, char *address, size_t size);
+/* Writes the address of a member's Kafka port; "" if it has none. Returns false if that is not
+ * known. */
+bool replica_kafka_address(struct replica *r, uint64_t incarnation,
+                           char address[CONFIG_MAX_ADDRESS + 1]);
+/* Returns that part of the view. */
+struct topics_view replica_topics(struct replica *r);
 const struct replica_stats *replica_stats(const struct replica *r);
 size_t replica_inbox_bytes(struct replica *r);       /* size of the events that wait for the loop */
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the

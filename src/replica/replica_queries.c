@@ -67,6 +67,26 @@ bool replica_client_address(struct replica *r, uint64_t member, char *address, s
     return is_known;
 }
 
+bool replica_kafka_address(struct replica *r, uint64_t incarnation,
+                           char address[CONFIG_MAX_ADDRESS + 1]) {
+    bool is_own = incarnation == wal_identity(r->wal).incarnation;
+    const char *text = is_own ? r->options.core.kafka_address : NULL;
+    mutex_lock(&r->view_lock);
+    for (unsigned i = 0; incarnation && i < CORE_MAX_PEERS && !text; i++)
+        if (r->client_addresses[i].incarnation == incarnation)
+            text = r->client_addresses[i].kafka_address;
+    (void)snprintf(address, CONFIG_MAX_ADDRESS + 1, "%s", text ? text : "");
+    mutex_unlock(&r->view_lock);
+    return text != NULL;
+}
+
+struct topics_view replica_topics(struct replica *r) {
+    mutex_lock(&r->view_lock);
+    struct topics_view topics = r->view.topics;
+    mutex_unlock(&r->view_lock);
+    return topics;
+}
+
 const struct replica_stats *replica_stats(const struct replica *r) {
     return &r->stats;
 }

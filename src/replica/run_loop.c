@@ -107,6 +107,7 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
     case CORE_FX_FIND_CUTS:
     case CORE_FX_GATHER:
     case CORE_FX_FIND_TIMERS:
+    case CORE_FX_LOAD_PRODUCERS:
         keeper_worker_start(parts->keeper, fx);
         break;
     case CORE_FX_FETCH:

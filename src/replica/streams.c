@@ -251,7 +251,7 @@ void streams_introduced(struct inbox *inbox, const struct peer_hello *hello, con
     struct event *event = event_new(CORE_EV_INTRODUCED);
     if (!event) return; /* it is repeated */
     event->msg.hello = *hello;
-    event->msg.hello.address = event->msg.hello.client_address = NULL;
+    peer_hello_drop_addresses(&event->msg.hello);
     event->text = strdup(address ? address : "");
     event->ev.introduced.hello = &event->msg.hello;
     event->ev.introduced.address = event->text;
@@ -433,10 +433,15 @@ static void hold_back(struct inbound *in) {
 static void keep_addresses(struct event *event, const char texts[PEER_TEXT_BYTES]) {
     struct peer_hello *hello = &event->msg.hello;
     event->text = malloc(PEER_TEXT_BYTES);
-    if (event->text) memcpy(event->text, texts, PEER_TEXT_BYTES);
+    if (!event->text) {
+        peer_hello_drop_addresses(hello);
+        return;
+    }
+    memcpy(event->text, texts, PEER_TEXT_BYTES);
     if (hello->address) hello->address = event->text;
     if (hello->client_address)
-        hello->client_address = event->text ? event->text + (hello->client_address - texts) : NULL;
+        hello->client_address = event->text + (hello->client_address - texts);
+    if (hello->kafka_address) hello->kafka_address = event->text + (hello->kafka_address - texts);
 }
 
 static replog_status decode(const struct inbound *in, const uint8_t *bytes, size_t size_bytes,

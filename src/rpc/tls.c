@@ -40,6 +40,7 @@ struct rpc_tls {
     unsigned version;
     bool is_refreshing; /* a thread reads the files */
     uint64_t checked_ms;
+    struct tls_transport transport; /* of rpc_tls_transport */
 };
 
 /* ---- Reading the files */
@@ -374,4 +375,9 @@ bool tls_still_trusts(struct rpc_tls *tls, SSL *ssl) {
 
 unsigned tls_units_version(const struct rpc_tls *tls) {
     return atomic_load(&tls->units_version);
+}
+
+const struct transport *rpc_tls_transport(struct rpc_tls *tls) {
+    tls_transport_init(&tls->transport, tls);
+    return &tls->transport.base;
 }

@@ -69,6 +69,9 @@ void rpc_tls_units_changed(struct rpc_tls *tls);
 /* Returns the own certificates and the key that are in use, as one string in PEM format. The caller
  * frees it. Returns NULL if out of memory. */
 char *rpc_tls_export(struct rpc_tls *tls);
+struct transport;
+/* Returns a transport (transport.h) that requires TLS, for one listener of another protocol. */
+const struct transport *rpc_tls_transport(struct rpc_tls *tls);
 struct x509_st;
 /* Reads the owner of a certificate of OpenSSL. */
 void rpc_tls_identify(const struct x509_st *cert, struct rpc_identity *identity);

@@ -12,6 +12,8 @@ struct slot {
     uint8_t bytes[1 + REPLOG_MAX_NAME_BYTES + HISTORY_MAX_STATE_BYTES];
 };
 
+_Static_assert(HISTORY_MAX_STATE_BYTES <= UINT8_MAX, "for value_bytes");
+
 static size_t count_slots(const struct blob *ends) {
     return ends ? ends->capacity / sizeof(struct slot) : 0;
 }

@@ -60,7 +60,8 @@ uint64_t apply_bytes(const struct applier *a);
  * of the default log without keys. */
 static inline uint64_t apply_cost_of(uint16_t flags, uint32_t n_records, uint64_t size_bytes) {
     uint64_t for_keys = flags & BLOCK_KEYED ? 256 * (uint64_t)n_records + size_bytes : 0;
-    if (flags & (BLOCK_PARTS | BLOCK_TTL)) for_keys += 256 * (uint64_t)n_records; /* for timers */
+    if ((flags & (BLOCK_PARTS | BLOCK_TTL)) && !(flags & BLOCK_PRODUCER))
+        for_keys += 256 * (uint64_t)n_records; /* for timers */
     return flags & BLOCK_LOG ? for_keys + 256 + size_bytes : for_keys;
 }
 /* Returns the cost of the blocks that were applied since apply_open. */

@@ -6,6 +6,8 @@
 #include "state/archived.h"
 #include "state/history.h"
 #include "state/job_store.h"
+#include "state/producer_table.h"
+#include "state/time_leads.h"
 #include "state/timer_store.h"
 
 static void note(struct log_applier *a, struct named_log *log) {
@@ -68,6 +70,7 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
     struct log_state *s = &log->state;
     put_block(a->batch, s->id, s->end, h, bytes);
     if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
+    if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
     note(a, log);
 }
@@ -94,6 +97,7 @@ static void add_parts(struct log_applier *a, const struct block_header *h, const
     struct part part;
     for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
         struct named_log *log = log_table_find(a->table, part.log);
+        if (part.producer) producer_table_store(a->batch, part.producer, block_last_seq(h));
         if (log) add_part(a, log, h, &part);
     }
 }
@@ -140,6 +144,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     }
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
+    if (s->end.records > 0) time_leads_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
                            s->id);

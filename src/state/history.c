@@ -70,15 +70,18 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
 // clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
+    size_t n_settings = TOPIC_SETTINGS;
+    while (n_settings > 0 && state->topic[n_settings - 1] == 0) n_settings--;
     buffer_u8(out, state->no_kv);
 #define PUT(field) buffer_u64(out, state->field);
     STATE_NUMBERS(PUT)
-    if (state->archived_seq || state->timers.n) {
+    if (state->archived_seq || state->timers.n || n_settings) {
         ARCHIVED_NUMBERS(PUT)
     }
-    if (state->timers.n) {
+    if (state->timers.n || n_settings) {
         TIMER_NUMBERS(PUT)
     }
+    for (size_t i = 0; i < n_settings; i++) PUT(topic[i])
 #undef PUT
 }
 
@@ -96,6 +99,7 @@ static replog_status decode_state(struct slice name, struct slice value, struct 
     if (c.offset < c.size_bytes) {
         TIMER_NUMBERS(GET)
     }
+    for (size_t i = 0; i < TOPIC_SETTINGS && c.offset < c.size_bytes; i++) GET(topic[i])
 #undef GET
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
 }

@@ -4,13 +4,15 @@
  *
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
  *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
- *                        archived, and then timers, as far as any of these is not zero
+ *                        archived, timers, and the settings in `topic`, as far as any of these is
+ *                        not zero
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
  *                        records), and the block (part_cut). Named logs keep only those with data
  *
- * job_store.h, timer_store.h, archived.h and runs/format.h have further entries.
+ * job_store.h, timer_store.h, producer_table.h, time_leads.h, archived.h and runs/format.h have
+ * further entries.
  *
  * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
  * errors of the store, and return DATA_LOSS for a malformed entry. */
@@ -27,7 +29,11 @@
 /* ---- The form. Each function appends to `out`. */
 
 enum history_kind { HISTORY_CATALOG = 'c', HISTORY_KEYS = 'k', HISTORY_BLOCKS = 'r' };
-enum { HISTORY_PREFIX_BYTES = 9, HISTORY_MARK_BYTES = 16, HISTORY_MAX_STATE_BYTES = 169 };
+enum {
+    HISTORY_PREFIX_BYTES = 9,
+    HISTORY_MARK_BYTES = 16,
+    HISTORY_MAX_STATE_BYTES = 169 + 8 * TOPIC_SETTINGS
+};
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
 void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);

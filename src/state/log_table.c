@@ -272,6 +272,7 @@ static enum log_verdict create(struct log_table *t, struct slice name, uint64_t 
                               .dropped.records = r->mark.records, /* the first offset */
                               .end.records = r->mark.records};
     memcpy(state.name, name.data, name.size_bytes);
+    memcpy(state.topic, r->topic, sizeof state.topic);
     return insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name),
                   find_hash(t, hash))
                ? LOG_DONE
@@ -325,9 +326,16 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
 void log_state_set(struct log_state *s, const struct log_record *r) {
     if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
     if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
+    if (r->flags & LOG_OF_TOPIC) s->drop_upto = max_u64(s->drop_upto, r->seq);
+    for (unsigned i = 0; i < TOPIC_SETTINGS; i++) {
+        bool only_rises = i == TOPIC_LAST_PARTITION || i == TOPIC_START_OFFSET;
+        if (r->topic_mask & 1u << i)
+            s->topic[i] = only_rises ? max_u64(s->topic[i], r->topic[i]) : r->topic[i];
+    }
 }
 
 bool log_state_has_settings(const struct log_state *s, const struct log_record *r) {
+    if ((r->flags & LOG_OF_TOPIC) && memcmp(s->topic, r->topic, sizeof s->topic) != 0) return false;
     return s->retain_ms == r->retain_ms && s->retain_bytes == r->retain_bytes &&
            s->no_kv == ((r->flags & LOG_NO_KV) != 0);
 }
@@ -338,7 +346,9 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     struct named_log *log = is_default ? &t->default_log : log_table_find(t, name);
     if (!log) return r->change == LOG_CREATE ? create(t, name, seq, r) : LOG_UNKNOWN;
     struct log_state *s = &log->state;
-    if ((r->change == LOG_DELETE || r->change == LOG_TRIM) && r->id != s->id) return LOG_UNKNOWN;
+    bool has_id = r->change == LOG_DELETE || r->change == LOG_TRIM ||
+                  (r->change == LOG_SET && (r->flags & LOG_OF_TOPIC));
+    if (has_id && r->id != s->id) return LOG_UNKNOWN;
     switch (r->change) {
     case LOG_CREATE:
         return log_state_has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;

@@ -41,6 +41,7 @@ struct log_state {
     uint64_t archived_seq;        /* the blocks up to here have left the store; 0: none has */
     struct log_mark archived;     /* the place after them */
     struct log_timers timers;
+    uint64_t topic[TOPIC_SETTINGS];
 };
 
 /* Returns true if the block at `seq`, or the next one, has to be read from the archive. */
@@ -59,6 +60,11 @@ static inline uint64_t log_state_local_bytes(const struct log_state *s) {
 }
 static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
     return log_state_local_mark(s).bytes - s->dropped.bytes;
+}
+
+/* Returns the first offset that Kafka's clients can read. */
+static inline uint64_t log_state_start_offset(const struct log_state *s) {
+    return max_u64(s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
 
 static inline bool log_state_may_have_keys(const struct log_state *s) {
@@ -104,11 +110,13 @@ struct named_log {
     struct consumer_table *consumers;
     /* The rest is zero in a new log, and in a copy. Only the named file writes a part. */
     bool is_touched; /* apply_logs.c, or runs/recover.c in its own table: the state has changed */
+    uint16_t stored_leads;  /* time_leads.c: a bit for each entry that this process has written */
     uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
         uint64_t term, data_seq, changed_seq;
-        uint64_t wake_us; /* no timer is due earlier, except those that this leader is ending */
+        uint64_t end_offset; /* only valid with a data_seq */
+        uint64_t wake_us;    /* no timer is due earlier, except those that this leader is ending */
         bool is_deleted;
     } proposed;
     struct log_sample {
@@ -186,7 +194,7 @@ void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
                    struct log_mark part);
 /* Returns true if a log has the settings of a CREATE. */
 bool log_state_has_settings(const struct log_state *s, const struct log_record *record);
-/* Takes over the limits of a SET. */
+/* Takes over the settings of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
  * outdated. */

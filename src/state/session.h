@@ -87,7 +87,8 @@ enum session_verdict {
     SESSION_ABOVE,    /* not about a session: the position of a consumer is not committed here */
     SESSION_NO_LOG,   /* likewise: the named log of a request does not exist here */
     SESSION_NO_TIMER, /* likewise: the timer that a request cancels does not wait here */
-    SESSION_NO_LEASE  /* likewise: an append has a job, and there are no shared consumers */
+    SESSION_NO_LEASE, /* likewise: an append has a job, and there are no shared consumers */
+    SESSION_OF_PRODUCER /* likewise: the batch of a producer does not continue its sequence */
 };
 /* Returns how to handle an append with that number. */
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,

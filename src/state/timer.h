@@ -36,7 +36,7 @@ struct timer_change {
     struct timer_place passed; /* no timer precedes it. After a cancellation, its seq is 0 */
 };
 static inline bool timer_is_changed_by(const struct part *part) {
-    return part->kind != PART_PLAIN || (part->flags & BLOCK_TTL);
+    return part_has_timer(part) || (part->flags & BLOCK_TTL);
 }
 struct timer_change timer_change_of(const struct block_header *h, const struct part *part);
 void timer_change_apply(struct log_timers *timers, const struct timer_change *change);

@@ -50,6 +50,7 @@ void peer_encode_hello(struct buffer *out, const struct peer_hello *h) {
     if (h->client_address) pb_put_text(out, PB_HELLO_CLIENT_ADDRESS, h->client_address);
     pb_put_varint(out, PB_HELLO_LEVEL_NEEDED, h->level_needed);
     pb_put_varint(out, PB_HELLO_LEVEL_STORED, h->level_stored);
+    if (h->kafka_address) pb_put_text(out, PB_HELLO_KAFKA_ADDRESS, h->kafka_address);
 }
 
 void peer_encode(struct buffer *out, const struct peer_msg *msg) {
@@ -161,10 +162,13 @@ static bool take_hello_field(const struct pb_field *f, struct peer_hello *h,
         return pb_get_fixed64(f, &h->replaces);
     case PB_HELLO_ADDRESS:
         h->address = texts;
-        return pb_get_text(f, texts, PEER_TEXT_BYTES / 2);
+        return pb_get_text(f, texts, PEER_ADDRESS_BYTES);
     case PB_HELLO_CLIENT_ADDRESS:
-        h->client_address = texts + PEER_TEXT_BYTES / 2;
-        return pb_get_text(f, texts + PEER_TEXT_BYTES / 2, PEER_TEXT_BYTES / 2);
+        h->client_address = texts + PEER_ADDRESS_BYTES;
+        return pb_get_text(f, texts + PEER_ADDRESS_BYTES, PEER_ADDRESS_BYTES);
+    case PB_HELLO_KAFKA_ADDRESS:
+        h->kafka_address = texts + PEER_TEXT_BYTES - PEER_ADDRESS_BYTES;
+        return pb_get_text(f, texts + PEER_TEXT_BYTES - PEER_ADDRESS_BYTES, PEER_ADDRESS_BYTES);
     default:
         return true;
     }

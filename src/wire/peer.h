@@ -14,7 +14,8 @@ enum {
     PEER_VERSION = 1,
     PEER_MAX_BLOCK_BYTES = 1 << 20, /* limit of all blocks in one message; a single block may be
                                        larger */
-    PEER_TEXT_BYTES = 2 * (CONFIG_MAX_ADDRESS + 1) /* of both addresses in a hello */
+    PEER_ADDRESS_BYTES = CONFIG_MAX_ADDRESS + 1,
+    PEER_TEXT_BYTES = 3 * PEER_ADDRESS_BYTES /* of all addresses in a hello */
 };
 
 enum peer_kind {
@@ -34,7 +35,11 @@ struct peer_hello {
     uint32_t version, level, level_needed, level_stored;
     const char *address;        /* of the sender; borrowed; NULL: unknown */
     const char *client_address; /* the same for clients; NULL: no other one */
+    const char *kafka_address;  /* the same for Kafka's clients; NULL: none */
 };
+static inline void peer_hello_drop_addresses(struct peer_hello *h) {
+    h->address = h->client_address = h->kafka_address = NULL;
+}
 
 struct peer_read_index {
     bool ok; /* false: the sender could not confirm that it leads */

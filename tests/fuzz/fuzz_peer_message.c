@@ -20,7 +20,10 @@ static void same_hello(struct peer_hello a, struct peer_hello b) {
     CHECK(strcmp(a.address ? a.address : "", b.address ? b.address : "") == 0);
     CHECK(strcmp(a.client_address ? a.client_address : "",
                  b.client_address ? b.client_address : "") == 0);
-    a.address = b.address = a.client_address = b.client_address = NULL;
+    CHECK(strcmp(a.kafka_address ? a.kafka_address : "", b.kafka_address ? b.kafka_address : "") ==
+          0);
+    peer_hello_drop_addresses(&a);
+    peer_hello_drop_addresses(&b);
     CHECK(memcmp(&a, &b, sizeof a) == 0);
 }
 

@@ -111,9 +111,8 @@ static inline uint64_t control(struct stage *s, const char *log, replog_op op, c
 }
 
 static inline uint64_t change(struct stage *s, const char *log, struct log_record record) {
-    uint8_t value[LOG_RECORD_BYTES];
-    log_record_encode(&record, value);
-    return control(s, log, REPLOG_OP_LOG, value, sizeof value);
+    uint8_t value[LOG_RECORD_MAX_BYTES];
+    return control(s, log, REPLOG_OP_LOG, value, log_record_encode(&record, value));
 }
 
 static inline uint64_t create(struct stage *s, const char *log) {

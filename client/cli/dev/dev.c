@@ -25,7 +25,7 @@
 #include "wire/status.h"
 
 const char help_dev[] =
-    "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE]\n"
+    "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE] [--kafka-port PORT]\n"
     "       replog dev stop ID [--dir DIR | --base-port BASE]\n"
     "       replog dev kill ID [--dir DIR | --base-port BASE]\n"
     "       replog dev start ID [--dir DIR | --base-port BASE]\n"
@@ -51,6 +51,8 @@ const char help_dev[] =
     "      --dir DIR         directory for the data of all members (default:\n"
     "                        replog/dev-BASE in XDG_STATE_HOME, else in ~/.local/state)\n"
     "      --base-port BASE  number from which the ports are counted (default 7400)\n"
+    "      --kafka-port PORT member 1 serves Kafka's clients on this port, member 2 on\n"
+    "                        the next one, and so on (default: no such ports)\n"
     "\n"
     "JSON:\n"
     "stop, kill and start print one object. The ready and export lines are always text.\n"
@@ -75,14 +77,14 @@ enum {
 struct node {
     pid_t pid; /* a child of this process; 0: it has ended */
     int other; /* pidfd of a member that was not started by this process; -1: none */
-    char dir[MAX_DIR_BYTES + 16], id[16], listen[32], http[32];
-    char *argv[14]; /* of replogd */
+    char dir[MAX_DIR_BYTES + 16], id[16], listen[32], http[32], kafka[48];
+    char *argv[15]; /* of replogd */
 };
 
 struct dev {
     unsigned n_nodes;
-    unsigned base_port;
-    const char *dir; /* at most MAX_DIR_BYTES */
+    unsigned base_port, kafka_port; /* kafka_port 0: none */
+    const char *dir;                /* at most MAX_DIR_BYTES */
     char replogd[PATH_MAX], endpoints[400], cluster[400], archive[PATH_MAX];
     struct node nodes[MAX_NODES];
 };
@@ -109,9 +111,16 @@ static void describe(struct dev *d) {
         snprintf(node->id, sizeof node->id, "%u", i);
         snprintf(node->listen, sizeof node->listen, "127.0.0.1:%u", port);
         snprintf(node->http, sizeof node->http, "127.0.0.1:%u", port + HTTP_OFFSET);
-        char *argv[14] = {d->replogd, id,         node->id,   listen,    node->listen,
-                          cluster,    d->cluster, dir,        node->dir, http,
-                          node->http, names,      d->archive, NULL};
+        snprintf(node->kafka, sizeof node->kafka, "--kafka-listen=127.0.0.1:%u",
+                 d->kafka_port + i - 1);
+        char *argv[15] = {d->replogd,   id,
+                          node->id,     listen,
+                          node->listen, cluster,
+                          d->cluster,   dir,
+                          node->dir,    http,
+                          node->http,   names,
+                          d->archive,   d->kafka_port ? node->kafka : NULL,
+                          NULL};
         memcpy(node->argv, argv, sizeof argv);
     }
 }
@@ -209,7 +218,9 @@ static bool ports_free(const struct dev *d) {
     uint64_t end = clock_mono_ms() + PORT_WAIT_MS;
     for (unsigned i = 1; i <= d->n_nodes; i++) {
         unsigned port = d->base_port + i;
-        while (!port_is_free(port) || !port_is_free(port + HTTP_OFFSET)) {
+        bool are_free;
+        while (!(are_free = port_is_free(port) && port_is_free(port + HTTP_OFFSET)) ||
+               (d->kafka_port && !port_is_free(d->kafka_port + i - 1))) {
             if (clock_mono_ms() < end && !cli_interrupted()) {
                 thread_sleep_ms(POLL_MS);
                 continue;
@@ -218,6 +229,10 @@ static bool ports_free(const struct dev *d) {
             int pid = (int)started_by_hand(&d->nodes[i - 1]);
             if (pid) {
                 snprintf(text, sizeof text, "node %u is already running, as process %d", i, pid);
+            } else if (are_free) {
+                snprintf(text, sizeof text,
+                         "port %u of node %u is in use by another program: change --kafka-port",
+                         d->kafka_port + i - 1, i);
             } else {
                 snprintf(
                     text, sizeof text,
@@ -370,6 +385,9 @@ static void print_ready(const struct cli *cli, const struct dev *d, uint64_t lea
     unsigned running = 0;
     while (running + 1 < d->n_nodes && !d->nodes[running].pid) running++;
     fprintf(stderr, "replog dev: the status page is at http://%s/\n", d->nodes[running].http);
+    if (d->kafka_port)
+        fprintf(stderr, "replog dev: Kafka's clients connect to 127.0.0.1:%u\n",
+                d->kafka_port + running);
     fprintf(stderr, "replog dev: the data are in %s; Ctrl-C stops the cluster\n", d->dir);
 }
 
@@ -570,10 +588,11 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{"nodes", required_argument, NULL, 'n'},
                                         {"dir", required_argument, NULL, 'd'},
                                         {"base-port", required_argument, NULL, 'b'},
+                                        {"kafka-port", required_argument, NULL, 'k'},
                                         {0}};
     static struct dev d;
     const char *dir = NULL;
-    uint64_t nodes = 0, base_port = 7400;
+    uint64_t nodes = 0, base_port = 7400, kafka_port = 0;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
@@ -582,6 +601,8 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
             !cli_number("--base-port", optarg, 1, 65535 - HTTP_OFFSET - MAX_NODES, &base_port)) {
             return CLI_USAGE;
         }
+        if (option == 'k' && !cli_number("--kafka-port", optarg, 1, 65536 - MAX_NODES, &kafka_port))
+            return CLI_USAGE;
     }
     if (cli->help) return CLI_DONE;
     cli_offline(cli);
@@ -596,6 +617,7 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
     if (optind < argc) return send_request(cli, dir, argc - optind, argv + optind);
     d.n_nodes = nodes ? (unsigned)nodes : DEFAULT_NODES;
     d.base_port = (unsigned)base_port;
+    d.kafka_port = (unsigned)kafka_port;
     d.dir = dir;
     return run(cli, &d);
 }

@@ -13,6 +13,7 @@
 #include "record/control_record.h"
 #include "record/levels.h"
 #include "record/log_record.h"
+#include "record/producer.h"
 #include "record/work_record.h"
 #include "state/timer.h"
 #include "wal/salvage_reader.h"
@@ -273,6 +274,9 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
                                         [LOG_DELETE] = "delete",
                                         [LOG_TRUNCATE] = "truncate",
                                         [LOG_TRIM] = "trim"};
+    static const char *const settings[TOPIC_SETTINGS] = {
+        "last_partition",  "start_offset", "policy",    "append_time",
+        "max_batch_bytes", "tombstone_ms", "min_lag_ms"};
     struct log_record r;
     replog_status status =
         log_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
@@ -285,6 +289,8 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
     if (creates) add_number(d, "no_kv", (r.flags & LOG_NO_KV) != 0);
     if (creates && r.mark.records) add_number(d, "first_offset", r.mark.records);
     if (r.seq) add_number(d, "upto_seq", r.change == LOG_TRIM ? r.seq - 1 : r.seq);
+    for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
+        if (r.topic_mask & 1u << i) add_number(d, settings[i], r.topic[i]);
     return REPLOG_OK;
 }
 
@@ -434,6 +440,14 @@ static void add_timer(struct dump *d, const struct block_header *header, const s
     if (part_ends_timer(part)) add_number(d, "timer_seq", part->timer_seq);
 }
 
+static void add_producer(struct dump *d, struct producer p) {
+    begin_field(d);
+    add_number(d, "producer", p.id);
+    add_number(d, "epoch", p.epoch);
+    add_number(d, "next_sequence", p.next_sequence);
+    add_number(d, "offset", p.offsets[0]);
+}
+
 static void add_job(struct dump *d, struct block_job job) {
     begin_field(d);
     add_number(d, "job_seq", job.seq);
@@ -461,7 +475,9 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
     if (record->op == REPLOG_OP_WORK) status = add_work(d, record, err);
     if (!status && (header->flags & BLOCK_EXTRAS))
         status = add_extras(d, block_extras_of(record), err);
-    if (part->kind != PART_PLAIN) add_timer(d, header, part);
+    if (part_has_timer(part)) add_timer(d, header, part);
+    if (part->producer && record->seq == part->first_seq)
+        add_producer(d, producer_decode(part->producer));
     if ((header->flags & BLOCK_JOB) && record->seq == block_last_seq(header))
         add_job(d, block_job_of(bytes, header->length, header->flags));
     if (d->cli->json) {

@@ -177,7 +177,8 @@ static struct peer_hello make_hello(const struct core *c, const struct core_peer
                                .process = c->process,
                                .replaces = b->replaces,
                                .address = c->options.address,
-                               .client_address = c->options.client_address};
+                               .client_address = c->options.client_address,
+                               .kafka_address = c->options.kafka_address};
 }
 
 static void send_hello(struct core *c, struct core_peer *p, struct core_effects *fx) {
@@ -384,11 +385,15 @@ static bool is_unwelcome(const struct core *c, const struct peer_hello *h, struc
     return true;
 }
 
-static void set_client_address(struct core *c, struct core_peer *p, const char *address) {
-    if (!address) address = "";
+static void set_client_addresses(struct core *c, struct core_peer *p, const struct peer_hello *h) {
+    const char *address = h->client_address ? h->client_address : "";
+    const char *kafka = h->kafka_address ? h->kafka_address : "";
     bool is_first = p->link.hello.process == 0;
-    if (!is_first && strcmp(p->client_address, address) == 0) return;
+    if (!is_first && strcmp(p->client_address, address) == 0 &&
+        strcmp(p->kafka_address, kafka) == 0)
+        return;
     snprintf(p->client_address, sizeof p->client_address, "%s", address);
+    snprintf(p->kafka_address, sizeof p->kafka_address, "%s", kafka);
     c->contacts.n_address_changes++;
     c->publish = true;
 }
@@ -398,7 +403,7 @@ static struct core_peer *welcome(struct core *c, const struct peer_hello *h, uin
     struct core_peer *p = peers_add(c, h->incarnation, h->from, h->address, fx);
     if (!p) return NULL;
     set_announced(c, p, h->address);
-    set_client_address(c, p, h->client_address);
+    set_client_addresses(c, p, h);
     if (p->link.in_stream != stream) {
         p->link.in_stream = stream;
         send_hello(c, p, fx); /* again: the peer may have forgotten the last one with its stream */
@@ -407,7 +412,7 @@ static struct core_peer *welcome(struct core *c, const struct peer_hello *h, uin
         e->welcome.peer = p->incarnation;
     }
     p->link.hello = *h;
-    p->link.hello.address = p->link.hello.client_address = NULL; /* only valid during the event */
+    peer_hello_drop_addresses(&p->link.hello); /* only valid during the event */
     p->link.greeted = true;
     copies_accept(p, h);
     return p;

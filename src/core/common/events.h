@@ -11,6 +11,7 @@
 #include "state/apply.h"
 #include "state/job_fetch.h"
 #include "state/cuts.h"
+#include "state/producer_table.h"
 #include "state/timer_search.h"
 #include "wal/lineage.h"
 #include "wal/wal.h"
@@ -29,6 +30,7 @@ struct core_options {
     struct config join;                   /* further addresses to try; only the addresses are set */
     char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* the same for clients; empty: no other one */
+    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: it has no port */
     /* Interval between two heartbeats. Default: 100. */
     uint32_t heartbeat_ms;
     /* The shortest election timeout; the longest is twice this. Default: 500. */
@@ -41,6 +43,9 @@ struct core_options {
     uint32_t max_open_jobs;
     /* Limit of the timers of a log. Default: REPLOG_MAX_TIMERS. */
     uint32_t max_timers;
+    /* Limit of the producers, and the time after a batch in which one is not evicted. Defaults:
+     * PRODUCER_SLOTS and 300000. */
+    uint32_t max_producers, producer_use_ms;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;
@@ -153,6 +158,7 @@ enum core_event_type {
     CORE_EV_CUTS_FOUND,
     CORE_EV_GATHERED,
     CORE_EV_TIMERS_FOUND,
+    CORE_EV_PRODUCERS_LOADED,
     CORE_EV_FETCHED, /* from the reader of jobs */
     /* from the feed worker */
     CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
@@ -172,6 +178,7 @@ enum core_event_type {
     CORE_EV_WORK,     /* lease, end, retry or skip jobs */
     CORE_EV_ARCHIVE,  /* append an ARCHIVE record */
     CORE_EV_CANCEL_TIMER,
+    CORE_EV_PREPARE_BATCHES, /* answers at once, with OK if appends with `batch` are possible */
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
     CORE_EV_TRUNCATE,
@@ -204,6 +211,12 @@ enum space_kind {
     SPACE_KINDS
 };
 
+/* An append through the Kafka port. Its block has one log, and no session, job or condition. */
+struct core_batch {
+    uint64_t log_id;
+    struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
+};
+
 struct core_append {
     /* The result of block_finish. The caller must not use it again: the core writes its header, and
      * may keep a reference to it. */
@@ -220,8 +233,10 @@ struct core_append {
     uint32_t n_conditions;
     /* Shared by the appends of one stream, and used by the core only; NULL: a single append. It is
      * set when a number turns out to be taken. The later appends of the stream are then refused,
-     * although the session expects their numbers. */
+     * although the session expects their numbers. A refused `batch` sets it if it may be sent
+     * again. */
     bool *is_cut;
+    const struct core_batch *batch; /* must exist until the reply; NULL: it is no such append */
 };
 
 /* Returns the name of the log of an append that has BLOCK_LOG. */
@@ -447,9 +462,10 @@ enum core_effect_type {
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
     /* for the keeper's worker. It borrows the job until it posts the event */
-    CORE_FX_FIND_CUTS,   /* cuts_find for each one, then CUTS_FOUND */
-    CORE_FX_GATHER,      /* cuts_gather_carry, then GATHERED */
-    CORE_FX_FIND_TIMERS, /* timer_search_run, then TIMERS_FOUND */
+    CORE_FX_FIND_CUTS,      /* cuts_find for each one, then CUTS_FOUND */
+    CORE_FX_GATHER,         /* cuts_gather_carry, then GATHERED */
+    CORE_FX_FIND_TIMERS,    /* timer_search_run, then TIMERS_FOUND */
+    CORE_FX_LOAD_PRODUCERS, /* producer_table_load, then PRODUCERS_LOADED */
     /* for the reader of jobs, likewise */
     CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
@@ -483,6 +499,9 @@ struct replica_reply {
         } error;
         struct {
             uint64_t first_seq, last_seq, term, number;
+            /* Only for a `batch`: its first offset, and its timestamp, which is 0 for a repeated
+             * one. Then the seqs are both the end of the producer's newest batch. */
+            uint64_t offset, time_us;
             uint64_t durable_on[RAFT_MAX_MEMBERS];
             unsigned n_durable_on;
             /* condition 0: it was appended. Otherwise the seqs are those of a REJECTED record */
@@ -510,6 +529,7 @@ struct replica_reply {
             const struct session_table *sessions;
             const struct log_table *logs; /* at commit_seq, valid during the callback */
             const struct ages *ages;      /* likewise */
+            uint64_t logs_version;        /* as in struct topics_view (core.h) */
             uint64_t now_ms;              /* for log_describe */
             uint64_t time_us;             /* the cluster's time */
         } read_index;
@@ -618,6 +638,7 @@ struct core_effect {
         } find_cuts;
         struct carry_job *gather;
         struct timer_search *find_timers;
+        struct producer_load *load_producers;
         struct {
             struct job_fetch *job;
             unsigned slot; /* below JOB_FETCHES; each has one fetch at a time */

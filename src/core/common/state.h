@@ -150,7 +150,7 @@ struct core_contact {
 struct peers {
     struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
     unsigned n_contacts;
-    uint64_t n_address_changes; /* of the peers' client_address */
+    uint64_t n_address_changes; /* of the peers' client_address and kafka_address */
     char refused[240];          /* why another member rejects this one; empty: none does */
     bool is_refused_as_removed; /* the cause of `refused` */
     uint64_t refused_ms;        /* time of the last rejection */
@@ -273,6 +273,7 @@ struct catalog {
     size_t first, n, capacity;
     uint64_t changed_seq; /* the last committed record that has changed a named log */
     uint64_t timers_seq;  /* the last one that has set a timer */
+    uint64_t version;     /* rises when a log is created, set or deleted */
     uint64_t sampled_ms;  /* of the last samples for the rates */
 };
 
@@ -309,6 +310,7 @@ struct replication {
 struct refusal {
     enum session_verdict verdict; /* SESSION_ADMIT: the number is not rejected */
     uint64_t session, number, expected;
+    replog_cause cause; /* only for SESSION_OF_PRODUCER, whose id is `session` */
 };
 
 /* An append, or a change of the sessions, that waits for its acknowledgement. */
@@ -317,6 +319,7 @@ enum pending_kind { PENDING_APPEND, PENDING_OPEN, PENDING_OPEN_NAME, PENDING_CLO
 struct pending {
     uint64_t token; /* 0: the client already has a reply */
     uint64_t first_seq, last_seq, term, number, deadline_ms;
+    uint64_t offset, time_us; /* as in the reply */
     enum pending_kind kind;
     struct rejected_record rejected; /* condition 0: it was not rejected */
 };
@@ -399,6 +402,16 @@ struct timers {
     /* The end of the log, and its appended_bytes, after the last round. backlog_seq 0: that has
      * left no due timers. */
     uint64_t backlog_seq, backlog_bytes;
+};
+
+/* ---- batches.c */
+
+struct batches {
+    uint64_t term;             /* in which this member leads, and uses `load`; 0: it does not */
+    struct producer_load load; /* has the producers as of the end of the log */
+    bool is_loading;           /* a LOAD_PRODUCERS effect has no result yet */
+    uint64_t wanted_seq;       /* the load waits until the store has applied it; 0: it does not */
+    uint64_t retry_ms;         /* no load begins before this time */
 };
 
 /* ---- reads.c */
@@ -656,6 +669,7 @@ struct core_peer {
     bool is_announced;                           /* `address` comes from the member itself */
     uint64_t dialled_ms;                         /* since then this member connects to `address` */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: no other one */
+    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* likewise; empty: it has no Kafka port */
     uint64_t away_since_ms;   /* it is silent, and the leader has logged that; 0: it is not */
     uint64_t seen_ms;         /* last time at which it was a member, or connected */
     uint64_t vanished_ms;     /* when its connection last broke while it was the leader; 0: never */
@@ -698,6 +712,7 @@ struct core {
     struct job_queues jobs;
     struct work work;
     struct timers timers;
+    struct batches batches;
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;

@@ -12,6 +12,7 @@ void catalog_load(struct core *c, struct log_table *table) {
     log_table_free(k->table);
     k->table = table;
     k->first = k->n = 0;
+    k->version++;
 }
 
 void catalog_free(struct core *c) {
@@ -87,6 +88,7 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
     enum log_verdict verdict = log_table_apply(k->table, name, r->seq, &r->change->log);
     CHECK_MEMORY(verdict != LOG_NO_MEMORY);
     k->changed_seq = r->seq;
+    k->version += verdict == LOG_DONE && r->change->log.change <= LOG_DELETE;
     if (verdict == LOG_DONE && r->change->log.change == LOG_CREATE) {
         struct named_log *log = log_table_find(k->table, name);
         log->samples[0].ms = log->samples[1].ms = c->now_ms;
@@ -141,7 +143,7 @@ void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t
     for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
         struct named_log *log = part_enters_log(&part) ? catalog_find(c, part.log) : NULL;
         struct block_header own = part_header(&h, &part);
-        if (log) catalog_propose_data(log, block_data_seq(&own));
+        if (log) catalog_propose_data(log, block_data_seq(&own), block_data_count(&own));
     }
 }
 

@@ -31,9 +31,15 @@ struct named_log *catalog_find(struct core *c, struct slice name);
 uint64_t catalog_last_data_seq(struct core *c, struct named_log *log);
 /* Returns the effect of this leader's records on a log. */
 const struct log_proposed *catalog_proposed(struct core *c, struct named_log *log);
-/* Notes such a record for a log from catalog_find: a LOG record, or the last PUT or DELETE. */
+/* Returns the offset of the next record of a log from catalog_find. */
+static inline uint64_t catalog_next_offset(const struct named_log *log) {
+    return log->proposed.data_seq ? log->proposed.end_offset : log->state.end.records;
+}
+/* Notes such records for a log from catalog_find: a LOG record, or n PUT and DELETE records that
+ * end at `seq`. */
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq);
-static inline void catalog_propose_data(struct named_log *log, uint64_t seq) {
+static inline void catalog_propose_data(struct named_log *log, uint64_t seq, uint32_t n) {
+    log->proposed.end_offset = catalog_next_offset(log) + n;
     log->proposed.data_seq = seq;
 }
 /* Does the same for each part of an append that ends at last_seq. */

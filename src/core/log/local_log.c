@@ -334,9 +334,9 @@ uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, s
 
 uint64_t local_log_append_change(struct core *c, const char *log, const struct log_record *record,
                                  struct core_effects *fx) {
-    uint8_t value[LOG_RECORD_BYTES];
-    log_record_encode(record, value);
-    return local_log_append_named(c, log, REPLOG_OP_LOG, (struct slice){value, sizeof value}, fx);
+    uint8_t value[LOG_RECORD_MAX_BYTES];
+    size_t size_bytes = log_record_encode(record, value);
+    return local_log_append_named(c, log, REPLOG_OP_LOG, (struct slice){value, size_bytes}, fx);
 }
 
 uint64_t local_log_append_consumer(struct core *c, const char *log,

@@ -74,9 +74,9 @@ void replay_applied(struct core *c, uint64_t seq) {
     update_lag(&c->replay, c->now_ms);
 }
 
-/* Returns the seq that jobs or timers need in the store. */
+/* Returns the seq that jobs, timers or producers need in the store. */
 static uint64_t wanted_seq(const struct core *c) {
-    return max_u64(c->jobs.wanted_seq, c->timers.wanted_seq);
+    return max_u64(max_u64(c->jobs.wanted_seq, c->timers.wanted_seq), c->batches.wanted_seq);
 }
 
 static bool is_due(const struct core *c) {

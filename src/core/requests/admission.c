@@ -89,6 +89,8 @@ static void answer(struct core *c, const struct pending *p, struct core_effects 
     reply->append.last_seq = p->last_seq;
     reply->append.term = p->term;
     reply->append.number = p->number;
+    reply->append.offset = p->offset;
+    reply->append.time_us = p->time_us;
     reply->append.rejected = p->rejected;
     reply->append.n_durable_on = 0;
     if (!c->options.acks_are_durable) return;
@@ -297,6 +299,13 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                          "it, or were cancelled. To end the TTL of a key, write the key again",
                          why->number);
         break;
+    case SESSION_OF_PRODUCER:
+        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, (struct cause){why->cause, 0},
+                         "producer %" PRIu64 " has sent sequence %" PRIu64
+                         ", and the log expects %" PRIu64 "%s",
+                         why->session, why->number, why->expected,
+                         why->cause == CAUSE_PRODUCER_FENCED ? " in a later epoch" : "");
+        break;
     case SESSION_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
             fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
@@ -331,6 +340,12 @@ void admission_await(struct core *c, const struct wait *w, uint64_t seq, struct 
     const struct pending p = {
         .token = w->token, .first_seq = seq, .last_seq = seq, .deadline_ms = w->deadline_ms};
     (void)wait_for(c, ACK_QUORUM, &p, fx);
+}
+
+void admission_await_batch(struct core *c, const struct pending *p, struct core_effects *fx) {
+    c->admission.busy_ms = c->now_ms;
+    if (wait_for(c, ACK_QUORUM, p, fx) && p->last_seq <= raft_commit(c->raft))
+        admission_settle(c, fx);
 }
 
 /* Refuses a tenant, which may have to wait although other callers have idle sessions. */
@@ -400,8 +415,9 @@ static void append(struct core *c, const struct core_append *a, struct pending *
     if (is_accepted(c, a, &log, &p->rejected)) {
         p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, a->session, a->number,
                                        a->acked_below, fx);
+        bool has_commit = a->flags & BLOCK_BATCH;
         if (log && p->last_seq)
-            catalog_propose_data(log, p->last_seq - ((a->flags & BLOCK_BATCH) != 0));
+            catalog_propose_data(log, p->last_seq - has_commit, a->n_records - has_commit);
         if ((a->flags & BLOCK_PARTS) && p->last_seq) catalog_propose_parts(c, a, p->last_seq);
         if ((a->flags & BLOCK_JOB) && p->last_seq) work_finish(c, core_append_job(a));
         return;

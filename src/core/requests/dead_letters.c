@@ -77,7 +77,7 @@ static void append(struct core *c, struct job_queue *q, struct named_log *log,
     CHECK_MEMORY(block);
     q->moved_seq = local_log_append(c, block, n_records, flags, 0, 0, 0, fx);
     CHECK_MEMORY(q->moved_seq);
-    catalog_propose_data(log, q->moved_seq);
+    catalog_propose_data(log, q->moved_seq, 1);
     blob_unref(block);
 }
 

@@ -1,7 +1,8 @@
 /* The leader appends a LOG record for each request, and every member applies it to its table when
  * it is committed (log_table.h). The answer follows from that. Four requests need more:
  *
- * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS.
+ * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
+ *   topic LEVEL_TOPICS.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free them may
  *   create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
@@ -19,6 +20,7 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
+#include "core/requests/batches.h"
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
@@ -101,7 +103,7 @@ static bool append(struct core *c, struct wait *w, struct core_effects *fx) {
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
     if (log) catalog_propose_change(log, &w->log.record, w->seq);
     if (log && w->log.record.change == LOG_DELETE) job_queues_log_deleted(c, w->name, w->seq);
-    if (log && w->log.record.change == LOG_TRUNCATE) checkpoint_want_flush(c, w->log.record.seq);
+    if (log && w->log.record.seq) checkpoint_want_flush(c, w->log.record.seq);
     if (!w->seq) fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for a log");
     return w->seq != 0;
 }
@@ -120,6 +122,7 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
 }
 
 static uint32_t needed_level(const struct wait *w) {
+    if (w->log.record.flags & LOG_OF_TOPIC) return LEVEL_TOPICS;
     return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
 }
 
@@ -213,8 +216,9 @@ void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
 static bool await_level(struct core *c, struct wait *w, struct core_effects *fx) {
     if (w->seq || w->context) return false;
     uint32_t level = needed_level(w);
-    const char *feature =
-        level == LEVEL_LOGS ? "the first named log" : "a log that begins above offset 0";
+    const char *feature = level == LEVEL_LOGS     ? "the first named log"
+                          : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
+                                                  : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);
     return gate == GATE_OPEN ? !append(c, w, fx) : gate == GATE_REFUSED;
 }

@@ -2,6 +2,7 @@
 
 #include "replica/peer/hash.h"
 #include "replica/peer/inspect.h"
+#include "replica/peer/log_change.h"
 #include "replica/peer/log_source.h"
 #include "replica/peer/seed_source.h"
 #include "replica/streams.h"
@@ -20,4 +21,6 @@ void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_P
     methods[5] = (struct rpc_method){
         .name = "Log", .server_stream = true, .handlers = log_source_handlers, .user = r};
     methods[4] = (struct rpc_method){.name = "Hash", .handlers = snapshot_hash_handlers, .user = r};
+    methods[6] =
+        (struct rpc_method){.name = "ChangeLog", .handlers = log_change_handlers, .user = r};
 }

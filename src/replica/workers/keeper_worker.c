@@ -41,6 +41,17 @@ static void find_timers(struct task *task) {
     inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_TIMERS_FOUND});
 }
 
+static void load_producers(struct task *task) {
+    struct keeper_worker *k = WORKER_OF(task, producer_task);
+    const replog_error *err = &k->producers->error;
+    producer_table_load(k->store, k->producers);
+    if (err->status == REPLOG_DATA_LOSS)
+        k->store_damaged(k->user, err);
+    else if (err->status != REPLOG_OK)
+        log_problem(k->inbox->io->log, LOG_WARN, "producers_failed", log_text("error", err->text));
+    inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_PRODUCERS_LOADED});
+}
+
 void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) {
     struct task *task = fx->type == CORE_FX_GATHER ? &k->gather_task : &k->cut_task;
     if (fx->type == CORE_FX_GATHER) {
@@ -50,6 +61,10 @@ void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) 
         k->timers = fx->find_timers;
         task = &k->timer_task;
         task->run = find_timers;
+    } else if (fx->type == CORE_FX_LOAD_PRODUCERS) {
+        k->producers = fx->load_producers;
+        task = &k->producer_task;
+        task->run = load_producers;
     } else {
         k->cuts = fx->find_cuts.cuts;
         k->n_cuts = fx->find_cuts.n;

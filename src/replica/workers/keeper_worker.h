@@ -1,6 +1,6 @@
-/* keeper_worker.h: does the reads of state/cuts.h and state/timer_search.h for the core. Runs on
- * the read workers. The core has at most one job of each kind at a time. Only for the thread that
- * runs the loop. */
+/* keeper_worker.h: does the reads of state/cuts.h, state/timer_search.h and state/producer_table.h
+ * for the core. Runs on the read workers. The core has at most one job of each kind at a time. Only
+ * for the thread that runs the loop. */
 #ifndef REPLICA_WORKERS_KEEPER_WORKER_H
 #define REPLICA_WORKERS_KEEPER_WORKER_H
 
@@ -18,15 +18,16 @@ struct keeper_worker {
     void (*store_damaged)(void *user, const replog_error *err);
     void *user;
 
-    struct task cut_task, gather_task, timer_task;
+    struct task cut_task, gather_task, timer_task, producer_task;
     struct log_cut *cuts;
     unsigned n_cuts;
     struct carry_job *job;
     struct timer_search *timers;
+    struct producer_load *producers;
 };
 
-/* Starts a FIND_CUTS, GATHER or FIND_TIMERS effect. The worker posts its event, and borrows `k`
- * until then. */
+/* Starts a FIND_CUTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its event,
+ * and borrows `k` until then. */
 void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx);
 
 #endif

@@ -10,6 +10,7 @@ enum read_kind {
     READ_KEYS,    /* gets, the keys of conditions, and chain values */
     READ_FEEDS,   /* blocks for followers that lag, and new records of the default log */
     READ_BULK,    /* other records, scans, backups, and copies for other members */
+    READ_KAFKA,   /* connections of the Kafka port, which never wait for the disk here */
     READ_ARCHIVE, /* requests to the archive. It has no workers on a member without one */
     READ_KINDS
 };

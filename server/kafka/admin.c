@@ -1,0 +1,162 @@
+/* CreateTopics, CreatePartitions and DeleteTopics. Every member has every partition, so replication
+ * factors and placements are not used. */
+#include "server/kafka/apis.h"
+#include "server/kafka/partitions.h"
+#include "server/kafka/request.h"
+#include "server/kafka/settings.h"
+
+static struct plans *new_plans(struct request *r, size_t n) {
+    struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
+    return plans && KAFKA_FILL(&r->arena, *plans, n) ? plans : NULL;
+}
+
+/* ---- CreateTopics */
+
+static bool plan_topic(struct request *r, struct plan *plan, const struct kafka_new_topic *in) {
+    struct settings s = settings_default();
+    int64_t n = in->n_partitions == -1 ? (int64_t)max_u64(in->placements.n, 1) : in->n_partitions;
+    if (!plan_name(r, plan, in->name, ROLE_ADMIN)) return false;
+    if (topics_find(r->topics, in->name))
+        return plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists");
+    if (n < 1)
+        return plan_refuse(r, plan, KAFKA_INVALID_PARTITIONS,
+                           "a topic needs at least one partition");
+    if (in->n_replicas < 1 && in->n_replicas != -1)
+        return plan_refuse(r, plan, KAFKA_INVALID_REPLICATION_FACTOR,
+                           "the replication factor must be positive, or -1");
+    for (size_t i = 0; i < in->settings.n; i++) {
+        const struct kafka_setting *given = &in->settings.items[i];
+        if (!settings_edit(r, plan, &s, &(struct kafka_edit){given->name, EDIT_SET, given->value}))
+            return false;
+    }
+    plan->record = settings_record(&s);
+    return plan_create(r, r->state, plan, 0, (size_t)n);
+}
+
+static enum step finish_topics(struct request *r) {
+    const struct plans *plans = r->state;
+    struct kafka_create_topics_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->topics, plans->n)) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++) {
+        const struct plan *plan = &plans->items[i];
+        out->topics.items[i] =
+            (struct kafka_created_topic){plan->topic, plan->error, plan->message};
+    }
+    return STEP_DONE;
+}
+
+static enum step create_topics(struct request *r) {
+    const struct kafka_create_topics_request *in = r->in;
+    struct plans *plans = new_plans(r, in->topics.n);
+    if (!plans) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++)
+        (void)plan_topic(r, &plans->items[i], &in->topics.items[i]);
+    return in->only_validates ? finish_topics(r) : plans_run(r, *plans, finish_topics);
+}
+
+enum step create_topics_begin(struct request *r) {
+    return partitions_index_topics(r, create_topics);
+}
+
+/* ---- CreatePartitions */
+
+static bool plan_growth(struct request *r, struct plan *plan,
+                        const struct kafka_growing_topic *in) {
+    const struct topic_log *log = plan_find(r, plan, in->name, ROLE_ADMIN);
+    if (!log) return false;
+    size_t n = topics_count_partitions(log);
+    if (in->n_partitions <= (int64_t)n)
+        return plan_refuse(r, plan, KAFKA_INVALID_PARTITIONS,
+                           "the topic has %zu partitions, and their number can only rise", n);
+    plan->record = (struct log_record){.flags = log->no_kv ? LOG_NO_KV : 0,
+                                       .retain_ms = log->retain_ms,
+                                       .retain_bytes = log->retain_bytes};
+    for (enum topic_setting i = TOPIC_POLICY; i < TOPIC_SETTINGS; i++)
+        log_record_set_topic(&plan->record, i, log->topic[i]);
+    return plan_create(r, r->state, plan, n, (size_t)in->n_partitions);
+}
+
+static enum step finish_growth(struct request *r) {
+    const struct plans *plans = r->state;
+    struct kafka_create_partitions_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->topics, plans->n)) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++) {
+        const struct plan *plan = &plans->items[i];
+        out->topics.items[i] = (struct kafka_grown_topic){plan->topic, plan->error, plan->message};
+    }
+    return STEP_DONE;
+}
+
+static enum step create_partitions(struct request *r) {
+    const struct kafka_create_partitions_request *in = r->in;
+    struct plans *plans = new_plans(r, in->topics.n);
+    if (!plans) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++)
+        (void)plan_growth(r, &plans->items[i], &in->topics.items[i]);
+    return in->only_validates ? finish_growth(r) : plans_run(r, *plans, finish_growth);
+}
+
+enum step create_partitions_begin(struct request *r) {
+    return partitions_index_topics(r, create_partitions);
+}
+
+/* ---- DeleteTopics. A topic that a consumer holds is refused before any partition is deleted. */
+
+struct deleting {
+    struct plans plans;
+    struct partitions list; /* of all plans; `out` of each is its plan */
+};
+
+static enum step finish_deletion(struct request *r) {
+    const struct deleting *x = r->state;
+    struct kafka_delete_topics_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->topics, x->plans.n)) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++) {
+        const struct plan *plan = &x->plans.items[i];
+        out->topics.items[i] = (struct kafka_name_result){plan->topic, plan->error};
+        if (plan->error == KAFKA_POLICY_VIOLATION)
+            request_log_refusal(r, topics_log_name(plan->topic, 0).text,
+                                (const char *)plan->message.data);
+    }
+    return STEP_DONE;
+}
+
+static enum step check_holders(struct request *r) {
+    const struct deleting *x = r->state;
+    for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
+        if (p->error == KAFKA_NOT_LEADER)
+            (void)plan_refuse(r, p->out, KAFKA_NOT_CONTROLLER, "%.300s", r->refusal.text);
+        if (p->is_held)
+            (void)plan_refuse(r, p->out, KAFKA_POLICY_VIOLATION,
+                              "a consumer holds the log %s: see 'replog consumer list'", p->log);
+    }
+    return plans_run(r, x->plans, finish_deletion);
+}
+
+static enum step delete_topics(struct request *r) {
+    const struct kafka_delete_topics_request *in = r->in;
+    struct deleting *x = r->state = REQUEST_NEW(r, struct deleting);
+    if (!x || !KAFKA_FILL(&r->arena, x->plans, in->topics.n)) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++) {
+        struct plan *plan = &x->plans.items[i];
+        const struct topic_log *log = plan_find(r, plan, in->topics.items[i].name, ROLE_ADMIN);
+        if (!log) continue;
+        plan->record.change = plan->last.change = LOG_DELETE;
+        plan->first = 1;
+        plan->end = topics_count_partitions(log);
+        (void)plan_permit(r, &x->plans, plan);
+    }
+    if (!KAFKA_FILL(&r->arena, x->list, x->plans.n_logs)) return STEP_DONE;
+    x->list.n = 0;
+    for (struct plan *plan = x->plans.items; plan < x->plans.items + x->plans.n; plan++)
+        for (size_t i = 0; i < plan->end && !plan->error; i++) {
+            struct partition *p = &x->list.items[x->list.n++];
+            p->log = (const char *)request_text(r, "%s", topics_log_name(plan->topic, i).text).data;
+            p->out = plan;
+        }
+    return partitions_index(r, x->list, INDEX_HOLDERS, check_holders);
+}
+
+enum step delete_topics_begin(struct request *r) {
+    return partitions_index_topics(r, delete_topics);
+}

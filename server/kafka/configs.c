@@ -1,0 +1,144 @@
+/* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has its own copy of the
+ * settings, and those of partition 0 are reported. */
+#include "server/kafka/apis.h"
+#include "server/kafka/partitions.h"
+#include "server/kafka/request.h"
+#include "server/kafka/settings.h"
+
+enum { TYPE_TOPIC = 2, TYPE_BROKER = 4 };
+enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+
+/* ---- DescribeConfigs */
+
+static bool is_wanted(const struct kafka_resource *in, const char *name) {
+    for (size_t i = 0; i < in->settings.n; i++)
+        if (slice_is(in->settings.items[i].name, name)) return true;
+    return in->settings.n == 0;
+}
+
+static void describe(struct request *r, const struct kafka_resource *in,
+                     struct kafka_described_resource *out, const struct settings *s) {
+    const struct settings usual = settings_default();
+    if (!KAFKA_FILL(&r->arena, out->settings, SETTINGS)) return;
+    out->settings.n = 0;
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        const char *name = settings_name(i, in->type == TYPE_BROKER);
+        bool is_default = s->values[i] == usual.values[i];
+        if (!is_wanted(in, name)) continue;
+        out->settings.items[out->settings.n++] =
+            (struct kafka_described_setting){.name = slice_of_text(name),
+                                             .value = settings_text(r, s, i),
+                                             .is_fixed = in->type == TYPE_BROKER,
+                                             .is_default = is_default,
+                                             .source = is_default ? SOURCE_DEFAULT : SOURCE_TOPIC};
+    }
+}
+
+static enum step describe_all(struct request *r) {
+    const struct kafka_describe_configs_request *in = r->in;
+    struct kafka_describe_configs_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->resources, in->resources.n)) return STEP_DONE;
+    for (size_t i = 0; i < in->resources.n && !r->arena.failed; i++) {
+        const struct kafka_resource *asked = &in->resources.items[i];
+        struct kafka_described_resource *answer = &out->resources.items[i];
+        struct plan plan = {0};
+        const struct topic_log *log =
+            asked->type == TYPE_TOPIC ? plan_find(r, &plan, asked->name, ROLE_READ) : NULL;
+        const struct settings s = log ? settings_of(log) : settings_default();
+        if (asked->type != TYPE_TOPIC && asked->type != TYPE_BROKER)
+            (void)plan_refuse(r, &plan, KAFKA_INVALID_REQUEST,
+                              "only topics and brokers have settings");
+        *answer = (struct kafka_described_resource){
+            .error = plan.error, .message = plan.message, .type = asked->type, .name = asked->name};
+        if (!plan.error) describe(r, asked, answer, &s);
+    }
+    return STEP_DONE;
+}
+
+enum step describe_configs_begin(struct request *r) {
+    return partitions_index_topics(r, describe_all);
+}
+
+/* ---- Changes. AlterConfigs is turned into edits, which begin with the defaults. */
+
+struct altering {
+    struct kafka_edit_configs_request edits;
+    struct plans plans;
+    bool replaces_all;
+};
+
+static void plan_edits(struct request *r, struct plan *plan,
+                       const struct kafka_edited_resource *in) {
+    struct altering *x = r->state;
+    if (in->type != TYPE_TOPIC) {
+        (void)plan_refuse(
+            r, plan, KAFKA_INVALID_REQUEST,
+            "only the settings of topics can be changed: those of a member are in its "
+            "configuration file");
+        return;
+    }
+    const struct topic_log *log = plan_find(r, plan, in->name, ROLE_ADMIN);
+    if (!log) return;
+    struct settings s = x->replaces_all ? settings_default() : settings_of(log);
+    for (size_t i = 0; i < in->edits.n; i++)
+        if (!settings_edit(r, plan, &s, &in->edits.items[i])) return;
+    plan->record = settings_record(&s);
+    if (!(plan->record.flags & LOG_NO_KV) != (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)) {
+        (void)plan_refuse(
+            r, plan, KAFKA_INVALID_CONFIG,
+            "cleanup.policy cannot change to or from \"compact\": create another topic");
+        return;
+    }
+    plan->record.change = LOG_SET;
+    plan->record.flags &= ~(unsigned)LOG_NO_KV;
+    plan->last = plan->record;
+    plan->first = 1;
+    plan->end = topics_count_partitions(log);
+    (void)plan_permit(r, &x->plans, plan);
+}
+
+static enum step finish_edits(struct request *r) {
+    const struct altering *x = r->state;
+    struct kafka_alter_configs_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->resources, x->plans.n)) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++) {
+        const struct kafka_edited_resource *in = &x->edits.resources.items[i];
+        const struct plan *plan = &x->plans.items[i];
+        out->resources.items[i] =
+            (struct kafka_altered_resource){plan->error, plan->message, in->type, in->name};
+    }
+    return STEP_DONE;
+}
+
+static enum step edit_all(struct request *r) {
+    struct altering *x = r->state;
+    if (!KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++)
+        plan_edits(r, &x->plans.items[i], &x->edits.resources.items[i]);
+    return x->edits.only_validates ? finish_edits(r) : plans_run(r, x->plans, finish_edits);
+}
+
+enum step edit_configs_begin(struct request *r) {
+    struct altering *x = r->state = REQUEST_NEW(r, struct altering);
+    if (!x) return STEP_DONE;
+    x->edits = *(const struct kafka_edit_configs_request *)r->in;
+    return partitions_index_topics(r, edit_all);
+}
+
+enum step alter_configs_begin(struct request *r) {
+    const struct kafka_alter_configs_request *in = r->in;
+    struct altering *x = r->state = REQUEST_NEW(r, struct altering);
+    if (!x || !KAFKA_FILL(&r->arena, x->edits.resources, in->resources.n)) return STEP_DONE;
+    x->replaces_all = true;
+    x->edits.only_validates = in->only_validates;
+    for (size_t i = 0; i < in->resources.n; i++) {
+        const struct kafka_set_resource *from = &in->resources.items[i];
+        struct kafka_edited_resource *to = &x->edits.resources.items[i];
+        *to = (struct kafka_edited_resource){.type = from->type, .name = from->name};
+        if (!KAFKA_FILL(&r->arena, to->edits, from->settings.n)) return STEP_DONE;
+        for (size_t k = 0; k < from->settings.n; k++)
+            to->edits.items[k] = (struct kafka_edit){from->settings.items[k].name, EDIT_SET,
+                                                     from->settings.items[k].value};
+    }
+    return partitions_index_topics(r, edit_all);
+}

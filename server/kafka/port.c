@@ -1,0 +1,187 @@
+#include "server/kafka/port.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/connection.h"
+#include "server/kafka/request.h"
+#include "server/kafka/topics.h"
+#include "server/kafka/watches.h"
+#include "server/methods/services.h"
+
+enum {
+    FRAMES_BYTES = 32 << 20,
+    LOOKUPS = 8192,
+    CHANGES = 128, /* a leader takes 1024, from all members together */
+    /* A connection that holds scarce memory for this time is closed. At twice the amount, any is. */
+    HOLDING_MS = 1000,
+    FEW_BYTES = 4096,
+    EVICTIONS_AT_ONCE = 64
+};
+
+/* ---- Connections */
+
+static void evict_locked(struct connection *c, const char *reason) {
+    atomic_store(&c->eviction, reason);
+    connection_wake(c);
+}
+
+/* Returns false if every connection has shown credentials. Up to a sixteenth more may be on their
+ * way out. */
+static bool make_room_locked(struct kafka_port *port, uint64_t limit) {
+    if (port->n_connections > limit + limit / 16) return false;
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {
+        if (atomic_load(&c->is_admitted) || atomic_load(&c->eviction)) continue;
+        evict_locked(c,
+                     "it has sent no request, and another one needs its place (max_connections)");
+        return true;
+    }
+    return false;
+}
+
+static uint32_t on_accepted(void *user, struct byte_stream *stream) {
+    struct kafka_port *port = user;
+    uint64_t limit = atomic_load(&port->max_connections);
+    mutex_lock(&port->lock);
+    bool is_full = port->n_connections >= limit;
+    struct connection *c =
+        !is_full || make_room_locked(port, limit) ? connection_new(port, stream) : NULL;
+    if (c) {
+        TAILQ_INSERT_TAIL(&port->connections, c, of_port);
+        port->n_connections++;
+        connection_wake(c);
+    }
+    mutex_unlock(&port->lock);
+    if (!c) {
+        stats_add(&port->dropped, 1);
+        log_limit(&port->s->log, "max_connections", limit, stream->peer);
+        stream->ops->close(stream);
+    }
+    return is_full; /* a pause of 1 ms */
+}
+
+/* Closes the connection that has held memory for the longest time, and returns that memory. */
+static size_t evict_slowest_locked(struct kafka_port *port, uint64_t before_ms) {
+    struct connection *slowest = NULL;
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {
+        uint64_t moved_ms = c->moved_ms;
+        if (moved_ms >= before_ms || c->held_bytes <= FEW_BYTES || c->eviction) continue;
+        before_ms = moved_ms;
+        slowest = c;
+    }
+    size_t size_bytes = slowest ? slowest->held_bytes : 0;
+    if (slowest) evict_locked(slowest, "it sends or reads too slowly, and others need the memory");
+    return size_bytes;
+}
+
+void kafka_tick(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (!port) return;
+    uint64_t now_ms = clock_mono_ms();
+    size_t held_bytes = 0, freed_bytes = 1;
+    mutex_lock(&port->lock);
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {
+        if (c->due_ms <= now_ms) connection_wake(c);
+        if (!c->eviction) held_bytes += c->held_bytes;
+    }
+    for (int i = 0; i < EVICTIONS_AT_ONCE && held_bytes > PORT_HELD_BYTES && freed_bytes; i++) {
+        bool is_urgent = held_bytes > (size_t)2 * PORT_HELD_BYTES;
+        freed_bytes = evict_slowest_locked(port, is_urgent ? UINT64_MAX : now_ms - HOLDING_MS);
+        held_bytes -= min_u64(freed_bytes, held_bytes);
+    }
+    mutex_unlock(&port->lock);
+}
+
+void kafka_log_changed(struct server *s, uint64_t id) {
+    struct kafka_port *port = s->kafka;
+    if (port) watches_notify(port, id);
+}
+
+/* ---- Starting and stopping */
+
+replog_status kafka_start(struct server *s, const struct transport *transport, replog_error *err) {
+    struct kafka_port *port = calloc(1, sizeof *port);
+    if (!port) return error_no_memory(err, "the Kafka port");
+    port->s = s;
+    port->transport = transport;
+    gate_init(&port->frames, FRAMES_BYTES);
+    gate_init(&port->lookups, LOOKUPS);
+    gate_init(&port->changes, CHANGES);
+    mutex_init(&port->lock);
+    mutex_init(&port->watch_lock);
+    mutex_init(&port->place_lock);
+    cond_init(&port->is_empty);
+    TAILQ_INIT(&port->connections);
+    s->kafka = port;
+    kafka_set_limit(s);
+    return transport->listen(transport, s->options.kafka_listen, on_accepted, port, &port->listener,
+                             &(uint16_t){0}, err);
+}
+
+void kafka_set_limit(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (port) atomic_store(&port->max_connections, s->options.max_connections);
+}
+
+static void stop_listening(struct kafka_port *port) {
+    if (port->listener) port->transport->stop(port->listener);
+    port->listener = NULL;
+}
+
+void kafka_drain(struct server *s, uint32_t timeout_ms) {
+    struct kafka_port *port = s->kafka;
+    if (!port) return;
+    uint64_t until_ms = clock_mono_ms() + timeout_ms;
+    stop_listening(port);
+    atomic_store(&port->is_draining, true);
+    mutex_lock(&port->lock);
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
+        connection_wake(c);
+    while (port->n_connections > 0 && cond_wait_until(&port->is_empty, &port->lock, until_ms))
+        continue;
+    mutex_unlock(&port->lock);
+}
+
+void kafka_stop(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (!port) return;
+    stop_listening(port);
+    atomic_store(&port->is_stopped, true);
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
+        connection_close(c);
+    appends_sweep(s);
+}
+
+void kafka_free(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (!port) return;
+    for (struct connection *c = TAILQ_FIRST(&port->connections), *next; c; c = next) {
+        next = TAILQ_NEXT(c, of_port);
+        connection_free(c);
+    }
+    topics_release(port->topics);
+    cond_destroy(&port->is_empty);
+    free(port);
+    s->kafka = NULL;
+}
+
+/* ---- Figures */
+
+struct kafka_figures kafka_figures(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (!port) return (struct kafka_figures){0};
+    mutex_lock(&port->lock);
+    size_t n = port->n_connections;
+    mutex_unlock(&port->lock);
+    return (struct kafka_figures){n, port->held_bytes, port->dropped, port->bytes_in,
+                                  port->bytes_out};
+}
+
+const char *kafka_requests(struct server *s, size_t i, uint64_t *n) {
+    struct kafka_port *port = s->kafka;
+    const struct api *api = port ? apis_at(i) : NULL;
+    if (api) *n = port->n_requests[i];
+    return api ? api->name : NULL;
+}

@@ -1,0 +1,36 @@
+/* port.h: the port for Kafka's clients. README.md describes it. All functions except kafka_start do
+ * nothing on a member without the port. Thread-safe unless a comment excludes it. */
+#ifndef SERVER_KAFKA_PORT_H
+#define SERVER_KAFKA_PORT_H
+
+#include "rpc/transport.h"
+#include "server/call/state.h"
+
+/* Listens on the address of the option kafka_listen. Follows appends_start. Fails like `listen` of
+ * the transport, which it borrows. */
+replog_status kafka_start(struct server *s, const struct transport *transport, replog_error *err);
+/* Applies the option max_connections. */
+void kafka_set_limit(struct server *s);
+/* Checks timers and memory. Called in each tick of the replica. */
+void kafka_tick(struct server *s);
+/* Wakes the fetches that wait for a log. Called by the applier. */
+void kafka_log_changed(struct server *s, uint64_t id);
+/* Stops listening, and waits until the connections have sent their replies and have closed. Follows
+ * replica_drain. */
+void kafka_drain(struct server *s, uint32_t timeout_ms);
+
+/* Close all connections before replica_free, and free the port after it. For tests, in which no
+ * worker runs at that time. */
+void kafka_stop(struct server *s);
+void kafka_free(struct server *s);
+
+struct kafka_figures {
+    uint64_t connections, held_bytes;
+    uint64_t dropped; /* connections that were closed for a limit or an invalid request */
+    uint64_t bytes_in, bytes_out;
+};
+struct kafka_figures kafka_figures(struct server *s);
+/* Returns the name of the API with that number, and counts its requests. NULL: after the last. */
+const char *kafka_requests(struct server *s, size_t i, uint64_t *n);
+
+#endif

@@ -1,0 +1,114 @@
+/* A search for an offset decompresses many runs. So the port remembers the places at which fetches
+ * have ended. A place never becomes wrong, because ids of logs are not used again. */
+#include "server/kafka/reader.h"
+
+#include "base/clock.h"
+#include "server/kafka/request.h"
+#include "state/time_leads.h"
+
+enum { OPEN_BYTES = 16 << 10 }; /* the work of a look at the store */
+
+/* ---- Places */
+
+static struct place *place_of(struct kafka_port *port, uint64_t log_id, uint64_t offset) {
+    uint64_t state = rng_next(&log_id) ^ offset;
+    return &port->places[rng_next(&state) % PORT_PLACES];
+}
+
+void reader_note_place(struct kafka_port *port, uint64_t log_id, uint64_t offset, uint64_t seq) {
+    mutex_lock(&port->place_lock);
+    *place_of(port, log_id, offset) = (struct place){log_id, offset, seq};
+    mutex_unlock(&port->place_lock);
+}
+
+/* Returns 0 if the place is not known. */
+static uint64_t find_place(struct kafka_port *port, uint64_t log_id, uint64_t offset) {
+    mutex_lock(&port->place_lock);
+    struct place place = *place_of(port, log_id, offset);
+    mutex_unlock(&port->place_lock);
+    return place.log_id == log_id && place.offset == offset ? place.seq : 0;
+}
+
+/* ---- Reading */
+
+static void wake(struct cold_waiter *waiter) {
+    connection_wake(((struct archive_wait *)(void *)waiter)->c);
+}
+
+void reader_leave(struct request *r, struct archive_wait *wait) {
+    if (wait->c) cold_cache_forget(replica_cold_cache(r->s->replica), &wait->waiter);
+}
+
+static enum read_result result_of(struct reader *reader, replog_status status,
+                                  const replog_error *err) {
+    if (status == REPLOG_OK) return READ_OK;
+    if (status == REPLOG_ABORTED || status == REPLOG_OUT_OF_RANGE) return READ_AGAIN;
+    reader->p->error = status == REPLOG_NOT_FOUND ? KAFKA_UNKNOWN_TOPIC : KAFKA_STORAGE_ERROR;
+    if (status != REPLOG_NOT_FOUND) request_log_refusal(reader->r, reader->p->log, err->text);
+    return READ_FAILED;
+}
+
+enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
+                             struct archive_wait *wait) {
+    replog_error err;
+    if (!wait->c) *wait = (struct archive_wait){{.wake = wake}, r->c};
+    *reader = (struct reader){r, p, {.replica = r->s->replica, .waiter = &wait->waiter}, 0};
+    memcpy(reader->source.log.name, p->log, strlen(p->log) + 1);
+    r->c->work_bytes += OPEN_BYTES;
+    const struct store *store = replica_store(r->s->replica);
+    bool may_lack_log = store && store->ops->applied(store) < p->log_id;
+    replog_status status = read_source_begin(&reader->source, p->log_id, &err);
+    if (status == REPLOG_NOT_FOUND && may_lack_log) return READ_ENDS;
+    if (status != REPLOG_OK) return result_of(reader, status, &err);
+    const struct log_state *log = &reader->source.log;
+    p->start_offset = max_u64(p->start_offset, log_state_start_offset(log));
+    if (log->end.records > p->end_offset) {
+        reader_note_place(r->c->port, p->log_id, p->end_offset, p->end_seq);
+        p->end_offset = log->end.records;
+        p->end_seq = log->last_seq + 1;
+    }
+    return READ_OK;
+}
+
+enum read_result reader_seek(struct reader *reader, uint64_t offset) {
+    replog_error err;
+    if (offset < reader->p->start_offset) {
+        reader->p->error = KAFKA_OFFSET_OUT_OF_RANGE;
+        return READ_FAILED;
+    }
+    if (offset >= reader->source.log.end.records) return READ_ENDS;
+    reader->seq = find_place(reader->r->c->port, reader->p->log_id, offset);
+    if (reader->seq && !read_source_lacks(&reader->source, reader->seq)) return READ_OK;
+    reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
+    replog_status status = read_source_find_offset(&reader->source, offset, &reader->seq, &err);
+    return status == REPLOG_OK && !reader->seq ? READ_PENDING : result_of(reader, status, &err);
+}
+
+enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms) {
+    struct store *store;
+    replog_error err;
+    uint64_t lead_ms = 0;
+    reader->seq = reader->source.log.first_seq;
+    reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
+    replog_status status = replica_find_store(reader->source.replica, &store, &err);
+    if (status == REPLOG_OK) status = time_leads_find(store, reader->p->log_id, &lead_ms, &err);
+    if (status == REPLOG_OK && time_ms > lead_ms) {
+        uint64_t since_us = min_u64(time_ms - lead_ms, UINT64_MAX / 1000) * 1000;
+        status = read_source_find_time(&reader->source, since_us, &reader->seq, &err);
+    }
+    return result_of(reader, status, &err);
+}
+
+enum read_result reader_next(struct reader *reader, struct source_block *block) {
+    replog_error err;
+    do {
+        replog_status status =
+            read_source_next(&reader->source, reader->seq, UINT64_MAX, block, &err);
+        if (status != REPLOG_OK) return result_of(reader, status, &err);
+        if (block->is_pending) return READ_PENDING;
+        if (block->is_end) return READ_ENDS;
+        reader->seq = max_u64(reader->seq, block->last_seq + 1);
+    } while (!block->bytes);
+    reader->r->c->work_bytes += block->header.length;
+    return READ_OK;
+}

@@ -1,0 +1,48 @@
+/* reader.h: reads the blocks of a partition from the store or the archive, within one step. The
+ * functions wait for the disk. */
+#ifndef SERVER_KAFKA_READER_H
+#define SERVER_KAFKA_READER_H
+
+#include "replica/read_source.h"
+#include "server/kafka/partitions.h"
+
+/* Wakes a connection when a piece arrives from the archive. One serves a whole request. */
+struct archive_wait {
+    struct cold_waiter waiter; /* must be the first field */
+    struct connection *c;
+};
+/* Ends its use, as the `leave` of the request. */
+void reader_leave(struct request *r, struct archive_wait *wait);
+
+enum read_result {
+    READ_OK,
+    READ_ENDS,    /* the store has no more for now */
+    READ_PENDING, /* a piece is on its way from the archive */
+    READ_AGAIN,   /* the log was trimmed meanwhile: open it again, and find the offset */
+    READ_FAILED   /* the partition has its error */
+};
+
+struct reader {
+    struct request *r;
+    struct partition *p;
+    struct read_source source;
+    uint64_t seq; /* the next block ends here, or later */
+};
+/* Finds a partition that a read index has found, and raises its start and end to those in the store.
+ * Close the reader after any result. */
+enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
+                             struct archive_wait *wait);
+/* Moves to the block with an offset. One below the start fails with OFFSET_OUT_OF_RANGE. */
+enum read_result reader_seek(struct reader *reader, uint64_t offset);
+/* Moves to the first block that may have a record with that time, or a later one. */
+enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms);
+/* Returns the next block, whose bytes are valid until the next call. */
+enum read_result reader_next(struct reader *reader, struct source_block *block);
+static inline void reader_close(struct reader *reader) {
+    read_source_close(&reader->source);
+}
+
+/* Notes a seq from which the next record of a log has that offset, for a later reader_seek. */
+void reader_note_place(struct kafka_port *port, uint64_t log_id, uint64_t offset, uint64_t seq);
+
+#endif

@@ -1,0 +1,98 @@
+#include "server/kafka/request.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "base/logger.h"
+
+/* ---- Connections */
+
+static void wake_locked(struct connection *c) {
+    if (c->run == RUN_RUNNING) c->run = RUN_AGAIN;
+    if (c->run != RUN_PARKED || atomic_load(&c->port->is_stopped)) return;
+    c->run = RUN_QUEUED;
+    read_workers_push(replica_read_workers(c->port->s->replica, c->pool), &c->task);
+}
+
+void connection_wake(struct connection *c) {
+    mutex_lock(&c->lock);
+    wake_locked(c);
+    mutex_unlock(&c->lock);
+}
+
+void connection_drop(struct connection *c, const char *reason) {
+    if (reason && !c->is_over) {
+        stats_add(&c->port->dropped, 1);
+        log_problem(&c->port->s->log, LOG_WARN, "kafka_connection_dropped",
+                    log_object(log_client("address", c->peer)), log_text("reason", reason));
+    }
+    c->is_over = true;
+}
+
+/* ---- Gates */
+
+static void resume(struct gate_waiter *waiter) {
+    struct turn *turn = (struct turn *)(void *)waiter;
+    atomic_store(&turn->is_resumed, true);
+    connection_wake(turn->c);
+}
+
+/* A newcomer never passes those that wait, so the gate becomes half empty. */
+bool turn_waits(struct turn *turn, struct gate *gate) {
+    if (turn->gate && !atomic_load(&turn->is_resumed)) return true;
+    bool has_waited = turn->gate != NULL;
+    turn_forget(turn);
+    if (!gate_is_full(gate) && (has_waited || atomic_load(&gate->n_waiters) == 0)) return false;
+    turn->gate = gate;
+    turn->waiter.resume = resume;
+    atomic_store(&turn->is_resumed, false);
+    gate_wait(gate, &turn->waiter);
+    return true;
+}
+
+/* Also waits until a `resume` has returned. */
+void turn_forget(struct turn *turn) {
+    if (turn->gate) (void)gate_forget(turn->gate, &turn->waiter);
+    turn->gate = NULL;
+}
+
+/* ---- Requests */
+
+void request_answered(struct request *r) {
+    struct connection *c = r->c;
+    mutex_lock(&c->lock);
+    if (atomic_fetch_sub(&r->n_awaited, 1) == 1) wake_locked(c);
+    mutex_unlock(&c->lock);
+}
+
+bool request_ask(struct request *r, struct replica_request *question,
+                 const struct core_event *event, uint64_t deadline_ms) {
+    replog_error err;
+    request_expect(r);
+    r->c->has_asked = true;
+    if (replica_ask(r->s->replica, question, event, deadline_ms, &err) == REPLOG_OK) return true;
+    struct replica_reply refusal = {.status = err.status,
+                                    .error.outcome = REPLOG_OUTCOME_NOT_APPLIED};
+    (void)snprintf(refusal.error.text, sizeof refusal.error.text, "%.239s", err.text);
+    question->done(question, &refusal);
+    return false;
+}
+
+struct slice request_text(struct request *r, const char *format, ...) {
+    char text[512];
+    va_list ap;
+    va_start(ap, format);
+    (void)vsnprintf(text, sizeof text, format, ap);
+    va_end(ap);
+    size_t n = strlen(text);
+    uint8_t *copy = kafka_allocate(&r->arena, n + 1, 1);
+    if (!copy) return slice_of_text("");
+    memcpy(copy, text, n + 1);
+    return (struct slice){copy, n};
+}
+
+void request_log_refusal(const struct request *r, const char *log, const char *text) {
+    log_problem(&r->s->log, LOG_WARN, "kafka_request_refused",
+                log_object(log_client("address", r->c->peer)), log_text("request", r->api->name),
+                log_text("log", log), log_text("error", text));
+}

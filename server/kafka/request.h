@@ -1,0 +1,53 @@
+/* request.h: the means of a handler to wait, to ask the replica, and to end its connection. */
+#ifndef SERVER_KAFKA_REQUEST_H
+#define SERVER_KAFKA_REQUEST_H
+
+#include "server/kafka/state.h"
+
+/* Has the connection's task run soon. Any thread. */
+void connection_wake(struct connection *c);
+/* Closes the connection at once. Logs `reason`, unless it is NULL. */
+void connection_drop(struct connection *c, const char *reason);
+/* Closes it after its replies, when the client has paused. */
+static inline void connection_close_soon(struct connection *c) {
+    if (!c->closing_ms) c->closing_ms = c->now_ms;
+}
+
+/* Returns true if the connection has to wait before it adds work to a gate. It is woken then. */
+bool turn_waits(struct turn *turn, struct gate *gate);
+void turn_forget(struct turn *turn);
+
+/* Counts an answer that another thread will report with request_answered. */
+static inline void request_expect(struct request *r) {
+    (void)atomic_fetch_add(&r->n_awaited, 1);
+}
+/* Reports that answer. The request may be freed at once. Any thread. */
+void request_answered(struct request *r);
+/* Queues a question to the replica. Its `done` must call request_answered. Returns false if the
+ * replica takes no questions, and `done` has got that error. */
+bool request_ask(struct request *r, struct replica_request *question,
+                 const struct core_event *event, uint64_t deadline_ms);
+/* Continues with `next`, when all answers have arrived. */
+static inline enum step request_await(struct request *r, step_fn *next) {
+    r->step = next;
+    r->needs_answers = true;
+    return STEP_AGAIN;
+}
+static inline enum step request_continue(struct request *r, step_fn *next) {
+    r->step = next;
+    return STEP_AGAIN;
+}
+
+/* Returns one item that is all zero; NULL: the arena has failed. */
+#define REQUEST_NEW(r, type) ((type *)kafka_allocate(&(r)->arena, 1, sizeof(type)))
+/* Returns a text of up to 511 bytes in the arena, which is followed by a NUL. */
+struct slice request_text(struct request *r, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
+/* Logs why a request or a part of it is refused. Many replies have no room for a reason. */
+void request_log_refusal(const struct request *r, const char *log, const char *text);
+
+static inline bool slice_is(struct slice s, const char *text) {
+    return slice_compare(s, slice_of_text(text)) == 0;
+}
+
+#endif

@@ -1,0 +1,179 @@
+/* state.h: the port, its connections and their requests. Only server/kafka may include it.
+ *
+ * A connection is a task of the replica's workers. Only that task uses the connection and its
+ * requests, except for the fields whose comment names a lock or a callback. */
+#ifndef SERVER_KAFKA_STATE_H
+#define SERVER_KAFKA_STATE_H
+
+#include "kafka/errors.h"
+#include "kafka/messages.h"
+#include "rpc/transport.h"
+#include "server/call/access.h"
+#include "server/methods/gate.h"
+#include "server/methods/pace.h"
+
+enum {
+    PORT_MAX_APIS = 32,
+    PORT_WATCH_BUCKETS = 4096,
+    PORT_PLACES = 65536,
+    /* Above this, the memory that waits for clients is scarce: see kafka_tick. */
+    PORT_HELD_BYTES = 64 << 20,
+    PORT_MAX_PARTITIONS = 20000 /* of one request */
+};
+
+struct connection;
+struct indexing;
+struct planning;
+struct request;
+struct topics;
+
+/* The result of one bounded piece of work for a request. */
+enum step {
+    STEP_AGAIN, /* its `step` is called again soon */
+    STEP_WAIT,  /* it is called again after connection_wake, or at due_ms; perhaps earlier */
+    STEP_DONE   /* `out` is complete, or the connection is over, or the arena has failed */
+};
+typedef enum step step_fn(struct request *r);
+
+enum api_flag {
+    API_PUBLIC = 1,      /* needs no credentials */
+    API_READS_STORE = 2, /* may wait for the disk */
+    API_OVERLAPS = 4     /* may begin when the request before it has set is_submitted */
+};
+struct api {
+    const char *name;
+    int16_t key, highest_version;
+    unsigned flags;
+    const struct kafka_type *request, *reply;
+    step_fn *begin;
+};
+
+struct request {
+    STAILQ_ENTRY(request) link;
+    struct connection *c;
+    struct server *s;
+    const struct api *api;
+    struct kafka_header header;
+    int version;
+    struct buffer frame; /* the slices of `header` and `in` point into it */
+    struct kafka_arena arena;
+    void *in, *out, *state; /* its two messages, and whatever its handler needs; in the arena */
+    step_fn *step;
+    /* `leave` stops using the replica, and `release` frees memory. Each is called once, unless it
+     * is NULL. Between the two, the last answers arrive. */
+    void (*leave)(struct request *r), (*release)(struct request *r);
+    uint64_t began_ms, due_ms; /* due_ms 0: none */
+    size_t own_bytes;          /* memory of the handler outside the arena */
+    size_t counted_bytes;      /* its part of the connection's request_bytes */
+    atomic_uint n_awaited;     /* answers of other threads; falls under the connection's lock */
+    bool needs_answers;        /* `step` is not called while any are awaited */
+    bool is_submitted;         /* it only waits for its answers */
+    bool has_no_reply;
+    struct indexing *indexing; /* partitions.c */
+    struct planning *planning; /* plans.c */
+    struct topics *topics;     /* as of its last read index; may be NULL */
+    replog_error refusal;      /* of its last question to the replica, by a callback */
+};
+
+/* The place of a connection in the queue of a gate. */
+struct turn {
+    struct gate_waiter waiter; /* must be the first field */
+    struct connection *c;
+    struct gate *gate; /* NULL: it does not wait */
+    atomic_bool is_resumed;
+};
+
+enum run_state { RUN_PARKED, RUN_QUEUED, RUN_RUNNING, RUN_AGAIN };
+enum sasl_state {
+    SASL_UNUSED,
+    SASL_FRAMED, /* the token follows in SaslAuthenticate */
+    SASL_BARE,   /* it follows as a frame without a header */
+    SASL_OVER
+};
+
+struct connection {
+    struct task task; /* must be the first field */
+    struct kafka_port *port;
+    struct byte_stream *stream; /* NULL: the connection is closed */
+    char peer[64];
+    uint64_t opened_ms;
+    TAILQ_ENTRY(connection) of_port; /* under the port's lock */
+
+    struct mutex lock; /* guards the next two fields */
+    enum run_state run;
+    enum read_kind pool;
+
+    /* For the port's tick. */
+    _Atomic uint64_t due_ms, moved_ms; /* moved_ms: when a frame was last completed or sent */
+    atomic_size_t held_bytes;          /* memory that only its client can free */
+    atomic_bool is_admitted;           /* it has sent a request that needs credentials */
+    const char *_Atomic eviction;      /* why it has to close; NULL: it need not */
+
+    uint8_t size[4]; /* of the next frame */
+    size_t n_size;
+    struct buffer frame; /* the part of it that has arrived */
+    uint64_t frame_ms;   /* when its first bytes were read */
+    struct buffer out;
+    size_t sent_bytes; /* of `out` */
+    STAILQ_HEAD(, request) requests;
+    struct request *newest; /* NULL: there is none */
+    size_t n_requests, request_bytes;
+    size_t gate_bytes; /* its part of the port's gate `frames` */
+    struct turn frame_turn, request_turn;
+
+    uint64_t now_ms;     /* at the beginning of this run */
+    size_t work_bytes;   /* an estimate of the work in this run */
+    bool has_asked;      /* the replica, in this run */
+    bool reads_store;    /* its newest request may wait for the disk */
+    bool has_ended;      /* the client sends no more */
+    bool is_over;        /* it is closed at once */
+    uint64_t closing_ms; /* since then it closes after its replies; 0: it does not */
+
+    struct access_client client;
+    enum sasl_state sasl;
+    char *authorization; /* of `client` */
+
+    struct pace_flow flow;
+    bool is_cut;                /* see struct core_append */
+    enum kafka_error cut_error; /* the answer to all further batches; OK: none */
+    bool follows_logs;          /* see replica_follow_logs */
+};
+
+/* A partition of a fetch that waits for records (watches.h). */
+struct watch {
+    LIST_ENTRY(watch) link;
+    struct connection *c; /* NULL: it is not in use */
+    uint64_t log_id;
+    atomic_bool has_changed;
+};
+
+struct kafka_port {
+    struct server *s;
+    const struct transport *transport;
+    struct listener *listener;
+    _Atomic uint64_t max_connections;
+    atomic_bool is_draining, is_stopped;
+
+    /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
+     * of the loop looks up, and the LOG records in flight. */
+    struct gate frames, lookups, changes;
+
+    struct mutex lock; /* guards the next three fields; taken before that of a connection */
+    TAILQ_HEAD(, connection) connections;
+    size_t n_connections;
+    struct topics *topics; /* the newest copy of the logs; NULL: none was made yet */
+    struct cond is_empty;
+
+    struct mutex watch_lock; /* guards `watches`; taken before that of a connection */
+    LIST_HEAD(, watch) watches[PORT_WATCH_BUCKETS];
+
+    struct mutex place_lock; /* guards `places` (reader.c) */
+    struct place {
+        uint64_t log_id, offset, seq;
+    } places[PORT_PLACES];
+
+    atomic_size_t held_bytes; /* of all connections */
+    _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
+};
+
+#endif

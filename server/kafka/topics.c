@@ -1,0 +1,79 @@
+#include "server/kafka/topics.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/kafka/request.h"
+
+_Static_assert(TOPICS_MAX_NAME_BYTES == 122 && REPLOG_MAX_LOGS <= 100000, "see TOPICS_NAME_RULES");
+
+bool topics_is_name(struct slice name) {
+    if (name.size_bytes > TOPICS_MAX_NAME_BYTES || !name_is_valid(name)) return false;
+    for (size_t i = 0; i < name.size_bytes; i++)
+        if (name.data[i] < 'A' && strchr(":/@+=#", name.data[i])) return false;
+    return !slice_is(name, ".") && !slice_is(name, "..");
+}
+
+struct log_name topics_log_name(struct slice topic, uint64_t index) {
+    struct log_name log;
+    memcpy(log.text, topic.data, topic.size_bytes);
+    log.text[topic.size_bytes] = '\0';
+    if (index > 0)
+        (void)snprintf(log.text + topic.size_bytes, sizeof log.text - topic.size_bytes, "#%u",
+                       (unsigned)index);
+    return log;
+}
+
+/* ---- Copies */
+
+void topics_release(struct topics *t) {
+    if (t && atomic_fetch_sub(&t->refs, 1) == 1) free(t);
+}
+
+struct topics *topics_acquire(struct kafka_port *port, uint64_t version) {
+    mutex_lock(&port->lock);
+    struct topics *t = port->topics && port->topics->version >= version ? port->topics : NULL;
+    if (t) (void)atomic_fetch_add(&t->refs, 1);
+    mutex_unlock(&port->lock);
+    return t;
+}
+
+/* The names follow the logs. */
+static struct topics *make_copy(const struct log_table *table) {
+    size_t n = log_table_count(table), names_bytes = 0;
+    for (size_t i = 0; i < n; i++) names_bytes += strlen(log_table_at(table, i)->state.name) + 1;
+    struct topics *t = malloc(sizeof *t + n * sizeof *t->logs + names_bytes);
+    if (!t) return NULL;
+    t->n = n;
+    char *name = (char *)&t->logs[n];
+    for (size_t i = 0; i < n; i++) {
+        const struct log_state *s = &log_table_at(table, i)->state;
+        t->logs[i] = (struct topic_log){name, s->id, s->retain_ms, s->retain_bytes, {0}, s->no_kv};
+        memcpy(t->logs[i].topic, s->topic, sizeof s->topic);
+        name = stpcpy(name, s->name) + 1;
+    }
+    return t;
+}
+
+struct topics *topics_copy(struct kafka_port *port, const struct log_table *table,
+                           uint64_t version) {
+    struct topics *t = topics_acquire(port, version);
+    if (t || !(t = make_copy(table))) return t;
+    t->refs = 2;
+    t->version = version;
+    mutex_lock(&port->lock);
+    struct topics *old = port->topics;
+    port->topics = t;
+    mutex_unlock(&port->lock);
+    topics_release(old);
+    return t;
+}
+
+static int compare(const void *name, const void *log) {
+    return slice_compare(*(const struct slice *)name,
+                         slice_of_text(((const struct topic_log *)log)->name));
+}
+
+const struct topic_log *topics_find(const struct topics *t, struct slice name) {
+    return bsearch(&name, t->logs, t->n, sizeof *t->logs, compare);
+}

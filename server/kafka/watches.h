@@ -1,0 +1,14 @@
+/* watches.h: wakes the fetches that wait for records of a log. Thread-safe. */
+#ifndef SERVER_KAFKA_WATCHES_H
+#define SERVER_KAFKA_WATCHES_H
+
+#include "server/kafka/state.h"
+
+/* Begins a watch that is all zero. Each later change of the log in the store sets has_changed, and
+ * wakes the connection. */
+void watches_add(struct watch *w, struct connection *c, uint64_t log_id);
+/* Ends a watch. Ignores one that is not in use. */
+void watches_remove(struct watch *w);
+void watches_notify(struct kafka_port *port, uint64_t log_id);
+
+#endif

@@ -1,0 +1,180 @@
+/* A new leader loads the producers once its store has all records of earlier terms. From then on,
+ * it checks a batch, appends it and updates the table in one step. So the table is always that of
+ * the end of its log. The block carries the new state of its producer to the stores. */
+#include "core/requests/batches.h"
+
+#include "base/check.h"
+#include "base/clock.h"
+#include "core/cluster/upgrade.h"
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/common/times.h"
+#include "core/log/catalog.h"
+#include "core/log/local_log.h"
+#include "core/requests/admission.h"
+#include "core/requests/reads.h"
+
+enum { RETRY_MS = 250 };
+
+/* ---- The table */
+
+void batches_free(struct core *c) {
+    producer_table_free(c->batches.load.table);
+    c->batches = (struct batches){0};
+}
+
+static bool is_of_this_term(const struct core *c) {
+    return core_can_serve(c) && c->batches.term == raft_term(c->raft);
+}
+
+bool batches_are_taken(const struct core *c) {
+    return !c->batches.is_loading && c->batches.load.table && is_of_this_term(c);
+}
+
+void batches_advance(struct core *c, struct core_effects *fx) {
+    struct batches *b = &c->batches;
+    if (b->is_loading) return;
+    if (b->term && !is_of_this_term(c)) batches_free(c);
+    if (!b->term && core_can_serve(c) && upgrade_has_level(c, LEVEL_TOPICS))
+        *b = (struct batches){.term = raft_term(c->raft), .wanted_seq = raft_commit(c->raft)};
+    if (!b->wanted_seq || c->replay.applied_seq < b->wanted_seq || c->now_ms < b->retry_ms) return;
+    b->is_loading = true;
+    b->load.seed = rng_next(&c->rng);
+    fx_add(fx, CORE_FX_LOAD_PRODUCERS)->load_producers = &b->load;
+}
+
+void batches_loaded(struct core *c) {
+    struct batches *b = &c->batches;
+    b->is_loading = false;
+    b->retry_ms = c->now_ms + RETRY_MS;
+    if (b->load.table) b->wanted_seq = 0;
+    c->publish = true;
+}
+
+/* Returns true if batches are possible. Otherwise fails the request. */
+static bool is_prepared(struct core *c, uint64_t token, struct core_effects *fx) {
+    if (!admission_leads(c, token, fx) ||
+        upgrade_gate(c, LEVEL_TOPICS, BATCHES_FEATURE, token, NULL, fx) != GATE_OPEN)
+        return false;
+    if (batches_are_taken(c)) return true;
+    fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the leader has not read the producers yet: retry");
+    return false;
+}
+
+void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx) {
+    if (is_prepared(c, token, fx)) (void)fx_reply(fx, token);
+}
+
+/* ---- Appends */
+
+struct candidate {
+    const struct core_event *event;
+    struct part part;
+    struct named_log *log;
+    struct known_producer producer; /* before the batch; only if the part has one */
+};
+
+static void refuse_sequence(struct core *c, const struct candidate *k, replog_cause cause,
+                            struct core_effects *fx) {
+    const struct producer_batch *numbers = &k->event->append.batch->numbers;
+    const struct refusal why = {.verdict = SESSION_OF_PRODUCER,
+                                .session = numbers->producer_id,
+                                .number = numbers->first_sequence,
+                                .expected = k->producer.state.next_sequence,
+                                .cause = cause};
+    reads_refuse(c, k->event, &why, fx);
+}
+
+/* Chooses the slot of an unknown producer. Returns false if it has refused the batch. */
+static bool find_slot(struct core *c, struct candidate *k, struct core_effects *fx) {
+    const struct producer_batch *numbers = &k->event->append.batch->numbers;
+    const struct producer_table *table = c->batches.load.table;
+    k->producer.state = (struct producer){.id = numbers->producer_id,
+                                          .log_id = k->log->state.id,
+                                          .slot = (uint32_t)producer_table_count(table)};
+    if (k->producer.state.slot < c->options.max_producers) {
+        /* None was ever evicted, so an earlier batch is missing. */
+        if (numbers->first_sequence != 0) refuse_sequence(c, k, CAUSE_PRODUCER_UNKNOWN, fx);
+        return numbers->first_sequence == 0;
+    }
+    const struct producer *oldest = &producer_table_oldest(table)->state;
+    k->producer.state.slot = oldest->slot;
+    if (oldest->used_us + c->options.producer_use_ms * UINT64_C(1000) <= times_now_us(c))
+        return true;
+    log_limit(c->options.log, "producers", c->options.max_producers, "");
+    fx_refuse(c, fx, k->event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "%u pairs of a producer and a partition were used within the last %u s, which is the "
+              "limit: retry later, or keep producers open for longer",
+              (unsigned)c->options.max_producers, (unsigned)c->options.producer_use_ms / 1000);
+    *k->event->append.is_cut = true;
+    return false;
+}
+
+/* Returns true if the batch continues the sequence of its producer. Otherwise answers it. */
+static bool is_next(struct core *c, struct candidate *k, struct pending *p,
+                    struct core_effects *fx) {
+    const struct producer_batch *numbers = &k->event->append.batch->numbers;
+    const struct known_producer *known =
+        producer_table_find(c->batches.load.table, numbers->producer_id, k->log->state.id);
+    if (!known) return find_slot(c, k, fx);
+    k->producer = *known;
+    enum producer_verdict verdict = producer_check(&known->state, numbers, &p->offset);
+    if (verdict == PRODUCER_GAP) refuse_sequence(c, k, CAUSE_PRODUCER_GAP, fx);
+    if (verdict == PRODUCER_FENCED) refuse_sequence(c, k, CAUSE_PRODUCER_FENCED, fx);
+    if (verdict == PRODUCER_REPEAT) {
+        p->first_seq = p->last_seq = known->seq;
+        admission_await_batch(c, p, fx);
+    }
+    return verdict == PRODUCER_NEXT;
+}
+
+/* Returns false if out of memory. */
+static bool append(struct core *c, struct candidate *k, struct pending *p,
+                   struct core_effects *fx) {
+    const struct core_append *a = &k->event->append;
+    p->first_seq = tail_end(&c->log.tail).seq + 1;
+    p->offset = catalog_next_offset(k->log);
+    p->time_us = times_stamp(c);
+    if (k->part.producer) {
+        producer_advance(&k->producer.state, &a->batch->numbers, p->offset);
+        k->producer.state.used_us = p->time_us;
+        producer_encode(&k->producer.state, a->block->data + (k->part.producer - a->block->data));
+    }
+    p->last_seq = local_log_append(c, a->block, a->n_records, a->flags, 0, 0, 0, fx);
+    if (p->last_seq == 0) return false;
+    catalog_propose_parts(c, a, p->last_seq);
+    k->producer.seq = p->last_seq;
+    if (k->part.producer) CHECK_MEMORY(producer_table_put(c->batches.load.table, &k->producer));
+    admission_await_batch(c, p, fx);
+    return true;
+}
+
+/* Returns false if it has refused the batch for now. */
+static bool decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct core_append *a = &event->append;
+    const struct block_header h = core_append_header(a);
+    struct candidate k = {.event = event};
+    struct pending p = {
+        .token = event->token, .term = raft_term(c->raft), .deadline_ms = event->deadline_ms};
+    CHECK(parts_next(a->block->data, &h, &(struct part_walk){0}, &k.part));
+    k.log = catalog_find(c, k.part.log);
+    if (!k.log || k.log->state.id != a->batch->log_id) {
+        const struct refusal why = {.verdict = SESSION_NO_LOG, .expected = a->batch->log_id};
+        reads_refuse(c, event, &why, fx);
+        return true;
+    }
+    if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
+    if (!admission_has_space(c, event->token, a->block->size_bytes, true, fx)) return false;
+    if (append(c, &k, &p, fx)) return true;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
+    return false;
+}
+
+void batches_append(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    bool *is_cut = event->append.is_cut;
+    if (*is_cut)
+        fx_refuse(c, fx, event->token, REPLOG_ABORTED,
+                  "an earlier batch of the connection has failed");
+    else if (!is_prepared(c, event->token, fx) || !decide(c, event, fx))
+        *is_cut = true;
+}

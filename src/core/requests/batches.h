@@ -1,0 +1,22 @@
+/* batches.h: appends that are answered with their offset, and the producers that number them. */
+#ifndef CORE_REQUESTS_BATCHES_H
+#define CORE_REQUESTS_BATCHES_H
+
+#include "core/common/state.h"
+
+/* Names the need for LEVEL_TOPICS in errors. */
+#define BATCHES_FEATURE "the first write through the Kafka port"
+
+void batches_free(struct core *c);
+/* Returns true if this member leads, and knows the producers. */
+bool batches_are_taken(const struct core *c);
+/* Answers CORE_EV_PREPARE_BATCHES, and has the level raised. */
+void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx);
+/* Decides about an append that has a `batch`. */
+void batches_append(struct core *c, const struct core_event *event, struct core_effects *fx);
+/* Loads the producers on a new leader, and drops them on another member. Follows each tick and each
+ * step of the store. */
+void batches_advance(struct core *c, struct core_effects *fx);
+void batches_loaded(struct core *c);
+
+#endif

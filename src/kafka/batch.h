@@ -1,0 +1,70 @@
+/* batch.h: converts between Kafka's record batches (magic 2) and the records of blocks.
+ *
+ * A null key is a missing one, and a null value with a key is a DELETE. EXTRA_EMPTY_KEY and
+ * EXTRA_NULL_VALUE cover the other cases. A record without an event time has that of its block. */
+#ifndef KAFKA_BATCH_H
+#define KAFKA_BATCH_H
+
+#include "kafka/errors.h"
+#include "record/block.h"
+#include "record/producer.h"
+
+/* The places of the fields in the header of a batch. */
+enum {
+    KAFKA_AT_LENGTH = 8, /* of all that follows it */
+    KAFKA_AT_LEADER_EPOCH = 12,
+    KAFKA_AT_MAGIC = 16,
+    KAFKA_AT_CRC = 17, /* likewise */
+    KAFKA_AT_ATTRIBUTES = 21,
+    KAFKA_AT_LAST_DELTA = 23,
+    KAFKA_AT_FIRST_TIME = 27,
+    KAFKA_AT_LATEST_TIME = 35,
+    KAFKA_AT_PRODUCER = 43,
+    KAFKA_AT_EPOCH = 51,
+    KAFKA_AT_SEQUENCE = 53,
+    KAFKA_AT_COUNT = 57,
+    KAFKA_BATCH_HEADER_BYTES = 61
+};
+/* The attributes after the codec, which has the lowest three bits. */
+enum { KAFKA_APPEND_TIME = 8, KAFKA_TRANSACTIONAL = 16, KAFKA_CONTROL = 32 };
+
+/* Sets the length and the CRC of a batch. */
+void kafka_batch_seal(uint8_t *batch, size_t size_bytes);
+
+/* ---- From a producer */
+
+struct kafka_intake {
+    struct slice log;
+    bool drops_times, needs_keys;
+    /* Results. The caller releases the block, which is NULL after an error. */
+    struct blob *block;
+    uint32_t n_records;
+    uint16_t flags;                /* these three as from block_finish */
+    struct producer_batch numbers; /* only with BLOCK_PRODUCER */
+    size_t inflated_bytes;         /* also after an error */
+    char text[200];                /* explains an error */
+};
+/* Checks one batch, and builds its block. */
+enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *intake);
+
+/* ---- For a consumer. The batches are not compressed, and have no producer. */
+
+/* Begins as zeros. */
+struct kafka_batches {
+    struct buffer bytes;
+    size_t begin;       /* of the last batch */
+    uint32_t n_records; /* of that batch; 0: it is complete */
+    uint64_t first_offset, last_offset;
+    int64_t first_ms, latest_ms;
+    bool has_append_time;
+};
+/* Returns the time of a record in a block with that timestamp. */
+int64_t kafka_time_of(const replog_record *record, uint64_t timestamp_us);
+/* Adds a record, whose offset is above all earlier ones. Returns false if the bytes would then
+ * exceed limit_bytes, or if out of memory. */
+bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uint64_t offset,
+                       uint64_t timestamp_us, size_t limit_bytes);
+/* Completes the last batch. */
+void kafka_batches_finish(struct kafka_batches *b);
+
+#endif

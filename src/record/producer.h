@@ -1,0 +1,53 @@
+/* producer.h: the state of an idempotent producer in one log. The producer numbers its records, and
+ * may send each of its last batches again. Every batch replaces the whole state.
+ *
+ *   slot (4), id (8), log_id (8), used_us (8), epoch (2), next_sequence (4)
+ *   for each batch, the newest first: first offset (8), number of records (2; 0: no batch)
+ *
+ * All integers are little-endian. */
+#ifndef RECORD_PRODUCER_H
+#define RECORD_PRODUCER_H
+
+#include "base/bytes.h"
+
+enum {
+    PRODUCER_BATCHES = 5, /* Kafka's clients have at most this many in flight */
+    PRODUCER_SLOTS = 1 << 18,
+    PRODUCER_BYTES = 34 + 10 * PRODUCER_BATCHES
+};
+
+struct producer {
+    uint64_t id, log_id;
+    uint64_t used_us; /* the timestamp of its newest batch */
+    uint64_t offsets[PRODUCER_BATCHES];
+    uint32_t slot; /* its place in the store, which the leader chooses */
+    uint32_t next_sequence;
+    uint16_t epoch, counts[PRODUCER_BATCHES];
+};
+
+/* Identifies a batch of a producer. Sequences have 31 bits, and wrap around. */
+struct producer_batch {
+    uint64_t producer_id;
+    uint32_t first_sequence;
+    uint16_t epoch, n_records;
+};
+
+enum producer_verdict {
+    PRODUCER_NEXT,   /* the batch continues the sequence */
+    PRODUCER_REPEAT, /* it is in the log */
+    PRODUCER_GAP,    /* it does neither */
+    PRODUCER_FENCED  /* its epoch is over */
+};
+/* Decides about a batch. Sets *offset to the first one of a repeated batch. */
+enum producer_verdict producer_check(const struct producer *p, const struct producer_batch *batch,
+                                     uint64_t *offset);
+/* Adds a batch that enters the log at `offset`. */
+void producer_advance(struct producer *p, const struct producer_batch *batch, uint64_t offset);
+
+void producer_encode(const struct producer *p, uint8_t out[PRODUCER_BYTES]);
+struct producer producer_decode(const uint8_t bytes[PRODUCER_BYTES]);
+static inline uint32_t producer_slot(const uint8_t bytes[PRODUCER_BYTES]) {
+    return get_u32(bytes);
+}
+
+#endif

@@ -1,0 +1,24 @@
+/* time_leads.h: a bound for the search by event times, which have no order. The lead of a record is
+ * the amount by which its event time exceeds the timestamp of its block. So no block older than T
+ * minus the greatest lead of its log has a record with the event time T or later.
+ *
+ *   'l' ID RANK (1)   without a value: a record had a lead above 4^RANK seconds, and at most four
+ *                      times that. The last rank has no upper limit
+ *
+ * The entries do not depend on each other, so the applier never reads them. */
+#ifndef STATE_TIME_LEADS_H
+#define STATE_TIME_LEADS_H
+
+#include "state/log_table.h"
+#include "state/store_batch.h"
+
+/* Adds the entries for a block that enters the log. */
+void time_leads_note(struct store_batch *b, struct named_log *log, const struct block_header *h,
+                     const uint8_t *bytes);
+/* Deletes all entries of a log. */
+void time_leads_forget(struct store_batch *b, uint64_t log_id);
+/* Finds a lead that no record of the log exceeds. Passes on the errors of the store. */
+replog_status time_leads_find(struct store *store, uint64_t log_id, uint64_t *lead_ms,
+                              replog_error *err);
+
+#endif
