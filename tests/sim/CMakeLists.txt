@@ -8,7 +8,7 @@
 list(TRANSFORM next_level_sources PREPEND ${CMAKE_SOURCE_DIR}/)
 set_source_files_properties(${next_level_sources} PROPERTIES COMPILE_DEFINITIONS REPLOG_TEST_LEVEL)
 add_library(sim_world OBJECT ${next_level_sources} sim_sched.c sim_thread.c sim_net.c sim_rpc.c
-            sim_rpc_channel.c sim_rpc_service.c sim_disk.c sim_io.c sim_node.c sim_watch.c
+            sim_rpc_channel.c sim_rpc_service.c sim_port.c sim_disk.c sim_io.c sim_node.c sim_watch.c
             sim_watch_store.c sim_watch_repair.c sim_watch_lives.c sim_watch_progress.c
             sim_watch_space.c sim_watch_versions.c sim_watch_end.c sim_witness.c sim_reuse.c
             sim_health.c sim_watch_sessions.c sim_watch_time.c sim_objects.c sim_invariants.c
@@ -26,12 +26,12 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_names.c sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c
                sim_jobs.c sim_jobs_work.c sim_jobs_library.c sim_restore.c sim_archive.c
                sim_archive_requests.c sim_logs_produce.c sim_logs_parts.c sim_extras.c
-               sim_timers.c)
+               sim_timers.c sim_kafka.c sim_kafka_call.c sim_kafka_produce.c)
 target_link_libraries(replog-sim PRIVATE sim_oracle sim_world replog_client replog_options)
 
 file(GLOB oracle_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim_oracle*.c)
 add_library(sim_oracle OBJECT ${oracle_sources})
-target_link_libraries(sim_oracle PUBLIC replog_replica test_support PRIVATE replog_options)
+target_link_libraries(sim_oracle PUBLIC replog_replica replog_kafka test_support PRIVATE replog_options)
 target_include_directories(sim_oracle PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
 
 # Tests of the oracle alone.

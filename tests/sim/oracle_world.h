@@ -85,6 +85,18 @@ bool sim_is_ahead(struct sim *sim) {
     (void)sim;
     return false;
 }
+unsigned sim_n_destroyed(const struct sim *sim) {
+    (void)sim;
+    return 0;
+}
+uint64_t sim_healed_us(const struct sim *sim) {
+    (void)sim;
+    return 0;
+}
+void sim_thread_sleep(uint64_t us) {
+    fail_msg("the oracle sleeps for %llu us, and these tests have no threads",
+             (unsigned long long)us);
+}
 struct sim_moment sim_moment_now(struct sim *sim) {
     (void)sim;
     return (struct sim_moment){0};

@@ -11,6 +11,7 @@
 #include "sim_impl.h"
 #include "sim_intruder.h"
 #include "sim_jobs.h"
+#include "sim_kafka.h"
 #include "sim_names.h"
 #include "sim_rpc.h"
 #include "sim_scan.h"
@@ -18,7 +19,7 @@
 
 enum {
     MAX_WRITERS = 4,
-    MAX_CLIENTS = MAX_WRITERS + 5,
+    MAX_CLIENTS = MAX_WRITERS + 6,
     LOOK_US = 5000,       /* how often a main thread checks whether its tasks have ended */
     DEAD_US = 2000000000, /* the clock of a killed process jumps ahead by this, which ends all its
                              waits */
@@ -283,6 +284,10 @@ void sim_clients_start(struct sim *sim) {
     if (sim->has_extras) {
         struct sim_client *c = client_new(sim, false);
         sim_thread_start(&c->process, sim_timers_main, c);
+    }
+    if (sim->has_kafka) {
+        struct sim_client *c = client_new(sim, false);
+        sim_thread_start(&c->process, sim_kafka_main, c);
     }
     sim_intruder_start(sim);
 }

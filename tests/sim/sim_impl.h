@@ -48,6 +48,7 @@ struct sim {
     bool wants_archive; /* or for the archive */
     bool wants_details; /* or for a feature of LEVEL_JOBS */
     bool wants_extras;  /* or for a feature of LEVEL_EXTRAS */
+    bool wants_topics;  /* or of LEVEL_TOPICS */
     bool no_init;       /* nobody runs `replog init` when members start */
     bool unchecked;     /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
@@ -73,6 +74,7 @@ struct sim {
     bool has_jobs;         /* another one uses shared consumers */
     bool has_bulk;         /* both also use bundles, a producer, batches of jobs, and GetMany */
     bool has_extras;       /* both also use extras, parts, timers and first offsets */
+    bool has_kafka;        /* another client uses the same logs with Kafka's protocol */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

@@ -46,7 +46,9 @@ static void check_success(const struct core *c, const struct replica_reply *repl
         bool needs_commit = ev->append.ack != ACK_LEADER || reply->append.rejected.condition;
         ORDERED("an acknowledged append has reached its ack level", 1, reply->append.first_seq,
                 reply->append.last_seq, needs_commit ? r->commit : r->persisted);
-        if (reply->append.last_seq > r->log.base_seq)
+        /* The reply to a repeated batch of Kafka's protocol has no time, and the current term. */
+        bool is_repeat = ev->append.batch && !reply->append.time_us;
+        if (reply->append.last_seq > r->log.base_seq && !is_repeat)
             EQUAL("an acknowledged append is in the log", raft_term_at(r, reply->append.last_seq),
                   reply->append.term);
     }

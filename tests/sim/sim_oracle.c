@@ -385,6 +385,7 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
                  a->log_first_seq, h->first_seq);
     if (a->plan.is_produced)
         a->plan.n_records = (uint32_t)min_u64(h->n_records - 1, o->n_appends - b->append);
+    if (a->plan.batch_ms) oracle_check_batch(o, b->append);
     check_condition(o, h, b->append);
     oracle_add_records(o, h, bytes, b->append);
     check_session(o, h, b->append);

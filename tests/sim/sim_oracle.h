@@ -61,6 +61,9 @@ struct sim_append {
     uint32_t n_further;       /* parts of its batch, which have the next numbers */
     bool is_expiry;           /* a leader has made it: the DELETE of expired_key */
     unsigned expired_key;
+    /* A batch of Kafka's protocol: each record has a time soon after this one. 0: it is none. */
+    uint64_t batch_ms;
+    uint32_t follows; /* the number of the batch that must be logged before it, plus 1; 0: none */
 };
 /* Makes up an append, and returns its number. The appends of a lane must be made up in the order in
  * which they are submitted. */

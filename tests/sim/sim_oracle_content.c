@@ -117,6 +117,10 @@ struct extras sim_oracle_extras(struct sim *sim, uint32_t append, uint32_t index
     if (e.headers.size_bytes) e.flags |= EXTRA_HEADERS;
     if (rng_between(&state, 0, 1)) e.flags |= EXTRA_TIME;
     if ((e.flags & EXTRA_TIME) && rng_between(&state, 0, 3)) e.time_ms = (int64_t)rng_next(&state);
+    if (a->plan.batch_ms) {
+        e.flags |= EXTRA_TIME;
+        e.time_ms = (int64_t)(a->plan.batch_ms + rng_between(&state, 0, 500));
+    }
     if (r.key.size_bytes == 0) {
         if (rng_between(&state, 0, 1)) e.flags |= EXTRA_EMPTY_KEY;
         if (r.value.size_bytes == 0 && rng_between(&state, 0, 1)) e.flags |= EXTRA_NULL_VALUE;

@@ -117,6 +117,7 @@ struct oracle_log {
     uint64_t retain_ms, retain_bytes, drop_upto;
     uint64_t data_seq, bytes, records; /* of all that was appended */
     uint64_t first_offset;             /* which each count of its records includes */
+    uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
     uint64_t lost_seq;                 /* its last PUT or DELETE that was dropped, or its id */
     struct oracle_part *parts;
     size_t n, n_dropped, capacity;
@@ -269,7 +270,23 @@ bool oracle_carry(struct oracle *o, uint64_t seq, uint64_t after_seq, uint64_t u
 /* Takes the next part of a log out of the stores. */
 void oracle_move_part(struct oracle_log *log, uint64_t piece_seq);
 
+/* ---- sim_oracle_kafka.c */
+/* Sleeps until the oracle knows all that was committed before the call. Returns false if it cannot
+ * be sure of that. */
+bool oracle_catch_up(struct oracle *o);
+/* Checks a batch of Kafka's protocol that enters the log. */
+void oracle_check_batch(const struct oracle *o, uint32_t append);
+
 /* ---- sim_oracle_logs_read.c */
+/* Returns the next log from `log` on that had the name at `floor` or later, or NULL. */
+const struct oracle_log *oracle_candidate(const struct oracle_log *log, unsigned name,
+                                          uint64_t floor);
+/* Returns the first block that ends at `seq` or later, as an index; log->n: there is none. */
+size_t oracle_find_part(const struct oracle_log *log, uint64_t seq);
+/* Returns the offset that follows the first n blocks. */
+uint64_t oracle_offset_after(const struct oracle_log *log, size_t n);
+/* Returns the position of an offset; 0: the log has never had it, and it is not the next one. */
+uint64_t oracle_seq_of_offset(const struct oracle_log *log, uint64_t offset);
 /* Returns the block with a PUT or DELETE at `seq` in any named log, or NULL. */
 const struct oracle_part *oracle_part_at(const struct oracle *o, uint64_t seq);
 /* Checks the offset and the extras that a client has received with the record at `seq`. */

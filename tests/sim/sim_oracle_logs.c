@@ -380,6 +380,19 @@ static void delete_log(struct oracle *o, struct oracle_log *log, uint64_t seq) {
     oracle_jobs_end(o, log->name);
 }
 
+/* Notes a DeleteRecords. Its truncation must spare the records from its offset on. */
+static void set_start(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                      const struct log_record *r) {
+    uint64_t offset = r->topic[TOPIC_START_OFFSET];
+    if (offset < log->records && r->seq >= oracle_seq_of_offset(log, offset) && offset)
+        sim_fail(o->sim, "[trim] seq %" PRIu64 " truncates log '%s' beyond offset %" PRIu64, seq,
+                 sim_log_name(log->name), offset);
+    log->drop_upto = max_u64(log->drop_upto, r->seq);
+    if (offset <= log->start_offset) return;
+    log->start_offset = offset;
+    log->start_seq = seq;
+}
+
 static void note_change(struct oracle *o, unsigned name, const replog_record *record) {
     struct log_record r;
     struct oracle_log *log = oracle_find_log(o, name);
@@ -387,7 +400,14 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_CREATE && r.mark.records) oracle_need_extras_level(o, "a first offset");
     if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
     if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
+    if (r.flags & LOG_OF_TOPIC && o->level < LEVEL_TOPICS)
+        sim_fail(o->sim, "[version] seq %" PRIu64 " has the settings of a topic, at level %" PRIu32,
+                 record->seq, o->level);
     if (!log) return;
+    if (r.change == LOG_SET && r.flags & LOG_OF_TOPIC) {
+        if (r.id != log->id) return;
+        set_start(o, log, record->seq, &r);
+    }
     if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;
     if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;
     if (r.change == LOG_TRUNCATE && r.seq > log->drop_upto) log->drop_upto = r.seq;

@@ -5,8 +5,7 @@
 
 #include "sim_oracle_impl.h"
 
-/* Returns the next log from `log` on that had the name at `floor` or later, or NULL. */
-static const struct oracle_log *candidate(const struct oracle_log *log, unsigned name,
+const struct oracle_log *oracle_candidate(const struct oracle_log *log, unsigned name,
                                           uint64_t floor) {
     while (log && (log->name != name || log->deleted_seq <= floor)) log = log->earlier;
     return log;
@@ -18,8 +17,7 @@ static bool is_known(const struct oracle *o, uint64_t seq) {
     return !sim_has_lost(o->sim) && !sim_excuse(o->sim, EXCUSE_UNSEEN, seq > o->end_seq);
 }
 
-/* Returns the first block that ends at `seq` or later, as an index; log->n: there is none. */
-static size_t find_part(const struct oracle_log *log, uint64_t seq) {
+size_t oracle_find_part(const struct oracle_log *log, uint64_t seq) {
     size_t low = 0, high = log->n;
     while (low < high) {
         size_t middle = low + (high - low) / 2;
@@ -35,7 +33,7 @@ static size_t find_part(const struct oracle_log *log, uint64_t seq) {
 
 const struct oracle_part *oracle_part_at(const struct oracle *o, uint64_t seq) {
     for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
-        size_t i = find_part(log, seq);
+        size_t i = oracle_find_part(log, seq);
         if (i < log->n && log->parts[i].block.first_seq <= seq &&
             seq <= log->parts[i].block.data_seq)
             return &log->parts[i];
@@ -57,17 +55,15 @@ void oracle_check_details(struct oracle *o, uint64_t seq, const struct sim_detai
                  seq);
 }
 
-/* Returns the offset that follows the first n blocks. */
-static uint64_t offset_after(const struct oracle_log *log, size_t n) {
+uint64_t oracle_offset_after(const struct oracle_log *log, size_t n) {
     return n ? log->parts[n - 1].records : log->first_offset;
 }
 
-/* Returns the position of an offset; 0: the log has never had it, and it is not the next one. */
-static uint64_t seq_of_offset(const struct oracle_log *log, uint64_t offset) {
+uint64_t oracle_seq_of_offset(const struct oracle_log *log, uint64_t offset) {
     if (offset < log->first_offset || offset > log->records) return 0;
     for (size_t i = 0; i < log->n; i++)
         if (offset < log->parts[i].records)
-            return log->parts[i].block.first_seq + (offset - offset_after(log, i));
+            return log->parts[i].block.first_seq + (offset - oracle_offset_after(log, i));
     return (log->n ? log->parts[log->n - 1].block.last_seq : log->id) + 1;
 }
 
@@ -93,7 +89,7 @@ void sim_oracle_append_declined(struct sim *sim, uint32_t append, uint32_t condi
 }
 
 static void check_absent(const struct oracle *o, unsigned name, uint64_t floor, const char *text) {
-    const struct oracle_log *log = candidate(o->logs, name, floor);
+    const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
     if (log && log->id <= floor && !log->may_be_deleted)
         sim_fail(o->sim,
                  "[no-log] log '%s' has existed since seq %" PRIu64 ", but a call after seq "
@@ -108,8 +104,8 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
     bool lacks_kv = status == REPLOG_FAILED_PRECONDITION && strstr(text, "no_kv");
     if (!is_known(o, 0)) return is_absent || lacks_kv;
     if (is_absent) check_absent(o, name, floor, text);
-    const struct oracle_log *log = candidate(o->logs, name, floor);
-    while (log && !log->no_kv) log = candidate(log->earlier, name, floor);
+    const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
+    while (log && !log->no_kv) log = oracle_candidate(log->earlier, name, floor);
     if (lacks_kv && !log && !sim_is_ahead(sim))
         sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name),
                  text);
@@ -120,9 +116,9 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
 
 static bool has_figures(const struct oracle_log *log, uint64_t floor, const replog_log_info *info) {
     const struct oracle_part none = {.records = log->first_offset};
-    size_t n = info->last_seq ? find_part(log, info->last_seq) + 1 : 0;
-    size_t n_dropped = find_part(log, info->first_seq);
-    if (n > log->n || n < find_part(log, floor + 1) || n_dropped > n) return false;
+    size_t n = info->last_seq ? oracle_find_part(log, info->last_seq) + 1 : 0;
+    size_t n_dropped = oracle_find_part(log, info->first_seq);
+    if (n > log->n || n < oracle_find_part(log, floor + 1) || n_dropped > n) return false;
     const struct oracle_part *last = n ? &log->parts[n - 1] : &none;
     const struct oracle_part *gone = n_dropped ? &log->parts[n_dropped - 1] : &none;
     return info->settings.no_kv == log->no_kv && info->last_seq == last->block.data_seq &&
@@ -139,8 +135,8 @@ void sim_oracle_log_described(struct sim *sim, unsigned name, uint64_t floor,
         check_absent(o, name, floor, "it is not listed");
         return;
     }
-    const struct oracle_log *log = candidate(o->logs, name, floor);
-    while (log && log->id != info->id) log = candidate(log->earlier, name, floor);
+    const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
+    while (log && log->id != info->id) log = oracle_candidate(log->earlier, name, floor);
     /* It has no figures if it was deleted before the reply. */
     if (!log || (info->first_seq ? !has_figures(log, floor, info) : !log->may_be_deleted))
         sim_fail(sim,
@@ -163,8 +159,8 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
     struct oracle *o = oracle_of(sim);
     const char *why = "no log with keys had this name";
     if (!is_known(o, g->seq) || (!g->found && sim_is_ahead(sim))) return;
-    for (const struct oracle_log *log = candidate(o->logs, name, g->floor); log;
-         log = candidate(log->earlier, name, g->floor)) {
+    for (const struct oracle_log *log = oracle_candidate(o->logs, name, g->floor); log;
+         log = oracle_candidate(log->earlier, name, g->floor)) {
         const struct oracle_key *k = &log->keys[g->key];
         if (log->no_kv) continue;
         why = oracle_impossible(k, g->found, g->seq, g->floor);
@@ -180,9 +176,10 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
 
 void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
     struct oracle *o = oracle_of(sim);
-    const struct oracle_log *log = candidate(o->logs, g->log, g->as_of_seq);
+    const struct oracle_log *log = oracle_candidate(o->logs, g->log, g->as_of_seq);
     if (!is_known(o, g->as_of_seq)) return;
-    while (log && log->id > g->as_of_seq) log = candidate(log->earlier, g->log, g->as_of_seq);
+    while (log && log->id > g->as_of_seq)
+        log = oracle_candidate(log->earlier, g->log, g->as_of_seq);
     bool is_right = log && !log->no_kv && g->as_of_seq >= g->floor;
     for (unsigned i = 0; is_right && i < g->n; i++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[g->keys[i]], g->as_of_seq);
@@ -198,10 +195,10 @@ void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
 void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_t as_of_seq,
                          const replog_pair *pairs, size_t n) {
     struct oracle *o = oracle_of(sim);
-    const struct oracle_log *log = candidate(o->logs, name, as_of_seq);
+    const struct oracle_log *log = oracle_candidate(o->logs, name, as_of_seq);
     size_t at = 0;
     if (!is_known(o, as_of_seq)) return;
-    while (log && log->id > as_of_seq) log = candidate(log->earlier, name, as_of_seq);
+    while (log && log->id > as_of_seq) log = oracle_candidate(log->earlier, name, as_of_seq);
     bool is_right = log && !log->no_kv && as_of_seq >= floor;
     for (unsigned key = 0; is_right && key < o->n_keys; key++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[key], as_of_seq);
@@ -222,7 +219,7 @@ void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_
 
 /* Returns the first record from `seq` on that a read returns; UINT64_MAX: there is none. */
 static uint64_t next_record(const struct oracle_log *log, uint64_t seq, bool markers) {
-    for (size_t i = find_part(log, seq); i < log->n; i++) {
+    for (size_t i = oracle_find_part(log, seq); i < log->n; i++) {
         const struct oracle_block *b = &log->parts[i].block;
         if (markers || seq <= b->data_seq) return seq > b->first_seq ? seq : b->first_seq;
     }
@@ -245,8 +242,8 @@ static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *
     if (read->from > read->floor + 1 || (!read->follow && read->to > read->floor)) return true;
     if (read->consumer) return was_lost(log, read);
     if (read->by_offset)
-        return read->from_offset < offset_after(log, log->n_dropped) ||
-               read->from_offset > offset_after(log, find_part(log, read->floor + 1));
+        return read->from_offset < oracle_offset_after(log, log->n_dropped) ||
+               read->from_offset > oracle_offset_after(log, oracle_find_part(log, read->floor + 1));
     return read->from == 1 ? log->n_dropped > 0 : read->from && read->from <= log->lost_seq;
 }
 
@@ -254,17 +251,17 @@ static bool may_refuse(const struct oracle_log *log, const struct sim_log_read *
 static uint64_t begin_of(const struct oracle_log *log, const struct sim_log_read *read) {
     uint64_t seq = read->from == 1 ? log->id + 1 : read->from;
     uint64_t got_seq = read->n ? read->entries[0].seq : UINT64_MAX;
-    if (read->by_offset) return seq_of_offset(log, read->from_offset);
+    if (read->by_offset) return oracle_seq_of_offset(log, read->from_offset);
     if (read->consumer) {
         struct oracle_move c = oracle_log_consumer(log, read->consumer, read->as_of_seq);
         seq = c.is_given_up || read->as_of_seq < read->floor ? 0 : c.next_seq;
     } else if (seq == 0) { /* each member has its own beginning */
-        size_t i = find_part(log, got_seq);
+        size_t i = oracle_find_part(log, got_seq);
         if (i > log->n_dropped) i = log->n_dropped;
         seq = (i ? log->parts[i - 1].block.last_seq : log->id) + 1;
     }
     /* A position at the COMMIT of a dropped block has missed nothing. */
-    size_t i = find_part(log, seq);
+    size_t i = oracle_find_part(log, seq);
     if (i < log->n_dropped && seq > log->parts[i].block.data_seq && got_seq != seq) seq++;
     return seq > log->id ? seq : 0;
 }
@@ -281,7 +278,7 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
         const replog_entry *e = &read->entries[i];
         if (e->seq != next_record(log, seq, read->markers) || (read->to && e->seq > read->to))
             return "it skips a record, or returns a foreign one";
-        const struct oracle_part *p = &log->parts[find_part(log, e->seq)];
+        const struct oracle_part *p = &log->parts[oracle_find_part(log, e->seq)];
         if (p->dropped_at <= read->floor) return "it returns a record that was dropped before";
         if (!oracle_is_entry(o, &p->block, e)) return "a record has another content";
         oracle_check_details(o, e->seq, &read->details[i]);
@@ -305,8 +302,8 @@ void sim_oracle_log_read(struct sim *sim, const struct sim_log_read *read) {
     if ((!read->next_seq && !is_refused) || (is_refused && sim_is_ahead(sim)) ||
         !is_known(o, read->next_seq > read->as_of_seq ? read->next_seq - 1 : read->as_of_seq))
         return;
-    for (const struct oracle_log *log = candidate(o->logs, read->log, read->floor); log && why;
-         log = candidate(log->earlier, read->log, read->floor))
+    for (const struct oracle_log *log = oracle_candidate(o->logs, read->log, read->floor);
+         log && why; log = oracle_candidate(log->earlier, read->log, read->floor))
         why = explain(o, log, read);
     if (why)
         sim_fail(sim,

@@ -146,5 +146,6 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_logs(sim);
     draw_archive(sim);
     draw_extras(sim);
+    sim->has_kafka = sim->has_logs && sim->options.seed % 13 < 3;
     sim->has_bulk = sim->options.seed % 5 == 3;
 }

@@ -1,0 +1,201 @@
+#include "sim_kafka.h"
+
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "sim_impl.h"
+#include "sim_oracle_kafka.h"
+
+enum { LOOK_US = 100000, WAKES_MS = 3000, LATEST = -1, EARLIEST = -2 };
+
+unsigned sim_kafka_draw_topic(struct sim_tenant *t) {
+    return sim_tenant_one_in(t, 4) ? SIM_OTHER_TOPIC : SIM_LASTING_TOPIC;
+}
+
+static struct sim_partition question(struct sim *sim, unsigned log) {
+    return (struct sim_partition){log, sim_oracle_log_end(sim), KAFKA_OK, -1, -1, -1, {0}, -1};
+}
+
+/* ---- Metadata */
+
+bool sim_kafka_find_leader(struct sim_kafka *k) {
+    struct sim *sim = k->t->sim;
+    struct sim_partition a = question(sim, sim_kafka_draw_topic(k->t));
+    struct kafka_name name = {slice_of_text(sim_log_name(a.log))};
+    const struct kafka_metadata_request request = {.topics = {&name, 1},
+                                                   .may_create = sim_tenant_one_in(k->t, 4)};
+    if (k->conn) return true;
+    if (request.may_create) sim_oracle_create_asked(sim);
+    sim->wants_topics |= request.may_create;
+    const struct kafka_metadata_reply *reply = sim_kafka_call(k, "Metadata", &request);
+    if (!reply) return false;
+    a.error = (enum kafka_error)reply->topics.items->error;
+    sim_oracle_partition(sim, &a);
+    if (reply->controller != (int64_t)k->member) {
+        sim_kafka_close(k);
+        k->member = reply->controller > 0 ? (uint64_t)reply->controller : 0;
+    }
+    return sim_kafka_connect(k);
+}
+
+/* ---- Fetch */
+
+static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint32_t wait_ms) {
+    struct kafka_fetch_partition partition = {
+        .offset = a->offset,
+        .max_bytes = (int64_t)sim_tenant_pick(k->t, 1, sim_tenant_one_in(k->t, 2) ? 500 : 100000)};
+    struct kafka_fetch_topic topic = {slice_of_text(sim_log_name(a->log)), {&partition, 1}};
+    const struct kafka_fetch_request request = {
+        .max_wait_ms = wait_ms, .min_bytes = 1, .max_bytes = 1 << 20, .topics = {&topic, 1}};
+    sim_kafka_send(k, "Fetch", &request);
+}
+
+static void take_fetch(struct sim_kafka *k, struct sim_partition *a, uint32_t timeout_ms) {
+    const struct kafka_fetch_reply *reply = sim_kafka_receive(k, "Fetch", timeout_ms);
+    a->error = KAFKA_TIMED_OUT;
+    if (!reply) return;
+    const struct kafka_fetched_partition *got = reply->topics.items->partitions.items;
+    a->error = (enum kafka_error)got->error;
+    a->start_offset = got->start_offset;
+    a->end_offset = got->end_offset;
+    a->batches = got->records;
+    sim_oracle_partition(k->t->sim, a);
+}
+
+/* Most offsets are at or near the end, where the store lags. */
+static int64_t draw_offset(struct sim_tenant *t, unsigned log) {
+    uint64_t end = sim_oracle_log(t->sim, log).next_offset;
+    uint64_t most_back = sim_tenant_one_in(t, 2) ? 3 : sim_tenant_one_in(t, 2) ? 40 : 1000;
+    if (sim_tenant_one_in(t, 10)) return (int64_t)(end + sim_tenant_pick(t, 1, 5));
+    return (int64_t)(end - sim_tenant_pick(t, 0, min_u64(end, most_back)));
+}
+
+static enum kafka_error fetch(struct sim_kafka *k, unsigned log) {
+    struct sim_partition a = question(k->t->sim, log);
+    a.offset = draw_offset(k->t, log);
+    send_fetch(k, &a, sim_tenant_one_in(k->t, 2) ? 0 : 300);
+    take_fetch(k, &a, 1500);
+    return a.error;
+}
+
+/* ---- Offsets */
+
+static enum kafka_error list_offsets(struct sim_kafka *k, unsigned log) {
+    struct sim_tenant *t = k->t;
+    struct sim_partition a = question(t->sim, log);
+    struct kafka_list_partition partition = {.time_ms = -(int64_t)sim_tenant_pick(t, 0, 2)};
+    struct kafka_list_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
+    if (partition.time_ms == 0)
+        partition.time_ms = a.time_ms =
+            (int64_t)(sim_node_wall_us(t->sim, 1) / 1000 + sim_tenant_pick(t, 0, 15000) - 5000);
+    const struct kafka_list_offsets_reply *reply = sim_kafka_call(
+        k, "ListOffsets", &(struct kafka_list_offsets_request){.topics = {&topic, 1}});
+    if (!reply) return KAFKA_TIMED_OUT;
+    const struct kafka_listed_partition *got = reply->topics.items->partitions.items;
+    a.error = (enum kafka_error)got->error;
+    *(partition.time_ms == LATEST     ? &a.end_offset
+      : partition.time_ms == EARLIEST ? &a.start_offset
+                                      : &a.offset) = got->offset;
+    sim_oracle_partition(t->sim, &a);
+    return a.error;
+}
+
+static enum kafka_error delete_records(struct sim_kafka *k, unsigned log) {
+    struct sim *sim = k->t->sim;
+    struct sim_partition a = question(sim, log);
+    struct kafka_cut_partition partition = {.offset = a.offset = draw_offset(k->t, log)};
+    struct kafka_cut_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
+    sim->wants_topics |= k->units && strcmp(k->units, SIM_ADMIN) == 0;
+    const struct kafka_delete_records_reply *reply = sim_kafka_call(
+        k, "DeleteRecords", &(struct kafka_delete_records_request){.topics = {&topic, 1}});
+    if (!reply) return KAFKA_TIMED_OUT;
+    a.error = (enum kafka_error)reply->topics.items->partitions.items->error;
+    a.start_offset = reply->topics.items->partitions.items->start_offset;
+    sim_oracle_partition(sim, &a);
+    return a.error;
+}
+
+/* Stays with a member that has lost its leadership for some time, as a client does. */
+static void read_topics(struct sim_tenant *t) {
+    struct sim_kafka k;
+    sim_kafka_init(&k, t, SIM_ADMIN);
+    while (sim_client_goes_on(t->client) && sim_kafka_find_leader(&k)) {
+        uint64_t kind = sim_tenant_pick(t, 1, 60);
+        enum kafka_error error = (kind == 1    ? delete_records
+                                  : kind <= 20 ? list_offsets
+                                               : fetch)(&k, sim_kafka_draw_topic(t));
+        if (error == KAFKA_NOT_LEADER || sim_tenant_one_in(t, 30)) break;
+        sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
+    }
+    sim_kafka_free(&k);
+}
+
+/* ---- Rights */
+
+static void intrude(struct sim_tenant *t) {
+    static const char *const units[] = {NULL, "other\n", "logs\n", "read\n"};
+    size_t i = sim_tenant_pick(t, 0, 3);
+    struct sim_kafka k;
+    sim_kafka_init(&k, t, units[i]);
+    bool writes = i == 3 || sim_tenant_one_in(t, 2);
+    enum kafka_error (*act)(struct sim_kafka *, unsigned) =
+        writes ? (sim_tenant_one_in(t, 3) ? delete_records : sim_kafka_produce_one)
+               : (sim_tenant_one_in(t, 3) ? list_offsets : fetch);
+    enum kafka_error error = sim_kafka_connect(&k) ? act(&k, SIM_LASTING_TOPIC) : KAFKA_TIMED_OUT;
+    if (error != KAFKA_TOPIC_AUTHORIZATION_FAILED && k.n_taken > 0)
+        sim_fail(t->sim, "[access] a client of Kafka %s without the right, with error %d",
+                 writes ? "writes" : "reads", (int)error);
+    sim_kafka_free(&k);
+}
+
+/* ---- The end of a run */
+
+/* Checks that a batch is taken, and wakes a fetch that waits for it. */
+static void verify_progress(struct sim_tenant *t) {
+    struct sim *sim = t->sim;
+    struct sim_kafka writer, reader;
+    enum kafka_error error = KAFKA_TIMED_OUT;
+    struct sim_partition a;
+    sim_kafka_init(&writer, t, SIM_ADMIN);
+    sim_kafka_init(&reader, t, SIM_ADMIN);
+    for (int left = 20; left > 0 && error && sim_logs_must_settle(sim); left--) {
+        sim_logs_put_off_end(sim, 4000 * (uint64_t)WAKES_MS);
+        sim_kafka_close(&writer);
+        sim_kafka_close(&reader);
+        sim_thread_sleep(2 * LOOK_US);
+        if (!sim_kafka_find_leader(&writer) || !sim_kafka_find_leader(&reader)) continue;
+        a = question(sim, SIM_LASTING_TOPIC);
+        a.offset = (int64_t)sim_oracle_log(sim, a.log).next_offset;
+        send_fetch(&reader, &a, 60000);
+        sim_thread_sleep(sim_tenant_pick(t, 0, LOOK_US));
+        error = sim_kafka_produce_one(&writer, a.log);
+        if (!error) take_fetch(&reader, &a, WAKES_MS);
+        if (!error && a.error == KAFKA_TIMED_OUT) left -= 9;
+        if (!error && a.batches.size_bytes == 0) error = a.error ? a.error : KAFKA_TIMED_OUT;
+    }
+    if (error && sim_logs_must_settle(sim))
+        sim_fail(sim, "[progress] the faults have ended, but a client of Kafka gets error %d",
+                 (int)error);
+    sim_kafka_free(&writer);
+    sim_kafka_free(&reader);
+}
+
+void sim_kafka_main(void *arg) {
+    struct sim_client *c = arg;
+    struct sim_tenant t;
+    c->doing = "using Kafka's protocol";
+    sim_tenant_start(c, sim_kafka_produce, 200000);
+    sim_tenant_start(c, sim_kafka_produce, 200000);
+    sim_tenant_start(c, read_topics, 100000);
+    sim_tenant_start(c, read_topics, 100000);
+    sim_tenant_start(c, intrude, 1000000);
+    sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
+    while (c->n_tasks > 0) {
+        sim_logs_put_off_end(c->sim, LOOK_US);
+        sim_thread_sleep(LOOK_US);
+    }
+    sim_tenant_init(&t, c);
+    if (c->sim->counters.batches > 0) verify_progress(&t); /* else a member may be too old */
+    sim_caller_free(&t.caller);
+    c->finished = true;
+}

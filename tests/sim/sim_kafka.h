@@ -1,0 +1,26 @@
+/* sim_kafka.h: the client that speaks Kafka's protocol. Its topics are named logs that other
+ * clients use, too. sim_kafka.c reads and manages them, and sim_kafka_produce.c writes. */
+#ifndef SIM_KAFKA_H
+#define SIM_KAFKA_H
+
+#include "sim_kafka_call.h"
+
+/* Runs the main thread of that client. `arg` is its struct sim_client. */
+void sim_kafka_main(void *arg);
+
+/* ---- For sim_kafka*.c */
+
+/* The logs whose names are valid for topics. The first one is never deleted. */
+enum { SIM_LASTING_TOPIC = 1, SIM_OTHER_TOPIC = 3 };
+#define SIM_ADMIN "admin\n"
+
+unsigned sim_kafka_draw_topic(struct sim_tenant *t);
+/* Connects to the leader that Metadata names, unless the connection is open. */
+bool sim_kafka_find_leader(struct sim_kafka *k);
+
+/* Runs one producer, until it gives up or the run ends. */
+void sim_kafka_produce(struct sim_tenant *t);
+/* Sends one batch without a producer id. Returns its error; TIMED_OUT without a reply. */
+enum kafka_error sim_kafka_produce_one(struct sim_kafka *k, unsigned log);
+
+#endif

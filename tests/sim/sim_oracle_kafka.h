@@ -1,0 +1,25 @@
+/* sim_oracle_kafka.h: the part of the oracle that checks the answers to Kafka's clients. `log` and
+ * `floor` are as in sim_oracle_logs.h. These answers have no seqs. So the caller's thread may sleep
+ * until the oracle knows all that an answer can depend on. */
+#ifndef SIM_ORACLE_KAFKA_H
+#define SIM_ORACLE_KAFKA_H
+
+#include "kafka/errors.h"
+#include "sim_oracle_logs.h"
+
+/* Checks that an acknowledged batch is committed at that offset. */
+void sim_oracle_batch_acked(struct sim *sim, uint32_t append, uint64_t offset);
+
+/* The answer for one partition. A field that it lacks is -1. */
+struct sim_partition {
+    unsigned log;
+    uint64_t floor;
+    enum kafka_error error;
+    int64_t start_offset, end_offset;
+    int64_t offset;       /* at which Fetch was to begin, or that ListOffsets has found */
+    struct slice batches; /* of Fetch */
+    int64_t time_ms;      /* for which ListOffsets has searched */
+};
+void sim_oracle_partition(struct sim *sim, const struct sim_partition *answer);
+
+#endif

@@ -1,0 +1,14 @@
+/* sim_port.h: the port for Kafka's clients (server/kafka), on the virtual network. */
+#ifndef SIM_PORT_H
+#define SIM_PORT_H
+
+#include "server/call/state.h"
+#include "sim.h"
+
+/* Opens the port of a member. kafka_stop closes it. */
+void sim_port_start(struct sim *sim, struct server *s);
+/* Passes a connection that has just opened to the port of its member. `units` has the roles of the
+ * client's certificate, as in sim_service_set_units. */
+void sim_port_accept(struct sim_conn *conn, uint64_t member, const char *units);
+
+#endif
