@@ -1,0 +1,69 @@
+"""Installs those clients of Kafka that Debian lacks into the cache of the tests, on first use. The
+files of this directory pin their versions. Each function returns the beginning of a command, and
+skips the test if the machine lacks the compiler or the package manager."""
+
+import pathlib
+import shutil
+import sys
+
+from harness import needs
+from npm import CACHE, cached, node_modules
+
+HERE = pathlib.Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "bench"))
+from install import go, step  # noqa: E402
+
+JVM = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
+       "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
+
+
+def python():
+    """Returns a Python with confluent-kafka and kafka-python. -S hides the packages of Debian."""
+    pins = HERE / "requirements.txt"
+    packages = cached(CACHE, [pins], lambda directory: step(
+        sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--only-binary", ":all:",
+        "--target", directory, "-r", pins), "kafka-python")
+    return ["env", f"PYTHONPATH={packages}:{HERE.parent / 'lib'}", sys.executable, "-BS"]
+
+
+def jars():
+    """Returns the class path of Kafka's client and tools."""
+    needs(shutil.which("java") and shutil.which("mvn"), "no Java with Maven")
+
+    def fill(directory):
+        shutil.copy(HERE / "pom.xml", directory)
+        step("mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=.",
+             cwd=directory)
+
+    return str(cached(CACHE, [HERE / "pom.xml"], fill, "kafka-jars") / "*")
+
+
+def java(source=None):
+    """Returns the command of the class in a .java file. Without one, add the name of a class, such
+    as org.apache.kafka.tools.TopicCommand."""
+    path = jars()
+    if not source:
+        return [*JVM, "-cp", path]
+    needs(shutil.which("javac"), "no Java compiler")
+    source = pathlib.Path(source)
+    classes = cached(CACHE, [HERE / "pom.xml", source], lambda directory: step(
+        "javac", "-proc:none", "-cp", path, "-d", directory, source), f"kafka-{source.stem}")
+    return [*JVM, "-cp", f"{path}:{classes}", source.stem]
+
+
+def franz(source):
+    """Returns the command of the program in a .go file, which may import franz-go."""
+    needs(shutil.which("go") or shutil.which("micromamba"), "no Go")
+    sources = [pathlib.Path(source), HERE / "go.mod", HERE / "go.sum"]
+
+    def fill(directory):
+        for path in sources:
+            shutil.copy(path, directory)
+        step(go(), "build", "-o", "program", ".", cwd=directory)
+
+    return [str(cached(CACHE, sources, fill, f"kafka-go-{sources[0].stem}") / "program")]
+
+
+def kafkajs(source):
+    """Returns the command of a CommonJS program, which may require KafkaJS."""
+    return ["env", f"NODE_PATH={node_modules(HERE)}", "node", str(source)]
