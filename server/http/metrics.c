@@ -7,6 +7,7 @@
 #include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 #include "server/http/http.h"
+#include "server/kafka/port.h"
 #include "server/methods/services.h"
 
 static void head(struct buffer *out, const char *name, const char *type, const char *help) {
@@ -406,6 +407,23 @@ static void put_archive(struct buffer *out, struct server *s, bool leads) {
           f->local_bytes);
 }
 
+static void put_kafka(struct buffer *out, struct server *s) {
+    const struct kafka_figures f = kafka_figures(s);
+    uint64_t n;
+    if (!s->options.kafka_listen[0]) return;
+    gauge(out, "kafka_connections", "Open connections of Kafka's clients.", f.connections);
+    counter(out, "kafka_connections_dropped_total",
+            "Those that were closed for a limit or an invalid request.", f.dropped);
+    gauge(out, "kafka_held_bytes", "Requests and replies that wait for these clients.",
+          f.held_bytes);
+    counter(out, "kafka_received_bytes_total", "Bytes received from them.", f.bytes_in);
+    counter(out, "kafka_sent_bytes_total", "Bytes sent to them.", f.bytes_out);
+    head(out, "kafka_requests_total", "counter", "Their requests, by API.");
+    for (size_t i = 0; kafka_requests(s, i, &n); i++)
+        buffer_printf(out, "replog_kafka_requests_total{api=\"%s\"} %" PRIu64 "\n",
+                      kafka_requests(s, i, &n), n);
+}
+
 void metrics_render(struct server *s, struct buffer *out) {
     struct replica_view view;
     replica_view(s->replica, &view);
@@ -421,6 +439,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);
+    put_kafka(out, s);
     head(out, "rpc_handled_total", "counter", "Calls that have ended, by method and status.");
     rpc_server_list_ended(s->rpc, put_ended_calls, out);
     uint64_t expires_s = stats_get(&replica_stats(s->replica)->certificate_expires_s);

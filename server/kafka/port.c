@@ -15,7 +15,8 @@ enum {
     FRAMES_BYTES = 32 << 20,
     LOOKUPS = 8192,
     CHANGES = 128, /* a leader takes 1024, from all members together */
-    /* A connection that holds scarce memory for this time is closed. At twice the amount, any is. */
+    /* A connection that holds scarce memory for this time is closed. With twice that memory, the
+     * time does not matter. */
     HOLDING_MS = 1000,
     FEW_BYTES = 4096,
     EVICTIONS_AT_ONCE = 64

@@ -19,9 +19,9 @@ void kafka_log_changed(struct server *s, uint64_t id);
  * replica_drain. */
 void kafka_drain(struct server *s, uint32_t timeout_ms);
 
-/* Close all connections before replica_free, and free the port after it. For tests, in which no
- * worker runs at that time. */
+/* Closes all connections, before replica_free. Only for tests, in which no worker runs then. */
 void kafka_stop(struct server *s);
+/* Frees the port, after kafka_stop and replica_free. */
 void kafka_free(struct server *s);
 
 struct kafka_figures {

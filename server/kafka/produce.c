@@ -268,8 +268,8 @@ static bool lacks_a_log(const struct request *r) {
     return false;
 }
 
-/* The copy of the logs suffices, because the core checks their ids. Only a read index can prove that
- * one is missing. */
+/* The copy of the logs suffices, because the core checks their ids. Only a read index can prove
+ * that one is missing. */
 static enum step find_logs(struct request *r) {
     struct produce *x = r->state;
     if (!x->has_indexed) {

@@ -28,7 +28,7 @@ struct reader {
     struct read_source source;
     uint64_t seq; /* the next block ends here, or later */
 };
-/* Finds a partition that a read index has found, and raises its start and end to those in the store.
+/* Opens a partition after its read index, and raises its start and end to those in the store.
  * Close the reader after any result. */
 enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
                              struct archive_wait *wait);

@@ -396,6 +396,11 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     } else if (!is_settled) {
         set_state(h, "lagging", "info", "Keep all members running until the change is complete.");
         add(h, "The members are changing");
+    } else if (s->lacks_kafka) {
+        set_state(
+            h, "kafka_port_missing", "warning",
+            "Kafka's clients stop while it leads. Set kafka_listen on every member, or on none.");
+        add(h, "Member %" PRIu64 " has no Kafka port", s->lacks_kafka);
     } else if (s->timer_late_ms >= VERY_LATE_MS) {
         set_state(
             h, "timers_late", "warning",

@@ -229,6 +229,19 @@ static void compose(const struct status_op *op, const struct survey *survey,
     reply->answered_by = op->s->options.id;
 }
 
+static uint64_t find_without_kafka(struct replica *replica, const struct config *config) {
+    char address[CONFIG_MAX_ADDRESS + 1];
+    uint64_t without = 0;
+    bool is_offered = false;
+    for (unsigned i = 0; i < config->n_members; i++) {
+        const struct config_member *m = &config->members[i];
+        if (!replica_kafka_address(replica, m->incarnation, address)) continue;
+        is_offered |= address[0] != '\0';
+        if (!address[0] && m->role == MEMBER_VOTER) without = m->id;
+    }
+    return is_offered ? without : 0;
+}
+
 static void answer(struct status_op *op) {
     struct status_reply reply = {0};
     struct log_figures logs;
@@ -240,6 +253,7 @@ static void answer(struct status_op *op) {
                             .n_logs = logs.n_logs,
                             .group = logs.group,
                             .timer_late_ms = logs.all_timers.late_ms};
+    survey.lacks_kafka = find_without_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)
         if (op->answered[i]) survey.reports[i] = &op->reports[i];

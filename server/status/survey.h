@@ -13,7 +13,8 @@ struct survey {
     uint64_t config_seq;
     bool awaits_config; /* the requesting member has joined, but `config` is still its setting */
     const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
-    uint64_t n_logs; /* this and the rest: as in the log_figures of the requesting member */
+    uint64_t lacks_kafka; /* a voter without the Kafka port, which another one has; 0: none */
+    uint64_t n_logs;      /* this and the rest: as in the log_figures of the requesting member */
     struct log_group group;
     uint64_t timer_late_ms;
 };

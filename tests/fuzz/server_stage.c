@@ -68,7 +68,7 @@ void stage_step(void) {
     one_member_run();
 }
 
-void stage_start(void) {
+struct server *stage_start(void) {
     log_set_level(LOG_ERROR + 1);
     /* only the pid file is on a real disk */
     char dir[] = "/tmp/replog-fuzz.XXXXXX", pid[64];
@@ -80,6 +80,7 @@ void stage_start(void) {
     CHECK(unlink(pid) == 0 && rmdir(dir) == 0);
     for (int i = 0; i < SESSIONS; i++) ask(&(struct core_event){.type = CORE_EV_OPEN_SESSION});
     for (uint32_t i = 0; i < RECORDS; i++) append(i);
+    return server;
 }
 
 void stage_begin(uint64_t seed) {

@@ -7,7 +7,7 @@
 #include "one_member.h"
 
 /* Starts the member. Called once, before the first input. */
-void stage_start(void);
+struct server *stage_start(void);
 /* Prepares the faults of an input. Called before each one. With seed 0 nothing fails. */
 void stage_begin(uint64_t seed);
 /* Lets the member work. */

@@ -12,7 +12,7 @@
 #include "tests/support/init_cluster.h"
 #include "store_mem.h"
 
-enum { TICK_MS = 15, LEAD_TICKS = 400, MAX_ROUNDS = 10000, MAX_WORKERS = 18 };
+enum { TICK_MS = 15, LEAD_TICKS = 400, MAX_ROUNDS = 10000, MAX_WORKERS = 22 };
 
 struct worker {
     worker_step *step;
@@ -109,6 +109,12 @@ void one_member_hold(enum worker_kind kind, bool held) {
 
 /* ---- Starting and ending */
 
+static bool offers_kafka;
+
+void one_member_offer_kafka(void) {
+    offers_kafka = true;
+}
+
 struct server *one_member_begin(const char *dir, const struct disk *disk, bool trims) {
     static struct server s;
     char *argv[] = {"replogd",
@@ -118,8 +124,8 @@ struct server *one_member_begin(const char *dir, const struct disk *disk, bool t
                     "1",
                     "--cluster",
                     "1=127.0.0.1:7401",
-                    "--scrub",
-                    "off",
+                    "--scrub=off",
+                    offers_kafka ? "--kafka-listen=127.0.0.1:9092" : "--scrub=off",
                     "--segment-bytes",
                     "1M",
                     "--reserve-bytes",

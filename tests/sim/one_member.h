@@ -10,6 +10,8 @@
 /* Starts the member, and returns when it leads. With `trims`, it keeps only the newest MiB of its
  * log. */
 struct server *one_member_begin(const char *dir, const struct disk *disk, bool trims);
+/* Lets the next member open the port for Kafka's clients, which then is its newest listener. */
+void one_member_offer_kafka(void);
 /* Runs the workers until none has anything to do. */
 void one_member_run(void);
 /* Lets time pass, and handles what becomes due. */

@@ -131,6 +131,15 @@ static void draw_extras(struct sim *sim) {
     if (sim->has_extras && rng_between(&rng, 1, 6) == 1) sim->core_options.max_timers = 30;
 }
 
+/* Lets further runs with named logs use Kafka's protocol. Some fill the table of producers. */
+static void draw_kafka(struct sim *sim) {
+    uint64_t rng = sim_fork_rng(sim, "kafka");
+    sim->has_kafka = sim->has_logs && sim->options.seed % 13 < 3;
+    if (!sim->has_kafka || rng_between(&rng, 1, 6) > 1) return;
+    sim->core_options.max_producers = 3;
+    sim->core_options.producer_use_ms = UINT32_MAX;
+}
+
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     unsigned n_nodes = draw_n_nodes(rng);
     sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
@@ -146,6 +155,6 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_logs(sim);
     draw_archive(sim);
     draw_extras(sim);
-    sim->has_kafka = sim->has_logs && sim->options.seed % 13 < 3;
+    draw_kafka(sim);
     sim->has_bulk = sim->options.seed % 5 == 3;
 }

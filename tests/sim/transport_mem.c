@@ -157,6 +157,10 @@ struct byte_stream *transport_mem_connect(void) {
     return &s->base;
 }
 
+void transport_mem_accept(struct byte_stream *stream) {
+    (void)listener->accepted(listener->user, stream);
+}
+
 static struct mem_stream *newest_dial(void) {
     size_t i = n_streams;
     while (i > 0 && (!streams[i - 1]->dialling || streams[i - 1]->closed)) i--;

@@ -19,6 +19,8 @@ void transport_mem_free_all(void);
 
 /* Connects to the listener. Returns NULL if out of memory. */
 struct byte_stream *transport_mem_connect(void);
+/* Passes a stream of the program's own to the newest listener. */
+void transport_mem_accept(struct byte_stream *stream);
 /* Answers the newest pending dial with a connection or an error. Returns NULL after an error, or if
  * no dial is pending. */
 struct byte_stream *transport_mem_answer_dial(const char *error);

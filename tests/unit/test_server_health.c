@@ -71,6 +71,8 @@ static void late_timers_are_a_warning_unless_a_member_has_a_finding(void **state
     expect("healthy", "Healthy: 3 of 3 members, can lose 1");
     survey.timer_late_ms++;
     expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
+    survey.lacks_kafka = 2;
+    expect("kafka_port_missing", "Member 2 has no Kafka port: 3 of 3 members, can lose 1");
     survey.reports[2] = NULL;
     expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
 }

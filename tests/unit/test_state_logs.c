@@ -1,4 +1,6 @@
 /* Tests named logs from their blocks to the store: the WAL, the applier, the table, and reads. */
+#include "base/clock.h"
+#include "state/producer_table.h"
 #include "state_stage.h"
 
 static void places_are_found_by_seq_size_and_time(void **state) {
@@ -262,6 +264,42 @@ static void the_name_of_a_block_is_checked(void **state) {
 
 #define STAGED(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
 
+/* Uses and evicts producers as a leader does. Each new leader must continue with the same table. */
+static void the_longest_unused_producer_is_evicted(void **state) {
+    enum { SLOTS = 20, IDS = 30 };
+    struct store *store = store_mem_new();
+    struct producer_load load = {0};
+    uint64_t rng = 7, used_seq[IDS] = {0}; /* 0: it has no slot */
+    (void)state;
+    for (uint64_t seq = 1; seq < 2000; seq++) {
+        if (seq % 50 == 1) {
+            producer_table_free(load.table);
+            producer_table_load(store, &load);
+        }
+        uint64_t id = rng_between(&rng, 0, IDS - 1), oldest = id;
+        const struct known_producer *known = producer_table_find(load.table, id, 5);
+        assert_int_equal(known ? known->seq : 0, used_seq[id]);
+        assert_null(producer_table_find(load.table, id, 6));
+        struct known_producer p = {{.id = id, .log_id = 5}, seq};
+        p.state.slot = known ? known->state.slot : (uint32_t)producer_table_count(load.table);
+        used_seq[id] = seq;
+        if (p.state.slot == SLOTS) {
+            for (size_t i = 0; i < IDS; i++)
+                if (used_seq[i] && used_seq[i] < used_seq[oldest]) oldest = i;
+            assert_int_equal(producer_table_oldest(load.table)->state.id, oldest);
+            p.state.slot = producer_table_oldest(load.table)->state.slot;
+            used_seq[oldest] = 0;
+        }
+        assert_true(producer_table_put(load.table, &p));
+        uint8_t key[5] = {'p', 0, 0, 0, (uint8_t)p.state.slot}, value[PRODUCER_BYTES];
+        producer_encode(&p.state, value);
+        const struct store_op op = {STORE_LOG_PUT, seq, {key, sizeof key}, {value, sizeof value}};
+        assert_int_equal(store->ops->write(store, &op, 1, seq, NULL), REPLOG_OK);
+    }
+    producer_table_free(load.table);
+    store_close(store);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         STAGED(places_are_found_by_seq_size_and_time),
@@ -273,6 +311,7 @@ int main(void) {
         STAGED(a_malformed_carry_is_refused),
         STAGED(other_logs_do_not_count_for_the_default_log),
         cmocka_unit_test(the_table_has_limits),
+        cmocka_unit_test(the_longest_unused_producer_is_evicted),
         cmocka_unit_test(the_name_of_a_block_is_checked),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

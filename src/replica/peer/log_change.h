@@ -16,7 +16,7 @@ struct log_changing {
     bool may_have_changed; /* after an error */
     struct log_change_reply reply;
 };
-/* `deadline_ms` is a time of clock_mono_ms(). */
+/* Begins the change. `deadline_ms` is a time of clock_mono_ms(). */
 void log_change_start(struct replica *r, struct log_changing *change, uint64_t deadline_ms);
 
 /* The handlers of Peer.ChangeLog; their user is the replica. */

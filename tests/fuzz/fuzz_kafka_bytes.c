@@ -1,0 +1,53 @@
+/* Decodes a message or a record batch of Kafka's protocol, as byte 0 selects. What is accepted must
+ * stay the same when it is encoded and decoded again. A batch gets a valid header, except for the
+ * fields that the input changes. */
+#include "fuzz.h"
+#include "kafka/batch.h"
+#include "kafka/messages.h"
+#include "kafka_stage.h"
+
+static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
+    struct kafka_arena arena = {.limit_bytes = 1 << 16};
+    struct buffer once = {0}, twice = {0};
+    if (kafka_stage_recode(type, version, bytes, &arena, &once)) {
+        arena.limit_bytes *= 4;
+        CHECK(once.size_bytes <= bytes.size_bytes);
+        CHECK(kafka_stage_recode(type, version, kafka_stage_slice(&once), &arena, &twice));
+        CHECK(slice_compare(kafka_stage_slice(&once), kafka_stage_slice(&twice)) == 0);
+    }
+    CHECK(arena.size_bytes <= arena.limit_bytes);
+    kafka_arena_free(&arena);
+    buffer_free(&once);
+    buffer_free(&twice);
+}
+
+static void try_batch(struct fuzz *f) {
+    uint8_t codec = fuzz_u8(f), n = fuzz_u8(f), at = fuzz_u8(f), change = fuzz_u8(f);
+    struct slice records = fuzz_bytes(f, f->left);
+    struct buffer packed = kafka_stage_pack(codec & 8 ? codec % 5 : KAFKA_PLAIN, records);
+    struct buffer batch = kafka_stage_batch(codec & 8 ? codec % 5 : codec % 8, n, &packed);
+    if (at < KAFKA_BATCH_HEADER_BYTES) batch.data[at] ^= change;
+    if (codec < 240) kafka_batch_seal(batch.data, batch.size_bytes);
+    uint8_t *exact = fuzz_exact(batch.data, batch.size_bytes);
+    struct kafka_intake in = {.log = slice_of_text("a"), .needs_keys = codec & 16};
+    enum kafka_error error = kafka_batch_take((struct slice){exact, batch.size_bytes}, &in);
+    CHECK(error ? !in.block && in.text[0] : kafka_stage_survives(&in));
+    blob_unref(in.block);
+    free(exact);
+    buffer_free(&batch);
+    buffer_free(&packed);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
+    struct fuzz f = {data, size_bytes};
+    const struct kafka_type *type = kafka_type_at(fuzz_u8(&f));
+    if (!type) {
+        try_batch(&f);
+        return 0;
+    }
+    int version = fuzz_u8(&f) % 12;
+    uint8_t *exact = fuzz_exact(f.data, f.left);
+    try_message(type, version, (struct slice){exact, f.left});
+    free(exact);
+    return 0;
+}
