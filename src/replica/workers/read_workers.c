@@ -133,7 +133,7 @@ unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms) {
     unsigned most = 0;
     mutex_lock(&w->lock);
     for (struct reader *r = w->readers; r < w->readers + w->n_readers; r++) {
-        if (r->sleeps) continue;
+        if (r->sleeps || !r->worker) continue; /* a pool may never start */
         uint64_t worked_ns = w->io->worked_ns ? w->io->worked_ns(w->io->ctx, r->worker) : 0;
         bool computes = worked_ns - r->worked_ns > interval_ms * 1000000 / COMPUTES_ONE_IN;
         r->worked_ns = worked_ns;
