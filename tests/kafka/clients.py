@@ -1,7 +1,8 @@
 """Installs those clients of Kafka that Debian lacks into the cache of the tests, on first use. The
-files of this directory pin their versions. Each function returns the beginning of a command, and
-skips the test if the machine lacks the compiler or the package manager."""
+files of this directory pin their versions. Most functions return the beginning of a command. A test
+is skipped if the machine lacks Java, Go or Node.js."""
 
+import importlib
 import pathlib
 import shutil
 import sys
@@ -17,13 +18,22 @@ JVM = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
 
 
-def python():
-    """Returns a Python with confluent-kafka and kafka-python. -S hides the packages of Debian."""
+def python_packages():
     pins = HERE / "requirements.txt"
-    packages = cached(CACHE, [pins], lambda directory: step(
+    return cached(CACHE, [pins], lambda directory: step(
         sys.executable, "-m", "pip", "install", "-q", "--no-deps", "--only-binary", ":all:",
         "--target", directory, "-r", pins), "kafka-python")
-    return ["env", f"PYTHONPATH={packages}:{HERE.parent / 'lib'}", sys.executable, "-BS"]
+
+
+def python():
+    """Returns a Python with confluent-kafka and kafka-python. -S hides the packages of Debian."""
+    return ["env", f"PYTHONPATH={python_packages()}:{HERE.parent / 'lib'}", sys.executable, "-BS"]
+
+
+def module(name):
+    """Imports one of these packages into the process of a test."""
+    sys.path.insert(0, str(python_packages()))
+    return importlib.import_module(name)
 
 
 def jars():

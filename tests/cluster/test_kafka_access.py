@@ -1,0 +1,124 @@
+"""Tests TLS, tokens and grants on the port for Kafka's clients."""
+
+import hashlib
+import pathlib
+
+import kafka_wire as wire
+from certificates import Certificates
+from harness import check, equal, wait
+from kafka_port import connect, consumed, kafka_cluster, kcat
+from kafka_wire import DENIED, batch, numbered
+
+TOKEN = "the-token-of-bob"
+
+
+class Shop:
+    """A member with TLS and the topic "orders". ann has a certificate, and bob has a token."""
+
+    def __init__(self, t, **grants):
+        self.keys, self.access = Certificates(t).for_cluster(), pathlib.Path(t.dir, "access.conf")
+        self.keys.tls("client", "ann", "--role", "logs").ok()
+        self.write(TOKEN, grants)
+        self.c = kafka_cluster(t, 1, ["--access", str(self.access)], tls=self.keys)
+        self.admin = self.connect("client").create("orders", 2)
+
+    def write(self, token, grants):
+        new = self.access.with_suffix(".new")
+        new.write_text(f"[tokens]\nbob = logs {hashlib.sha256(token.encode()).hexdigest()}\n"
+                       "[logs]\n" + "".join(f"{name} = {text}\n" for name, text in grants.items()))
+        new.rename(self.access)
+
+    def reload(self, token, **grants):
+        before = self.c[1].log().count("access_rules_read")
+        self.write(token, grants)
+        wait(lambda: self.c[1].log().count("access_rules_read") > before, 10, "the new rules")
+
+    def connect(self, name=None):
+        context = self.keys.client_context(name)
+        context.set_alpn_protocols([])
+        return connect(self.c, context)
+
+
+def is_closed(request):
+    """Returns true if the member closes the connection, or TLS fails, instead of a reply."""
+    try:
+        request()
+    except TimeoutError:
+        raise
+    except OSError:
+        return True
+    return False
+
+
+def test_kcat_uses_a_certificate_or_a_token(t):
+    shop = Shop(t, ann="append orders, append orders#*", bob="read orders, read orders#*")
+    path = shop.keys.path
+
+    def options(*settings):
+        return [f"-X{text}" for text in (f"ssl.ca.location={path('ca.crt')}", *settings)]
+
+    ann = options("security.protocol=SSL", f"ssl.certificate.location={path('ann.crt')}",
+                  f"ssl.key.location={path('ann.key')}")
+    bob = options("security.protocol=SASL_SSL", "sasl.mechanism=PLAIN", "sasl.username=any",
+                  f"sasl.password={TOKEN}")
+    kcat(shop.c, "-P", "-t", "orders", "-p", 1, *ann, stdin="tea\n").ok()
+    kcat(shop.c, "-P", "-t", "orders", "-p", 0, *bob, stdin="milk\n").fails("authorization failed")
+    equal(consumed(shop.c, "orders", *bob), "tea\n", "the records")
+    check(TOKEN not in shop.c[1].log(), "the log has no token")
+
+
+def test_a_plain_connection_to_a_member_with_tls_is_closed(t):
+    c = kafka_cluster(t, tls=Certificates(t).for_cluster())
+    check(b"127.0.0.1" not in connect(c).send(wire.METADATA, 0, bytes(4)).rest(), "no metadata")
+
+
+def test_nothing_is_served_without_credentials(t):
+    shop = Shop(t, bob="read orders")
+    check(is_closed(shop.connect().topics), "a connection without credentials")
+    shop.keys.add_expired()
+    check(is_closed(lambda: shop.connect("expired").topics()), "an expired certificate")
+    k = shop.connect()
+    k.socket.sendall(wire.pack("i", 65537))
+    equal(k.rest(), b"", "the reply to a large request without credentials")
+    for mechanism in ("SCRAM-SHA-256", "GSSAPI", "OAUTHBEARER"):
+        equal(shop.connect().handshake(mechanism), (wire.NO_MECHANISM, ["PLAIN"]), mechanism)
+    for name, token in ((None, "wrong"), (None, ""), ("client", "wrong")):
+        equal((k := shop.connect(name)).log_in(token), wire.WRONG_TOKEN, f"the token {token!r}")
+        check(is_closed(k.topics), f"a request of {name} after the token {token!r}")
+    equal(((k := shop.connect()).log_in(TOKEN), k.topics()), (0, {"orders": (0, 2)}), "the token")
+
+
+def test_each_partition_needs_its_grant(t):
+    shop = Shop(t, ann="append orders, read orders#*, admin own")
+    shop.admin.create("secret")
+    ann, data = shop.connect("ann"), batch(numbered(1))
+    ann.send(wire.PRODUCE, 3, wire.produce_body("orders", {0: data, 1: data}))
+    equal(ann.produced(), [(0, 0), (DENIED, -1)], "one request for both partitions")
+    equal([ann.fetch("orders", 0, p).end for p in (0, 1)], [1, 0], "the ends")
+    equal(ann.topics(), {"orders": (0, 2)}, "the listed topics")
+    for topic in ("secret", "absent"):  # the answers do not reveal which one exists
+        equal([ann.topics([topic], True)[topic], ann.produce(topic, data), ann.offset(topic),
+               ann.fetch(topic)[::3], ann.settings(topic)],
+              [(DENIED, 0), (DENIED, -1), (DENIED, -1), (DENIED, []), (DENIED, {})], topic)
+    for topic in ("secret", "absent", "orders"):
+        equal([ann.try_create(topic)[0], ann.grow(topic, 3), ann.set(topic, retention_ms=1),
+               ann.cut(topic, 1)[0], ann.delete(topic)], [DENIED] * 5, f"changes of {topic}")
+    equal((ann.try_create("own", 2)[0], ann.create("own").grow("own", 2)), (DENIED, DENIED),
+          "further partitions")
+    equal([log["name"] for log in shop.c.cli("log", "list").ok().json],
+          ["orders", "orders#1", "own", "secret"], "the logs")
+
+
+def test_open_connections_lose_revoked_rights(t):
+    shop = Shop(t, ann="append orders, read orders#*", bob="read orders")
+    ann, waiting, bob = shop.connect("ann"), shop.connect("ann"), shop.connect()
+    ann.write("orders", numbered(1))
+    equal((bob.log_in(TOKEN), bob.read("orders")), (0, numbered(1)), "the records of bob")
+    equal(waiting.offset("orders"), (0, 1), "the end")
+    waiting.send(wire.FETCH, 5, wire.fetch_body("orders", {0: 1}, 600_000))
+    shop.reload("another token", ann="read orders#*", bob="read orders")
+    equal((ann.produce("orders", batch(numbered(1))), ann.fetch("orders").error,
+           ann.fetch("orders", 0, 1).error), ((DENIED, -1), DENIED, 0), "the requests of ann")
+    check(is_closed(bob.topics), "the connection with the old token")
+    shop.admin.write("orders", numbered(1, 1))
+    equal(waiting.fetched()[0].records, [], "the records for a fetch that has waited meanwhile")

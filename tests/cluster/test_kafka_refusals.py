@@ -1,0 +1,179 @@
+"""Tests what the port for Kafka's clients refuses: missing features, limits, and invalid bytes."""
+
+import contextlib
+import gzip
+import os
+import random
+import struct
+
+import kafka_wire as wire
+from harness import check, equal, sound, wait
+from kafka_port import add_port, connect, kafka_cluster, kcat, retried
+from kafka_wire import Connection, Record, batch, frame, numbered, pack, sealed
+from small_disks import SMALL, fill, small_disk
+
+KIB, MIB = 1 << 10, 1 << 20
+GZIP, SNAPPY, LZ4, ZSTD, TRANSACTIONAL, CONTROL = 1, 2, 3, 4, 16, 32
+
+
+def zipped(record, count=1):
+    return sealed(gzip.compress(wire.encoded([record]) * count, 1), count, GZIP)
+
+
+def check_refused(k, topic, cases):
+    """Checks that each batch gets its error, and that none has left a record."""
+    before = k.offset(topic)
+    for what, (error, data) in cases.items():
+        equal(k.produce(topic, data), (error, -1), what)
+    equal(k.offset(topic), before, "the end after the refusals")
+
+
+def test_transactions_old_versions_and_other_apis(t):
+    c = kafka_cluster(t)
+    k, data = connect(c).create("a"), batch(numbered(1))
+    equal([k.producer_id("t")[0], k.produce("a", data, transactional_id="t")[0],
+           k.produce("a", batch(numbered(1), attributes=TRANSACTIONAL, producer=(1, 0, 0)))[0],
+           k.send(wire.FIND_COORDINATOR, 1, pack("sb", "t", 1)).receive("ihsisi")[1]],
+          [wire.NO_TRANSACTIONS] * 4, "transactions")
+    kcat(c, "-P", "-t", "a", "-X", "transactional.id=t", stdin="v\n").fails("no transactions")
+    for key, version, body, layout in (
+            (wire.PRODUCE, 0, wire.produce_body("a", {0: data})[2:], "[s[ihq]]"),
+            (wire.FETCH, 0, pack("iii[s[iqi]]", -1, 0, 0, [("a", [(0, 0, 1)])]), "[s[ihqy]]"),
+            (wire.LIST_OFFSETS, 0, pack("i[s[iqi]]", -1, [("a", [(0, -1, 1)])]), "[s[ih[q]]]")):
+        equal(k.send(key, version, body).receive(layout)[0][1][0][1], wire.NO_VERSION, f"API {key}")
+    equal([k.handshake(name) for name in ("PLAIN", "GSSAPI")], [(wire.NO_MECHANISM, [])] * 2,
+          "SASL without TLS")
+    error, offered = k.send(wire.API_VERSIONS, 3, b"\0\2a\2b\0").receive("h[hhh]")
+    equal((error, {lowest for _, lowest, _ in offered}), (wire.NO_VERSION, {0}), "the versions")
+    others = [24, 29, 45, 48, 68, 76]  # transactions, ACLs, reassignment, quotas, newer groups
+    equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
+    for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
+        equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
+    equal(k.offset("a"), (0, 0), "the end")
+
+
+def test_invalid_batches_and_those_beyond_the_limits(t):
+    k = connect(kafka_cluster(t)).create("a").create("keyed", cleanup_policy="compact")
+    good, body = batch(numbered(2)), wire.encoded(numbered(2))
+    check_refused(k, "a", {
+        "a large key": (wire.TOO_LARGE, zipped(Record(bytes(64 * KIB + 1), b""))),
+        "a large value": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB + 1)))),
+        "a large batch": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB)), 3)),
+        "many records": (wire.TOO_LARGE, zipped(Record(), 65536)),
+        "a wrong CRC": (wire.CORRUPT, good[:-2] + b"?\0"),
+        "half a batch": (wire.CORRUPT, good[:-1]),
+        "no batch": (wire.CORRUPT, None),
+        **{f"bad {name}": (wire.CORRUPT, sealed(b"\x10" + b"\xff" * 20, 1, codec))
+           for codec, name in enumerate(wire.CODECS, 1)},
+        "a control batch": (wire.INVALID_RECORD, sealed(body, 2, CONTROL)),
+        **{f"the count {n}": (wire.INVALID_RECORD, sealed(body, n)) for n in (0, 1, 3, 2**31 - 1)}})
+    check_refused(k, "keyed", {f"the key {key}": (wire.INVALID_RECORD, batch(
+        [Record(b"k", b"v"), Record(key, b"v")])) for key in (None, b"")})
+    largest = Record(bytes(64 * KIB), bytes(MIB), offset=0)
+    equal((k.produce("a", zipped(largest)), k.read("a")), ((0, 0), [largest]), "the largest record")
+    equal((k.produce("a", zipped(Record(), 65535)), k.offset("a")), ((0, 1), (0, 65536)),
+          "the most records")
+
+
+def test_names_counts_and_settings_of_topics(t):
+    k = connect(kafka_cluster(t)).create(longest := "x" * 122, 2)
+    for error, words, topic, partitions, settings in (
+            (wire.INVALID_TOPIC, "1 to 122", longest + "x", 1, {}),
+            (wire.INVALID_TOPIC, "1 to 122", "a#1", 1, {}),
+            (wire.POLICY, "limit 16384", "a", 16383, {}),
+            (wire.POLICY, "limit 16384", "a", 2**31 - 1, {}),
+            (wire.INVALID_CONFIG, "no setting", "a", 1, {"colour": "red"}),
+            (wire.INVALID_CONFIG, "soon", "a", 1, {"retention_ms": "soon"}),
+            (wire.INVALID_CONFIG, "remove it", "a", 1, {"max_compaction_lag_ms": 1000})):
+        got, text = k.try_create(topic, partitions, **settings)
+        sound(got == error and words in text, f"{topic}, {partitions}, {settings}: {got}, {text}")
+    equal(k.topics(["a/b"], True), {"a/b": (wire.INVALID_TOPIC, 0)}, "a name in Metadata")
+    equal([k.set(longest, retention_ms=1, **more) for more in ({"cleanup_policy": "compact"},
+                                                               {"colour": "red"})],
+          [wire.INVALID_CONFIG] * 2, "the changes")
+    equal((k.topics(), k.settings(longest)), ({longest: (0, 2)}, (0, {})), "the topics afterwards")
+
+
+def bombs():
+    """Returns batches whose bodies expand to 64 MiB or more, or only claim that."""
+    lz4_block = b"\x1f\0\1\0" + b"\xff" * 16000 + b"\0\x50" + bytes(5)
+    zstd_block = struct.pack("<I", 128 * KIB << 3 | 2)  # repeats its last byte
+    snappy_size = b"\xff\xff\xff\xff\x07"
+    return [sealed(body, 1, codec) for codec, body in (
+        (GZIP, gzip.compress(bytes(MIB)) * 64),
+        (SNAPPY, snappy_size + bytes(9)),
+        (SNAPPY, b"\x82SNAPPY\0" + pack("iiy", 1, 1, snappy_size)),
+        (LZ4, b"\4\x22\x4d\x18\x60\x70\x73"
+         + (struct.pack("<I", len(lz4_block)) + lz4_block) * 17 + bytes(4)),
+        (ZSTD, b"\x28\xb5\x2f\xfd\0\x88" + zstd_block * 8192 + b"\1\0\0"))]
+
+
+def test_invalid_huge_and_slow_requests_disturb_nobody(t):
+    c = kafka_cluster(t, 3, calm=True)
+    leader, term = c.leader(), c.status()["term"]
+    k, before_kib = connect(c).create("a"), leader.memory_kib()
+
+    def sending(data):
+        other = Connection(leader.kafka_port)
+        with contextlib.suppress(ConnectionError):
+            other.socket.sendall(data)
+        return other
+
+    request = frame(wire.PRODUCE, 3, wire.produce_body("a", {0: batch(numbered(1))}), 1)
+    slow = sending(request[:2])
+    stalled = [sending(pack("i", 16 * MIB) + bytes(100)) for _ in range(40)]
+    for data in (pack("i", 16 * MIB + 1), pack("i", -1), pack("i", 0), pack("y", b"\0"),
+                 b"GET / HTTP/1.1\r\n\r\n", pack("y", request[4:-9]),
+                 frame(wire.METADATA, 4, pack("i", 2**31 - 1)),
+                 frame(wire.METADATA, 4, pack("ih", 1, -2)),
+                 frame(wire.FETCH, 5, wire.fetch_body("a", dict.fromkeys(range(20001), 0)))):
+        equal(sending(data).rest(), b"", f"the reply to {data[:40]}")
+    for key in (*range(4), *range(17, 23)):
+        sending(frame(key, 1, random.randbytes(100))).close()
+    check_refused(k, "a", {f"bomb {i}": (wire.TOO_LARGE, data) for i, data in enumerate(bombs())})
+    for byte in request[2:]:
+        slow.socket.sendall(bytes([byte]))
+    equal(slow.produced(), [(0, 0)], "the slow request")
+    k.write("a", numbered(1, 1, 100 * KIB))
+    c.append("k", "v")
+    equal((c.status()["term"], k.offset("a")), (term, (0, 2)), "the term and the end")
+    check(leader.memory_kib() < before_kib + 200 * KIB, f"{len(stalled)} sizes take no memory")
+    check("limit 16777216" in leader.log(), "the log explains the limit of a request")
+
+
+def test_clients_that_do_not_read_are_closed(t):
+    c = kafka_cluster(t)
+    k, value = connect(c).create("a"), bytes(MIB)
+    for _ in range(4):
+        equal(k.produce("a", zipped(Record(None, value)))[0], 0, "the error of a batch")
+    idle = [Connection(c[1].kafka_port) for _ in range(60)]
+    for other in idle:
+        other.socket.sendall(frame(wire.FETCH, 5, wire.fetch_body("a", {0: 0})) * 20)
+    wait(lambda: "reads too slowly" in c[1].log(), 20, "a client is closed")
+    equal(wait(lambda: connect(c).read("a", 3), 20, "a fetch")[0].value, value, "the last value")
+
+
+def test_a_full_disk_refuses_batches_until_it_has_room(t):
+    c = t.cluster(1, SMALL, start=False)
+    small_disk(disk := os.path.join(t.dir, "disk"), 240)
+    add_port(c[1]).dir = os.path.join(disk, "data")
+    c.start().ready()
+    k, data, answers = connect(c).create("a"), zipped(Record(None, bytes(100 * KIB))), []
+    ballast = fill(disk, 10)
+    wait(lambda: answers.append(k.produce("a", data)) or answers[-1][0], 20, "a refusal")
+    equal(answers[-1], (wire.STORAGE, -1), "the refusal")
+    os.unlink(ballast)
+    equal(wait(lambda: (a := retried(c, lambda k: k.produce("a", data)))[0] != wire.STORAGE and a,
+               20, "room"), (0, len(answers) - 1), "the next batch")
+
+
+def test_a_full_table_refuses_only_new_producers(t):
+    c = kafka_cluster(t)
+    k, record = connect(c).create("a", 512), [Record(None, b"v")]
+    for producer in range(512):
+        batches = dict.fromkeys(range(512), batch(record, producer=(producer, 0, 0)))
+        equal(k.send(wire.PRODUCE, 3, wire.produce_body("a", batches)).produced(),
+              [(0, producer)] * 512, "the answers")
+    equal([connect(c).produce("a", batch(record, producer=numbers))
+           for numbers in ((512, 0, 0), (0, 0, 0), (0, 0, 1), (-1, -1, -1))],
+          [(wire.STORAGE, -1), (0, 0), (0, 512), (0, 513)], "a new, a known and no producer")

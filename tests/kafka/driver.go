@@ -1,0 +1,108 @@
+// Drives franz-go for drivers.py: reads a job as JSON, and prints the records that it wrote or read.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"log"
+	"net"
+	"os"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+type record struct {
+	Key, Value        []byte
+	Headers           []kgo.RecordHeader
+	Timestamp, Offset int64
+	Partition         int32
+}
+
+// lossy breaks the connection after the 5th and the 20th Produce. It first gives the member time to
+// append all that is in flight.
+type lossy struct {
+	net.Conn
+	doomed atomic.Bool
+}
+
+var produces atomic.Int32
+
+func (c *lossy) Write(p []byte) (int, error) {
+	if len(p) > 6 && p[4] == 0 && p[5] == 0 {
+		if n := produces.Add(1); n == 5 || n == 20 {
+			c.doomed.Store(true)
+		}
+	}
+	return c.Conn.Write(p)
+}
+
+func (c *lossy) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.doomed.Load() {
+		time.Sleep(500 * time.Millisecond)
+		return 0, os.NewSyscallError("read", syscall.ECONNRESET)
+	}
+	return n, err
+}
+
+func must(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func main() {
+	var job struct {
+		Bootstrap    []string
+		Topic, Codec string
+		Records      []record
+		Count        int
+		Lossy        bool
+	}
+	must(json.NewDecoder(os.Stdin).Decode(&job))
+	ctx := context.Background()
+	options := []kgo.Opt{kgo.SeedBrokers(job.Bootstrap...),
+		kgo.RecordPartitioner(kgo.ManualPartitioner())}
+	add := func(wanted bool, more ...kgo.Opt) {
+		if wanted {
+			options = append(options, more...)
+		}
+	}
+	codecs := map[string]kgo.CompressionCodec{"gzip": kgo.GzipCompression(),
+		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(),
+		"zstd": kgo.ZstdCompression()}
+	add(job.Codec != "", kgo.ProducerBatchCompression(codecs[job.Codec]))
+	add(job.Count > 0, kgo.ConsumeTopics(job.Topic))
+	dial := func(_ context.Context, network, host string) (net.Conn, error) {
+		conn, err := net.Dial(network, host)
+		return &lossy{Conn: conn}, err
+	}
+	add(job.Lossy, kgo.ProducerBatchMaxBytes(4096), kgo.Dialer(dial))
+	client, err := kgo.NewClient(options...)
+	must(err)
+	defer client.Close()
+
+	var records []*kgo.Record
+	for _, r := range job.Records {
+		records = append(records, &kgo.Record{Topic: job.Topic, Key: r.Key, Value: r.Value,
+			Headers: r.Headers, Timestamp: time.UnixMilli(r.Timestamp), Partition: r.Partition})
+	}
+	must(client.ProduceSync(ctx, records...).FirstErr())
+	if job.Lossy && produces.Load() < 20 {
+		log.Fatal("too few requests to lose two replies")
+	}
+	for len(records) < job.Count {
+		fetches := client.PollFetches(ctx)
+		must(fetches.Err())
+		records = append(records, fetches.Records()...)
+	}
+	var out []record
+	for _, r := range records {
+		out = append(out, record{r.Key, r.Value, r.Headers, r.Timestamp.UnixMilli(), r.Offset,
+			r.Partition})
+	}
+	must(json.NewEncoder(os.Stdout).Encode(out))
+}

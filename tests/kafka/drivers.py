@@ -1,0 +1,182 @@
+"""Gives Kafka's clients one interface. `write` returns its records with their acknowledged offsets,
+and `read` returns the first `count` records of a topic. Further keywords are settings of a client.
+All others keep their defaults, except that readers begin at the first record."""
+
+import base64
+import itertools
+import json
+
+import clients
+from harness import Failure, Loss, equal, wait
+from kafka_port import bootstrap
+from kafka_wire import CODECS, WAIT_S, Record
+
+LIMIT_S = 3 * WAIT_S
+
+
+class Client:
+    codecs = CODECS
+
+    def __init__(self, c):
+        self.c = c
+
+    def can_write(self, record):
+        return True
+
+
+class Confluent(Client):
+    """The reference: it reads what other clients write, and writes what they read."""
+
+    def __init__(self, c):
+        super().__init__(c)
+        self.module = clients.module("confluent_kafka")
+        self.admin = clients.module("confluent_kafka.admin").AdminClient(self.options())
+
+    def options(self, **settings):
+        return {"bootstrap.servers": bootstrap(self.c),
+                **{name if callable(value) else name.replace("_", "."): value
+                   for name, value in settings.items() if value is not None}}
+
+    def refusal(self, action):
+        """Returns the name of the error that action() raises."""
+        try:
+            action()
+        except self.module.KafkaException as e:
+            return e.args[0].name()
+        raise Loss("the request was not refused")
+
+    def create(self, topic, partitions=1):
+        self.admin.create_topics([self.module.admin.NewTopic(topic, partitions)])[topic].result()
+        return topic
+
+    def partitions(self, topic):
+        found = self.admin.list_topics(timeout=LIMIT_S).topics
+        return [self.module.TopicPartition(topic, p)
+                for p in sorted(found[topic].partitions if topic in found else ())]
+
+    def ends(self, topic):
+        places, latest = self.partitions(topic), self.module.admin.OffsetSpec.latest()
+        asked = self.admin.list_offsets(dict.fromkeys(places, latest))
+        return [asked[place].result().offset for place in places]
+
+    def producer(self, **settings):
+        return self.module.Producer(self.options(**settings))
+
+    def write(self, topic, records, codec=None, producer=None, **settings):
+        if producer is None:
+            producer = self.producer(compression_type=codec, **settings)
+        producer.list_topics(topic, LIMIT_S)  # or the first batch may be smaller
+        reports = {}
+        for i, r in enumerate(records):
+            producer.produce(
+                topic, r.value, r.key, r.partition, timestamp=r.time, headers=list(r.headers),
+                on_delivery=lambda error, m, i=i: reports.update({i: error or m.offset()}))
+        if producer.flush(LIMIT_S):
+            raise Failure("records were not acknowledged in time")
+        for report in reports.values():
+            if isinstance(report, self.module.KafkaError):
+                raise self.module.KafkaException(report)
+        return [r._replace(offset=reports[i]) for i, r in enumerate(records)]
+
+    def consumer(self, topic, start=None, **settings):
+        consumer = self.module.Consumer(self.options(
+            group_id="unused", enable_auto_commit=False, check_crcs=True, **settings))
+        start = self.module.OFFSET_BEGINNING if start is None else start
+        consumer.assign([self.module.TopicPartition(topic, place.partition, start)
+                         for place in self.partitions(topic)])
+        return consumer
+
+    def poll(self, consumer, count=1):
+        messages = consumer.consume(count, 0.1)
+        for error in filter(None, (m.error() for m in messages)):
+            raise self.module.KafkaException(error)
+        return [Record(m.key(), m.value(), tuple(m.headers() or ()), m.timestamp()[1], m.offset(),
+                       m.partition()) for m in messages]
+
+    def take(self, consumer, count):
+        records = []
+        wait(lambda: records.extend(self.poll(consumer, count - len(records)))
+             or len(records) == count, 30, f"{count} records", 0, Loss)
+        return records
+
+    def read(self, topic, count, **settings):
+        consumer = self.consumer(topic, **settings)
+        try:
+            return self.take(consumer, count)
+        finally:
+            consumer.close()
+
+
+class KafkaPython(Client):
+    def can_write(self, record):
+        return record[:2] != (None, None) and all(v is not None for _, v in record.headers)
+
+    def write(self, topic, records, codec=None, **settings):
+        producer = clients.module("kafka").KafkaProducer(
+            bootstrap_servers=bootstrap(self.c), compression_type=codec, **settings)
+        sent = [producer.send(topic, r.value, r.key, list(r.headers), r.partition, r.time)
+                for r in records]
+        written = [r._replace(offset=s.get(LIMIT_S).offset) for r, s in zip(records, sent)]
+        producer.close()
+        return written
+
+    def read(self, topic, count, **settings):
+        consumer = clients.module("kafka").KafkaConsumer(
+            topic, bootstrap_servers=bootstrap(self.c), auto_offset_reset="earliest",
+            consumer_timeout_ms=LIMIT_S * 1000, **settings)
+        records = [Record(m.key, m.value, tuple(m.headers), m.timestamp, m.offset, m.partition)
+                   for m in itertools.islice(consumer, count)]
+        consumer.close()
+        return records
+
+
+class Program(Client):
+    """A client in another language. Its `command` reads a job, and prints records, as JSON."""
+
+    def call(self, topic, **job):
+        def data(text):
+            return None if text is None else base64.b64decode(text)
+
+        job = {"Bootstrap": bootstrap(self.c).split(","), "Topic": topic,
+               **{name.title(): value for name, value in job.items()}}
+        text = json.dumps(job, default=lambda value: base64.b64encode(value).decode())
+        (records,) = self.c.test.run(*self.command(), stdin=text.encode()).ok().json
+        return [Record(data(r["Key"]), data(r["Value"]),
+                       tuple((h["Key"], data(h["Value"])) for h in r["Headers"] or ()),
+                       r["Timestamp"], r["Offset"], r["Partition"]) for r in records]
+
+    def write(self, topic, records, **job):
+        return self.call(topic, **job, records=[
+            {"Key": r.key, "Value": r.value, "Timestamp": r.time, "Partition": r.partition,
+             "Headers": [{"Key": name, "Value": value} for name, value in r.headers]}
+            for r in records])
+
+    def read(self, topic, count, **job):
+        return self.call(topic, count=count, **job)
+
+
+class Franz(Program):
+    def command(self):
+        return clients.franz(clients.HERE / "driver.go")
+
+
+class KafkaJS(Program):
+    codecs = ("gzip",)
+    read = None  # it reads only in a group
+
+    def can_write(self, record):
+        return record.value not in (b"interleaved", b"null")
+
+    def command(self):
+        return clients.kafkajs(clients.HERE / "driver.cjs")
+
+
+def java_tool(c, name, *args, stdin=""):
+    """Runs one of Kafka's tools, and returns its output."""
+    return c.test.run(*clients.java(), f"org.apache.kafka.tools.{name}", "--bootstrap-server",
+                      bootstrap(c), *args, stdin=stdin.encode(), timeout=60).ok().out.decode()
+
+
+def equal_records(got, wanted, what):
+    """Compares the order within each partition."""
+    equal(*(sorted(records, key=lambda r: r.partition) for records in (got, wanted)), what)
