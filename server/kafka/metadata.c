@@ -113,11 +113,26 @@ static void describe_named(struct request *r, struct members_view *m) {
     }
 }
 
+/* A member without a leader names no broker, so that the client keeps those that it knows. Then it
+ * closes the connection. Without a reply, franz-go would assume that SASL is missing, and give up. */
+static enum step answer_without_leader(struct request *r) {
+    const struct kafka_metadata_request *in = r->in;
+    struct kafka_metadata_reply *out = r->out;
+    *out = (struct kafka_metadata_reply){.controller = -1, .rights = UNKNOWN_RIGHTS};
+    if (!KAFKA_FILL(&r->arena, out->topics, in->topics.n)) return STEP_DONE;
+    for (size_t i = 0; i < in->topics.n; i++)
+        out->topics.items[i] = (struct kafka_metadata_topic){.error = KAFKA_LEADER_NOT_AVAILABLE,
+                                                             .name = in->topics.items[i].name,
+                                                             .rights = UNKNOWN_RIGHTS};
+    connection_close_soon(r->c);
+    return STEP_DONE;
+}
+
 static enum step answer(struct request *r) {
     struct kafka_metadata_reply *out = r->out;
+    if (!r->topics) return answer_without_leader(r);
     struct members_view *m = list_members(r);
-    if (!r->topics) connection_drop(r->c, NULL); /* as in partitions_index_topics */
-    if (!m || !r->topics) return STEP_DONE;
+    if (!m) return STEP_DONE;
     out->brokers.items = m->brokers;
     out->brokers.n = m->n_brokers;
     out->cluster_id = request_text(r, "%016" PRIx64, m->cluster_id);
@@ -129,6 +144,7 @@ static enum step answer(struct request *r) {
 
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
+    if (!r->topics) return answer_without_leader(r);
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
     const struct settings usual = settings_default();
     if (!plans || !KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;
@@ -149,14 +165,16 @@ static enum step create_missing(struct request *r) {
 enum step metadata_begin(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     bool wants_all = !in->topics.items || (r->version == 0 && in->topics.n == 0);
-    return partitions_index_topics(r, wants_all ? answer : create_missing);
+    if (wants_all) return partitions_index_topics(r, answer); /* an empty list would be wrong */
+    return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, create_missing);
 }
 
 /* ---- FindCoordinator */
 
 static enum step name_coordinator(struct request *r) {
     struct kafka_find_coordinator_reply *out = r->out;
-    const struct members_view *m = list_members(r);
+    const struct members_view *m = r->refusal.status ? NULL : list_members(r);
+    if (!m) connection_close_soon(r->c);
     if (!m || m->leader < 0) {
         out->error = KAFKA_COORDINATOR_NOT_AVAILABLE;
         return STEP_DONE;
@@ -171,7 +189,8 @@ enum step find_coordinator_begin(struct request *r) {
     const struct kafka_find_coordinator_request *in = r->in;
     struct kafka_find_coordinator_reply *out = r->out;
     out->id = out->port = -1;
-    if (in->key_type == GROUP_KEY) return partitions_index_topics(r, name_coordinator);
+    if (in->key_type == GROUP_KEY)
+        return partitions_index(r, (struct partitions){0}, 0, name_coordinator);
     out->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     out->message = slice_of_text(KAFKA_NO_TRANSACTIONS);
     request_log_refusal(r, NULL, KAFKA_NO_TRANSACTIONS);

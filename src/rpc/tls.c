@@ -379,5 +379,6 @@ unsigned tls_units_version(const struct rpc_tls *tls) {
 
 const struct transport *rpc_tls_transport(struct rpc_tls *tls) {
     tls_transport_init(&tls->transport, tls);
+    tls->transport.is_foreign = true;
     return &tls->transport.base;
 }

@@ -66,6 +66,7 @@ struct tls_transport {
     struct rpc_tls *tls;
     const char *unit; /* dial: as tls_unit of rpc_channel_options */
     bool is_optional; /* listen: streams without TLS are accepted, too */
+    bool is_foreign;  /* listen: its clients do not speak HTTP/2 */
     /* listen: the receiver of new streams */
     uint32_t (*accepted)(void *user, struct byte_stream *stream);
     void *user;

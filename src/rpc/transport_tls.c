@@ -289,6 +289,10 @@ static ssize_t find_type(struct tls_stream *s) {
     s->has_type = true;
     s->is_plain = first != TYPE_HANDSHAKE && s->transport->is_optional;
     if (first == TYPE_HANDSHAKE || s->is_plain) return 0;
+    if (s->transport->is_foreign) { /* its client would take any bytes for a part of a reply */
+        (void)refuse(s, "the client does not use TLS");
+        return fail(s, "the client does not use TLS");
+    }
     /* The connection is new, so all bytes are accepted. */
     uint8_t answer[TLS_REQUIRED_BYTES];
     memcpy(answer, tls_required, sizeof answer);
