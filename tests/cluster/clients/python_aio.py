@@ -43,8 +43,14 @@ class Aio(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(caught.exception.status, status)
 
     def test_both_clients_have_the_same_methods_and_arguments(self) -> None:
+        def blocking(parameter: inspect.Parameter) -> str:
+            """Replaces the three types that must differ: those of a runner's handler and stop."""
+            return (str(parameter).replace("aio.Job", "_worker.Job")
+                    .replace("collections.abc.Awaitable[object]", "object")
+                    .replace("asyncio.locks.Event", "threading.Event"))
+
         def methods(kind: type) -> dict[str, object]:
-            return {name: inspect.signature(method).parameters
+            return {name: list(map(blocking, inspect.signature(method).parameters.values()))
                     for name, method in inspect.getmembers(kind, inspect.isfunction)
                     if not name.startswith("_") or name == "__init__"}
 
