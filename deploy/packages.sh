@@ -36,7 +36,7 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     python3-pip python3-setuptools python3-venv python3-wheel python3-yaml gunicorn
     libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
-    libclang-rt-dev e2fsprogs xfsprogs mount nftables
+    libclang-rt-dev e2fsprogs xfsprogs mount nftables maven default-jdk-headless
     lintian systemd-container podman runc curl)
 bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
     python3-pip)

@@ -50,14 +50,20 @@ def test_the_health_names_a_member_without_the_port(t):
     equal(metric(c[1], "kafka_connections"), 1, "the metric of connections")
 
 
+def dev_command(t, base, port):
+    return [t.replog, "dev", f"--dir={t.dir}/dev", f"--base-port={base}", f"--kafka-port={port}"]
+
+
+def test_dev_reports_a_port_in_use(t):
+    with socket.create_server(("127.0.0.1", port := free_port())):
+        t.run(*dev_command(t, free_hundred(), port)).fails("change --kafka-port")
+
+
 def test_dev_gives_each_member_a_port(t):
     base = free_hundred()
     ports = [base + 11, base + 12, base + 13]
     check(hold_ports(f"kafka-{base}", ports), "the ports are free")
-    argv = [t.replog, "dev", "--dir", f"{t.dir}/dev", "--base-port", base, "--kafka-port"]
-    with socket.create_server(("127.0.0.1", busy := free_port())):
-        t.run(*argv[:3], f"{t.dir}/busy", *argv[4:], busy).fails("change --kafka-port")
-    dev = spawn([*map(str, argv), str(ports[0])], stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+    dev = spawn(dev_command(t, base, ports[0]), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
     check(dev.stdout.readline().startswith(b"ready leader="), "dev is ready")
     brokers = {i + 1: ("127.0.0.1", port) for i, port in enumerate(ports)}
     for port in ports:
@@ -93,7 +99,7 @@ def test_both_protocols_have_the_same_records(t):
 
 
 def test_kcat_creates_a_topic_and_uses_each_codec(t):
-    c = kafka_cluster(t, 3, calm=True)
+    c = kafka_cluster(t)
     kcat(c, "-P", "-t", "new", "-K:", "-Z", "-H", "a=1", "-H", "a=2",
          stdin="k:v\n:no key\nno value:\n").ok()
     equal(consumed(c, "new", "-f", r"%o %K %S %h\n"),
@@ -145,30 +151,39 @@ def test_a_topic_is_a_queue_and_a_compacted_one_has_keys(t):
           [(True, WEEK_MS), (True, WEEK_MS), (False, 0)], "the logs")
 
 
-def test_a_follower_changes_topics_and_refers_to_the_leader(t):
-    c = kafka_cluster(t, 3, calm=True)
-    leader = c.leader()
-    k, follower = connect(c), Connection(c.others(leader)[0].kafka_port)
+def check_changes(c, admin):
+    """Creates, changes and deletes topics through the connection `admin`."""
+    k = connect(c)
     c.cli("log", "create", "not/visible").ok()
-    follower.create("a", 2, retention_bytes=10**9, segment_ms=1)
-    equal(follower.try_create("a")[0], wire.EXISTS, "a second creation")
-    equal((follower.topics(["b"]), follower.topics(["b"], True)),
+    admin.create("a", 2, retention_bytes=10**9, segment_ms=1)
+    equal(admin.try_create("a")[0], wire.EXISTS, "a second creation")
+    equal((admin.topics(["b"]), admin.topics(["b"], True)),
           ({"b": (wire.UNKNOWN_TOPIC, 0)}, {"b": (0, 1)}), "creation on first use")
-    equal((follower.set("a", retention_ms=-1, max_message_bytes=999), follower.grow("a", 3)),
+    equal((admin.set("a", retention_ms=-1, max_message_bytes=999), admin.grow("a", 3)),
           (0, 0), "the changes")
     equal(k.settings("a"), (0, {"retention.ms": "-1", "retention.bytes": "1000000000",
                                 "max.message.bytes": "999"}), "the settings")
     equal({name: (log["retain_ms"], log["retain_bytes"]) for name, log in logs_of(c).items()},
           {"a": (0, 10**9), "a#1": (0, 10**9), "a#2": (0, 10**9), "b": (WEEK_MS, 0),
            "not/visible": (0, 0)}, "the logs")
-    equal(follower.metadata()[1:], (leader.id, {"a": (0, 3), "b": (0, 1)}), "the metadata")
+    equal(admin.metadata()[1:], (c.leader().id, {"a": (0, 3), "b": (0, 1)}), "the metadata")
     equal([k.produce("a", batch(numbered(1, size=size)), partition)
            for size, partition in ((1000, 2), (1, 3), (1, 2))],
           [(wire.TOO_LARGE, -1), (wire.UNKNOWN_TOPIC, -1), (0, 0)], "the new partition")
-    equal((follower.produce("a", batch(ODD)), follower.offset("a"), follower.fetch("a").error),
-          ((wire.NOT_LEADER, -1), (wire.NOT_LEADER, -1), wire.NOT_LEADER), "records at a follower")
-    equal((follower.delete("a"), follower.delete("a")), (0, wire.UNKNOWN_TOPIC), "the deletions")
+    equal((admin.delete("a"), admin.delete("a")), (0, wire.UNKNOWN_TOPIC), "the deletions")
     equal(k.create("a", 3).fetch("a", 0, 2), (0, 0, 0, []), "a new topic with that name")
+
+
+def test_topics_have_partitions_and_settings(t):
+    c = kafka_cluster(t)
+    check_changes(c, connect(c))
+
+
+def test_a_follower_changes_topics_and_serves_no_records(t):
+    c = kafka_cluster(t, 3, calm=True)
+    check_changes(c, follower := Connection(c.others(c.leader())[0].kafka_port))
+    equal((follower.produce("a", batch(ODD)), follower.offset("a"), follower.fetch("a").error),
+          ((wire.NOT_LEADER, -1), (wire.NOT_LEADER, -1), wire.NOT_LEADER), "the answers")
 
 
 def test_offsets_are_found_by_time_and_hidden_by_a_deletion(t):

@@ -21,7 +21,7 @@ def produce(c, producer, epoch, sequence):
 
 
 def test_batches_count_once_after_a_failover_and_a_restart(t):
-    c = kafka_cluster(t, 3)
+    c = kafka_cluster(t, 3, ["--election-ms", "300"])
     wait(lambda: connect(c).topics(["a"], True) == {"a": (0, 1)}, 20, "the topic")
     (_, first), (_, second) = (connect(c).producer_id() for _ in range(2))
     sequences = range(0, 10, 2)

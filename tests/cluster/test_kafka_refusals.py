@@ -6,6 +6,8 @@ import os
 import random
 import struct
 
+import pytest
+
 import kafka_wire as wire
 from harness import check, equal, sound, wait
 from kafka_port import add_port, connect, kafka_cluster, kcat, retried
@@ -108,8 +110,9 @@ def bombs():
         (ZSTD, b"\x28\xb5\x2f\xfd\0\x88" + zstd_block * 8192 + b"\1\0\0"))]
 
 
-def test_invalid_huge_and_slow_requests_disturb_nobody(t):
-    c = kafka_cluster(t, 3, calm=True)
+@pytest.mark.parametrize("size", [1, 3])
+def test_invalid_huge_and_slow_requests_disturb_nobody(t, size):
+    c = kafka_cluster(t, size, calm=size > 1)
     leader, term = c.leader(), c.status()["term"]
     k, before_kib = connect(c).create("a"), leader.memory_kib()
 

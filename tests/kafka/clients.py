@@ -7,12 +7,13 @@ import pathlib
 import shutil
 import sys
 
-from harness import needs
+from harness import Skip, needs
 from npm import CACHE, cached, node_modules
 
 HERE = pathlib.Path(__file__).resolve().parent
 sys.path.append(str(HERE.parent / "bench"))
 from install import go, step  # noqa: E402
+from processes import Failed  # noqa: E402
 
 JVM = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
        "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"]
@@ -63,13 +64,16 @@ def java(source=None):
 
 def franz(source):
     """Returns the command of the program in a .go file, which may import franz-go."""
-    needs(shutil.which("go") or shutil.which("micromamba"), "no Go")
+    try:
+        compiler = go()
+    except Failed as error:
+        raise Skip(str(error)) from None
     sources = [pathlib.Path(source), HERE / "go.mod", HERE / "go.sum"]
 
     def fill(directory):
         for path in sources:
             shutil.copy(path, directory)
-        step(go(), "build", "-o", "program", ".", cwd=directory)
+        step(compiler, "build", "-o", "program", ".", cwd=directory)
 
     return [str(cached(CACHE, sources, fill, f"kafka-go-{sources[0].stem}") / "program")]
 
