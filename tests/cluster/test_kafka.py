@@ -9,8 +9,8 @@ import time
 import kafka_wire as wire
 from harness import becomes, check, equal, free_hundred, free_port, hold_ports, sound, spawn, wait
 from http_port import metric
-from kafka_port import (ODD, add_port, bootstrap, connect, consumed, debian_python, kafka_cluster,
-                        kcat, lines)
+from kafka_clusters import (ODD, add_port, bootstrap, connect, consumed, debian_python,
+                            kafka_cluster, kcat, lines)
 from kafka_wire import PAST, Connection, Record, batch, numbered
 from small_disks import healthy_disk
 

@@ -6,7 +6,7 @@ import pathlib
 import kafka_wire as wire
 from certificates import Certificates
 from harness import check, equal, wait
-from kafka_port import connect, consumed, kafka_cluster, kcat
+from kafka_clusters import connect, consumed, kafka_cluster, kcat
 from kafka_wire import DENIED, batch, numbered
 
 TOKEN = "the-token-of-bob"

@@ -9,7 +9,7 @@ import pytest
 
 from drivers import LIMIT_S, Confluent, Franz, KafkaJS, KafkaPython, equal_records, java_tool
 from harness import check, equal, wait
-from kafka_port import ODD, consumed, kafka_cluster, lines
+from kafka_clusters import ODD, consumed, kafka_cluster, lines
 from kafka_wire import CODECS, PAST, Record, numbered
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a client installs it

@@ -4,7 +4,7 @@ import resource
 
 import kafka_wire as wire
 from harness import SLOW, check, equal, needs
-from kafka_port import connect, kafka_cluster
+from kafka_clusters import connect, kafka_cluster
 from kafka_wire import Connection, batch, numbered
 
 

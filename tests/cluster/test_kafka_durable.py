@@ -5,8 +5,8 @@ import subprocess
 import archives
 import kafka_wire as wire
 from harness import becomes, equal, paused, sound, spawn, wait
-from kafka_port import (connect, consumed, kafka_cluster, kcat_command, lines, restart_with_port,
-                        retried)
+from kafka_clusters import (connect, consumed, kafka_cluster, kcat_command, lines,
+                            restart_with_port, retried)
 from kafka_wire import batch, numbered
 from named_logs import SMALL_WAL
 from operations import restored

@@ -10,7 +10,7 @@ import pytest
 
 import kafka_wire as wire
 from harness import check, equal, sound, wait
-from kafka_port import add_port, connect, kafka_cluster, kcat, retried
+from kafka_clusters import add_port, connect, kafka_cluster, kcat, retried
 from kafka_wire import Connection, Record, batch, frame, numbered, pack, sealed
 from small_disks import SMALL, fill, small_disk
 

@@ -8,7 +8,7 @@ import json
 
 import clients
 from harness import Failure, Loss, equal, wait
-from kafka_port import bootstrap
+from kafka_clusters import bootstrap
 from kafka_wire import CODECS, WAIT_S, Record
 
 LIMIT_S = 3 * WAIT_S

@@ -5,7 +5,7 @@ import pytest
 import kafka_wire as wire
 from harness import Test, check, equal, wait
 from http_port import metric
-from kafka_port import add_port, connect, retried
+from kafka_clusters import add_port, connect, retried
 from kafka_wire import Connection, batch, numbered
 from operations import change, takes_part
 from test_bulk_calls import mixed
