@@ -1,0 +1,271 @@
+"""The faults of kill_loop.py and networks.py, while Java, librdkafka and franz-go produce and
+consume through the port for Kafka. Each acknowledged record must be in its partition once, in the
+order of its producer, and at the reported offset. No failed record may be there. Each consumer must
+get the same records as `replog read`, without an error. Needs root.
+"""
+
+import collections
+import concurrent.futures
+import pathlib
+import random
+import subprocess
+import time
+import zlib
+
+import clients
+import kill_loop
+import networks
+from common import Loss, Torture, check, check_said, equal, sound, spawn, timed, verify, wait
+
+LOADS = pathlib.Path(__file__).resolve().parent / "kafka"
+TOPIC, PARTITIONS, PORT = "torture", 4, 9092
+BROKERS = ",".join(f"{networks.address(i)}:{PORT}" for i in (1, 2, 3))
+LONG_KEY = "k" * 70_000  # clients send it, and members refuse it
+PATIENCE_S = 30
+Record = tuple[str, int]  # the key, and the CRC32 of the value
+
+
+class Client:
+    """A program of kafka/. Its output stays in the directory of the test."""
+
+    def __init__(self, t: Torture, name: str, command: list[str]) -> None:
+        self.name, self.path, self.n_bytes = name, pathlib.Path(t.dir, f"{name}.out"), 0
+        with open(self.path, "wb") as out, open(self.path.with_suffix(".err"), "wb") as err:
+            self.process = spawn(command, stdin=subprocess.PIPE, stdout=out, stderr=err)
+        t.children.append(self.process)
+
+    def new_lines(self) -> list[list[str]]:
+        status = self.process.poll()
+        with open(self.path, "rb") as f:
+            f.seek(self.n_bytes)
+            data = f.read()
+        data = data[:data.rfind(b"\n") + 1]
+        self.n_bytes += len(data)
+        check(data or status is None, f"{self.name} has ended with status {status}")
+        return [line.split() for line in data.decode().splitlines()]
+
+
+class Producer(Client):
+    """Keys are NAME/NUMBER. The dictionaries have the records of this round, by their keys."""
+
+    def __init__(self, t: Torture, name: str, program: list[str]) -> None:
+        super().__init__(t, f"{name}-producer", [*program, "produce", BROKERS, TOPIC])
+        self.rng, self.n_sent = random.Random(t.rng.getrandbits(48)), 0
+        self.sent: dict[str, tuple[int, int]] = {}  # the partition and the CRC32
+        self.answers: dict[str, list[str]] = {}
+        self.may_fail: set[str] = set()
+
+    def send(self, suffixes: list[str]) -> list[str]:
+        """Sends a record for each suffix of a key, and returns the keys."""
+        keys = [f"{self.name}/{n}{end}" for n, end in enumerate(suffixes, self.n_sent)]
+        self.n_sent += len(keys)
+        for key in keys:
+            size = self.rng.choices((4, 50, 500, 10_000), (50, 40, 9, 1))[0]
+            partition, value = self.rng.randrange(PARTITIONS), self.rng.randbytes(size).hex()
+            self.sent[key] = partition, zlib.crc32(value.encode())
+            self.process.stdin.write(f"{partition} {key} {value}\n".encode())
+        self.process.stdin.flush()
+        return keys
+
+    def is_answered(self) -> bool:
+        for outcome, key, *rest in self.new_lines():
+            sound(key in self.sent and key not in self.answers, f"{key[:40]} has a further answer")
+            self.answers[key] = [outcome, *rest]
+        return len(self.answers) == len(self.sent)
+
+
+class Consumer(Client):
+    def __init__(self, t: Torture, name: str, program: list[str]) -> None:
+        super().__init__(t, f"{name}-consumer",
+                         [*program, "consume", BROKERS, TOPIC, str(PARTITIONS)])
+        self.logs: list[list[Record]] = [[] for _ in range(PARTITIONS)]
+
+    def has_read(self, logs: list[list[Record]]) -> bool:
+        for kind, *words in self.new_lines():
+            sound(kind == "record", f"{self.name} reports: {' '.join(words)}")
+            key, (partition, offset, crc) = words[0], map(int, words[1:])
+            what = f"{self.name} got {key} at offset {offset} of partition {partition}"
+            sound(offset == len(self.logs[partition]),
+                  f"{what}, after {len(self.logs[partition])} records")
+            sound(logs[partition][offset:offset + 1] == [(key, crc)], f"{what}: the log differs")
+            self.logs[partition].append((key, crc))
+        return self.logs == logs
+
+
+class KafkaLoop(kill_loop.KillLoop):
+    EVENTS = (*(event for event in kill_loop.KillLoop.EVENTS if event[0] != "truncate"),
+              ("any_network_fault", 5), ("isolate_leader", 4), ("hide_leader", 2),
+              ("lose_replies", 4))
+    # One of these begins each round, because clients back off during a series of faults.
+    OPENINGS = ("lose_replies", "isolate_leader", "kill_alone")
+
+    def __init__(self, t: Torture) -> None:
+        # The installation needs the network of the machine, and does not count as time.
+        self.programs = {"java": clients.java(LOADS / "KafkaLoad.java"),
+                         "librdkafka": [*clients.python(), str(LOADS / "kafka_load.py")],
+                         "franz": clients.franz(LOADS / "kafka_load.go")}
+        t.begun = time.monotonic()
+        super().__init__(t, "sync")
+        self.net, self.is_running = networks.Net(t), False
+        for node in self.cluster.nodes:
+            node.host = networks.address(node.id)
+            node.extra += ["--insecure", "--kafka-listen", f"{node.host}:{PORT}"]
+            node.argv = lambda argv=node.argv, host=self.net.hosts[node.id]: host.inside + argv()
+        self.cluster.set_members()
+        self.logs: list[list[Record]] = [[] for _ in range(PARTITIONS)]  # from `replog read`
+        self.totals: dict[str, int] = collections.Counter()
+        self.needless_failures: list[str] = []  # fail the test at its end
+        t.tallies.append(lambda: self.totals)
+
+    # -- events
+
+    def heal_later(self) -> None:
+        time.sleep(self.rng.uniform(0.2, 3))
+        self.net.heal()
+
+    def any_network_fault(self) -> None:
+        networks.draw_fault(self.rng, self.net)
+        self.heal_later()
+
+    def isolate_leader(self) -> None:
+        """Clients still reach it, and it has their batches in doubt."""
+        leader = self.leader()
+        self.net.cut_both(*((leader.id, node.id) for node in self.cluster.others(leader)))
+        self.heal_later()
+
+    def hide_leader(self) -> None:
+        self.net.cut_both((self.leader().id, networks.CLIENTS))
+        self.heal_later()
+
+    def lose_replies(self) -> None:
+        """The leader commits batches, and dies before their replies arrive. Its successor must
+        recognize their retries."""
+        leader = self.leader()
+        self.net.cut((leader.id, networks.CLIENTS))
+        time.sleep(self.rng.uniform(0.1, 0.5))
+        self.kill(leader)
+        self.net.heal()
+
+    def look(self) -> None:
+        """The logs are checked after each round."""
+
+    # -- checks
+
+    def read_new(self) -> dict[str, list[tuple[int, int, int]]]:
+        """Returns the partition, offset and CRC32 of each copy of each key of this round."""
+        found = collections.defaultdict(list)
+        for partition, log in enumerate(self.logs):
+            name = f"{TOPIC}#{partition}" if partition else TOPIC
+            for r in self.cluster.read("--log", name, "--from-offset", len(log)):
+                sound(r["offset"] == len(log), f"{name} has offset {r['offset']} for {len(log)}")
+                log.append((r["key"], zlib.crc32(r["value"].encode())))
+                found[r["key"]].append((partition, r["offset"], log[-1][1]))
+        return found
+
+    def check_producer(self, p: Producer, found: dict[str, list[tuple[int, int, int]]]) -> None:
+        """Removes its records from `found`."""
+        last_offsets = [-1] * PARTITIONS
+        for key, (partition, crc) in p.sent.items():
+            (outcome, *words), copies = p.answers[key], found.pop(key, [])
+            what = f"{key[:40]} is {outcome} ({' '.join(words)}), and in the log at {copies}"
+            self.totals[outcome] += 1
+            self.totals["lost"] += outcome == "acknowledged" and not copies
+            self.totals["doubled"] += len(copies) > 1
+            if outcome == "acknowledged":
+                is_implied = words[1] == "None" and bool(copies)
+                self.totals["acknowledged without an offset"] += is_implied
+                offset = copies[0][1] if is_implied else int(words[1].replace("None", "-1"))
+                sound(copies == [(partition, offset, crc)] and int(words[0]) == partition, what)
+                sound(offset > last_offsets[partition], f"{what}: before an earlier record")
+                last_offsets[partition] = offset
+            else:
+                sound(len(copies) <= (outcome == "unknown"), what)
+                self.needless_failures += [what] * (key not in p.may_fail)
+        p.sent, p.answers, p.may_fail = {}, {}, set()
+
+    def check_round(self) -> None:
+        self.cluster.wait_equal(PATIENCE_S)
+        found = self.read_new()
+        for producer in self.producers:
+            self.check_producer(producer, found)
+        sound(not found, f"unexpected records: {[*found.items()][:5]}")
+        for consumer in self.consumers:
+            wait(lambda: consumer.has_read(self.logs), PATIENCE_S,
+                 f"{consumer.name} reaches the end", 0.2, Loss)
+
+    # -- rounds
+
+    def write(self, producer: Producer) -> None:
+        while self.is_running:
+            producer.send([""] * producer.rng.choices((1, 5, 100), (80, 19, 1))[0])
+            time.sleep(producer.rng.uniform(0, 0.03))
+
+    def wait_answered(self) -> None:
+        for producer in self.producers:
+            wait(producer.is_answered, PATIENCE_S, f"{producer.name} has all answers", 0.1)
+
+    def refuse(self) -> None:
+        """Lets a batch of each producer fail, and perhaps its neighbours. The next round must
+        survive the gap in their sequence numbers."""
+        for producer in self.producers:
+            producer.may_fail = {*producer.send([""] * 9 + [LONG_KEY] + [""] * 9)}
+        self.wait_answered()
+
+    def send_without_leader(self) -> None:
+        """Clients connect to a member that has no leader. They must keep their records."""
+        first, *others = self.some(3)
+        for node in self.cluster.nodes:
+            node.kill()
+        self.counts["kills"] += 3
+        self.start([first])
+        wait(first.said_last, 20, "it has begun")
+        for producer in self.producers:
+            producer.send([""] * 9)
+        time.sleep(8)  # franz-go asks for metadata every 5 s
+        self.start(others)
+        self.wait_answered()
+
+    def round(self, seconds: float) -> None:
+        self.is_running = True
+        with concurrent.futures.ThreadPoolExecutor(len(self.producers)) as pool:
+            loads = [pool.submit(self.write, producer) for producer in self.producers]
+            try:
+                time.sleep(0.5)
+                self.happen(self.OPENINGS[self.rounds % len(self.OPENINGS)])
+                self.faults(seconds)
+            except BaseException:
+                self.t.end_children()  # a writer may be blocked
+                raise
+            finally:
+                self.is_running = False
+            for load in loads:
+                load.result()
+        self.wait_answered()
+
+    def run(self) -> None:
+        self.start(self.cluster.nodes)
+        self.cluster.ready()
+        self.t.run(*clients.java(), "org.apache.kafka.tools.TopicCommand", "--bootstrap-server",
+                   BROKERS, "--create", "--topic", TOPIC, "--partitions", PARTITIONS).ok()
+        self.producers = [Producer(self.t, *pair) for pair in self.programs.items()]
+        self.consumers = [Consumer(self.t, *pair) for pair in self.programs.items()]
+        while self.rounds < len(self.OPENINGS) or self.t.time_left() > 10:
+            self.refuse()
+            self.round(self.rng.uniform(2, 14))
+            self.check_round()
+            self.rounds += 1
+            if self.rounds == 1:
+                self.happen("send_without_leader")
+        for producer in self.producers:
+            producer.process.stdin.close()
+            equal(producer.process.wait(PATIENCE_S), 0, f"exit status of {producer.name}")
+        self.cluster.stop()
+        for node in self.cluster.nodes:
+            verify(self.t, node.dir)
+        print(f"{self.rounds} rounds, {self.events} events: {dict(self.totals)}")
+        check_said(self.cluster.nodes, "majority_lost")
+        check(not self.needless_failures, f"{len(self.needless_failures)} records have failed, "
+              f"although the timeouts outlast each fault: {self.needless_failures[:1]}")
+
+
+TESTS = {"three_clients": timed(lambda t: KafkaLoop(t).run(), short_s=110, share=12)}
