@@ -21,7 +21,7 @@ from processes import Failed, Group, free_ports
 MIB, GIB = 1 << 20, 1 << 30
 NODES = (1, 2, 3)
 READY_S = 60
-SECOND_PORT = 50  # above the first one
+SECOND_PORT, KAFKA_PORT = 50, 60  # above the first one
 BULK = ["--size", "16384", "--inflight", "64", "--warmup", "0"]
 
 
@@ -60,7 +60,7 @@ class Members:
     def __init__(self, directory: str, command: Callable[[int], list[str]]) -> None:
         self.directory, self.command, self.ids = directory, command, NODES
         self.group = Group(directory)
-        self.base = free_ports([i for k in NODES for i in (k, k + SECOND_PORT)])
+        self.base = free_ports([i for k in NODES for i in (k, k + SECOND_PORT, k + KAFKA_PORT)])
         self.nodes = {}  # id: Popen
         self.host = lambda i: "127.0.0.1"
         self.under = lambda i: []  # runs the command, as valgrind does

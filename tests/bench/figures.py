@@ -13,7 +13,8 @@ from processes import Failed
 MEASURED, AGAINST = "measured", "against"
 ATTEMPTS = 3
 Report = dict[str, Any]  # the JSON of a load generator
-Table = dict[str, dict[str, dict[str, Any]]]  # row: column: its unit, values and load
+Cells = dict[str, dict[str, Any]]  # column: its unit, values and load
+Table = dict[str, Cells]  # by row
 
 
 class Figure(NamedTuple):

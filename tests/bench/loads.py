@@ -7,6 +7,7 @@ import os
 import pathlib
 import tempfile
 import time
+from collections.abc import Callable
 
 import install
 from cluster import MIB, NODES, Members
@@ -162,14 +163,14 @@ LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
                  failover)}
 
 
-def run_all(s: System, results: Results) -> None:
+def run_all(s: System, results: Results, loads: dict[str, Callable[..., Figures]]) -> None:
     def run(name: str) -> Figures:
         s.begin()
-        yield from (figure._replace(column=s.title) for figure in LOADS[name](s))
+        yield from (figure._replace(column=s.title) for figure in loads[name](s))
 
     settle()
     try:
-        for name in s.o.loads:
+        for name in loads:
             if name in s.lacks:
                 say(f"{s.name} has no load {name}")
             elif not results.add(f"{s.name} {name}", functools.partial(run, name)):

@@ -55,12 +55,12 @@ class Group:
         self.directory = directory
         self.processes = []  # (name, Popen)
 
-    def start(self, name, command):
+    def start(self, name, command, stdin=subprocess.DEVNULL):
         base = os.path.join(self.directory, name)
         try:
             with open(base + ".out", "wb") as out, open(base + ".err", "wb") as err:
-                process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=out,
-                                           stderr=err, cwd=self.directory, start_new_session=True,
+                process = subprocess.Popen(command, stdin=stdin, stdout=out, stderr=err,
+                                           cwd=self.directory, start_new_session=True,
                                            preexec_fn=die_with_parent)
         except OSError as e:
             raise Failed(f"does not start: {command[0]}: {e.strerror}") from None

@@ -16,6 +16,7 @@ import count
 import distance
 import extras
 import install
+import kafka_port
 import libraries
 import loads
 import logs
@@ -26,10 +27,10 @@ from figures import Figures, Results
 from harness import Failure, Skip
 from machine import describe, file_system, say
 from processes import Failed
-from systems import SYSTEMS
+from systems import SYSTEMS, System
 from tables import render, write_pages
 
-GROUPS = {kind.name: kind for kind in SYSTEMS} | {
+GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: kafka_port.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count)
     for group in module.GROUPS}
@@ -43,6 +44,9 @@ def parse() -> argparse.Namespace:
     p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
                    metavar="LOAD,...",
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
+    p.add_argument("--rows", type=lambda text: text.split(","), default=list(kafka_port.ROWS),
+                   metavar="ROW,...",
+                   help=f"for the group {kafka_port.GROUP}, of {', '.join(kafka_port.ROWS)}")
     p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
     p.add_argument("--steal", type=float, default=10, metavar="PERCENT",
@@ -62,6 +66,8 @@ def parse() -> argparse.Namespace:
                 if name in loads.LOADS else f"there is no group {name}: --help lists them")
     for name in {*o.loads} - {*loads.LOADS}:
         p.error(f"there is no load {name}: --help lists them")
+    for name in {*o.rows} - {*kafka_port.ROWS}:
+        p.error(f"there is no row {name}: --help lists them")
     if not 0 < o.scale < math.inf or o.rounds < 1:
         p.error("--scale and --rounds must be numbers above 0")
     if o.write and (o.scale != 1 or o.bin):
@@ -84,9 +90,9 @@ def run_group(name: str, o: argparse.Namespace) -> Figures:
         yield from GROUPS[name](o)
 
 
-def run_system(name: str, o: argparse.Namespace, results: Results) -> None:
+def run_system(kind: type[System], o: argparse.Namespace, results: Results, chosen: dict) -> None:
     with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
-        loads.run_all(GROUPS[name](o), results)
+        loads.run_all(kind(o), results, chosen)
 
 
 def claim(out: pathlib.Path) -> None:
@@ -112,12 +118,17 @@ def main() -> int:
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
         install.prepare(o.groups, o.loads, o.bin)
+    if kafka_port.GROUP in o.groups:
+        kafka_port.prepare(o.rows)
     machine = describe(o.dir)
     results = Results(o.out / f"results-{o.scale:g}.json", machine,
                       o.steal if o.scale == 1 else 100)
     for name in o.groups * o.rounds:
         if GROUPS[name] in SYSTEMS:
-            run_system(name, o, results)
+            run_system(GROUPS[name], o, results, {load: loads.LOADS[load] for load in o.loads})
+        elif name == kafka_port.GROUP:
+            for kind in GROUPS[name]:
+                run_system(kind, o, results, {row: kafka_port.ROWS[row].measure for row in o.rows})
         else:
             results.add(name, functools.partial(run_group, name, o))
     parts = {"machine": machine, **render(results.tables)}

@@ -122,8 +122,11 @@ class Peer(System):
     def new_members(self, directory: str) -> Members:
         return Members(directory, self.server)
 
+    def endpoints(self) -> str:
+        return self.members.endpoints
+
     def command(self, *args: object) -> list[str]:
-        return [install.go_program("load"), self.kind, "-e", self.members.endpoints,
+        return [install.go_program("load"), self.kind, "-e", self.endpoints(),
                 "--log", f"bench{self.n_loads}", *map(str, args)]
 
     def first_log(self) -> str:
@@ -164,7 +167,7 @@ class Kafka(Peer):
     more: tuple[str, ...] = ()
     lacks = ("keyed-view",)
     producer = ("kafka", "produce-with-few-polls")
-    warmup_s, tool_warmup_s = 8, 10
+    warmup_s, tool_warmup_s, first_warmup_s = 8, 10, 50
 
     @staticmethod
     def java(*args: object) -> list[str]:
@@ -191,7 +194,7 @@ class Kafka(Peer):
         """Keeps the brokers, whose code Java has compiled. A new name deletes the old topics."""
         if not self.members:
             super().begin()
-            self.run(50 * self.o.scale)
+            self.run(self.first_warmup_s * self.o.scale)
             self.run(10 * self.o.scale, "--inflight", 256)
         self.n_loads += 1
         self.leader()

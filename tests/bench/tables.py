@@ -5,15 +5,17 @@ import re
 import textwrap
 from statistics import median
 
-from figures import AGAINST, MEASURED, Table, replace_files
+import kafka_port
+from figures import AGAINST, MEASURED, Cells, Table, replace_files
 from loads import HEADLINES
 from machine import say
 from processes import Failed
-from systems import SYSTEMS, DefaultLog
+from systems import SYSTEMS, DefaultLog, Replog
 
 NOISE = 0.1  # a smaller difference is in parentheses
 SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
-COLUMNS = [kind.title for kind in SYSTEMS] + [MEASURED, AGAINST]
+COLUMNS = [kind.title for kind in SYSTEMS] + [
+    MEASURED, AGAINST, *(f"against {peer}" for peer in kafka_port.PEERS)]
 VERSIONS = re.compile(r"(?<=replog )[\d.]+(?: or [\d.]+)*")
 Texts = dict[str, dict[str, str]]  # row: column: the text of a cell that is not empty
 PART = re.compile(r"<!-- figures: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
@@ -32,6 +34,21 @@ def difference(values: list[float], bases: list[float], unit: str = "") -> str:
     return text
 
 
+def against_goals(cells: Cells, goals: tuple[kafka_port.Goal, ...]) -> dict[str, str]:
+    """Returns the ratios of replog to each peer, and whether it meets the goals of the row."""
+    if not (ours := cells.get(Replog.title)):
+        return {}
+    texts, figures = {}, {"": median(ours["values"])}
+    for peer in kafka_port.PEERS:
+        if base := cells.get(peer):
+            figures[peer] = figures[""] / median(base["values"])
+            text = f"{number(figures[peer])} times"
+            is_noise = difference(ours["values"], base["values"], base["unit"]).startswith("(")
+            texts[f"against {peer}"] = f"({text})" if is_noise else text
+    verdicts = [goal.verdict(figures.get(goal.peer), ours["unit"]) for goal in goals]
+    return texts | {"goal": "; ".join(verdicts) or "none"}
+
+
 def texts_of(table: Table) -> Texts:
     texts = {row: {column: number(median(cell["values"])) + cell["unit"]
                    for column, cell in cells.items()} for row, cells in table.items() if cells}
@@ -39,6 +56,8 @@ def texts_of(table: Table) -> Texts:
         if {MEASURED, AGAINST} <= set(cells):
             texts[row]["difference"] = difference(cells[MEASURED]["values"],
                                                   cells[AGAINST]["values"], cells[AGAINST]["unit"])
+        if cells and row in kafka_port.GOALS:
+            texts[row] |= against_goals(cells, kafka_port.GOALS[row])
     return texts
 
 

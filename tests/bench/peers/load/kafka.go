@@ -6,6 +6,7 @@ import (
 	"math/rand"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,9 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-var linger = flag.Duration("linger", 0, "Kafka: how long a producer waits for more records")
+var (
+	linger      = flag.Duration("linger", 0, "Kafka: how long a producer waits for more records")
+	nPartitions = flag.Int("partitions", 1, "Kafka: partitions of each topic")
+	isCrowd     = flag.Bool("crowd", false, "Kafka: each topic has a client that writes and reads it")
+)
 
-// A log is a topic with one partition, and workers are a share group.
+// A log is a topic, and workers are a share group.
 type kafka struct {
 	client *kgo.Client
 	admin  *kadm.Client
@@ -41,9 +46,11 @@ func newKafka() system {
 			return errors.Join(errors.New("old topics are left"), err)
 		}
 		for _, topic := range logs {
-			if len(topics[topic].Partitions[0].ISR) != len(servers) {
-				_, err = k.admin.CreateTopics(ctx, 1, int16(len(servers)), nil, logs...)
-				return errors.Join(errors.New("a topic lacks replicas"), err)
+			for i := range int32(*nPartitions) {
+				if len(topics[topic].Partitions[i].ISR) != len(servers) {
+					_, err = k.admin.CreateTopics(ctx, int32(*nPartitions), int16(len(servers)), nil, logs...)
+					return errors.Join(errors.New("a topic lacks replicas"), err)
+				}
 			}
 		}
 		return nil
@@ -86,15 +93,43 @@ func (kafka) writer() func(int, [][]byte) error {
 	}
 }
 
+func poll(client *kgo.Client, take func([]byte)) {
+	for {
+		fetches := client.PollFetches(ctx)
+		check(fetches.Err())
+		fetches.EachRecord(func(record *kgo.Record) { take(record.Value) })
+	}
+}
+
 func (kafka) follow(take func([]byte)) {
-	client := dialKafka(kgo.ConsumeTopics(logs[0]))
-	go func() {
-		for {
-			fetches := client.PollFetches(ctx)
-			check(fetches.Err())
-			fetches.EachRecord(func(record *kgo.Record) { take(record.Value) })
+	go poll(dialKafka(kgo.ConsumeTopics(logs[0])), take)
+}
+
+// Lets each client write to all partitions of its topic about every 2 s, and read the records.
+func (k kafka) crowd() {
+	var sent, received atomic.Int64
+	clients, before := make([]*kgo.Client, *nLogs), k.held()
+	round := func(i int) {
+		var records []*kgo.Record
+		for partition, value := range values(*nPartitions) {
+			records = append(records,
+				&kgo.Record{Topic: logs[i], Partition: int32(partition), Key: value[:8], Value: value})
 		}
-	}()
+		check(clients[i].ProduceSync(ctx, records...).FirstErr())
+		sent.Add(int64(len(records)))
+	}
+	parallel(*nLogs, connecting, func(i int) {
+		clients[i] = dialKafka(kgo.ConsumeTopics(logs[i]), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerBatchCompression(kgo.NoCompression()))
+		round(i)
+		go poll(clients[i], func([]byte) { received.Add(1) })
+	})
+	closedLoad(*nLogs, func(i int) {
+		time.Sleep(time.Duration(rand.Int63n(int64(4 * time.Second))))
+		round(i)
+	})
+	waitFor(&received, sent.Load())
+	result["answered"], result["held"] = sent.Load(), k.held()-before
 }
 
 func (k kafka) worker() func() {

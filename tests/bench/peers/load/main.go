@@ -273,6 +273,8 @@ func main() {
 		read(s)
 	case *isWatch:
 		watch(s)
+	case *isCrowd:
+		s.(kafka).crowd()
 	case *nWorkers > 0:
 		work(s)
 	default:
