@@ -24,6 +24,7 @@ static const char usage[] =
     "  work        runs a command for each job of a shared consumer\n"
     "  timer       lists and cancels records for later, and shows when keys expire\n"
     "  log         creates, changes, lists, copies and deletes named logs\n"
+    "  group       shows the groups of Kafka's clients, and their lag\n"
     "  session     sessions with a name, for processes that replace each other\n"
     "  checkpoint  makes every member flush its store\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
@@ -93,6 +94,7 @@ static const struct command commands[] = {
     {"work", cmd_work, help_work, ONE_LOG},
     {"timer", cmd_timer, help_timer, ONE_LOG},
     {"log", cmd_log, help_log, WHOLE_CLUSTER},
+    {"group", cmd_group, help_group, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
     {"truncate", cmd_truncate, help_truncate, ONE_LOG},

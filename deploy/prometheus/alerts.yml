@@ -232,6 +232,17 @@ groups:
           summary: "Records for later, or expiries of keys, are more than 5 seconds late."
           runbook: docs/operate/runbooks.md#timers-are-late
 
+      - alert: ReplogKafkaGroupStands
+        expr: >-
+          max by (cluster, group_id, group) (replog_kafka_group_lag_records > 0
+            and changes(replog_kafka_group_position[5m]) == 0
+            and on (cluster, instance) replog_role{role="leader"} == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A group of Kafka's clients has records to read, and commits no progress."
+          runbook: docs/operate/runbooks.md#a-kafka-group-stands
+
       - alert: ReplogArchiveFails
         expr: replog_archive_condition{condition=~"failing|suspended"} == 1
         for: 5m

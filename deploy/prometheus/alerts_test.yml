@@ -700,6 +700,33 @@ tests:
               summary: Records for later, or expiries of keys, are more than 5 seconds late.
               runbook: docs/operate/runbooks.md#timers-are-late
 
+  - name: a group stands; one that moves, or has no lag, does not count
+    interval: 1m
+    input_series:
+      - series: replog_role{cluster="a",instance="a1",role="leader"}
+        values: 1x30
+      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="1"}
+        values: 7x30
+      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="1"}
+        values: 50x30
+      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="3"}
+        values: 7x30
+      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="3"}
+        values: 50+1x30
+      - series: replog_kafka_group_lag_records{cluster="a",instance="a1",group_id="5"}
+        values: 0x30
+      - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="5"}
+        values: 50x30
+    alert_rule_test:
+      - {alertname: ReplogKafkaGroupStands, eval_time: 9m, exp_alerts: []}
+      - alertname: ReplogKafkaGroupStands
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, group_id: "1", severity: warning}
+            exp_annotations:
+              summary: A group of Kafka's clients has records to read, and commits no progress.
+              runbook: docs/operate/runbooks.md#a-kafka-group-stands
+
   - name: the archive fails, lags or is damaged; a short outage does not count
     interval: 1m
     input_series:

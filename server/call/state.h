@@ -20,6 +20,7 @@ struct forwards;
 struct reads;
 struct scans;
 struct http;
+struct group_board;
 struct kafka_port;
 struct status_cache;
 
@@ -50,7 +51,8 @@ struct server {
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
-    struct kafka_port *_Atomic kafka; /* NULL: the option kafka_listen is not set */
+    struct kafka_port *_Atomic kafka;        /* NULL: the option kafka_listen is not set */
+    struct group_board *_Atomic group_board; /* likewise (status/group_figures.h) */
     struct reads *reads;
     struct scans *scans;
     size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */

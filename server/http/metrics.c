@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/json.h"
 #include "replica/archive_link.h"
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"
@@ -9,6 +10,7 @@
 #include "server/http/http.h"
 #include "server/kafka/port.h"
 #include "server/methods/services.h"
+#include "server/status/group_figures.h"
 
 static void head(struct buffer *out, const char *name, const char *type, const char *help) {
     buffer_printf(out, "# HELP replog_%s %s\n# TYPE replog_%s %s\n", name, help, name, type);
@@ -407,10 +409,44 @@ static void put_archive(struct buffer *out, struct server *s, bool leads) {
           f->local_bytes);
 }
 
+/* A name of a group may have any bytes, and a label must be UTF-8. */
+static void put_group_name(struct buffer *out, const char *name) {
+    buffer_printf(out, ",group=\"");
+    for (size_t left = strlen(name), n; left > 0; left -= n, name += n) {
+        n = (uint8_t)*name < ' ' ? 0 : json_char_bytes(name, left);
+        if (*name == '"' || *name == '\\') buffer_u8(out, '\\');
+        buffer_append(out, n ? name : "?", n ? n : 1);
+        n = n ? n : 1;
+    }
+    buffer_u8(out, '"');
+}
+
+static void put_groups(struct buffer *out, struct server *s) {
+    static const char *const families[][2] = {
+        {"kafka_group_members", "Members of one of the groups with most lag."},
+        {"kafka_group_lag_records", "Records after its committed offsets."},
+        {"kafka_group_position", "The sum of these offsets."}};
+    struct group_figures f;
+    group_board_read(s->group_board, &f);
+    gauge(out, "kafka_groups", "Groups of Kafka's clients.", f.n_groups);
+    gauge(out, "kafka_groups_members", "Their members.", f.members);
+    gauge(out, "kafka_groups_lag_records", "Records after their committed offsets.", f.lag);
+    for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
+        head(out, families[i][0], "gauge", families[i][1]);
+        for (const struct group_figure *g = f.groups; g < f.groups + f.n; g++) {
+            const uint64_t values[] = {g->members, g->lag, g->position % COUNTER_WRAP};
+            buffer_printf(out, "replog_%s{group_id=\"%" PRIu64 "\"", families[i][0], g->id);
+            if (s->options.http_log_names) put_group_name(out, g->name);
+            buffer_printf(out, "} %" PRIu64 "\n", values[i]);
+        }
+    }
+}
+
 static void put_kafka(struct buffer *out, struct server *s) {
     const struct kafka_figures f = kafka_figures(s);
     uint64_t n;
     if (!s->options.kafka_listen[0]) return;
+    put_groups(out, s);
     gauge(out, "kafka_connections", "Open connections of Kafka's clients.", f.connections);
     counter(out, "kafka_connections_dropped_total",
             "Those that were closed for a limit or an invalid request.", f.dropped);

@@ -30,7 +30,7 @@ static bool plan_topic(struct request *r, struct plan *plan, const struct kafka_
             return false;
     }
     plan->record = settings_record(&s);
-    return plan_create(r, r->state, plan, 0, (size_t)n);
+    return settings_check(r, plan, &s) && plan_create(r, r->state, plan, 0, (size_t)n);
 }
 
 static enum step finish_topics(struct request *r) {

@@ -15,7 +15,15 @@ static const struct api apis[] = {
     API("Fetch", 1, 11, API_READS_STORE, fetch),
     API("ListOffsets", 2, 5, API_READS_STORE, list_offsets),
     API("Metadata", 3, 8, 0, metadata),
+    API("OffsetCommit", 8, 7, 0, offset_commit),
+    API("OffsetFetch", 9, 5, 0, offset_fetch),
     API("FindCoordinator", 10, 2, 0, find_coordinator),
+    API("JoinGroup", 11, 5, 0, join_group),
+    API("Heartbeat", 12, 3, 0, heartbeat),
+    API("LeaveGroup", 13, 3, 0, leave_group),
+    API("SyncGroup", 14, 3, 0, sync_group),
+    API("DescribeGroups", 15, 4, 0, describe_groups),
+    API("ListGroups", 16, 2, 0, list_groups),
     API("SaslHandshake", 17, 1, API_PUBLIC, sasl_handshake),
     API("ApiVersions", 18, 2, API_PUBLIC, api_versions),
     API("CreateTopics", 19, 4, 0, create_topics),
@@ -26,8 +34,10 @@ static const struct api apis[] = {
     API("AlterConfigs", 33, 1, 0, alter_configs),
     API("SaslAuthenticate", 36, 1, API_PUBLIC, sasl_authenticate),
     API("CreatePartitions", 37, 1, 0, create_partitions),
+    API("DeleteGroups", 42, 1, 0, delete_groups),
     {"IncrementalAlterConfigs", 44, 0, 0, &kafka_edit_configs_request_type,
      &kafka_alter_configs_reply_type, edit_configs_begin},
+    API("OffsetDelete", 47, 0, 0, offset_delete),
 };
 enum { N_APIS = sizeof apis / sizeof apis[0] };
 _Static_assert(+N_APIS <= +PORT_MAX_APIS, "raise PORT_MAX_APIS");

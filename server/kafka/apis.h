@@ -17,6 +17,9 @@ step_fn fetch_begin;
 step_fn list_offsets_begin, delete_records_begin;
 step_fn create_topics_begin, create_partitions_begin, delete_topics_begin;
 step_fn describe_configs_begin, alter_configs_begin, edit_configs_begin;
+step_fn join_group_begin, sync_group_begin, heartbeat_begin, leave_group_begin;
+step_fn offset_commit_begin, offset_fetch_begin, offset_delete_begin;
+step_fn describe_groups_begin, list_groups_begin, delete_groups_begin;
 
 /* Takes the frame that follows SaslHandshake 0. Returns false if its token is wrong. */
 bool sasl_take_bare(struct connection *c, struct slice frame);

@@ -82,6 +82,7 @@ static void plan_edits(struct request *r, struct plan *plan,
     struct settings s = x->replaces_all ? settings_default() : settings_of(log);
     for (size_t i = 0; i < in->edits.n; i++)
         if (!settings_edit(r, plan, &s, &in->edits.items[i])) return;
+    if (!settings_check(r, plan, &s)) return;
     plan->record = settings_record(&s);
     if (!(plan->record.flags & LOG_NO_KV) != (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)) {
         (void)plan_refuse(

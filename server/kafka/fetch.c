@@ -118,7 +118,7 @@ static void read_partition(struct request *r, struct partition *p, struct fetche
     while (result == READ_OK && !f->is_full) {
         uint64_t seq = reader.seq;
         result = reader_next(&reader, &block);
-        if (result == READ_OK && block.offset > f->offset) {
+        if (result == READ_OK && block.offset > max_u64(f->offset, reader.kept_end)) {
             request_log_refusal(r, p->log, "the store lacks records before its next block");
             p->error = KAFKA_STORAGE_ERROR;
             break;

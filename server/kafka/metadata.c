@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "server/kafka/apis.h"
+#include "server/kafka/coordinator.h"
 #include "server/kafka/partitions.h"
 #include "server/kafka/request.h"
 #include "server/kafka/settings.h"
@@ -189,8 +190,11 @@ enum step find_coordinator_begin(struct request *r) {
     const struct kafka_find_coordinator_request *in = r->in;
     struct kafka_find_coordinator_reply *out = r->out;
     out->id = out->port = -1;
-    if (in->key_type == GROUP_KEY)
-        return partitions_index(r, (struct partitions){0}, 0, name_coordinator);
+    if (in->key_type == GROUP_KEY) {
+        out->error = coordinator_permit(r, in->key);
+        return out->error ? STEP_DONE
+                          : partitions_index(r, (struct partitions){0}, 0, name_coordinator);
+    }
     out->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     out->message = slice_of_text(KAFKA_NO_TRANSACTIONS);
     request_log_refusal(r, NULL, KAFKA_NO_TRANSACTIONS);

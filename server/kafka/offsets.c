@@ -12,6 +12,7 @@ struct search {
     struct archive_wait archive;
     size_t next;        /* the partition whose turn it is */
     uint64_t seq;       /* at which its search continues; 0: it has not begun */
+    uint64_t offset;    /* likewise, in a compacted partition */
     struct plans plans; /* for DeleteRecords, one for each partition */
 };
 
@@ -29,7 +30,7 @@ static enum step after(struct request *r, enum read_result result) {
     }
     if (goes_on) x->list.items[x->next].error = KAFKA_TIMED_OUT;
     x->next++;
-    x->seq = 0;
+    x->seq = x->offset = 0;
     return STEP_AGAIN;
 }
 
@@ -68,11 +69,14 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     struct source_block block;
     size_t until_bytes = r->c->work_bytes + STEP_BYTES;
     enum read_result result = reader_open(&reader, r, p, &x->archive);
-    reader.seq = x->seq;
-    if (result == READ_OK && (!x->seq || read_source_lacks(&reader.source, x->seq)))
+    reader.seq = p->compacts ? 0 : x->seq;
+    if (result == READ_OK && p->compacts)
+        result = reader_seek(&reader, max_u64(x->offset, p->start_offset));
+    else if (result == READ_OK && (!x->seq || read_source_lacks(&reader.source, x->seq)))
         result = reader_seek_time(&reader, (uint64_t)in->time_ms);
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
         if (find_time(p, &block)) break;
+        x->offset = block.offset + block_data_count(&block.header);
         if (r->c->work_bytes >= until_bytes) result = READ_AGAIN;
     }
     x->seq = reader.seq;

@@ -93,7 +93,7 @@ static void look_up(const struct indexing *x, struct partition *p, const struct 
     p->end_offset = s->end.records;
     p->end_seq = s->last_seq + 1;
     p->is_held = (x->flags & INDEX_HOLDERS) && consumer_table_limit(log->consumers) != UINT64_MAX;
-    p->compacts = s->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+    p->compacts = log_state_compacts(s);
     /* The store cannot have later records yet, so the watch misses none. */
     if (x->flags & INDEX_WATCHES) watches_add(&p->watch, x->r->c, s->id);
 }
@@ -102,6 +102,7 @@ static void indexed(struct replica_request *request, const struct replica_reply 
     struct indexing *x = (struct indexing *)(void *)request;
     struct request *r = x->r;
     replica_reply_copy_error(reply, &r->refusal);
+    if (reply->status == REPLOG_OK) r->index_term = reply->read_index.term;
     if (reply->status == REPLOG_OK && (x->flags & INDEX_TOPICS)) {
         r->topics = topics_copy(r->c->port, reply->read_index.logs, reply->read_index.logs_version);
         if (!r->topics) (void)error_no_memory(&r->refusal, "the list of topics");

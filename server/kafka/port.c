@@ -6,6 +6,8 @@
 #include "base/error.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/connection.h"
+#include "server/kafka/coordinator.h"
+#include "server/kafka/group_store.h"
 #include "server/kafka/request.h"
 #include "server/kafka/topics.h"
 #include "server/kafka/watches.h"
@@ -93,6 +95,8 @@ void kafka_tick(struct server *s) {
         held_bytes -= min_u64(freed_bytes, held_bytes);
     }
     mutex_unlock(&port->lock);
+    coordinator_tick(port->coordinator, now_ms);
+    group_meter_tick(port->meter, now_ms);
 }
 
 void kafka_log_changed(struct server *s, uint64_t id) {
@@ -106,6 +110,13 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
     struct kafka_port *port = calloc(1, sizeof *port);
     if (!port) return error_no_memory(err, "the Kafka port");
     port->s = s;
+    port->coordinator = coordinator_new(port);
+    port->meter = port->coordinator ? group_meter_new(port) : NULL;
+    if (!port->meter) {
+        coordinator_free(port->coordinator);
+        free(port);
+        return error_no_memory(err, "the Kafka port");
+    }
     port->transport = transport;
     gate_init(&port->frames, FRAMES_BYTES);
     gate_init(&port->lookups, LOOKUPS);
@@ -162,6 +173,8 @@ void kafka_free(struct server *s) {
         next = TAILQ_NEXT(c, of_port);
         connection_free(c);
     }
+    coordinator_free(port->coordinator);
+    group_meter_free(port->meter);
     topics_release(port->topics);
     cond_destroy(&port->is_empty);
     free(port);

@@ -180,7 +180,7 @@ static struct batch *decode(struct request *r, struct partition *p) {
     b->request.done = appended;
     b->r = r;
     b->p = p;
-    b->core = (struct core_batch){log->id, intake.numbers};
+    b->core = (struct core_batch){.log_id = log->id, .numbers = intake.numbers};
     b->block = intake.block;
     b->n_records = intake.n_records;
     b->flags = intake.flags;

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "server/kafka/request.h"
+#include "state/compaction.h"
 #include "state/time_leads.h"
 
 enum { OPEN_BYTES = 16 << 10 }; /* the work of a look at the store */
@@ -52,7 +53,8 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
                              struct archive_wait *wait) {
     replog_error err;
     if (!wait->c) *wait = (struct archive_wait){{.wake = wake}, r->c};
-    *reader = (struct reader){r, p, {.replica = r->s->replica, .waiter = &wait->waiter}, 0};
+    *reader = (struct reader){
+        .r = r, .p = p, .source = {.replica = r->s->replica, .waiter = &wait->waiter}};
     memcpy(reader->source.log.name, p->log, strlen(p->log) + 1);
     r->c->work_bytes += OPEN_BYTES;
     const struct store *store = replica_store(r->s->replica);
@@ -70,6 +72,27 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
     return READ_OK;
 }
 
+static enum read_result open_kept(struct reader *reader, uint64_t offset) {
+    replog_error err;
+    reader->kept_end = reader->source.log.dropped.records;
+    replog_status status = replica_find_store(reader->source.replica, &reader->store, &err);
+    if (status == REPLOG_OK)
+        status = compaction_open(reader->store, reader->p->log_id, offset, reader->kept_end,
+                                 &reader->kept, &err);
+    return result_of(reader, status, &err);
+}
+
+static void close_kept(struct reader *reader) {
+    if (reader->kept) reader->store->ops->scan_close(reader->kept);
+    reader->kept = NULL;
+}
+
+void reader_close(struct reader *reader) {
+    close_kept(reader);
+    buffer_free(&reader->block);
+    read_source_close(&reader->source);
+}
+
 enum read_result reader_seek(struct reader *reader, uint64_t offset) {
     replog_error err;
     if (offset < reader->p->start_offset) {
@@ -77,6 +100,8 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
         return READ_FAILED;
     }
     if (offset >= reader->source.log.end.records) return READ_ENDS;
+    if (reader->p->compacts && offset < reader->source.log.dropped.records)
+        return open_kept(reader, offset);
     reader->seq = find_place(reader->r->c->port, reader->p->log_id, offset);
     if (reader->seq && !read_source_lacks(&reader->source, reader->seq)) return READ_OK;
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
@@ -99,8 +124,34 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms) {
     return result_of(reader, status, &err);
 }
 
+/* Returns READ_ENDS after the last one. */
+static enum read_result next_kept(struct reader *reader, struct source_block *block) {
+    struct kept_record record;
+    replog_error err;
+    replog_status status =
+        compaction_next(reader->store, reader->kept, &record, &(uint64_t){0}, &err);
+    if (status == REPLOG_NOT_FOUND) return READ_ENDS;
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, &err);
+    if (status != REPLOG_OK) return result_of(reader, status, &err);
+    buffer_clear(&reader->block);
+    (void)buffer_extend(&reader->block, BLOCK_HEADER_BYTES);
+    buffer_append(&reader->block, record.bytes.data, record.bytes.size_bytes);
+    if (reader->block.failed) return result_of(reader, error_no_memory(&err, "a record"), &err);
+    *block = (struct source_block){.header = {.n_records = 1, .timestamp_us = record.time_us},
+                                   .bytes = reader->block.data,
+                                   .offset = record.offset};
+    reader->r->c->work_bytes += reader->block.size_bytes;
+    return READ_OK;
+}
+
 enum read_result reader_next(struct reader *reader, struct source_block *block) {
     replog_error err;
+    if (reader->kept) {
+        enum read_result result = next_kept(reader, block);
+        if (result != READ_ENDS) return result;
+        close_kept(reader);
+        if ((result = reader_seek(reader, reader->kept_end)) != READ_OK) return result;
+    }
     do {
         replog_status status =
             read_source_next(&reader->source, reader->seq, UINT64_MAX, block, &err);

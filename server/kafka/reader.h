@@ -27,6 +27,11 @@ struct reader {
     struct partition *p;
     struct read_source source;
     uint64_t seq; /* the next block ends here, or later */
+    /* Of a compacted partition. Each kept record is returned as a block without a seq. */
+    struct store *store;
+    struct store_scan *kept; /* NULL: the reader is among the real blocks */
+    uint64_t kept_end;       /* up to this offset, there may be gaps */
+    struct buffer block;
 };
 /* Opens a partition after its read index, and raises its start and end to those in the store.
  * Close the reader after any result. */
@@ -38,9 +43,7 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset);
 enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms);
 /* Returns the next block, whose bytes are valid until the next call. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
-static inline void reader_close(struct reader *reader) {
-    read_source_close(&reader->source);
-}
+void reader_close(struct reader *reader);
 
 /* Notes a seq from which the next record of a log has that offset, for a later reader_seek. */
 void reader_note_place(struct kafka_port *port, uint64_t log_id, uint64_t offset, uint64_t seq);

@@ -91,6 +91,12 @@ struct slice request_text(struct request *r, const char *format, ...) {
     return (struct slice){copy, n};
 }
 
+struct slice request_copy(struct request *r, struct slice bytes) {
+    uint8_t *copy = bytes.data ? kafka_allocate(&r->arena, bytes.size_bytes, 1) : NULL;
+    if (!copy) return (struct slice){0};
+    return (struct slice){memcpy(copy, bytes.data, bytes.size_bytes), bytes.size_bytes};
+}
+
 void request_log_refusal(const struct request *r, const char *log, const char *text) {
     log_problem(&r->s->log, LOG_WARN, "kafka_request_refused",
                 log_object(log_client("address", r->c->peer)), log_text("request", r->api->name),

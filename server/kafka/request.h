@@ -43,6 +43,8 @@ static inline enum step request_continue(struct request *r, step_fn *next) {
 /* Returns a text of up to 511 bytes in the arena, which is followed by a NUL. */
 struct slice request_text(struct request *r, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
+/* Returns a copy in the arena. Null stays null. */
+struct slice request_copy(struct request *r, struct slice bytes);
 /* Logs why a request or a part of it is refused. Many replies have no room for a reason. */
 void request_log_refusal(const struct request *r, const char *log, const char *text);
 

@@ -9,6 +9,7 @@
 #define DAY_MS INT64_C(86400000)
 #define NEVER  "9223372036854775807"
 
+enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* that compaction leaves alone */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
 
 static const struct {
@@ -23,10 +24,12 @@ static const struct {
                            TOPIC_SETTINGS},
     [SETTING_MAX_BYTES] = {"max.message.bytes", "message.max.bytes", REPLOG_MAX_BATCH_BYTES, 0,
                            TOPIC_MAX_BATCH_BYTES},
-    [SETTING_TOMBSTONE_MS] = {"delete.retention.ms", "log.cleaner.delete.retention.ms", DAY_MS, 0,
-                              TOPIC_TOMBSTONE_MS},
+    [SETTING_TOMBSTONE_MS] = {"delete.retention.ms", "log.cleaner.delete.retention.ms",
+                              TOPIC_USUAL_TOMBSTONE_MS, 0, TOPIC_TOMBSTONE_MS},
     [SETTING_MIN_LAG_MS] = {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", 0, 0,
-                            TOPIC_MIN_LAG_MS}};
+                            TOPIC_MIN_LAG_MS},
+    [SETTING_MAX_LAG_MS] = {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", INT64_MAX,
+                            1, TOPIC_MAX_LAG_MS}};
 static const char *const policies[] = {"", "delete", "compact", "compact,delete"};
 static const char *const time_types[] = {"CreateTime", "LogAppendTime"};
 
@@ -55,7 +58,6 @@ static const struct {
               {"unclean.leader.election.enable", NULL},
               {"local.retention.bytes", "-2"},
               {"local.retention.ms", "-2"},
-              {"max.compaction.lag.ms", NEVER},
               {"message.timestamp.after.max.ms", NEVER},
               {"message.timestamp.before.max.ms", NEVER},
               {"message.timestamp.difference.max.ms", NEVER},
@@ -82,8 +84,9 @@ struct settings settings_of(const struct topic_log *log) {
     struct settings s = settings_default();
     s.changed = 0;
     s.values[SETTING_POLICY] = (int64_t)log->topic[TOPIC_POLICY] + 1;
-    s.values[SETTING_RETAIN_MS] = from_limit(log->retain_ms);
-    s.values[SETTING_RETAIN_BYTES] = from_limit(log->retain_bytes);
+    bool deletes = s.values[SETTING_POLICY] & DELETES;
+    s.values[SETTING_RETAIN_MS] = from_limit(deletes ? log->retain_ms : 0);
+    s.values[SETTING_RETAIN_BYTES] = from_limit(deletes ? log->retain_bytes : 0);
     s.values[SETTING_TIME_TYPE] = log->topic[TOPIC_APPEND_TIME] != 0;
     for (size_t i = 0; i < SETTINGS; i++)
         if (rows[i].stored != TOPIC_SETTINGS && log->topic[rows[i].stored])
@@ -91,7 +94,8 @@ struct settings settings_of(const struct topic_log *log) {
     return s;
 }
 
-/* As in Kafka, the retention does not apply to a topic that is only compacted. */
+/* As in Kafka, retention.* does not apply to a topic that is only compacted. The retention of its
+ * logs decides when compaction begins. */
 struct log_record settings_record(const struct settings *s) {
     _Static_assert(TOPIC_COMPACTS + 1 == COMPACTS && TOPIC_DOES_BOTH + 1 == (COMPACTS | DELETES),
                    "a policy is its set minus 1");
@@ -102,6 +106,11 @@ struct log_record settings_record(const struct settings *s) {
                         (s->changed & 1u << SETTING_RETAIN_BYTES ? LOG_SETS_BYTES : 0u);
         record.retain_ms = to_limit(v[SETTING_RETAIN_MS]);
         record.retain_bytes = to_limit(v[SETTING_RETAIN_BYTES]);
+    } else if (s->changed & (1u << SETTING_MIN_LAG_MS | 1u << SETTING_MAX_LAG_MS)) {
+        record.flags |= LOG_SETS_MS | LOG_SETS_BYTES;
+        record.retain_ms = max_u64(min_u64(HISTORY_MS, (uint64_t)v[SETTING_MAX_LAG_MS]),
+                                   (uint64_t)v[SETTING_MIN_LAG_MS]);
+        record.retain_bytes = v[SETTING_MIN_LAG_MS] ? 0 : HISTORY_BYTES;
     }
     if (s->changed & 1u << SETTING_POLICY)
         log_record_set_topic(&record, TOPIC_POLICY, (uint64_t)v[SETTING_POLICY] - 1);
@@ -189,6 +198,18 @@ static bool edit_copies(struct request *r, struct plan *plan, struct word value)
                        "min.insync.replicas is \"%s\", and every write waits for a majority: use 1 "
                        "to %" PRId64,
                        value.text, n_voters / 2 + 1);
+}
+
+bool settings_check(struct request *r, struct plan *plan, const struct settings *s) {
+    const int64_t *v = s->values;
+    if (v[SETTING_MAX_LAG_MS] < v[SETTING_MIN_LAG_MS])
+        return plan_refuse(r, plan, KAFKA_INVALID_CONFIG,
+                           "max.compaction.lag.ms is below min.compaction.lag.ms");
+    if (v[SETTING_POLICY] == (COMPACTS | DELETES) && v[SETTING_MAX_LAG_MS] != INT64_MAX)
+        return plan_refuse(r, plan, KAFKA_INVALID_CONFIG,
+                           "a topic with both policies is not compacted: use cleanup.policy="
+                           "compact, or remove max.compaction.lag.ms");
+    return true;
 }
 
 bool settings_edit(struct request *r, struct plan *plan, struct settings *s,

@@ -13,6 +13,7 @@ enum setting {
     SETTING_MAX_BYTES,
     SETTING_TOMBSTONE_MS,
     SETTING_MIN_LAG_MS,
+    SETTING_MAX_LAG_MS,
     SETTINGS
 };
 struct settings {
@@ -30,6 +31,9 @@ enum edit { EDIT_SET, EDIT_RESET, EDIT_ADD, EDIT_REMOVE }; /* as in IncrementalA
 /* Changes a setting. Returns false if it has refused the plan. */
 bool settings_edit(struct request *r, struct plan *plan, struct settings *s,
                    const struct kafka_edit *edit);
+
+/* Checks the settings together, after their changes. Returns false if it has refused the plan. */
+bool settings_check(struct request *r, struct plan *plan, const struct settings *s);
 
 /* Returns the name of a setting for a topic, or for a broker. */
 const char *settings_name(enum setting setting, bool is_of_broker);

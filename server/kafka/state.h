@@ -22,10 +22,13 @@ enum {
 };
 
 struct connection;
+struct coordinator;
+struct group_meter;
 struct indexing;
 struct planning;
 struct request;
 struct topics;
+struct visit;
 
 /* The result of one bounded piece of work for a request. */
 enum step {
@@ -71,6 +74,8 @@ struct request {
     bool has_no_reply;
     struct indexing *indexing; /* partitions.c */
     struct planning *planning; /* plans.c */
+    struct visit *visit;       /* coordinator.c */
+    uint64_t index_term;       /* of this member at its last read index */
     struct topics *topics;     /* as of its last read index; may be NULL */
     replog_error refusal;      /* of its last question to the replica, by a callback */
 };
@@ -151,6 +156,8 @@ struct kafka_port {
     struct server *s;
     const struct transport *transport;
     struct listener *listener;
+    struct coordinator *coordinator;
+    struct group_meter *meter;
     _Atomic uint64_t max_connections;
     atomic_bool is_draining, is_stopped;
 

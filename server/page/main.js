@@ -3,6 +3,7 @@ import { addSample, showCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import { showEvents } from "./events.js";
 import { showHealth, showNoAnswer } from "./health.js";
+import { showGroups } from "./groups.js";
 import { showJobs } from "./jobs.js";
 import { showLog } from "./log.js";
 import { showLogs } from "./logs.js";
@@ -25,6 +26,7 @@ function showCluster() {
   showMembers(status, isStale);
   showCharts(Number(chosen("span")));
   showJobs(status);
+  showGroups(status);
   showLogs(status);
   showLog(status);
   showEvents(status, chosen("filter") === "all");

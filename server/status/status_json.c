@@ -7,6 +7,7 @@
 #include "replica/log_figures.h"
 #include "server/status/health.h"
 #include "server/status/status.h"
+#include "server/status/group_figures.h"
 #include "wire/status_json.h"
 
 enum { MAX_SHARED_CONSUMERS = 32, MAX_EVENTS = 60 };
@@ -171,6 +172,28 @@ static void put_jobs(struct buffer *b, struct replica *replica, bool with_names)
     free(f.consumers);
 }
 
+static void put_groups(struct buffer *b, const struct server *s) {
+    struct group_figures f;
+    group_board_read(s->group_board, &f);
+    if (f.n_groups == 0) return;
+    json_member(b, "kafka_groups");
+    buffer_u8(b, '{');
+    json_number_member(b, "count", f.n_groups);
+    json_number_member(b, "members", f.members);
+    json_number_member(b, "lag", f.lag);
+    json_member(b, "groups");
+    buffer_u8(b, '[');
+    for (const struct group_figure *g = f.groups; g < f.groups + f.n; g++) {
+        buffer_printf(b, "%s{", g > f.groups ? "," : "");
+        json_number_member(b, "id", g->id);
+        if (s->options.http_log_names) json_text_member(b, "name", g->name);
+        json_number_member(b, "members", g->members);
+        json_number_member(b, "lag", g->lag);
+        buffer_u8(b, '}');
+    }
+    buffer_printf(b, "]}");
+}
+
 static void put_archive(struct buffer *b, const struct member_report *leader) {
     if (!leader || leader->archive.condition == ARCHIVE_IS_OFF) return;
     const struct archive_figures *f = &leader->archive;
@@ -200,6 +223,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     put_consumers(b, s->replica);
     put_named_logs(b, s->replica, s->options.http_log_names);
     put_jobs(b, s->replica, s->options.http_log_names);
+    put_groups(b, s);
     put_archive(b, survey_leader(survey));
     put_events(b, survey, s->options.http_log_names);
     buffer_printf(b, "}\n");

@@ -133,6 +133,7 @@ void core_close(struct core *c) {
     timers_free(c);
     batches_free(c);
     carry_free(c);
+    keeper_free(c);
     reads_free(c);
     free(c);
 }
@@ -616,8 +617,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
-    out->topics =
-        (struct topics_view){c->catalog.version, batches_are_taken(c), c->role == RAFT_LEADER};
+    out->topics = (struct topics_view){c->catalog.version, batches_are_taken(c),
+                                       c->role == RAFT_LEADER, out->term};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

@@ -60,6 +60,7 @@ struct topics_view {
     uint64_t logs_version; /* rises when a log is created, set or deleted */
     bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
     bool leads;
+    uint64_t term;
 };
 
 /* A copy of the core's state, for other threads. */

@@ -409,6 +409,12 @@ bool block_part_is_valid(const struct part *part) {
            take_part(&c, part);
 }
 
+bool block_is_user_record(struct slice bytes) {
+    struct cursor c = {.data = bytes.data, .size_bytes = bytes.size_bytes};
+    return take_records(&c, 1, &(uint16_t){0}, NULL) == REPLOG_OK && c.offset == c.size_bytes &&
+           is_user_op(bytes.data[0]);
+}
+
 /* Does the same as take_records for all parts of a block, and passes their table. */
 static replog_status take_parts(struct cursor *c, const struct block_header *h, uint16_t *implied,
                                 replog_error *err) {

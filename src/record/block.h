@@ -164,6 +164,9 @@ replog_status block_check(const uint8_t *bytes, size_t available, struct block_h
 /* Returns true if the records of a part are valid, and match its other fields. */
 bool block_part_is_valid(const struct part *part);
 
+/* Returns true if the bytes are exactly one valid PUT or DELETE. */
+bool block_is_user_record(struct slice bytes);
+
 /* Returns the name at the end of a block, sealed or not, that has BLOCK_LOG. */
 static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
     size_t name_bytes = bytes[length - 1];

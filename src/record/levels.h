@@ -41,8 +41,8 @@ enum {
                            policy, or the first worker with a name in a named log */
     LEVEL_EXTRAS = 9,   /* extras of records, parts of blocks, timers, and a first offset; at the
                            first use of any */
-    LEVEL_TOPICS = 10,  /* the settings of topics, and producers; at the first write through the
-                           Kafka port */
+    LEVEL_TOPICS = 10,  /* the settings of topics, producers and compaction; at the first write
+                           through the Kafka port */
     LEVEL_LAST = LEVEL_TOPICS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

@@ -23,15 +23,51 @@ size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_
     return size_bytes;
 }
 
+void kept_record_encode(const struct kept_record *r, struct buffer *out) {
+    buffer_u64(out, r->offset);
+    buffer_u32(out, r->bytes.size_bytes ? 16 + (uint32_t)r->bytes.size_bytes : 0);
+    if (r->bytes.size_bytes == 0) return;
+    buffer_u64(out, r->seq);
+    buffer_u64(out, r->time_us);
+    buffer_append(out, r->bytes.data, r->bytes.size_bytes);
+}
+
+bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored) {
+    struct cursor c = {.data = kept->data, .size_bytes = kept->size_bytes};
+    *offset = cursor_u64(&c);
+    stored->size_bytes = cursor_u32(&c);
+    stored->data = cursor_bytes(&c, stored->size_bytes);
+    if (!c.failed) *kept = (struct slice){c.data + c.offset, c.size_bytes - c.offset};
+    return !c.failed;
+}
+
+bool kept_record_decode(struct slice stored, struct kept_record *r) {
+    if (stored.size_bytes <= 16) return false;
+    r->seq = get_u64(stored.data);
+    r->time_us = get_u64(stored.data + 8);
+    r->bytes = (struct slice){stored.data + 16, stored.size_bytes - 16};
+    return block_is_user_record(r->bytes);
+}
+
+static bool take_kept(const struct cursor *c, struct log_record *r) {
+    struct slice rest = r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    struct slice stored;
+    struct kept_record record;
+    while (kept_record_next(&rest, &record.offset, &stored))
+        if (stored.size_bytes && !kept_record_decode(stored, &record)) return false;
+    return rest.size_bytes == 0 && r->flags == 0;
+}
+
 /* Returns true if the rest of the value is valid. */
-static bool take_topic(struct cursor *c, struct log_record *r) {
+static bool take_rest(struct cursor *c, struct log_record *r) {
+    if (r->change == LOG_KEEP) return take_kept(c, r);
     if (!(r->flags & LOG_OF_TOPIC)) return c->offset == c->size_bytes;
     const uint8_t *mask = cursor_bytes(c, 2);
     r->topic_mask = mask ? get_u16(mask) : 0;
     for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
         if (r->topic_mask & 1u << i) r->topic[i] = cursor_u64(c);
     return !c->failed && c->offset == c->size_bytes && r->topic_mask >> TOPIC_SETTINGS == 0 &&
-           r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_DOES_BOTH &&
+           r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_HAS_GROUPS &&
            r->topic[TOPIC_LAST_PARTITION] < REPLOG_MAX_LOGS;
 }
 
@@ -41,7 +77,7 @@ static replog_status malformed_change(struct slice value, replog_error *err) {
 
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_TRIM ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_KEEP ||
         (at[1] & ~ALL_FLAGS))
         return malformed_change(value, err);
     *r = (struct log_record){.change = (enum log_change)at[0],
@@ -52,7 +88,7 @@ replog_status log_record_decode(struct slice value, struct log_record *r, replog
                              .seq = get_u64(at + 26),
                              .mark = {get_u64(at + 34), get_u64(at + 42), get_u64(at + 50)}};
     struct cursor rest = {.data = at, .size_bytes = value.size_bytes, .offset = LOG_RECORD_BYTES};
-    return take_topic(&rest, r) ? REPLOG_OK : malformed_change(value, err);
+    return take_rest(&rest, r) ? REPLOG_OK : malformed_change(value, err);
 }
 
 void carry_record_encode(const struct carry_record *r, uint8_t out[CARRY_HEADER_BYTES]) {

@@ -4,6 +4,8 @@
  *   LOG    enum log_change (1), enum log_flag (1), then 8 bytes each: id, retain_ms, retain_bytes,
  *          seq, and the three numbers of a struct log_mark
  *          with LOG_OF_TOPIC: topic_mask (2), and 8 bytes for each setting in it
+ *          with LOG_KEEP, for each record: offset (8), size of the rest (4), and unless that is 0,
+ *          seq (8), time_us (8), and the record as in its block
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -34,7 +36,8 @@ enum log_change {
     LOG_SET = 2,      /* changes the retention */
     LOG_DELETE = 3,   /* the log with `id` */
     LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */
-    LOG_TRIM = 5      /* by the leader: the log with `id` begins at `seq`, after `mark` */
+    LOG_TRIM = 5,     /* by the leader: the log with `id` begins at `seq`, after `mark` */
+    LOG_KEEP = 6      /* by the leader: changes the kept records of the log with `id` */
 };
 enum log_flag {
     LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
@@ -54,9 +57,16 @@ enum topic_setting {
     TOPIC_MAX_BATCH_BYTES, /* of a batch as it arrives, plus 1 */
     TOPIC_TOMBSTONE_MS,    /* compaction keeps a DELETE for this time, plus 1 */
     TOPIC_MIN_LAG_MS,      /* compaction keeps all records for this time, plus 1 */
+    TOPIC_MAX_LAG_MS,      /* and for at most this time, plus 1 */
     TOPIC_SETTINGS
 };
-enum topic_policy { TOPIC_DELETES, TOPIC_COMPACTS, TOPIC_DOES_BOTH };
+enum { TOPIC_USUAL_TOMBSTONE_MS = 86400000 };
+enum topic_policy {
+    TOPIC_DELETES,
+    TOPIC_COMPACTS, /* see state/compaction.h */
+    TOPIC_DOES_BOTH,
+    TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/group_record.h) */
+};
 
 /* Fields that a change does not use are 0. */
 struct log_record {
@@ -66,6 +76,7 @@ struct log_record {
     struct log_mark mark;
     unsigned topic_mask; /* has the bit 1 << setting for each one that the record sets */
     uint64_t topic[TOPIC_SETTINGS];
+    struct slice kept; /* LOG_KEEP: points into the decoded value. The encoder's caller adds it */
 };
 enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };
 static inline void log_record_set_topic(struct log_record *record, enum topic_setting setting,
@@ -78,6 +89,19 @@ static inline void log_record_set_topic(struct log_record *record, enum topic_se
 size_t log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_MAX_BYTES]);
 /* Returns DATA_LOSS if the value is malformed. */
 replog_status log_record_decode(struct slice value, struct log_record *record, replog_error *err);
+
+/* A record of a compacted log that outlasts its block. */
+struct kept_record {
+    uint64_t offset, seq, time_us; /* time_us: of its block */
+    struct slice bytes;            /* as in its block; empty: it is no longer kept */
+};
+enum { KEPT_HEAD_BYTES = 12 };
+void kept_record_encode(const struct kept_record *record, struct buffer *out);
+/* Takes the next record from the `kept` of a valid KEEP, and sets *stored to its bytes from the seq
+ * on. Returns false at the end. */
+bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored);
+/* Decodes these bytes, except for the offset. Returns false if they are malformed. */
+bool kept_record_decode(struct slice stored, struct kept_record *record);
 
 /* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last
  * CARRY has ended before after_seq, the records up to there were dropped. */

@@ -4,6 +4,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "state/archived.h"
+#include "state/compaction.h"
 #include "state/history.h"
 #include "state/job_store.h"
 #include "state/producer_table.h"
@@ -145,6 +146,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (s->end.records > 0) time_leads_forget(a->batch, s->id);
+    if (log_state_compacts(s) && s->end.records > 0) compaction_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
                            s->id);
@@ -167,6 +169,7 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     enum log_verdict verdict = log_table_apply(a->table, name, seq, &r);
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
     if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
+    if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
     touch(a, log ? log : log_table_find(a->table, name));
     return REPLOG_OK;

@@ -87,6 +87,22 @@ void cuts_find(struct store *store, struct log_cut *cut) {
     cut->error.status = status;
 }
 
+void cuts_work(struct store *store, struct log_cut *cut, struct compaction_budget *budget) {
+    replog_error *err = &cut->error;
+    cut->is_short = false;
+    if (cut->pass.end_offset) {
+        struct compaction_budget own = *budget; /* a long pass must not hold up the trims */
+        err->status = compaction_continue(store, &cut->log, &cut->pass, &own, &cut->kept, err);
+        return;
+    }
+    cuts_find(store, cut);
+    uint64_t end_offset = cut->place.before.records;
+    if (err->status || !log_state_compacts(&cut->log) || end_offset <= cut->log.dropped.records)
+        return;
+    err->status = compaction_keep(store, &cut->log, &cut->place, budget, &cut->kept, err);
+    cut->is_short = cut->place.before.records < end_offset;
+}
+
 /* ---- Blocks to carry */
 
 /* Moves the reader past the blocks of named logs after r->upto_seq, without reading them. */

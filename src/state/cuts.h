@@ -5,7 +5,7 @@
 #define STATE_CUTS_H
 
 #include "state/ages.h"
-#include "state/history.h"
+#include "state/compaction.h"
 #include "state/retention.h"
 #include "wal/wal.h"
 
@@ -19,6 +19,10 @@ struct log_cut {
     struct retention_verdict verdict;
     struct history_place place, wanted; /* where the log may begin now; and without its consumers */
     uint64_t held_bytes;                /* of the blocks between hold_seq and wanted_seq */
+    /* Only for cuts_work, and a compacted log */
+    struct compaction_pass pass; /* if it has an end, the cut only continues this pass */
+    struct buffer kept;          /* for KEEP records; the owner of the cut frees it */
+    bool is_short;               /* the budget has ended before the place that is permitted */
 };
 /* Returns by how much a named log exceeds its retain_bytes. */
 uint64_t cuts_excess_bytes(const struct log_state *log);
@@ -27,6 +31,8 @@ void cuts_ask(const struct log_state *log, const struct consumer_table *consumer
               const struct ages *ages, uint64_t now_ms, struct log_cut *cut);
 /* Sets the results. */
 void cuts_find(struct store *store, struct log_cut *cut);
+/* Does the same for a leader, and prepares the KEEP records of a compacted log. */
+void cuts_work(struct store *store, struct log_cut *cut, struct compaction_budget *budget);
 
 struct carry_job {
     /* The blocks after after_seq are wanted, up to at most upto_seq, and of about max_bytes. If

@@ -346,7 +346,7 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     struct named_log *log = is_default ? &t->default_log : log_table_find(t, name);
     if (!log) return r->change == LOG_CREATE ? create(t, name, seq, r) : LOG_UNKNOWN;
     struct log_state *s = &log->state;
-    bool has_id = r->change == LOG_DELETE || r->change == LOG_TRIM ||
+    bool has_id = r->change == LOG_DELETE || r->change >= LOG_TRIM ||
                   (r->change == LOG_SET && (r->flags & LOG_OF_TOPIC));
     if (has_id && r->id != s->id) return LOG_UNKNOWN;
     switch (r->change) {
@@ -363,6 +363,8 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
         break;
     case LOG_TRIM:
         return trim(log, r);
+    case LOG_KEEP:
+        break;
     }
     return LOG_DONE;
 }

@@ -62,9 +62,13 @@ static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
     return log_state_local_mark(s).bytes - s->dropped.bytes;
 }
 
+/* Returns true if the last record of each key outlasts a trim (compaction.h). */
+static inline bool log_state_compacts(const struct log_state *s) {
+    return s->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+}
 /* Returns the first offset that Kafka's clients can read. */
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
-    return max_u64(s->dropped.records, s->topic[TOPIC_START_OFFSET]);
+    return max_u64(log_state_compacts(s) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
 
 static inline bool log_state_may_have_keys(const struct log_state *s) {
@@ -128,6 +132,12 @@ struct named_log {
         uint64_t term, settled_question, settled_seq, wanted_seq;
         uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
     } trimming;
+    /* compactor.c, in `term`: the results of the last pass over the kept records, which has ended
+     * at end_offset, and the size of those that were added since. */
+    struct log_passes {
+        uint64_t term, ended_ms, end_offset, size_bytes, added_bytes;
+        bool has_deletes;
+    } passes;
     struct drop_lines {
         uint64_t settings_hash, since_ms;
         unsigned reasons; /* a bit for each one that was logged since then */

@@ -75,6 +75,7 @@ struct sim {
     bool has_bulk;         /* both also use bundles, a producer, batches of jobs, and GetMany */
     bool has_extras;       /* both also use extras, parts, timers and first offsets */
     bool has_kafka;        /* another client uses the same logs with Kafka's protocol */
+    bool has_compaction;   /* only that client creates the last log, as a compacted topic */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

@@ -9,7 +9,8 @@
 enum { LOOK_US = 100000, WAKES_MS = 3000, LATEST = -1, EARLIEST = -2 };
 
 unsigned sim_kafka_draw_topic(struct sim_tenant *t) {
-    return sim_tenant_one_in(t, 4) ? SIM_OTHER_TOPIC : SIM_LASTING_TOPIC;
+    return sim_tenant_one_in(t, t->sim->has_compaction ? 2 : 4) ? SIM_OTHER_TOPIC
+                                                                : SIM_LASTING_TOPIC;
 }
 
 static struct sim_partition question(struct sim *sim, unsigned log) {
@@ -22,8 +23,8 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
     struct sim *sim = k->t->sim;
     struct sim_partition a = question(sim, sim_kafka_draw_topic(k->t));
     struct kafka_name name = {slice_of_text(sim_log_name(a.log))};
-    const struct kafka_metadata_request request = {.topics = {&name, 1},
-                                                   .may_create = sim_tenant_one_in(k->t, 4)};
+    const struct kafka_metadata_request request = {
+        .topics = {&name, 1}, .may_create = sim_tenant_one_in(k->t, 4) && !sim->has_compaction};
     if (k->conn) return true;
     if (request.may_create) sim_oracle_create_asked(sim);
     sim->wants_topics |= request.may_create;
@@ -36,6 +37,24 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
         k->member = reply->controller > 0 ? (uint64_t)reply->controller : 0;
     }
     return sim_kafka_connect(k);
+}
+
+static void create_compacted(struct sim_tenant *t) {
+    struct kafka_setting settings[] = {
+        {slice_of_text("cleanup.policy"), slice_of_text("compact")},
+        {slice_of_text("max.compaction.lag.ms"), slice_of_text("300")},
+        {slice_of_text("delete.retention.ms"),
+         slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")}};
+    struct kafka_new_topic topic = {
+        slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 3}};
+    struct sim_kafka k;
+    if (sim_oracle_log(t->sim, SIM_OTHER_TOPIC).id) return;
+    sim_oracle_create_asked(t->sim);
+    t->sim->wants_topics = true;
+    sim_kafka_init(&k, t, SIM_ADMIN);
+    (void)sim_kafka_call(&k, "CreateTopics",
+                         &(struct kafka_create_topics_request){.topics = {&topic, 1}});
+    sim_kafka_free(&k);
 }
 
 /* ---- Fetch */
@@ -189,13 +208,19 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, read_topics, 100000);
     sim_tenant_start(c, read_topics, 100000);
     sim_tenant_start(c, intrude, 1000000);
+    for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_consume, 300000);
+    sim_tenant_start(c, sim_kafka_consume_alone, 300000);
+    if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
     sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
     while (c->n_tasks > 0) {
         sim_logs_put_off_end(c->sim, LOOK_US);
         sim_thread_sleep(LOOK_US);
     }
     sim_tenant_init(&t, c);
-    if (c->sim->counters.batches > 0) verify_progress(&t); /* else a member may be too old */
+    if (c->sim->counters.batches > 0) { /* else a member may be too old */
+        verify_progress(&t);
+        sim_kafka_verify_group(&t);
+    }
     sim_caller_free(&t.caller);
     c->finished = true;
 }

@@ -1,5 +1,6 @@
 /* sim_kafka.h: the client that speaks Kafka's protocol. Its topics are named logs that other
- * clients use, too. sim_kafka.c reads and manages them, and sim_kafka_produce.c writes. */
+ * clients use, too. sim_kafka.c reads and manages them, sim_kafka_produce.c writes, and
+ * sim_kafka_groups.c has the members of groups. */
 #ifndef SIM_KAFKA_H
 #define SIM_KAFKA_H
 
@@ -22,5 +23,12 @@ bool sim_kafka_find_leader(struct sim_kafka *k);
 void sim_kafka_produce(struct sim_tenant *t);
 /* Sends one batch without a producer id. Returns its error; TIMED_OUT without a reply. */
 enum kafka_error sim_kafka_produce_one(struct sim_kafka *k, unsigned log);
+
+/* Runs one member of a group, until it leaves or falls silent. */
+void sim_kafka_consume(struct sim_tenant *t);
+/* Runs the only member of another group, which must never have to join again. */
+void sim_kafka_consume_alone(struct sim_tenant *t);
+/* Checks that a new member gets an assignment, and can commit. */
+void sim_kafka_verify_group(struct sim_tenant *t);
 
 #endif

@@ -9,7 +9,7 @@
 #include "sim_kafka.h"
 #include "sim_oracle_kafka.h"
 
-enum { WINDOW = 5, REPLY_MS = 1500, MOST_SKEW_MS = 20000 };
+enum { WINDOW = 5, REPLY_MS = 3000, MOST_SKEW_MS = 20000 };
 
 struct batch {
     uint32_t append, first_sequence;
@@ -34,7 +34,7 @@ static void add_batch(struct kafka_producer *p) {
         .single = n == 1,
         .n_records = n,
         .value_max = sim_tenant_one_in(t, 10) ? 3000 : 40,
-        .percent_keyed = 70,
+        .percent_keyed = p->log == SIM_OTHER_TOPIC ? 97 : 70,
         .percent_deletes = 20,
         .has_extras = true,
         .batch_ms = now_ms + (sim_tenant_one_in(t, 8) ? sim_tenant_pick(t, 0, MOST_SKEW_MS) : 0),
@@ -72,6 +72,7 @@ static struct buffer encode(const struct kafka_producer *p, const struct batch *
 }
 
 static void send_batch(struct kafka_producer *p, const struct batch *b) {
+    if (!b->may_be_logged) sim_oracle_batch_refused(p->k->t->sim, b->append);
     struct buffer bytes = encode(p, b);
     struct kafka_produce_partition partition = {0, {bytes.data, bytes.size_bytes}};
     struct kafka_produce_topic topic = {slice_of_text(sim_log_name(p->log)), {&partition, 1}};
@@ -154,7 +155,7 @@ void sim_kafka_produce(struct sim_tenant *t) {
             sim_kafka_close(&k);
         slide(&p);
         if (sim_has_lost(t->sim)) break; /* the cluster may have forgotten the producer */
-        sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
+        if (sim_tenant_one_in(t, 2)) sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
     }
     forget(&p, p.n);
     sim_kafka_free(&k);

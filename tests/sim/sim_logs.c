@@ -149,6 +149,8 @@ static void list_logs(struct sim_tenant *t) {
     struct listed_log listed;
     const replog_log_info *info = &listed.info.base;
     bool has_more, has_next = list_logs_decode(&at, &listed, &has_more);
+    if (has_next && strcmp(info->name, sim_log_name(SIM_GROUP_LOG)) == 0)
+        has_next = list_logs_decode(&at, &listed, &has_more);
     for (unsigned log = 1; log <= SIM_N_LOGS; log++) {
         bool is_listed = has_next && strcmp(info->name, sim_log_name(log)) == 0;
         sim_oracle_log_described(t->sim, log, floor, is_listed ? info : NULL);
@@ -163,6 +165,8 @@ static void manage(struct sim_tenant *t) {
     unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
     const struct sim_log now = sim_oracle_log(t->sim, log);
     uint64_t kind = sim_tenant_pick(t, 0, 9);
+    if (t->sim->has_compaction && log == SIM_N_LOGS && (!now.id || !sim_tenant_one_in(t, 5)))
+        return;
     if (!now.id || kind == 0)
         change(t, log, LOG_CREATE);
     else if (kind <= 2)

@@ -425,6 +425,8 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
         oracle_end_timers(o, header, bytes);
     } else if (oracle_is_letter(header, bytes)) {
         oracle_add_letter(o, header, bytes);
+    } else if (oracle_note_groups(o, header, bytes)) {
+        sim_counters(sim)->group_blocks++;
     } else if (first.op == REPLOG_OP_PUT || first.op == REPLOG_OP_DELETE) {
         add_append(o, header, bytes, &first, &b);
         if (!b.is_foreign) o->last_data_seq = b.data_seq;

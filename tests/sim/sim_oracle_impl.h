@@ -118,7 +118,11 @@ struct oracle_log {
     uint64_t data_seq, bytes, records; /* of all that was appended */
     uint64_t first_offset;             /* which each count of its records includes */
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
-    uint64_t lost_seq;                 /* its last PUT or DELETE that was dropped, or its id */
+    bool compacts;
+    uint64_t tombstone_ms;
+    struct buffer kept; /* for each offset so far: 1 if KEEP records have kept it */
+    uint64_t put_gone_seq[ORACLE_MAX_KEYS]; /* of the last KEEP that has removed a PUT of the key */
+    uint64_t lost_seq;                      /* its last PUT or DELETE that was dropped, or its id */
     struct oracle_part *parts;
     size_t n, n_dropped, capacity;
     size_t n_moved;     /* the parts before this one are dropped or in the archive */
@@ -190,6 +194,7 @@ struct oracle {
     uint32_t level;                 /* the feature level */
     uint64_t n_counted;             /* records of the default log since LEVEL_WORK */
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */
+    struct oracle_groups *groups;   /* NULL: none was stored yet */
     struct oracle_archive *archive; /* NULL: it has no archive */
     struct oracle_node nodes[SIM_MAX_NODES + 1];
 };
@@ -246,6 +251,7 @@ uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t s
                            struct slice value);
 /* Returns the named log of a part, which must exist; NULL: the default log. */
 struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part);
+void oracle_add_part(struct oracle_log *log, const struct oracle_block *b);
 void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
                     const struct part *part);
 /* Notes a block with BLOCK_LOG and a control record. */
@@ -276,6 +282,20 @@ void oracle_move_part(struct oracle_log *log, uint64_t piece_seq);
 bool oracle_catch_up(struct oracle *o);
 /* Checks a batch of Kafka's protocol that enters the log. */
 void oracle_check_batch(const struct oracle *o, uint32_t append);
+
+/* ---- sim_oracle_compaction.c. `seq` is that of the KEEP or the TRIM. */
+void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct slice kept);
+/* Checks that a reader from the beginning gets the last value of each key. */
+void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uint64_t seq);
+/* Returns true if compaction has removed the record at that offset. */
+bool oracle_is_compacted(const struct oracle_log *log, uint64_t offset);
+/* Returns true if a record is kept, although a later one with its key was trimmed, too. */
+bool oracle_keeps_too_much(const struct oracle_log *log);
+
+/* ---- sim_oracle_groups.c */
+/* Checks and notes a block with data if it belongs to the log of the groups. Returns true if so. */
+bool oracle_note_groups(struct oracle *o, const struct block_header *h, const uint8_t *bytes);
+void oracle_groups_free(struct oracle *o);
 
 /* ---- sim_oracle_logs_read.c */
 /* Returns the next log from `log` on that had the name at `floor` or later, or NULL. */

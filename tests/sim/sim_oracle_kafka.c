@@ -45,12 +45,16 @@ void sim_oracle_batch_acked(struct sim *sim, uint32_t append, uint64_t offset) {
                  append, offset, p ? "at another one" : "not committed");
 }
 
+void sim_oracle_batch_refused(struct sim *sim, uint32_t append) {
+    if (oracle_of(sim)->appends[append].log_first_seq) sim_oracle_append_refused(sim, append);
+}
+
 /* ---- Records */
 
 /* Returns the offset of the first record that is left after the record at `seq`. Only the last
  * DeleteRecords is known, so it may be too low for an earlier seq. */
 static int64_t start_at(const struct oracle_log *log, uint64_t seq) {
-    size_t n = log->n_dropped;
+    size_t n = log->compacts ? 0 : log->n_dropped;
     while (n > 0 && log->parts[n - 1].dropped_at > seq) n--;
     return (int64_t)max_u64(oracle_offset_after(log, n),
                             log->start_seq <= seq ? log->start_offset : 0);
@@ -74,16 +78,49 @@ static struct seen seen_at(struct oracle *o, const struct oracle_log *log, int64
     return s;
 }
 
+static int64_t take_varint(struct cursor *c) {
+    uint64_t value = 0;
+    for (unsigned shift = 0, byte = 0x80; byte & 0x80; shift += 7)
+        value |= (uint64_t)((byte = cursor_u8(c)) & 0x7f) << shift;
+    return (int64_t)(value >> 1 ^ -(value & 1));
+}
+
+/* Returns the difference between the offset of the next record and that of its batch. */
+static int64_t take_delta(struct cursor *records) {
+    struct cursor c = {.size_bytes = (size_t)take_varint(records)};
+    c.data = cursor_bytes(records, c.size_bytes);
+    (void)cursor_u8(&c);
+    (void)take_varint(&c);
+    return take_varint(&c);
+}
+
+/* Decodes a batch as if it had no gaps, like that of a producer. */
+static bool take_batch(struct slice batch, struct kafka_intake *in) {
+    struct buffer copy = {0};
+    buffer_append(&copy, batch.data, batch.size_bytes);
+    kafka_batch_seal(copy.data, copy.size_bytes);
+    bool is_sealed = memcmp(copy.data, batch.data, KAFKA_BATCH_HEADER_BYTES) == 0;
+    kafka_put(copy.data + KAFKA_AT_LAST_DELTA, 4, kafka_get(copy.data + KAFKA_AT_COUNT, 4) - 1);
+    kafka_batch_seal(copy.data, copy.size_bytes);
+    bool ok = is_sealed && !kafka_batch_take((struct slice){copy.data, copy.size_bytes}, in);
+    buffer_free(&copy);
+    return ok;
+}
+
 /* Returns true if the batch has the records from *offset on, and moves *offset behind them. */
 static bool is_batch(struct oracle *o, const struct oracle_log *log, struct slice batch,
                      int64_t *offset) {
     struct kafka_intake in = {.log = slice_of_text("a")};
+    struct cursor records = {batch.data, batch.size_bytes, KAFKA_BATCH_HEADER_BYTES, false};
+    int64_t first = kafka_get(batch.data, 8);
     replog_record r;
-    bool is_right = kafka_batch_take(batch, &in) == KAFKA_OK && kafka_get(batch.data, 8) == *offset;
+    bool is_right = take_batch(batch, &in);
     const struct block_header h = {.n_records = in.n_records, .flags = in.flags};
     for (struct block_walk at = {0}; is_right && at.index < block_data_count(&h); ++*offset) {
         CHECK(block_next(in.block->data, &h, &at, &r));
-        is_right = *offset < (int64_t)log->records;
+        int64_t own = first + take_delta(&records);
+        while (*offset < own && oracle_is_compacted(log, (uint64_t)*offset)) ++*offset;
+        is_right = *offset == own && own < (int64_t)log->records;
         if (!is_right) break;
         const struct seen s = seen_at(o, log, *offset);
         is_right =
@@ -93,7 +130,7 @@ static bool is_batch(struct oracle *o, const struct oracle_log *log, struct slic
         sim_counters(o->sim)->fetched++;
     }
     blob_unref(in.block);
-    return is_right;
+    return is_right && *offset == first + kafka_get(batch.data + KAFKA_AT_LAST_DELTA, 4) + 1;
 }
 
 static const char *explain_fetch(struct oracle *o, const struct oracle_log *log,
@@ -117,7 +154,8 @@ static const char *explain_search(struct oracle *o, const struct oracle_log *log
         return "no record with such a time is there";
     for (int64_t offset = start_at(log, UINT64_MAX);
          offset < (a->offset >= 0 ? a->offset : least_end); offset++)
-        if (seen_at(o, log, offset).extras.time_ms >= a->time_ms)
+        if (seen_at(o, log, offset).extras.time_ms >= a->time_ms &&
+            !oracle_is_compacted(log, (uint64_t)offset))
             return "an earlier record has such a time";
     return NULL;
 }

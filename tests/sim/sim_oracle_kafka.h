@@ -10,6 +10,9 @@
 /* Checks that an acknowledged batch is committed at that offset. */
 void sim_oracle_batch_acked(struct sim *sim, uint32_t append, uint64_t offset);
 
+/* Checks that a batch is not in the log, because all its attempts were refused. */
+void sim_oracle_batch_refused(struct sim *sim, uint32_t append);
+
 /* The answer for one partition. A field that it lacks is -1. */
 struct sim_partition {
     unsigned log;
@@ -21,5 +24,14 @@ struct sim_partition {
     int64_t time_ms;      /* for which ListOffsets has searched */
 };
 void sim_oracle_partition(struct sim *sim, const struct sim_partition *answer);
+
+/* ---- Groups (sim_oracle_groups.c) */
+
+/* Checks that the result of a SyncGroup is committed. */
+void sim_oracle_assigned(struct sim *sim, struct slice group, int64_t generation,
+                         struct slice member, struct slice assignment);
+/* Checks that an offset was the committed one at `floor`, or later. -1: there was none. */
+void sim_oracle_offset(struct sim *sim, struct slice group, unsigned log, uint64_t floor,
+                       int64_t offset);
 
 #endif

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "kafka/group_record.h"
 #include "record/log_record.h"
 #include "sim_oracle_impl.h"
 
@@ -12,7 +13,7 @@
 enum { PADDING_BYTES = 88 + 2 * 4096, RESTARTS_BYTES = 4 * 4096 };
 
 const char *sim_log_name(unsigned log) {
-    static const char *const names[SIM_N_LOGS + 1] = {"", "a", "a/b", "orders"};
+    static const char *const names[SIM_GROUP_LOG + 1] = {"", "a", "a/b", "orders", GROUP_LOG};
     return names[log];
 }
 
@@ -22,7 +23,7 @@ const char *sim_log_consumer_name(unsigned consumer) {
 }
 
 unsigned oracle_log_number(const struct oracle *o, struct slice name) {
-    for (unsigned log = 0; log <= SIM_N_LOGS; log++)
+    for (unsigned log = 0; log <= SIM_GROUP_LOG; log++)
         if (slice_compare(slice_of_text(sim_log_name(log)), name) == 0) return log;
     sim_fail(o->sim, "[log-name] the block after seq %" PRIu64 " names an unknown log", o->end_seq);
 }
@@ -38,6 +39,7 @@ static void free_parts(struct oracle_log *log) {
     free(log->parts);
     free(log->moves);
     free(log->timers);
+    buffer_free(&log->kept);
 }
 
 void oracle_logs_free(struct oracle *o) {
@@ -49,6 +51,7 @@ void oracle_logs_free(struct oracle *o) {
     free_parts(&o->carried);
     free(o->carries);
     oracle_archive_free(o);
+    oracle_groups_free(o);
 }
 
 /* ---- The content of the stores */
@@ -83,7 +86,7 @@ static uint64_t content(struct sim *sim) {
     return sum;
 }
 
-static void add_part(struct oracle_log *log, const struct oracle_block *b) {
+void oracle_add_part(struct oracle_log *log, const struct oracle_block *b) {
     log->parts = oracle_grow(log->parts, log->n, &log->capacity, sizeof *log->parts);
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
@@ -131,7 +134,7 @@ struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part)
 void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
                     const struct part *part) {
     replog_record r;
-    add_part(log, b);
+    oracle_add_part(log, b);
     sim_counters(o->sim)->named_appends++;
     for (struct block_walk walk = {0}; !log->no_kv && part_next_record(part, &walk, &r);) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
@@ -342,6 +345,7 @@ static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
                  seq, last->block.data_seq, sim_log_name(log->name));
     if (last->block.data_seq >= held_seq(log)) return;
     drop_parts(log, r->seq, seq);
+    if (log->compacts) oracle_check_kept(o, log, seq);
     sim_counters(o->sim)->trims++;
     o->just_dropped_seq = log->lost_seq;
 }
@@ -363,6 +367,8 @@ static void create(struct oracle *o, unsigned name, uint64_t seq, const struct l
                                .id = seq,
                                .deleted_seq = UINT64_MAX,
                                .no_kv = r->flags & LOG_NO_KV,
+                               .compacts = r->topic[TOPIC_POLICY] == TOPIC_COMPACTS,
+                               .tombstone_ms = r->topic[TOPIC_TOMBSTONE_MS] - 1,
                                .retain_ms = r->retain_ms,
                                .retain_bytes = r->retain_bytes,
                                .records = r->mark.records,
@@ -411,6 +417,7 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;
     if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;
     if (r.change == LOG_TRUNCATE && r.seq > log->drop_upto) log->drop_upto = r.seq;
+    if (r.change == LOG_KEEP && r.id == log->id) oracle_keep(o, log, record->seq, r.kept);
     if (r.change == LOG_TRIM && r.id == log->id) trim(o, log, record->seq, &r);
     if (r.change == LOG_DELETE && r.id == log->id) delete_log(o, log, record->seq);
 }
@@ -449,7 +456,7 @@ bool oracle_carry(struct oracle *o, uint64_t at_seq, uint64_t after_seq, uint64_
             sim_fail(o->sim, "[carry] the CARRY at %" PRIu64 " lacks seq %" PRIu64, at_seq,
                      b->first_seq);
         at += h.length;
-        add_part(&o->carried, b);
+        oracle_add_part(&o->carried, b);
     }
     o->carries = oracle_grow(o->carries, o->n_carries, &o->carries_capacity, sizeof *o->carries);
     o->carries[o->n_carries++] = (struct oracle_carry){at_seq, upto_seq};
@@ -513,7 +520,9 @@ struct sim_log sim_oracle_log(struct sim *sim, unsigned name) {
     const struct oracle *o = oracle_of(sim);
     const struct oracle_log *log = oracle_find_log(o, name);
     struct sim_log found = {0};
-    if (log) found = (struct sim_log){log->id, 0, log->data_seq, log->records, log->no_kv};
+    if (log)
+        found =
+            (struct sim_log){log->id, 0, log->data_seq, log->records, log->no_kv, log->compacts};
     for (log = o->logs; log && !found.earlier_id; log = log->earlier)
         if (log->name == name && log->id != found.id) found.earlier_id = log->id;
     return found;
@@ -550,6 +559,8 @@ bool oracle_has_carried(const struct oracle *o, uint64_t upto) {
 const char *sim_oracle_untrimmed_log(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
     for (const struct oracle_log *log = o->logs; log; log = log->earlier) {
+        if (log->deleted_seq == UINT64_MAX && oracle_keeps_too_much(log))
+            return sim_log_name(log->name);
         if (log->deleted_seq != UINT64_MAX || log->n_dropped == log->n) continue;
         const struct oracle_part *first = first_unit(log);
         if (may_go(log, first, SIM_LONG_RETENTION_MS - 1) && first->block.data_seq < held_seq(log))

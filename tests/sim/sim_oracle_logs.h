@@ -13,6 +13,7 @@
 #include "sim_oracle.h"
 
 enum { SIM_N_LOGS = 3, SIM_LOG_CONSUMERS = 2 };
+enum { SIM_GROUP_LOG = SIM_N_LOGS + 1 }; /* has Kafka's groups. No client names it */
 /* A further consumer of each log, which is usually shared (sim_oracle_jobs.h). */
 enum { SIM_SHARED = SIM_LOG_CONSUMERS + 1 };
 #define SIM_SHARED_NAME "jobs"
@@ -29,7 +30,7 @@ struct sim_log {
     uint64_t earlier_id; /* of the last deleted log with this name; 0: there was none */
     uint64_t data_seq;   /* of its last PUT or DELETE */
     uint64_t next_offset;
-    bool no_kv;
+    bool no_kv, compacts;
 };
 struct sim_log sim_oracle_log(struct sim *sim, unsigned log);
 /* Returns the seq with which a condition holds now. `key` may be SIM_ANY_KEY. */

@@ -67,7 +67,7 @@ static void add_meta(struct slice key, struct slice value, void *user) {
 
 /* The states of the named logs in a store, less the timers that a scan has passed. */
 struct timer_counts {
-    struct log_state logs[SIM_N_LOGS];
+    struct log_state logs[SIM_GROUP_LOG];
     size_t n;
 };
 
@@ -78,7 +78,8 @@ static uint64_t key_number(const struct store_op *e, size_t i) {
 /* A timer before the floor of its log is not counted, because no leader would find it. */
 static void count_timers(struct timer_counts *k, const struct store_op *e) {
     enum { MORE_BYTES = 62 }; /* that a timer counts in addition to its value */
-    if (e->key.data[0] == 'c' && k->n < SIM_N_LOGS && !history_decode_log(e, &k->logs[k->n], NULL))
+    if (e->key.data[0] == 'c' && k->n < SIM_GROUP_LOG &&
+        !history_decode_log(e, &k->logs[k->n], NULL))
         k->n += k->logs[k->n].id != 0;
     for (size_t i = 0; e->key.data[0] == 't' && i < k->n; i++) {
         struct log_timers *t = &k->logs[i].timers;

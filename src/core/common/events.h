@@ -215,6 +215,7 @@ enum space_kind {
 struct core_batch {
     uint64_t log_id;
     struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
+    uint64_t term; /* not 0: it has Kafka's groups, and is refused in any other term */
 };
 
 struct core_append {
@@ -530,6 +531,7 @@ struct replica_reply {
             const struct log_table *logs; /* at commit_seq, valid during the callback */
             const struct ages *ages;      /* likewise */
             uint64_t logs_version;        /* as in struct topics_view (core.h) */
+            uint64_t term;                /* of this member, now */
             uint64_t now_ms;              /* for log_describe */
             uint64_t time_us;             /* the cluster's time */
         } read_index;
@@ -635,6 +637,7 @@ struct core_effect {
         struct {
             struct log_cut *cuts;
             unsigned n;
+            struct compaction_budget budget; /* for all together */
         } find_cuts;
         struct carry_job *gather;
         struct timer_search *find_timers;

@@ -600,6 +600,16 @@ struct keeper {
     uint64_t held_seq, held_bytes;
 };
 
+/* ---- compactor.c */
+
+struct compactor {
+    uint64_t term, log_id; /* of the running pass; log_id 0: there is none */
+    struct compaction_pass pass;
+    size_t next_log;  /* the number of the log that had the last one */
+    uint64_t calm_ms; /* until then, only urgent ones begin */
+    bool is_busy;     /* the last round has made progress */
+};
+
 /* ---- carry.c */
 
 struct carry {
@@ -722,6 +732,7 @@ struct core {
     struct checkpointing checkpoints;
     struct default_log default_log;
     struct keeper keeper;
+    struct compactor compactor;
     struct carry carry;
     struct archiving archiving;
     struct seeding seeding;

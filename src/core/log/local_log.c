@@ -59,9 +59,10 @@ static bool note_change(struct slice log, struct slice value, struct pending_rec
     if (!r->change) return false;
     memcpy(r->change->name, log.data, log.size_bytes);
     if (is_archive) return archive_record_decode(value, r->change->archive, NULL) == REPLOG_OK;
-    if (r->op == REPLOG_OP_LOG) return log_record_decode(value, &r->change->log, NULL) == REPLOG_OK;
-    replog_status status = carry_record_decode(value, &r->change->carry, NULL);
-    r->change->carry.blocks = (struct slice){0};
+    replog_status status = r->op == REPLOG_OP_LOG
+                               ? log_record_decode(value, &r->change->log, NULL)
+                               : carry_record_decode(value, &r->change->carry, NULL);
+    r->change->carry.blocks = r->change->log.kept = (struct slice){0};
     return status == REPLOG_OK;
 }
 

@@ -509,7 +509,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
     }
     if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
     bool adds_data = !c->space.blocks_appends || !only_deletes(a);
-    if ((targets_apply_to(a) && targets_refuse(c, event, fx)) ||
+    if ((targets_may_refuse(a) && targets_refuse(c, event, fx)) ||
         !admission_has_space(c, event->token, a->block->size_bytes, adds_data, fx)) {
         if (a->flags & BLOCK_JOB) work_lacks_space(c, core_append_job(a));
         return;

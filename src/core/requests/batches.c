@@ -157,6 +157,10 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     struct pending p = {
         .token = event->token, .term = raft_term(c->raft), .deadline_ms = event->deadline_ms};
     CHECK(parts_next(a->block->data, &h, &(struct part_walk){0}, &k.part));
+    if (a->batch->term && a->batch->term != p.term) {
+        fx_refuse(c, fx, event->token, REPLOG_ABORTED, "the groups are those of an earlier term");
+        return false;
+    }
     k.log = catalog_find(c, k.part.log);
     if (!k.log || k.log->state.id != a->batch->log_id) {
         const struct refusal why = {.verdict = SESSION_NO_LOG, .expected = a->batch->log_id};
@@ -164,7 +168,9 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
         return true;
     }
     if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
-    if (!admission_has_space(c, event->token, a->block->size_bytes, true, fx)) return false;
+    /* Groups go on while the disks are full, so that they can process their backlog. */
+    if (!admission_has_space(c, event->token, a->block->size_bytes, !a->batch->term, fx))
+        return false;
     if (append(c, &k, &p, fx)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
     return false;

@@ -31,10 +31,19 @@ bool targets_refuse(struct core *c, const struct core_event *event, struct core_
     const struct core_append *a = &event->append;
     const struct block_header h = core_append_header(a);
     struct part part;
-    if (targets_lack_level(c, a)) return targets_gate(c, event->token, NULL, fx) != GATE_OPEN;
+    if (targets_apply_to(a) && targets_lack_level(c, a))
+        return targets_gate(c, event->token, NULL, fx) != GATE_OPEN;
     for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
-        const struct named_log *log = timer_is_changed_by(&part) ? catalog_find(c, part.log) : NULL;
-        if (!log || log->state.timers.n < c->options.max_timers) continue;
+        bool has_timer = timer_is_changed_by(&part);
+        const struct named_log *log =
+            has_timer || part.log.data[0] == '#' ? catalog_find(c, part.log) : NULL;
+        if (log && log->state.topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS) {
+            fx_refuse(c, fx, event->token, REPLOG_INVALID_ARGUMENT,
+                      "log %s has the groups of Kafka's clients: append to another log",
+                      log->state.name);
+            return true;
+        }
+        if (!log || !has_timer || log->state.timers.n < c->options.max_timers) continue;
         fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
                   "log %s has %" PRIu64 " timers, limit %" PRIu32 ": cancel some, or retry later",
                   log->state.name, log->state.timers.n, c->options.max_timers);

@@ -14,8 +14,14 @@ bool targets_lack_level(struct core *c, const struct core_append *a);
 /* Passes an append that lacks the level through upgrade_gate. */
 enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,
                                struct core_effects *fx);
-/* Refuses an append that lacks the level, or whose log has too many timers. Returns true if it
- * did. */
+/* Returns true if targets_refuse may refuse the append. Inline: plain appends pass here. */
+static inline bool targets_may_refuse(const struct core_append *a) {
+    return targets_apply_to(a) ||
+           ((a->flags & BLOCK_LOG) &&
+            *block_log_name(a->block->data, a->block->size_bytes).data == '#');
+}
+/* Refuses an append that lacks the level, or whose log has too many timers, or has Kafka's groups.
+ * Returns true if it did. */
 bool targets_refuse(struct core *c, const struct core_event *event, struct core_effects *fx);
 
 #endif

@@ -62,10 +62,12 @@ void archiving_want(struct core *c, uint64_t seq) {
     checkpoint_want_flush(c, seq);
 }
 
-/* Adds a log to the sums, and chooses it if it has the largest local part so far. */
+/* Adds a log to the sums, and chooses it if it has the largest local part so far. A compacted
+ * log does not count, because the leader needs its blocks to trim it. Nor does that of Kafka's groups. */
 static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
                      struct archive_view *out) {
-    uint64_t bytes = log_state_local_bytes(log) + wal_bytes;
+    bool stays = log_state_compacts(log) || log->topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS;
+    uint64_t bytes = stays ? 0 : log_state_local_bytes(log) + wal_bytes;
     out->local_bytes += bytes;
     out->archived_bytes += log_state_archived_bytes(log);
     if (bytes <= *most_bytes) return;

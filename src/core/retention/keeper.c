@@ -6,7 +6,8 @@
  * follows them.
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. Further rounds
- * follow only while a client waits, or while a sweep over all logs finds expired records. */
+ * follow only while a client waits, while a sweep over all logs finds expired records, or while
+ * compaction has work left. */
 #include "core/retention/keeper.h"
 
 #include "base/hash.h"
@@ -15,6 +16,7 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/compactor.h"
 #include "core/retention/drops.h"
 
 enum {
@@ -82,7 +84,7 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     uint64_t question = hash64(parts, sizeof parts);
     if (question == trimming_of(c, log)->settled_question) return;
     for (unsigned i = 0; i < k->n_cuts; i++)
-        if (k->cuts[i].log.id == s->id) return;
+        if (k->cuts[i].log.id == s->id && !k->cuts[i].pass.end_offset) return;
     k->questions[k->n_cuts++] = question;
 }
 
@@ -160,6 +162,7 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
     uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c);
     k->extra_ms = c->now_ms;
     if (is_regular) k->round_ms = c->now_ms;
+    if (is_regular && compactor_choose(c, &k->cuts[0])) k->n_cuts = 1;
     if (is_regular || is_hurried) choose_requested(c, unneeded_seq);
     if (is_regular) choose_regular(c, unneeded_seq);
     sweep(c, unneeded_seq);
@@ -171,6 +174,8 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
     struct core_effect *e = fx_add(fx, CORE_FX_FIND_CUTS);
     e->find_cuts.cuts = k->cuts;
     e->find_cuts.n = k->n_cuts;
+    e->find_cuts.budget =
+        (struct compaction_budget){c->options.pending_bytes, c->options.pending_bytes / 8};
 }
 
 /* ---- Answers */
@@ -192,12 +197,12 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
     struct log_record trim = {
         .change = LOG_TRIM, .id = log->state.id, .seq = cut->place.seq, .mark = cut->place.before};
     struct log_trimming *notes = trimming_of(c, log);
-    bool is_settled = true;
+    bool is_settled = !cut->is_short;
     if (trim.id) {
         notes->wanted_seq = cut->verdict.wanted_seq;
         notes->held_bytes = cut->held_bytes;
         /* The cut has measured only the slowest consumers. */
-        is_settled = !drops_settle_holders(c, log, cut->facts.hold_seq + 1, fx);
+        is_settled &= !drops_settle_holders(c, log, cut->facts.hold_seq + 1, fx);
     } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
         trim.seq = min_u64(trim.seq, cut->facts.limit_seq + 1);
         k->carried_size = cut->facts.size;
@@ -208,6 +213,7 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
         uint64_t limit_seq = trim.id ? checkpoint_logs_limit(c) : checkpoint_limit(c);
         bool drops = trim.mark.bytes != log->state.dropped.bytes;
         if (drops && trim.mark.data_seq > limit_seq) return;
+        if (drops && log_state_compacts(&log->state) && !compactor_keep(c, log, cut, fx)) return;
         if (drops && trim.id)
             drops_report(c, log, trim.mark.data_seq, cut->verdict.reason, cut->settings);
         k->record_seq =
@@ -221,7 +227,24 @@ static void take_cut(struct core *c, const struct log_cut *cut, uint64_t questio
 
 void keeper_cuts_found(struct core *c, struct core_effects *fx) {
     struct keeper *k = &c->keeper;
-    for (unsigned i = 0; i < k->n_cuts && core_may_propose(c) && k->term == raft_term(c->raft); i++)
-        take_cut(c, &k->cuts[i], k->questions[i], fx);
-    k->n_cuts = 0;
+    bool has_work = false;
+    for (unsigned i = 0; i < k->n_cuts && core_may_propose(c) && k->term == raft_term(c->raft);
+         i++) {
+        const struct log_cut *cut = &k->cuts[i];
+        if (cut->pass.end_offset)
+            k->record_seq = max_u64(k->record_seq, compactor_take(c, cut, fx));
+        else
+            take_cut(c, cut, k->questions[i], fx);
+        has_work |= (cut->is_short && !c->space.blocks_appends) || compactor_is_busy(c);
+    }
+    if (has_work) k->round_ms = c->now_ms + EXTRA_MS - ROUND_MS;
+    keeper_free(c);
+}
+
+void keeper_free(struct core *c) {
+    struct keeper *k = &c->keeper;
+    for (; k->n_cuts > 0; k->n_cuts--) {
+        buffer_free(&k->cuts[k->n_cuts - 1].kept);
+        k->cuts[k->n_cuts - 1].pass.end_offset = 0;
+    }
 }

@@ -8,5 +8,7 @@ void keeper_tick(struct core *c, struct core_effects *fx);
 void keeper_cuts_found(struct core *c, struct core_effects *fx);
 /* Lets requested truncations go on at the next tick, because a client waits. */
 void keeper_hurry(struct core *c);
+/* Frees the results of the last round. */
+void keeper_free(struct core *c);
 
 #endif

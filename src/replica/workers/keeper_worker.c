@@ -17,7 +17,7 @@ static void report(const struct keeper_worker *k, const replog_error *err,
 static void find_cuts(struct task *task) {
     struct keeper_worker *k = WORKER_OF(task, cut_task);
     for (unsigned i = 0; i < k->n_cuts; i++) {
-        cuts_find(k->store, &k->cuts[i]);
+        cuts_work(k->store, &k->cuts[i], &k->budget);
         report(k, &k->cuts[i].error, k->store_damaged);
     }
     inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_CUTS_FOUND});
@@ -68,6 +68,7 @@ void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) 
     } else {
         k->cuts = fx->find_cuts.cuts;
         k->n_cuts = fx->find_cuts.n;
+        k->budget = fx->find_cuts.budget;
         task->run = find_cuts;
     }
     read_workers_push(k->workers, task);

@@ -20,6 +20,7 @@ struct keeper_worker {
 
     struct task cut_task, gather_task, timer_task, producer_task;
     struct log_cut *cuts;
+    struct compaction_budget budget;
     unsigned n_cuts;
     struct carry_job *job;
     struct timer_search *timers;

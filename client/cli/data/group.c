@@ -1,0 +1,178 @@
+/* replog group: shows the groups of Kafka's clients, from the keys of their log. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "base/json.h"
+#include "client/cli/common/cli.h"
+#include "client/cli/common/terminal.h"
+#include "kafka/group_record.h"
+
+const char help_group[] =
+    "usage: replog group list\n"
+    "       replog group show NAME\n"
+    "\n"
+    "Shows the groups of Kafka's clients. Kafka's own tools reset and delete them. The\n"
+    "caller needs the right to read the log " GROUP_LOG ", and the logs of the partitions.\n"
+    "\n"
+    "  list  prints NAME<TAB>STATE<TAB>MEMBERS<TAB>LAG for each group. The lag counts the\n"
+    "        records after its committed offsets\n"
+    "  show  prints member<TAB>ID<TAB>CLIENT<TAB>HOST for each member, and\n"
+    "        offset<TAB>LOG<TAB>OFFSET<TAB>END<TAB>LAG for each committed offset\n"
+    "\n"
+    "JSON:\n"
+    "list prints one object for each group. A text that is not UTF-8 is in base64, in a\n"
+    "field whose name ends with _b64.\n"
+    "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance\n"
+    "  members, lag  the number of its members, and its lag\n"
+    "\n"
+    "show prints one object for each member and each offset.\n"
+    "  member, client, host   the id of a member, its client.id, and its address\n"
+    "  log, offset, end, lag  a partition, its committed and its next offset, and their\n"
+    "                         difference\n";
+
+struct listing {
+    const struct cli *cli;
+    const char *wanted; /* NULL: all groups are listed */
+    replog_log_info *logs;
+    size_t n_logs;
+    struct buffer line;
+    /* The group whose keys are being read; an empty name: none yet. */
+    char name[GROUP_MAX_NAME_BYTES + 1];
+    enum group_state state;
+    uint64_t n_members, lag;
+};
+
+/* Begins a line, with a label unless it is JSON. */
+static void begin_line(struct listing *l, const char *label) {
+    buffer_clear(&l->line);
+    buffer_printf(&l->line, "%s", l->cli->json ? "{" : label);
+}
+
+static void add_text(struct listing *l, const char *name, struct slice text) {
+    char name_b64[16];
+    (void)snprintf(name_b64, sizeof name_b64, "%s_b64", name);
+    if (l->cli->json) {
+        json_bytes_member(&l->line, name, name_b64, text.data ? text.data : (const uint8_t *)"",
+                          text.size_bytes);
+        return;
+    }
+    if (l->line.size_bytes) buffer_u8(&l->line, '\t');
+    terminal_field(&l->line, text.data, text.size_bytes);
+}
+
+static void add_number(struct listing *l, const char *name, int64_t value) {
+    if (l->cli->json) json_member(&l->line, name);
+    buffer_printf(&l->line, "%s%" PRId64, l->cli->json ? "" : "\t", value);
+}
+
+/* main reports an error of the output. */
+static void end_line(struct listing *l) {
+    if (l->cli->json) buffer_u8(&l->line, '}');
+    (void)cli_print(&l->line);
+}
+
+static void end_group(struct listing *l) {
+    if (l->wanted || !l->name[0]) return;
+    begin_line(l, "");
+    add_text(l, "name", slice_of_text(l->name));
+    add_text(l, "state", slice_of_text(group_state_name(l->state)));
+    add_number(l, "members", (int64_t)l->n_members);
+    add_number(l, "lag", (int64_t)l->lag);
+    end_line(l);
+}
+
+static void take_members(struct listing *l, const struct kafka_stored_group *g) {
+    l->n_members = g->members.n;
+    l->state = g->members.n ? (enum group_state)g->state : GROUP_EMPTY;
+    for (size_t i = 0; l->wanted && i < g->members.n; i++) {
+        begin_line(l, "member");
+        add_text(l, "member", g->members.items[i].id);
+        add_text(l, "client", g->members.items[i].client);
+        add_text(l, "host", g->members.items[i].host);
+        end_line(l);
+    }
+}
+
+static int compare(const void *name, const void *log) {
+    return slice_compare(*(const struct slice *)name,
+                         slice_of_text(((const replog_log_info *)log)->name));
+}
+
+static void take_offset(struct listing *l, const struct group_record *r) {
+    const replog_log_info *log =
+        l->n_logs ? bsearch(&r->log, l->logs, l->n_logs, sizeof *l->logs, compare) : NULL;
+    if (!log || log->id != (uint64_t)r->offset.log_id) return;
+    uint64_t lag = group_lag(r->offset.offset, log->appended_records);
+    l->lag += lag;
+    if (!l->wanted) return;
+    begin_line(l, "offset");
+    add_text(l, "log", r->log);
+    add_number(l, "offset", r->offset.offset);
+    add_number(l, "end", (int64_t)log->appended_records);
+    add_number(l, "lag", (int64_t)lag);
+    end_line(l);
+}
+
+static void take(struct listing *l, const struct group_record *r) {
+    if (slice_compare(r->name, slice_of_text(l->name)) != 0) {
+        end_group(l);
+        (void)snprintf(l->name, sizeof l->name, "%.*s", (int)r->name.size_bytes, r->name.data);
+        l->state = GROUP_EMPTY;
+        l->n_members = l->lag = 0;
+    }
+    if (r->log.size_bytes)
+        take_offset(l, r);
+    else
+        take_members(l, &r->group);
+}
+
+static replog_status read_groups(struct listing *l, replog_client *log, replog_error *err) {
+    char to[GROUP_MAX_NAME_BYTES + 2];
+    struct kafka_arena arena = {0};
+    struct group_record record;
+    replog_scan_options options = {0};
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    if (l->wanted)
+        options = (replog_scan_options){.from_key = l->wanted,
+                                        .from_key_bytes = strlen(l->wanted),
+                                        .to_key = to,
+                                        .to_key_bytes =
+                                            (size_t)snprintf(to, sizeof to, "%s\1", l->wanted)};
+    replog_status status = replog_scan_open(log, &options, &scan, err);
+    while (!status && !(status = replog_scan_next(scan, &pair, err))) {
+        if (group_record_decode((struct slice){pair.key, pair.key_bytes},
+                                (struct slice){pair.value, pair.value_bytes}, &arena, &record))
+            take(l, &record);
+        if (arena.failed) status = error_no_memory(err, "a group");
+    }
+    replog_scan_close(scan);
+    kafka_arena_free(&arena);
+    if (status != REPLOG_NOT_FOUND && replog_error_cause(err) != REPLOG_CAUSE_NO_LOG) return status;
+    end_group(l);
+    if (l->name[0] || !l->wanted) return REPLOG_OK;
+    return error_set(err, REPLOG_NOT_FOUND, "there is no such group: see 'replog group list'");
+}
+
+int cmd_group(struct cli *cli, int argc, char **argv) {
+    replog_client *log = NULL;
+    replog_error err;
+    if (cli_option(cli, argc, argv, (const struct option[]){{0}}) != -1) return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    bool shows = argc - optind == 2 && strcmp(argv[optind], "show") == 0;
+    if (!shows && (argc - optind != 1 || strcmp(argv[optind], "list") != 0))
+        return cli_usage(NULL, "expected 'list' or 'show NAME'");
+    struct listing l = {.cli = cli, .wanted = shows ? argv[optind + 1] : NULL};
+    if (shows && !group_is_name(slice_of_text(l.wanted)))
+        return cli_usage(NULL, "the name of a group has 1 to 255 bytes");
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    replog_status status = replog_list_logs(cli->client, NULL, 0, &l.logs, &l.n_logs, &err);
+    if (!status) status = replog_client_log(cli->client, GROUP_LOG, &log, &err);
+    if (!status) status = read_groups(&l, log, &err);
+    replog_client_close(log);
+    free(l.logs);
+    buffer_free(&l.line);
+    return status ? cli_failed(status, err.text) : CLI_DONE;
+}

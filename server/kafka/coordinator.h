@@ -1,0 +1,34 @@
+/* coordinator.h: the leader's groups. It loads them once in each term, appends their changes in one
+ * ordered stream, and holds each reply back until all that it may depend on is committed. */
+#ifndef SERVER_KAFKA_COORDINATOR_H
+#define SERVER_KAFKA_COORDINATOR_H
+
+#include "server/kafka/group_table.h"
+
+/* Returns NULL if out of memory. */
+struct coordinator *coordinator_new(struct kafka_port *port);
+/* Frees it, after all requests and the replica. Ignores NULL. */
+void coordinator_free(struct coordinator *k);
+/* Checks its timers. Does not wait. */
+void coordinator_tick(struct coordinator *k, uint64_t now_ms);
+
+/* The work of one API. `serve` and `leave` run under the coordinator's lock, so a reply must have
+ * copies of all that it takes from the table. */
+struct group_handler {
+    /* Fills the reply. After STEP_WAIT, it is called again when the request's waiter is woken. */
+    enum step (*serve)(struct request *r, struct group_table *t);
+    /* Replaces the reply by an error. */
+    void (*refuse)(struct request *r, enum kafka_error error);
+    /* Forgets the waiter at the end of the request. May be NULL. */
+    void (*leave)(struct request *r, struct group_table *t);
+    bool is_immediate; /* it changes nothing that is stored, and its reply depends on no commit */
+};
+/* Lets the handler answer the request. If that has had a read index, the table is at least as new.
+ * A failed index, or a change of the leader, causes NOT_COORDINATOR. */
+enum step coordinator_serve(struct request *r, const struct group_handler *handler);
+struct group_waiter *coordinator_waiter(struct request *r);
+
+/* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
+enum kafka_error coordinator_permit(struct request *r, struct slice group);
+
+#endif

@@ -1,0 +1,120 @@
+#include "server/kafka/group_store.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "server/kafka/chore.h"
+#include "server/status/group_figures.h"
+#include "state/history.h"
+
+enum { MEASURE_MS = 2000, ENTRIES_PER_MS = 8 /* many entries lengthen the pause */ };
+
+/* A malformed entry is skipped: a dead letter may have been sent to this log. */
+replog_status group_store_each(struct store *store,
+                               replog_status (*fn)(void *user, const struct group_record *record,
+                                                   replog_error *err),
+                               void *user, replog_error *err) {
+    struct kafka_arena arena = {0};
+    struct group_record record;
+    struct store_scan *scan;
+    struct store_op e;
+    replog_status status = history_scan_keys(store, slice_of_text(GROUP_LOG),
+                                             &(struct store_range){0}, &scan, &(uint64_t){0}, err);
+    if (status != REPLOG_OK) return status;
+    while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &e, err)) == REPLOG_OK) {
+        const struct slice key = {e.key.data + HISTORY_PREFIX_BYTES,
+                                  e.key.size_bytes - HISTORY_PREFIX_BYTES};
+        if (group_record_decode(key, e.value, &arena, &record)) status = fn(user, &record, err);
+        if (arena.failed) status = error_no_memory(err, "a group");
+    }
+    store->ops->scan_close(scan);
+    kafka_arena_free(&arena);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+/* ---- Figures */
+
+struct measuring {
+    struct store *store;
+    struct group_figures *all;
+    struct group_figure group; /* whose entries are being read; id 0: none */
+    uint64_t n_entries;
+};
+
+static void end_group(struct measuring *m) {
+    struct group_figures *all = m->all;
+    if (!m->group.id) return;
+    all->n_groups++;
+    all->members += m->group.members;
+    all->lag += m->group.lag;
+    unsigned at = all->n < GROUP_FIGURES_MAX ? all->n++ : GROUP_FIGURES_MAX;
+    for (; at > 0 && all->groups[at - 1].lag < m->group.lag; at--)
+        if (at < GROUP_FIGURES_MAX) all->groups[at] = all->groups[at - 1];
+    if (at < GROUP_FIGURES_MAX) all->groups[at] = m->group;
+}
+
+static replog_status measure(void *user, const struct group_record *r, replog_error *err) {
+    _Static_assert(sizeof(struct group_figure){0}.name > GROUP_MAX_NAME_BYTES, "room for a name");
+    struct measuring *m = user;
+    struct log_state log;
+    m->n_entries++;
+    if (slice_compare(r->name, slice_of_text(m->group.name)) != 0) {
+        end_group(m);
+        m->group = (struct group_figure){.id = hash64(r->name.data, r->name.size_bytes) >> 16 | 1};
+        memcpy(m->group.name, r->name.data, r->name.size_bytes);
+    }
+    m->group.members += r->group.members.n;
+    replog_status status =
+        r->log.size_bytes ? history_find_log(m->store, r->log, &log, err) : REPLOG_NOT_FOUND;
+    if (status != REPLOG_OK || log.id != (uint64_t)r->offset.log_id)
+        return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    m->group.lag += group_lag(r->offset.offset, log.end.records);
+    m->group.position += r->offset.offset > 0 ? (uint64_t)r->offset.offset : 0;
+    return REPLOG_OK;
+}
+
+struct group_meter {
+    struct chore chore; /* must be the first field */
+    struct group_board board;
+};
+
+/* After an error, the old figures stay. */
+static void run(struct chore *chore) {
+    struct group_board *board = &((struct group_meter *)(void *)chore)->board;
+    struct replica *replica = chore->port->s->replica;
+    struct group_figures figures = {0};
+    struct measuring m = {.all = &figures};
+    struct log_state log;
+    replog_error err;
+    replog_status status = replica_find_store(replica, &m.store, &err);
+    if (!status) status = history_find_log(m.store, slice_of_text(GROUP_LOG), &log, &err);
+    if (!status && log.topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS)
+        status = group_store_each(m.store, measure, &m, &err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(replica, &err);
+    end_group(&m);
+    mutex_lock(&board->lock);
+    if (status == REPLOG_OK || status == REPLOG_NOT_FOUND) board->figures = figures;
+    mutex_unlock(&board->lock);
+    chore_plan(chore, READ_BULK, clock_mono_ms() + MEASURE_MS + m.n_entries / ENTRIES_PER_MS);
+}
+
+struct group_meter *group_meter_new(struct kafka_port *port) {
+    struct group_meter *meter = calloc(1, sizeof *meter);
+    if (!meter) return NULL;
+    chore_init(&meter->chore, port, run);
+    mutex_init(&meter->board.lock);
+    port->s->group_board = &meter->board;
+    return meter;
+}
+
+void group_meter_free(struct group_meter *meter) {
+    meter->chore.port->s->group_board = NULL;
+    mutex_destroy(&meter->board.lock);
+    free(meter);
+}
+
+void group_meter_tick(struct group_meter *meter, uint64_t now_ms) {
+    chore_tick(&meter->chore, now_ms);
+}

@@ -1,0 +1,270 @@
+/* JoinGroup, SyncGroup, Heartbeat and LeaveGroup. A new member gets its id with the result of its
+ * first JoinGroup, without MEMBER_ID_REQUIRED: if its connection closes before, it is removed. */
+#include <inttypes.h>
+
+#include "base/clock.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/coordinator.h"
+#include "server/kafka/request.h"
+
+enum { CLIENT_BYTES = 128 }; /* of a client's name that are kept */
+
+/* The member for which a request waits. */
+struct waiting {
+    struct slice group, id, instance;
+    bool has_resumed; /* a static member has got its old assignment back */
+};
+
+static enum kafka_error find(const struct request *r, struct group_table *t, struct named_group **g,
+                             struct group_member **m) {
+    const struct waiting *w = r->state;
+    *g = group_table_find(t, w->group);
+    return *g ? kafka_group_find(&(*g)->group, w->id, w->instance, m) : KAFKA_UNKNOWN_MEMBER_ID;
+}
+
+static void leave_waiting(struct request *r, struct group_table *t) {
+    struct named_group *g;
+    struct group_member *m;
+    if (!r->state || find(r, t, &g, &m) || m->waiter != coordinator_waiter(r)) return;
+    kafka_group_abandon(&g->group, m, r->c->now_ms);
+    group_table_note(t, g);
+}
+
+static enum step begin(struct request *r, struct slice group, const struct group_handler *handler) {
+    enum kafka_error error = coordinator_permit(r, group);
+    if (!error) return coordinator_serve(r, handler);
+    handler->refuse(r, error);
+    return STEP_DONE;
+}
+
+static enum kafka_error explain(struct request *r, enum kafka_error error) {
+    if (error == KAFKA_GROUP_MAX_SIZE_REACHED)
+        request_log_refusal(r, NULL,
+                            "a group has at most 2048 members, and 1 MB of their subscriptions "
+                            "and assignments: divide it");
+    if (error == KAFKA_INVALID_SESSION_TIMEOUT)
+        request_log_refusal(r, NULL, "session.timeout.ms must be between 1000 and 1800000");
+    return error;
+}
+
+static enum kafka_error refuse_as_full(struct request *r) {
+    request_log_refusal(r, NULL, GROUPS_ARE_FULL);
+    return KAFKA_GROUP_MAX_SIZE_REACHED;
+}
+
+/* ---- JoinGroup */
+
+static void refuse_join(struct request *r, enum kafka_error error) {
+    const struct kafka_join_group_request *in = r->in;
+    *(struct kafka_join_group_reply *)r->out =
+        (struct kafka_join_group_reply){.error = error, .generation = -1, .member = in->member};
+}
+
+/* Kafka's tools show a slash before the address. */
+static struct slice host_of(struct request *r) {
+    const char *colon = strrchr(r->c->peer, ':');
+    return request_text(r, "/%.*s", colon ? (int)(colon - r->c->peer) : 0, r->c->peer);
+}
+
+/* Returns the beginning of a client's text, up to a character that is not ASCII. */
+static int ascii_bytes(struct slice text) {
+    size_t n = 0;
+    while (n < min_u64(text.size_bytes, CLIENT_BYTES) && text.data[n] >= ' ' && text.data[n] <= '~')
+        n++;
+    return (int)n;
+}
+
+static struct group_join describe_join(struct request *r, const struct buffer *protocols) {
+    const struct kafka_join_group_request *in = r->in;
+    struct slice client = r->header.client_id,
+                 name = in->instance.size_bytes ? in->instance : client;
+    client.size_bytes = min_u64(client.size_bytes, GROUP_MAX_NAME_BYTES);
+    struct group_join j = {
+        .member = {.id = in->member,
+                   .instance = in->instance.size_bytes ? in->instance : (struct slice){0},
+                   .client = client,
+                   .host = host_of(r),
+                   .session_ms = in->session_ms,
+                   .rebalance_ms = in->rebalance_ms > 0 ? in->rebalance_ms : in->session_ms,
+                   .protocols = {protocols->data, protocols->size_bytes}},
+        .is_id_new = in->member.size_bytes == 0,
+        .type = in->type,
+        .waiter = coordinator_waiter(r)};
+    if (j.is_id_new)
+        j.member.id = request_text(r, "%.*s-%016" PRIx64, ascii_bytes(name),
+                                   name.data ? (const char *)name.data : "", random_u64());
+    return j;
+}
+
+static enum kafka_error join(struct request *r, struct group_table *t) {
+    const struct kafka_join_group_request *in = r->in;
+    struct waiting *w = r->state = REQUEST_NEW(r, struct waiting);
+    struct buffer protocols = {0};
+    if (!w) return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (in->instance.size_bytes > GROUP_MAX_NAME_BYTES) return KAFKA_INVALID_REQUEST;
+    if (in->protocols.n > GROUP_MAX_PROTOCOLS) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    for (size_t i = 0; i < in->protocols.n; i++)
+        if (!group_is_name(in->protocols.items[i].name)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    struct named_group *g = group_table_find(t, in->group);
+    if (!g && in->member.size_bytes) return KAFKA_UNKNOWN_MEMBER_ID;
+    if (!group_table_has_room(t, min_u64(r->frame.size_bytes, GROUP_MAX_BYTES)) ||
+        (!g && !(g = group_table_add(t, in->group, r->c->now_ms))))
+        return refuse_as_full(r);
+    for (size_t i = 0; i < in->protocols.n; i++)
+        kafka_encode(&kafka_named_bytes_type, 0, &in->protocols.items[i], &protocols);
+    const struct group_join j = describe_join(r, &protocols);
+    int32_t generation = g->group.generation;
+    enum kafka_error error = protocols.failed || r->arena.failed
+                                 ? KAFKA_COORDINATOR_NOT_AVAILABLE
+                                 : kafka_group_join(&g->group, &j, r->c->now_ms);
+    *w = (struct waiting){in->group, j.member.id, j.member.instance,
+                          j.is_id_new && g->group.state == GROUP_STABLE &&
+                              g->group.generation == generation};
+    buffer_free(&protocols);
+    group_table_note(t, g);
+    return explain(r, error);
+}
+
+/* A leader that has resumed is not told that it leads. It would compute assignments in vain. */
+static void answer_join(struct request *r, const struct kafka_group *g,
+                        const struct group_member *m) {
+    const struct waiting *w = r->state;
+    struct kafka_join_group_reply *out = r->out;
+    bool leads = m == g->members;
+    out->generation = g->generation;
+    out->protocol = request_copy(r, group_text_slice(&g->protocol));
+    out->leader =
+        leads && w->has_resumed ? slice_of_text("earlier") : request_copy(r, g->members[0].is.id);
+    out->member = w->id;
+    if (!leads || w->has_resumed || !KAFKA_FILL(&r->arena, out->members, g->n)) return;
+    for (size_t i = 0; i < g->n; i++)
+        out->members.items[i] = (struct kafka_joined_member){
+            request_copy(r, g->members[i].is.id), request_copy(r, g->members[i].is.instance),
+            request_copy(r, kafka_group_metadata(g, &g->members[i]))};
+}
+
+static enum step serve_join(struct request *r, struct group_table *t) {
+    struct named_group *g = NULL;
+    struct group_member *m = NULL;
+    enum kafka_error error = r->state ? KAFKA_OK : join(r, t);
+    if (!error) error = find(r, t, &g, &m);
+    if (!error && m->waiter != coordinator_waiter(r)) error = KAFKA_REBALANCE_IN_PROGRESS;
+    if (error) {
+        refuse_join(r, error);
+        return STEP_DONE;
+    }
+    /* The next rebalance may have begun before this request was served again. */
+    m->is_joining |= g->group.state == GROUP_PREPARING;
+    if (m->is_joining) return STEP_WAIT;
+    answer_join(r, &g->group, m);
+    kafka_group_set_waiter(m, NULL, r->c->now_ms);
+    return STEP_DONE;
+}
+
+enum step join_group_begin(struct request *r) {
+    static const struct group_handler handler = {serve_join, refuse_join, leave_waiting, false};
+    return begin(r, ((const struct kafka_join_group_request *)r->in)->group, &handler);
+}
+
+/* ---- SyncGroup */
+
+static void refuse_sync(struct request *r, enum kafka_error error) {
+    *(struct kafka_sync_group_reply *)r->out = (struct kafka_sync_group_reply){.error = error};
+}
+
+static enum kafka_error assign(struct request *r, struct group_table *t, struct named_group *g) {
+    const struct kafka_sync_group_request *in = r->in;
+    if (!group_table_has_room(t, min_u64(r->frame.size_bytes, GROUP_MAX_BYTES)))
+        return refuse_as_full(r);
+    enum kafka_error error =
+        kafka_group_assign(&g->group, in->assignments.items, in->assignments.n, r->c->now_ms);
+    group_table_note(t, g);
+    return explain(r, error);
+}
+
+static enum step serve_sync(struct request *r, struct group_table *t) {
+    const struct kafka_sync_group_request *in = r->in;
+    struct named_group *g = group_table_find(t, in->group);
+    struct group_member *m = NULL;
+    bool has_waited = r->state != NULL;
+    if (!has_waited && !(r->state = REQUEST_NEW(r, struct waiting))) return STEP_DONE;
+    *(struct waiting *)r->state = (struct waiting){in->group, in->member, in->instance, false};
+    enum kafka_error error =
+        g ? kafka_group_hear(&g->group, in->member, in->instance, in->generation, r->c->now_ms, &m)
+          : KAFKA_UNKNOWN_MEMBER_ID;
+    if (!error &&
+        (g->group.state == GROUP_PREPARING || (has_waited && m->waiter != coordinator_waiter(r))))
+        error = KAFKA_REBALANCE_IN_PROGRESS;
+    if (!error && g->group.state == GROUP_COMPLETING && m != g->group.members) {
+        kafka_group_set_waiter(m, coordinator_waiter(r), r->c->now_ms);
+        return STEP_WAIT;
+    }
+    if (!error && g->group.state == GROUP_COMPLETING) error = assign(r, t, g);
+    refuse_sync(r, error);
+    if (!error)
+        ((struct kafka_sync_group_reply *)r->out)->assignment = request_copy(r, m->is.assignment);
+    return STEP_DONE;
+}
+
+enum step sync_group_begin(struct request *r) {
+    static const struct group_handler handler = {serve_sync, refuse_sync, leave_waiting, false};
+    return begin(r, ((const struct kafka_sync_group_request *)r->in)->group, &handler);
+}
+
+/* ---- Heartbeat */
+
+static void refuse_heartbeat(struct request *r, enum kafka_error error) {
+    ((struct kafka_heartbeat_reply *)r->out)->error = error;
+}
+
+static enum step serve_heartbeat(struct request *r, struct group_table *t) {
+    const struct kafka_heartbeat_request *in = r->in;
+    struct named_group *g = group_table_find(t, in->group);
+    struct group_member *m;
+    enum kafka_error error =
+        g ? kafka_group_hear(&g->group, in->member, in->instance, in->generation, r->c->now_ms, &m)
+          : KAFKA_UNKNOWN_MEMBER_ID;
+    if (!error && g->group.state == GROUP_PREPARING) error = KAFKA_REBALANCE_IN_PROGRESS;
+    refuse_heartbeat(r, error);
+    return STEP_DONE;
+}
+
+enum step heartbeat_begin(struct request *r) {
+    static const struct group_handler handler = {serve_heartbeat, refuse_heartbeat, NULL, true};
+    return begin(r, ((const struct kafka_heartbeat_request *)r->in)->group, &handler);
+}
+
+/* ---- LeaveGroup */
+
+static void refuse_leave(struct request *r, enum kafka_error error) {
+    *(struct kafka_leave_group_reply *)r->out = (struct kafka_leave_group_reply){.error = error};
+}
+
+static enum kafka_error remove_one(struct request *r, struct named_group *g, struct slice id,
+                                   struct slice instance) {
+    return g ? kafka_group_leave(&g->group, id, instance, r->c->now_ms) : KAFKA_UNKNOWN_MEMBER_ID;
+}
+
+static enum step serve_leave(struct request *r, struct group_table *t) {
+    const struct kafka_leave_group_request *in = r->in;
+    struct kafka_leave_group_reply *out = r->out;
+    struct named_group *g = group_table_find(t, in->group);
+    if (r->version < 3)
+        out->error = remove_one(r, g, in->member, (struct slice){0});
+    else if (in->members.n > GROUP_MAX_MEMBERS)
+        out->error = KAFKA_INVALID_REQUEST;
+    else if (!KAFKA_FILL(&r->arena, out->members, in->members.n))
+        return STEP_DONE;
+    for (size_t i = 0; i < out->members.n; i++) {
+        const struct kafka_leaving_member *m = &in->members.items[i];
+        out->members.items[i] = (struct kafka_left_member){
+            m->member, m->instance, remove_one(r, g, m->member, m->instance)};
+    }
+    if (g) group_table_note(t, g);
+    return STEP_DONE;
+}
+
+enum step leave_group_begin(struct request *r) {
+    static const struct group_handler handler = {serve_leave, refuse_leave, NULL, false};
+    return begin(r, ((const struct kafka_leave_group_request *)r->in)->group, &handler);
+}

@@ -1,0 +1,119 @@
+/* One pass runs at a time. It is urgent if the kept records of its log have grown by half, which
+ * bounds both their space and the work for each record. Other passes share a low rate. A new leader
+ * passes over every compacted log. */
+#include "core/retention/compactor.h"
+
+#include "core/log/catalog.h"
+#include "core/log/local_log.h"
+
+enum {
+    RECORD_BYTES = 256 << 10,
+    CALM_MS = 200,
+    CALM_BYTES_PER_MS = 1024,
+    LOW_SPACE_GAIN = 3 /* on a low disk, a trim must free this multiple of what it keeps */
+};
+
+/* Returns the seq of the last record; 1 if there is none, and 0 if out of memory. */
+static uint64_t append(struct core *c, const struct log_cut *cut, struct core_effects *fx) {
+    const struct log_record record = {.change = LOG_KEEP, .id = cut->log.id};
+    uint8_t head[LOG_RECORD_MAX_BYTES];
+    uint64_t seq = 1, offset;
+    for (struct slice rest = {cut->kept.data, cut->kept.size_bytes}; rest.size_bytes && seq;) {
+        const uint8_t *begin = rest.data;
+        struct buffer value = {0};
+        while (rest.data - begin < RECORD_BYTES &&
+               kept_record_next(&rest, &offset, &(struct slice){0}))
+            continue;
+        buffer_append(&value, head, log_record_encode(&record, head));
+        buffer_append(&value, begin, (size_t)(rest.data - begin));
+        seq = value.failed
+                  ? 0
+                  : local_log_append_named(c, cut->log.name, REPLOG_OP_LOG,
+                                           (struct slice){value.data, value.size_bytes}, fx);
+        buffer_free(&value);
+    }
+    return seq;
+}
+
+static struct log_passes *passes_of(const struct core *c, struct named_log *log) {
+    uint64_t term = raft_term(c->raft);
+    if (log->passes.term != term) log->passes = (struct log_passes){.term = term};
+    return &log->passes;
+}
+
+bool compactor_keep(struct core *c, struct named_log *log, const struct log_cut *cut,
+                    struct core_effects *fx) {
+    uint64_t freed_bytes = cut->place.before.bytes - log->state.dropped.bytes;
+    if (c->space.blocks_appends && freed_bytes < LOW_SPACE_GAIN * cut->kept.size_bytes)
+        return false;
+    passes_of(c, log)->added_bytes += cut->kept.size_bytes;
+    return append(c, cut, fx) != 0;
+}
+
+/* ---- Passes */
+
+static uint64_t tombstone_ms(const struct log_state *s) {
+    return s->topic[TOPIC_TOMBSTONE_MS] ? s->topic[TOPIC_TOMBSTONE_MS] - 1
+                                        : TOPIC_USUAL_TOMBSTONE_MS;
+}
+
+static bool is_due(struct core *c, struct named_log *log) {
+    const struct log_state *s = &log->state;
+    if (!log_state_compacts(s) || s->dropped.records == 0) return false;
+    const struct log_passes *p = passes_of(c, log);
+    if (p->added_bytes > p->size_bytes / 2) return true;
+    return c->now_ms >= c->compactor.calm_ms &&
+           (p->end_offset < s->dropped.records ||
+            (p->has_deletes && c->now_ms - p->ended_ms >= tombstone_ms(s)));
+}
+
+static struct named_log *begin_pass(struct core *c) {
+    struct compactor *k = &c->compactor;
+    size_t n = log_table_count(c->catalog.table);
+    for (size_t i = 0; i < n; i++) {
+        k->next_log = (k->next_log + 1) % n;
+        struct named_log *log = log_table_at(c->catalog.table, k->next_log);
+        if (!is_due(c, log)) continue;
+        k->log_id = log->state.id;
+        k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records};
+        log->passes.added_bytes = 0;
+        return log;
+    }
+    return NULL;
+}
+
+bool compactor_choose(struct core *c, struct log_cut *cut) {
+    struct compactor *k = &c->compactor;
+    if (k->term != raft_term(c->raft)) *k = (struct compactor){.term = raft_term(c->raft)};
+    struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
+    k->log_id = log ? k->log_id : 0;
+    k->is_busy = false;
+    if (!log && !(log = begin_pass(c))) return false;
+    k->pass.old_seq = ages_find(&c->times.ages, tombstone_ms(&log->state), c->now_ms);
+    *cut = (struct log_cut){.log = log->state, .pass = k->pass};
+    return true;
+}
+
+uint64_t compactor_take(struct core *c, const struct log_cut *cut, struct core_effects *fx) {
+    struct compactor *k = &c->compactor;
+    struct named_log *log = catalog_find(c, slice_of_text(cut->log.name));
+    if (cut->error.status != REPLOG_OK || !log || log->state.id != cut->log.id) return 0;
+    uint64_t seq = c->space.blocks_deletes ? 0 : append(c, cut, fx);
+    if (!seq) return 0;
+    k->pass = cut->pass;
+    k->is_busy = true;
+    if (k->pass.offset < k->pass.end_offset) return seq;
+    log->passes = (struct log_passes){k->term,
+                                      c->now_ms,
+                                      k->pass.end_offset,
+                                      k->pass.size_bytes,
+                                      passes_of(c, log)->added_bytes,
+                                      k->pass.has_deletes};
+    k->calm_ms = c->now_ms + CALM_MS + k->pass.size_bytes / CALM_BYTES_PER_MS;
+    k->log_id = 0;
+    return seq;
+}
+
+bool compactor_is_busy(const struct core *c) {
+    return c->compactor.is_busy;
+}

@@ -1,0 +1,163 @@
+#include "state/compaction.h"
+
+#include "base/error.h"
+
+enum { KIND = 'i', LOOKUP_BYTES = 64 /* that the lookup of a key counts as */ };
+
+struct kept_key {
+    uint8_t bytes[HISTORY_PREFIX_BYTES + 8];
+};
+
+static struct slice make_key(struct kept_key *key, uint64_t log_id, uint64_t offset) {
+    key->bytes[0] = KIND;
+    put_u64(key->bytes + 1, __builtin_bswap64(log_id));
+    put_u64(key->bytes + HISTORY_PREFIX_BYTES, __builtin_bswap64(offset));
+    return (struct slice){key->bytes, sizeof key->bytes};
+}
+
+void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept) {
+    struct kept_key key;
+    struct slice stored;
+    for (uint64_t offset; kept_record_next(&kept, &offset, &stored);)
+        store_batch_add(b, stored.size_bytes ? STORE_LOG_PUT : STORE_LOG_DELETE, seq,
+                        make_key(&key, log_id, offset), stored);
+}
+
+void compaction_forget(struct store_batch *b, uint64_t log_id) {
+    struct kept_key from, to;
+    store_batch_add(b, STORE_LOG_DELETE_RANGE, 0, make_key(&from, log_id, 0),
+                    make_key(&to, log_id, UINT64_MAX));
+}
+
+/* ---- Reading */
+
+replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t offset,
+                              uint64_t end_offset, struct store_scan **scan, replog_error *err) {
+    struct kept_key from, to;
+    const struct store_range range = {.from = make_key(&from, log_id, offset),
+                                      .to = make_key(&to, log_id, end_offset),
+                                      .is_of_logs = true};
+    return store->ops->scan_open(store, &range, scan, &(uint64_t){0}, err);
+}
+
+replog_status compaction_next(struct store *store, struct store_scan *scan,
+                              struct kept_record *record, uint64_t *keep_seq, replog_error *err) {
+    struct store_op entry;
+    replog_status status = store->ops->scan_next(scan, &entry, err);
+    if (status != REPLOG_OK) return status;
+    if (entry.key.size_bytes != sizeof(struct kept_key) || !kept_record_decode(entry.value, record))
+        return error_set(err, REPLOG_DATA_LOSS, "the store has a malformed kept record");
+    record->offset = __builtin_bswap64(get_u64(entry.key.data + HISTORY_PREFIX_BYTES));
+    *keep_seq = entry.seq;
+    return REPLOG_OK;
+}
+
+/* ---- Deciding */
+
+static void spend(uint64_t *left_bytes, uint64_t size_bytes) {
+    *left_bytes -= min_u64(*left_bytes, size_bytes);
+}
+
+static bool is_left(const struct compaction_budget *budget) {
+    return budget->read_bytes && budget->kept_bytes;
+}
+
+static void list(const struct kept_record *record, struct compaction_budget *budget,
+                 struct buffer *kept) {
+    kept_record_encode(record, kept);
+    spend(&budget->kept_bytes, KEPT_HEAD_BYTES + record->bytes.size_bytes);
+}
+
+/* Finds whether no later record of the log replaces this one. A DELETE that is followed by another
+ * one counts, too, which does no harm. */
+static replog_status find_is_last(struct store *store, const struct log_state *log,
+                                  const struct kept_record *kept, bool *is_last,
+                                  replog_error *err) {
+    replog_record r;
+    uint64_t seq;
+    (void)block_read_record(kept->bytes.data, &r);
+    *is_last = kept->offset + 1 == log->end.records;
+    if (*is_last || r.key_bytes == 0) return REPLOG_OK;
+    replog_status status =
+        history_get(store, log->id, (struct slice){r.key, r.key_bytes}, NULL, &seq, err);
+    *is_last = status == REPLOG_OK ? seq == kept->seq : r.op == REPLOG_OP_DELETE;
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status keep_block(struct store *store, const struct log_state *log,
+                                const struct history_block *block, struct compaction_budget *budget,
+                                struct buffer *kept, replog_error *err) {
+    const struct block_header *h = &block->header;
+    const uint8_t *at = block->bytes + BLOCK_HEADER_BYTES;
+    replog_status status = REPLOG_OK;
+    for (uint32_t i = 0; i < block_data_count(h) && status == REPLOG_OK; i++) {
+        const struct kept_record record = {block->before.records + i,
+                                           h->first_seq + i,
+                                           h->timestamp_us,
+                                           {at, block_read_record(at, &(replog_record){0})}};
+        bool is_last;
+        status = find_is_last(store, log, &record, &is_last, err);
+        if (status == REPLOG_OK && is_last) list(&record, budget, kept);
+        spend(&budget->read_bytes, LOOKUP_BYTES + record.bytes.size_bytes);
+        at += record.bytes.size_bytes;
+    }
+    return status;
+}
+
+replog_status compaction_keep(struct store *store, const struct log_state *log,
+                              struct history_place *place, struct compaction_budget *budget,
+                              struct buffer *kept, replog_error *err) {
+    struct history_place done = {log->first_seq, log->dropped};
+    struct history_cursor cursor;
+    struct history_block block;
+    replog_status status = history_open(&cursor, store, log, log->first_seq, err);
+    while (status == REPLOG_OK && done.before.records < place->before.records && is_left(budget)) {
+        status = history_next(&cursor, &block, err);
+        if (status == REPLOG_OK && block.before.records != done.before.records)
+            status = error_set(err, REPLOG_ABORTED, "the log was trimmed meanwhile");
+        if (status != REPLOG_OK) break;
+        status = keep_block(store, log, &block, budget, kept, err);
+        done.seq = block_last_seq(&block.header) + 1;
+        log_mark_add(&done.before, log_mark_of(&block.header));
+    }
+    history_close(&cursor);
+    if (done.before.records < place->before.records) *place = done;
+    return kept->failed ? error_no_memory(err, "the records of a compacted log") : status;
+}
+
+/* A reader may have got a PUT just before a pass has removed it. So the time of a DELETE begins with
+ * the first pass, which keeps it again with the seq 0. */
+static void decide(const struct log_state *log, struct compaction_pass *pass,
+                   struct kept_record record, uint64_t keep_seq, bool stays,
+                   struct compaction_budget *budget, struct buffer *kept) {
+    bool is_delete = record.bytes.data[0] == REPLOG_OP_DELETE;
+    bool is_unmarked = is_delete && record.seq != 0, is_end = record.offset + 1 == log->end.records;
+    if (is_delete && !is_unmarked && keep_seq <= pass->old_seq && !is_end) stays = false;
+    if (stays) pass->size_bytes += record.bytes.size_bytes;
+    pass->has_deletes |= stays && is_delete;
+    record.seq = 0;
+    if (!stays) record.bytes.size_bytes = 0;
+    if (!stays || is_unmarked) list(&record, budget, kept);
+}
+
+replog_status compaction_continue(struct store *store, const struct log_state *log,
+                                  struct compaction_pass *pass, struct compaction_budget *budget,
+                                  struct buffer *kept, replog_error *err) {
+    struct store_scan *scan;
+    struct kept_record record = {0};
+    uint64_t keep_seq = 0;
+    bool is_last;
+    replog_status status =
+        compaction_open(store, log->id, pass->offset, pass->end_offset, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while (is_left(budget) && !(status = compaction_next(store, scan, &record, &keep_seq, err)) &&
+           !(status = find_is_last(store, log, &record, &is_last, err))) {
+        decide(log, pass, record, keep_seq, is_last, budget, kept);
+        spend(&budget->read_bytes, LOOKUP_BYTES + record.bytes.size_bytes);
+        pass->offset = record.offset + 1;
+    }
+    store->ops->scan_close(scan);
+    if (status == REPLOG_NOT_FOUND) pass->offset = pass->end_offset;
+    if (kept->failed) return error_no_memory(err, "the records of a compacted log");
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}

@@ -1,0 +1,52 @@
+/* compaction.h: the records of a compacted log that outlast their blocks, for Kafka's clients.
+ *
+ * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record of
+ * each key. Later it passes over the kept records, and removes those whose key was written again,
+ * and old DELETEs. The last record of a log always stays, so that a reader arrives at the end.
+ *
+ *   'i' ID OFFSET   a kept record from its seq on (struct kept_record), with the seq of the KEEP
+ *
+ * Only the entries below the log's first block count. Thread-safe. */
+#ifndef STATE_COMPACTION_H
+#define STATE_COMPACTION_H
+
+#include "state/history.h"
+#include "state/store_batch.h"
+
+/* Adds the effect of the KEEP at `seq`. */
+void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
+/* Deletes all kept records of a log. */
+void compaction_forget(struct store_batch *b, uint64_t log_id);
+
+/* ---- Reading. The functions wait for the disk, and have the errors of history.h. */
+
+/* Begins to read the kept records from an offset up to end_offset, which is excluded. */
+replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t offset,
+                              uint64_t end_offset, struct store_scan **scan, replog_error *err);
+/* Returns the next one, and the seq of its KEEP. NOT_FOUND: there is none. */
+replog_status compaction_next(struct store *store, struct store_scan *scan,
+                              struct kept_record *record, uint64_t *keep_seq, replog_error *err);
+
+/* The bytes that a worker may still read, and add to KEEP records. One block may exceed them. */
+struct compaction_budget {
+    uint64_t read_bytes, kept_bytes;
+};
+/* Lists the records that stay if `log` begins at *place. Moves that back if the budget ends. */
+replog_status compaction_keep(struct store *store, const struct log_state *log,
+                              struct history_place *place, struct compaction_budget *budget,
+                              struct buffer *kept, replog_error *err);
+
+/* One pass over the kept records of a log. It ends where the log began when the pass began. So it
+ * meets a DELETE only if it has removed the earlier PUTs of that key. */
+struct compaction_pass {
+    uint64_t offset, end_offset;
+    uint64_t old_seq;    /* a DELETE goes if an earlier pass has marked it up to this seq */
+    uint64_t size_bytes; /* of the records that have stayed so far */
+    bool has_deletes;    /* among these */
+};
+/* Continues a pass within the budget, and lists its changes. */
+replog_status compaction_continue(struct store *store, const struct log_state *log,
+                                  struct compaction_pass *pass, struct compaction_budget *budget,
+                                  struct buffer *kept, replog_error *err);
+
+#endif

@@ -1,0 +1,151 @@
+/* sim_oracle_groups.c: follows the committed records of Kafka's groups. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "kafka/group_record.h"
+#include "sim_oracle_impl.h"
+#include "sim_oracle_kafka.h"
+
+enum { MAX_KEYS = 8 };
+
+/* One committed assignment or offset. */
+struct fact {
+    uint64_t seq, key_hash;
+    int64_t generation, offset; /* offset -1: it was deleted */
+    uint64_t assignment_hash;   /* with the id of its member; 0: it is an offset */
+};
+
+struct oracle_groups {
+    struct group_key {
+        uint64_t hash, content;
+        int64_t assigned_generation; /* for the key of a group: the last one that was stable */
+        uint64_t assignments_hash;   /* of that generation */
+    } keys[MAX_KEYS];
+    struct fact *facts;
+    size_t n, capacity;
+};
+
+void oracle_groups_free(struct oracle *o) {
+    if (o->groups) free(o->groups->facts);
+    free(o->groups);
+}
+
+static uint64_t key_hash(struct slice group, struct slice log) {
+    return sim_entry_hash(group, 0, log.data ? log : slice_of_text("")) | 1;
+}
+
+static struct group_key *find_key(struct oracle_groups *g, uint64_t hash) {
+    struct group_key *k = g->keys;
+    while (k->hash && k->hash != hash) CHECK(++k < g->keys + MAX_KEYS);
+    k->hash = hash;
+    return k;
+}
+
+static void add_fact(struct oracle_groups *g, struct fact fact) {
+    g->facts = oracle_grow(g->facts, g->n, &g->capacity, sizeof *g->facts);
+    g->facts[g->n++] = fact;
+}
+
+static void note_group(struct oracle *o, struct group_key *k, uint64_t seq,
+                       const struct kafka_stored_group *group) {
+    uint64_t sum = 0;
+    if (group->generation < k->assigned_generation)
+        sim_fail(o->sim, "[group] seq %" PRIu64 " returns to an earlier generation", seq);
+    if (group->state != GROUP_STABLE) return;
+    for (size_t i = 0; i < group->members.n; i++) {
+        const struct kafka_stored_member *m = &group->members.items[i];
+        sum += hash64(m->assignment.data, m->assignment.size_bytes);
+        add_fact(o->groups, (struct fact){seq, k->hash, group->generation, 0,
+                                          sim_entry_hash(m->id, 0, m->assignment) | 1});
+    }
+    if (group->generation == k->assigned_generation && sum != k->assignments_hash)
+        sim_fail(o->sim, "[group] seq %" PRIu64 " gives a generation a second assignment", seq);
+    k->assigned_generation = group->generation;
+    k->assignments_hash = sum;
+}
+
+/* The metadata of an offset has the generation of its committer. */
+static void note_offset(struct oracle *o, uint64_t seq, const struct group_record *r) {
+    int64_t generation = kafka_get(r->offset.metadata.data, 4);
+    if (generation < find_key(o->groups, key_hash(r->name, (struct slice){0}))->assigned_generation)
+        sim_fail(o->sim,
+                 "[group] seq %" PRIu64 " commits an offset of generation %" PRId64
+                 ", after the assignment of a later one",
+                 seq, generation);
+    add_fact(o->groups,
+             (struct fact){seq, key_hash(r->name, r->log), generation, r->offset.offset, 0});
+}
+
+static void note_record(struct oracle *o, struct oracle_log *log, const replog_record *record) {
+    const struct slice key = {record->key, record->key_bytes};
+    const struct slice value = {record->value, record->value_bytes};
+    struct kafka_arena arena = {0};
+    struct group_record r;
+    bool is_put = group_record_decode(key, value, &arena, &r);
+    CHECK(is_put == (record->op == REPLOG_OP_PUT));
+    struct group_key *k = find_key(o->groups, key_hash(r.name, r.log));
+    log->content -= k->content;
+    k->content = is_put ? oracle_entry_hash('k', log->id, key, record->seq, value) : 0;
+    log->content += k->content;
+    if (!is_put) {
+        k->assigned_generation = 0;
+        add_fact(o->groups, (struct fact){record->seq, k->hash, 0, -1, 0});
+    } else if (r.log.size_bytes) {
+        note_offset(o, record->seq, &r);
+    } else {
+        note_group(o, k, record->seq, &r.group);
+    }
+    kafka_arena_free(&arena);
+}
+
+bool oracle_note_groups(struct oracle *o, const struct block_header *h, const uint8_t *bytes) {
+    replog_record r;
+    if (!(h->flags & BLOCK_LOG) || (h->flags & BLOCK_CONTROL) ||
+        oracle_log_number(o, block_log_name(bytes, h->length)) != SIM_GROUP_LOG)
+        return false;
+    struct oracle_log *log = oracle_find_log(o, SIM_GROUP_LOG);
+    const struct oracle_block b = oracle_block_of(h, REPLOG_OP_PUT);
+    if (!o->groups) o->groups = calloc(1, sizeof *o->groups);
+    CHECK(log && o->groups);
+    oracle_add_part(log, &b);
+    for (struct block_walk at = {0}; block_next(bytes, h, &at, &r);)
+        if (r.op != REPLOG_OP_COMMIT) note_record(o, log, &r);
+    return true;
+}
+
+/* ---- Answers */
+
+/* Returns true if the fact was the latest one of its key at wanted->seq, or follows. */
+static bool is_known(const struct oracle *o, const struct fact *wanted) {
+    for (size_t i = o->groups ? o->groups->n : 0; i-- > 0;) {
+        const struct fact *f = &o->groups->facts[i];
+        if (f->key_hash != wanted->key_hash) continue;
+        if (f->offset == wanted->offset && f->assignment_hash == wanted->assignment_hash &&
+            (!f->assignment_hash || f->generation == wanted->generation))
+            return true;
+        if (f->seq <= wanted->seq) return false;
+    }
+    return wanted->offset == -1;
+}
+
+static void check(struct sim *sim, struct fact wanted, const char *text) {
+    struct oracle *o = oracle_of(sim);
+    sim_counters(sim)->client_checks++;
+    if (sim_has_lost(sim) || is_known(o, &wanted)) return;
+    if (oracle_catch_up(o) && !is_known(o, &wanted)) sim_fail(sim, "[group] %s", text);
+}
+
+void sim_oracle_assigned(struct sim *sim, struct slice group, int64_t generation,
+                         struct slice member, struct slice assignment) {
+    check(sim,
+          (struct fact){0, key_hash(group, (struct slice){0}), generation, 0,
+                        sim_entry_hash(member, 0, assignment) | 1},
+          "a member gets an assignment that is not committed");
+}
+
+void sim_oracle_offset(struct sim *sim, struct slice group, unsigned log, uint64_t floor,
+                       int64_t offset) {
+    check(sim,
+          (struct fact){floor, key_hash(group, slice_of_text(sim_log_name(log))), 0, offset, 0},
+          "an offset that is acknowledged or fetched is not committed, or is stale");
+}
