@@ -16,6 +16,7 @@ import clients
 import kill_loop
 import networks
 from common import Loss, Torture, check, check_said, equal, sound, spawn, timed, verify, wait
+from harness import paused
 
 LOADS = pathlib.Path(__file__).resolve().parent / "kafka"
 TOPIC, PARTITIONS, PORT = "torture", 4, 9092
@@ -97,7 +98,7 @@ class KafkaLoop(kill_loop.KillLoop):
               ("any_network_fault", 5), ("isolate_leader", 4), ("hide_leader", 2),
               ("lose_replies", 4))
     # One of these begins each round, because clients back off during a series of faults.
-    OPENINGS = ("lose_replies", "isolate_leader", "kill_alone")
+    OPENINGS = ("lose_replies", "pause_followers", "isolate_leader", "kill_alone")
 
     def __init__(self, t: Torture) -> None:
         # The installation needs the network of the machine, and does not count as time.
@@ -132,6 +133,12 @@ class KafkaLoop(kill_loop.KillLoop):
         leader = self.leader()
         self.net.cut_both(*((leader.id, node.id) for node in self.cluster.others(leader)))
         self.heal_later()
+
+    def pause_followers(self) -> None:
+        """Only the former leader answers the clients, and it knows no successor."""
+        with paused(self.cluster.others(self.leader())):
+            time.sleep(4)
+        self.counts["pauses"] += 2
 
     def hide_leader(self) -> None:
         self.net.cut_both((self.leader().id, networks.CLIENTS))
