@@ -13,4 +13,5 @@ spec:
     app.kubernetes.io/name: replog
   ports:
     - {name: replog, port: 7400, targetPort: replog}
+    - {name: kafka, port: 9092, targetPort: kafka}
     - {name: https, port: 7450, targetPort: https}

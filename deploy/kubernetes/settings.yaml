@@ -15,6 +15,7 @@ data:
     tls_ca = /etc/replog/tls/ca.crt
     tls_cert = /etc/replog/tls/tls.crt
     tls_key = /etc/replog/tls/tls.key
+    # kafka_listen = [::]:9092
     # archive = s3://BUCKET/PREFIX
     # archive_credentials = /etc/replog/s3/credentials
     # local_bytes = 6G

@@ -71,6 +71,7 @@ spec:
             - {name: REPLOG_TLS_KEY, value: /etc/replog/tls/tls.key}
           ports:
             - {name: replog, containerPort: 7400}
+            - {name: kafka, containerPort: 9092}
             - {name: https, containerPort: 7450}
           # /live answers before the log is opened, so a slow start needs no startup probe.
           livenessProbe:

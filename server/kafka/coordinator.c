@@ -1,6 +1,6 @@
 /* The coordinator is a task with at most one question to the replica. So its appends keep their
- * order, and a failed one can simply be repeated. They name their term, and the core refuses them in
- * any other: the table is always the result of the log and of the queue. */
+ * order, and a failed one can simply be repeated. They name their term, and the core refuses them
+ * in any other: the table is always the result of the log and of the queue. */
 #include "server/kafka/coordinator.h"
 
 #include <stdio.h>

@@ -13,6 +13,7 @@ enum {
     FIRST_VERSION = 4, /* with batches of format 2 */
     MOST_WAIT_MS = 60000,
     STORE_WAIT_MS = 500,
+    LATE_MS = 1000, /* a longer pass over the partitions ends as soon as it has records */
     REPLY_BYTES = 4 << 20,
     SCARCE_REPLY_BYTES = 128 << 10 /* while many replies wait for their clients */
 };
@@ -30,6 +31,7 @@ struct fetch {
     struct fetched *fetched; /* one for each partition */
     struct archive_wait archive;
     size_t next;       /* the partition whose turn it is */
+    uint64_t pass_ms;  /* when the first one had its turn */
     size_t size_bytes; /* of all records */
     bool is_full;
 };
@@ -152,6 +154,9 @@ static uint64_t end_ms(const struct request *r) {
 
 static enum step read_next(struct request *r) {
     struct fetch *x = r->state;
+    /* Under overload, a whole pass could outlast the client, whose next fetch would begin again. */
+    if (x->next > 0 && x->size_bytes > 0 && r->c->now_ms >= x->pass_ms + LATE_MS) return finish(r);
+    if (x->next == 0) x->pass_ms = r->c->now_ms;
     for (; x->next < x->list.n && !x->is_full; x->next++) {
         struct partition *p = &x->list.items[x->next];
         struct fetched *f = &x->fetched[x->next];

@@ -63,7 +63,7 @@ void group_table_tick(struct group_table *t, uint64_t now_ms);
 /* Deletes the offsets of the logs that were deleted up to `seq`, as of which `topics` is. */
 void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq);
 
-/* Returns true if so many records are queued that requests have to wait. */
+/* Returns true if the queue is full, so that requests have to wait. */
 bool group_table_is_behind(const struct group_table *t);
 /* Adds the first queued records to a block, and returns their size in the queue. */
 size_t group_table_fill(const struct group_table *t, struct block_builder *b);

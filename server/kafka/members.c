@@ -125,7 +125,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
     return explain(r, error);
 }
 
-/* A leader that has resumed is not told that it leads. It would compute assignments in vain. */
+/* A leader that has resumed does not learn that it leads. It would compute assignments in vain. */
 static void answer_join(struct request *r, const struct kafka_group *g,
                         const struct group_member *m) {
     const struct waiting *w = r->state;

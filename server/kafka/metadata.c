@@ -19,6 +19,7 @@ struct members_view {
     size_t n_brokers, n_all, n_connected;
     int64_t leader; /* -1: unknown, or without a port. Otherwise it is first in each list */
     uint64_t cluster_id;
+    bool has_absent; /* they count as connected */
 };
 
 static void add_member(struct request *r, struct members_view *m, const struct replica_view *view,
@@ -31,7 +32,7 @@ static void add_member(struct request *r, struct members_view *m, const struct r
     if (member->id > INT32_MAX) return;
     m->all[m->n_all++].value = id;
     /* Followers send each other no messages. */
-    if (!member->online && (view->role == RAFT_LEADER || !member->stream)) return;
+    if (!member->online && (view->role == RAFT_LEADER || !member->stream) && !m->has_absent) return;
     m->connected[m->n_connected++].value = id;
     (void)replica_kafka_address(r->s->replica, member->incarnation, address);
     if (!options_split_address(address, host, &port)) return;
@@ -40,12 +41,13 @@ static void add_member(struct request *r, struct members_view *m, const struct r
 }
 
 /* Returns NULL if the arena has failed. */
-static struct members_view *list_members(struct request *r) {
+static struct members_view *list_members(struct request *r, bool with_absent) {
     struct members_view *m = REQUEST_NEW(r, struct members_view);
     struct replica_view view;
     if (!m) return NULL;
     replica_view(r->s->replica, &view);
     m->leader = -1;
+    m->has_absent = with_absent;
     m->cluster_id = view.cluster_id;
     for (unsigned i = 0; i < view.n_peers; i++)
         if (view.peers[i].incarnation == view.leader_incarnation)
@@ -114,12 +116,19 @@ static void describe_named(struct request *r, struct members_view *m) {
     }
 }
 
-/* A member without a leader names no broker, so that the client keeps those that it knows. Then it
- * closes the connection. Without a reply, franz-go would assume that SASL is missing, and give up. */
-static enum step answer_without_leader(struct request *r) {
+/* Clients forget the brokers that a reply omits. So a member without a leader replies only if it
+ * can name all. Otherwise it waits, and continues with `next`. */
+static enum step answer_without_leader(struct request *r, step_fn *next) {
     const struct kafka_metadata_request *in = r->in;
     struct kafka_metadata_reply *out = r->out;
-    *out = (struct kafka_metadata_reply){.controller = -1, .rights = UNKNOWN_RIGHTS};
+    struct members_view *m = list_members(r, true);
+    if (!m) return STEP_DONE;
+    if (m->n_brokers == 0 || m->n_brokers < m->n_all) return partitions_index_topics(r, next);
+    *out =
+        (struct kafka_metadata_reply){.brokers = {m->brokers, m->n_brokers},
+                                      .cluster_id = request_text(r, "%016" PRIx64, m->cluster_id),
+                                      .controller = -1,
+                                      .rights = UNKNOWN_RIGHTS};
     if (!KAFKA_FILL(&r->arena, out->topics, in->topics.n)) return STEP_DONE;
     for (size_t i = 0; i < in->topics.n; i++)
         out->topics.items[i] = (struct kafka_metadata_topic){.error = KAFKA_LEADER_NOT_AVAILABLE,
@@ -131,8 +140,8 @@ static enum step answer_without_leader(struct request *r) {
 
 static enum step answer(struct request *r) {
     struct kafka_metadata_reply *out = r->out;
-    if (!r->topics) return answer_without_leader(r);
-    struct members_view *m = list_members(r);
+    if (!r->topics) return answer_without_leader(r, answer);
+    struct members_view *m = list_members(r, false);
     if (!m) return STEP_DONE;
     out->brokers.items = m->brokers;
     out->brokers.n = m->n_brokers;
@@ -145,7 +154,7 @@ static enum step answer(struct request *r) {
 
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
-    if (!r->topics) return answer_without_leader(r);
+    if (!r->topics) return answer_without_leader(r, create_missing);
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
     const struct settings usual = settings_default();
     if (!plans || !KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;
@@ -167,14 +176,14 @@ enum step metadata_begin(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     bool wants_all = !in->topics.items || (r->version == 0 && in->topics.n == 0);
     if (wants_all) return partitions_index_topics(r, answer); /* an empty list would be wrong */
-    return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, create_missing);
+    return partitions_await_topics(r, create_missing);
 }
 
 /* ---- FindCoordinator */
 
 static enum step name_coordinator(struct request *r) {
     struct kafka_find_coordinator_reply *out = r->out;
-    const struct members_view *m = r->refusal.status ? NULL : list_members(r);
+    const struct members_view *m = r->refusal.status ? NULL : list_members(r, false);
     if (!m) connection_close_soon(r->c);
     if (!m || m->leader < 0) {
         out->error = KAFKA_COORDINATOR_NOT_AVAILABLE;
@@ -192,8 +201,7 @@ enum step find_coordinator_begin(struct request *r) {
     out->id = out->port = -1;
     if (in->key_type == GROUP_KEY) {
         out->error = coordinator_permit(r, in->key);
-        return out->error ? STEP_DONE
-                          : partitions_index(r, (struct partitions){0}, 0, name_coordinator);
+        return out->error ? STEP_DONE : partitions_await_topics(r, name_coordinator);
     }
     out->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
     out->message = slice_of_text(KAFKA_NO_TRANSACTIONS);

@@ -6,7 +6,7 @@
 #include "server/kafka/request.h"
 #include "server/kafka/watches.h"
 
-enum { INDEX_MS = 5000 };
+enum { INDEX_MS = 5000, RETRY_MS = 30, ELECTION_MS = 2000, OUTAGE_MS = 20000 };
 
 /* ---- Lists */
 
@@ -78,7 +78,10 @@ struct indexing {
     struct request *r;
     struct partitions list;
     unsigned flags;
-    step_fn *next, *after; /* after: the `next` of partitions_index_topics */
+    step_fn *next;
+    /* Of a request that waits for `topics` */
+    step_fn *after;
+    uint64_t patience_ms, retry_ms;
 };
 
 static void look_up(const struct indexing *x, struct partition *p, const struct log_table *table) {
@@ -117,6 +120,10 @@ static void indexed(struct replica_request *request, const struct replica_reply 
 static enum step ask(struct request *r) {
     struct indexing *x = r->indexing;
     struct gate *gate = &r->c->port->lookups;
+    if (r->c->now_ms < x->retry_ms) {
+        r->due_ms = x->retry_ms;
+        return STEP_WAIT;
+    }
     if (x->list.n > 0 && turn_waits(&r->c->request_turn, gate)) return STEP_WAIT;
     const struct core_event event = {
         .type = CORE_EV_READ_INDEX,
@@ -134,18 +141,35 @@ enum step partitions_index(struct request *r, struct partitions list, unsigned f
                            step_fn *next) {
     if (!r->indexing) r->indexing = REQUEST_NEW(r, struct indexing);
     if (!r->indexing) return STEP_DONE;
-    *r->indexing = (struct indexing){{.done = indexed}, r, list, flags, next, NULL};
+    *r->indexing = (struct indexing){{.done = indexed}, r, list, flags, next, NULL, 0, 0};
     return request_continue(r, ask);
 }
 
 static enum step check_topics(struct request *r) {
-    if (r->topics) return request_continue(r, r->indexing->after);
-    connection_drop(r->c, NULL);
+    struct indexing *x = r->indexing;
+    struct connection *c = r->c;
+    if (!r->topics && c->now_ms < r->began_ms + x->patience_ms && !c->closing_ms && !c->has_ended) {
+        x->retry_ms =
+            c->now_ms + (c->now_ms < r->began_ms + ELECTION_MS ? RETRY_MS : 10 * RETRY_MS);
+        return request_continue(r, ask);
+    }
+    if (r->topics || x->patience_ms == ELECTION_MS) return request_continue(r, x->after);
+    connection_drop(c, NULL);
     return STEP_DONE;
 }
 
-enum step partitions_index_topics(struct request *r, step_fn *next) {
+static enum step await_topics(struct request *r, uint64_t patience_ms, step_fn *next) {
     enum step step = partitions_index(r, (struct partitions){0}, INDEX_TOPICS, check_topics);
-    if (r->indexing) r->indexing->after = next;
+    if (!r->indexing) return step;
+    r->indexing->after = next;
+    r->indexing->patience_ms = patience_ms;
     return step;
+}
+
+enum step partitions_await_topics(struct request *r, step_fn *next) {
+    return await_topics(r, ELECTION_MS, next);
+}
+
+enum step partitions_index_topics(struct request *r, step_fn *next) {
+    return await_topics(r, OUTAGE_MS, next);
 }

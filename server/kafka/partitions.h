@@ -49,8 +49,10 @@ enum index_flag {
  * partitions have NOT_LEADER. A partition without a log has UNKNOWN_TOPIC. */
 enum step partitions_index(struct request *r, struct partitions list, unsigned flags,
                            step_fn *next);
-/* Does the same for a request that only needs `topics`. After a failure, closes the connection, so
- * that its client asks another member. */
+/* Does the same for a request that only needs `topics`. Outlasts an election. */
+enum step partitions_await_topics(struct request *r, step_fn *next);
+/* Likewise, but waits longer, and then closes the connection, so that its client asks another
+ * member. If that happened at once, franz-go would assume that SASL is missing, and give up. */
 enum step partitions_index_topics(struct request *r, step_fn *next);
 
 #endif

@@ -1,4 +1,5 @@
-/* group_record.h: the keys of the log that has Kafka's groups. The values are those of messages.def.
+/* group_record.h: the keys of the log that has Kafka's groups. The values are those of
+ * messages.def.
  *
  *   GROUP 0       stored_group. `protocols` of a member has its named_bytes, without their count
  *   GROUP 0 LOG   stored_offset. It counts only while that log has this id

@@ -125,8 +125,8 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     return kept->failed ? error_no_memory(err, "the records of a compacted log") : status;
 }
 
-/* A reader may have got a PUT just before a pass has removed it. So the time of a DELETE begins with
- * the first pass, which keeps it again with the seq 0. */
+/* A reader may have got a PUT just before a pass has removed it. So the time of a DELETE begins
+ * with the first pass, which keeps it again with the seq 0. */
 static void decide(const struct log_state *log, struct compaction_pass *pass,
                    struct kept_record record, uint64_t keep_seq, bool stays,
                    struct compaction_budget *budget, struct buffer *kept) {

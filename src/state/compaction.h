@@ -1,8 +1,9 @@
 /* compaction.h: the records of a compacted log that outlast their blocks, for Kafka's clients.
  *
- * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record of
- * each key. Later it passes over the kept records, and removes those whose key was written again,
- * and old DELETEs. The last record of a log always stays, so that a reader arrives at the end.
+ * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record
+ * of each key. Later it passes over the kept records, and removes those whose key was written
+ * again, and old DELETEs. The last record of a log always stays, so that a reader arrives at the
+ * end.
  *
  *   'i' ID OFFSET   a kept record from its seq on (struct kept_record), with the seq of the KEEP
  *

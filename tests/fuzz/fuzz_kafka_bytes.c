@@ -3,7 +3,8 @@
  * fields that the input changes. */
 #include "fuzz.h"
 #include "kafka/batch.h"
-#include "kafka/messages.h"
+#include "kafka/group.h"
+#include "record/log_record.h"
 #include "kafka_stage.h"
 
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
@@ -38,6 +39,25 @@ static void try_batch(struct fuzz *f) {
     buffer_free(&packed);
 }
 
+/* The stored forms of a group, and of the records that compaction keeps. */
+static void try_stored(struct slice value) {
+    struct kafka_arena arena = {0};
+    struct kafka_group g = {0};
+    struct group_record r;
+    struct buffer keep = {0};
+    if (group_record_decode((struct slice){(const uint8_t *)"g", 2}, value, &arena, &r)) {
+        CHECK(kafka_group_load(&g, &r.group, 1));
+        (void)kafka_group_may_read(&g, slice_of_text("a"));
+    }
+    kafka_group_free(&g);
+    kafka_arena_free(&arena);
+    memset(buffer_extend(&keep, LOG_RECORD_BYTES), 0, LOG_RECORD_BYTES);
+    keep.data[0] = LOG_KEEP;
+    buffer_append(&keep, value.data, value.size_bytes);
+    (void)log_record_decode(kafka_stage_slice(&keep), &(struct log_record){0}, NULL);
+    buffer_free(&keep);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     const struct kafka_type *type = kafka_type_at(fuzz_u8(&f));
@@ -48,6 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     int version = fuzz_u8(&f) % 12;
     uint8_t *exact = fuzz_exact(f.data, f.left);
     try_message(type, version, (struct slice){exact, f.left});
+    try_stored((struct slice){exact, f.left});
     free(exact);
     return 0;
 }

@@ -152,7 +152,8 @@ uint64_t sim_oracle_stored_bytes(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
     uint64_t bytes = stored_bytes(&o->carried);
     for (const struct oracle_log *log = o->logs; log; log = log->earlier)
-        if (log->deleted_seq == UINT64_MAX) bytes += stored_bytes(log);
+        if (log->deleted_seq == UINT64_MAX && !log->compacts && log->name != SIM_GROUP_LOG)
+            bytes += stored_bytes(log);
     return bytes;
 }
 

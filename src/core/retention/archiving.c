@@ -62,8 +62,9 @@ void archiving_want(struct core *c, uint64_t seq) {
     checkpoint_want_flush(c, seq);
 }
 
-/* Adds a log to the sums, and chooses it if it has the largest local part so far. A compacted
- * log does not count, because the leader needs its blocks to trim it. Nor does that of Kafka's groups. */
+/* Adds a log to the sums, and chooses it if it has the largest local part so far. A compacted log
+ * does not count, because the leader needs its blocks to trim it. Nor does that of Kafka's
+ * groups. */
 static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
                      struct archive_view *out) {
     bool stays = log_state_compacts(log) || log->topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS;
