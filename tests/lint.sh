@@ -8,7 +8,7 @@
 #   shell     bash -n on every script
 #   python (flake8), shellcheck, eslint
 #             on every file of their language that tests/lint/exempt.txt does not list
-#   go        gofmt on the Go files of the benchmark; `go vet` runs when they are built
+#   go        gofmt on all Go files; `go vet` runs when those of the benchmark are built
 #   mypy, tsc the same, but not on tests
 #   paths     nothing in the tree depends on a place outside it
 #   width     no line of a comment or document is longer than 100 columns
@@ -143,7 +143,7 @@ check_python() {
 
 check_go() {
     command -v gofmt >/dev/null || { why="no gofmt"; return 77; }
-    ! gofmt -d tests/bench 2>&1 | grep .
+    ! gofmt -d tests 2>&1 | grep .
 }
 
 check_mypy() {

@@ -14,7 +14,7 @@ from kafka_clusters import (ODD, add_port, bootstrap, connect, consumed, debian_
 from kafka_wire import PAST, Connection, Record, batch, numbered
 from small_disks import healthy_disk
 
-WEEK_MS = 7 * 86_400_000
+HOUR_MS, WEEK_MS = 3_600_000, 7 * 86_400_000
 
 
 def logs_of(c):
@@ -148,7 +148,7 @@ def test_a_topic_is_a_queue_and_a_compacted_one_has_keys(t):
     equal(c.cli("--log", "prices", "get", "tea").ok().json[0]["value"], "3", "the newest value")
     c.cli("--log", "prices", "get", "milk").fails("NOT_FOUND")
     equal([(log["no_kv"], log["retain_ms"]) for log in logs_of(c).values()],
-          [(True, WEEK_MS), (True, WEEK_MS), (False, 0)], "the logs")
+          [(True, WEEK_MS), (True, WEEK_MS), (False, HOUR_MS)], "the logs")
 
 
 def check_changes(c, admin):

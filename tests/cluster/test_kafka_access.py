@@ -3,10 +3,12 @@
 import hashlib
 import pathlib
 
+import kafka_groups as groups
 import kafka_wire as wire
 from certificates import Certificates
 from harness import check, equal, wait
 from kafka_clusters import connect, consumed, kafka_cluster, kcat
+from kafka_groups import Group
 from kafka_wire import DENIED, batch, numbered
 
 TOKEN = "the-token-of-bob"
@@ -107,6 +109,30 @@ def test_each_partition_needs_its_grant(t):
           "further partitions")
     equal([log["name"] for log in shop.c.cli("log", "list").ok().json],
           ["orders", "orders#1", "own", "secret"], "the logs")
+
+
+def test_a_group_and_its_partitions_need_the_right_to_read(t):
+    shop = Shop(t, ann="read orders, read ann-*")
+    for name in ("ann-1", "secret"):
+        equal(Group(shop.admin, name).commit("orders", {0: 1, 1: 2}), [0, 0], "the commits")
+    ann = shop.connect("ann")
+    for g in (Group(ann, "secret"), Group(ann, "absent")):
+        equal([g.coordinator()[0], g.join()[0], g.sync()[0], g.heartbeat(), g.leave(),
+               *g.commit("orders", {0: 9}), g.fetch()[0], g.forget("orders")[0], g.describe()[0],
+               g.delete()], [groups.GROUP_DENIED] * 10, f"the requests for {g.name}")
+    equal((groups.listed(ann), groups.listed(shop.admin)), (["ann-1"], ["ann-1", "secret"]),
+          "the listed groups")
+    own = Group(ann, "ann-1")
+    equal((own.commit("orders", {0: 5, 1: 6}), own.forget("orders", 1), own.offsets(),
+           own.fetch("orders", 1)[1]),
+          ([0, DENIED], (0, [DENIED]), {"orders": 5}, {"orders#1": (-1, "", DENIED)}),
+          "a partition without a grant")
+    equal([Group(shop.admin, name).offsets() for name in ("ann-1", "secret")],
+          [{"orders": 5, "orders#1": 2}, {"orders": 1, "orders#1": 2}], "the offsets")
+    t.run(t.replog, "-e", shop.c.endpoints, *shop.keys.options("ann"), "group", "list").fails(
+        "#kafka")
+    shop.reload(TOKEN, ann="read orders")
+    equal(own.commit("orders", {0: 7}), [groups.GROUP_DENIED], "a commit after the revocation")
 
 
 def test_open_connections_lose_revoked_rights(t):

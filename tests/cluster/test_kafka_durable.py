@@ -1,15 +1,19 @@
-"""Tests that topics and producers outlast failovers, restarts, backups, archives and retention."""
+"""Tests that topics, producers and groups outlast failovers, backups, archives and retention."""
 
+import os
 import subprocess
 
 import archives
+import kafka_groups as groups
 import kafka_wire as wire
 from harness import becomes, equal, paused, sound, spawn, wait
-from kafka_clusters import (connect, consumed, kafka_cluster, kcat_command, lines,
+from kafka_clusters import (add_port, connect, consumed, kafka_cluster, kcat_command, lines,
                             restart_with_port, retried)
-from kafka_wire import batch, numbered
+from kafka_groups import Group
+from kafka_wire import PAST, Record, batch, numbered
 from named_logs import SMALL_WAL
-from operations import restored
+from operations import change, join, restored
+from small_disks import SMALL, fill as fill_disk, small_disk
 
 SETTINGS = {"retention.ms": "7200000", "max.message.bytes": "500000"}
 
@@ -70,21 +74,120 @@ def test_kcat_continues_after_a_failover(t):
     equal(consumed(c, "a", "-E"), lines(20000), "the lines")
 
 
+def test_a_failover_loses_no_commit_and_rebalances_no_group(t):
+    c = kafka_cluster(t, 3, ["--election-ms", "300"])
+    wait(lambda: connect(c).topics(["a"], True) == {"a": (0, 1)}, 20, "the topic")
+    g = Group(None, "g")
+
+    def answered(request):
+        """Asks all members in turn, so that a new leader is asked while it loads the groups."""
+        def attempt():
+            for node in filter(lambda n: n.alive(), c.nodes):
+                g.k = wire.Connection(node.kafka_port)
+                if (answer := request())[0] not in groups.TRY_AGAIN:
+                    return answer
+
+        return wait(attempt, 20, "the answer of a coordinator", 0.002)
+
+    equal((answered(g.join)[0], answered(lambda: g.sync({g.id: b"all"}))), (0, (0, b"all")), "join")
+    for offset, victims in enumerate((lambda: [c.leader()], lambda: c.nodes), 1):
+        equal(answered(lambda n=offset: g.commit("a", {0: n}, "note")), [0], "the commit")
+        for node in filter(lambda n: n.alive(), victims()):
+            node.kill()
+        if not any(node.alive() for node in c.nodes):
+            c.start()
+        equal(answered(lambda: g.fetch("a", 0)), (0, {"a": (offset, "note", 0)}), "the offset")
+        equal((answered(lambda: [g.heartbeat()]), answered(g.sync)), ([0], (0, b"all")),
+              "the member in its old generation")
+
+
+def test_groups_commit_on_a_full_disk(t):
+    c = t.cluster(1, SMALL, start=False)
+    small_disk(disk := os.path.join(t.dir, "disk"), 240)
+    add_port(c[1]).dir = os.path.join(disk, "data")
+    c.start().ready()
+    k, data = connect(c).create("a"), batch(numbered(1, size=10_000))
+    g = Group(connect(c), "g").enter()  # a refused batch closes its connection
+    fill_disk(disk, 10)
+    wait(lambda: k.produce("a", data)[0] == wire.STORAGE, 20, "a refusal")
+    equal([g.commit("a", {0: n}) for n in range(100)], [[0]] * 100, "the commits")
+    equal((g.leave(), Group(g.k, "g").enter().offsets(), connect(c).produce("a", data)[0]),
+          (0, {"a": 99}, wire.STORAGE), "the next member, and a batch")
+
+
+def write_keyed(k, topic, first, pairs):
+    """Writes words such as key=value, or only a key for a tombstone. Returns their records."""
+    parts = [word.partition("=") for word in pairs.split()]
+    records = [Record(key.encode(), value.encode() or None, (("h", b"%d" % i),), PAST + 10 * i, i)
+               for i, (key, _, value) in enumerate(parts, first)]
+    k.write(topic, records)
+    return records
+
+
+def compact(k, topic):
+    """Creates a topic, and waits for its compaction. Returns the records that stay."""
+    k.create(topic, cleanup_policy="compact", max_compaction_lag_ms=1)
+    records = write_keyed(k, topic, 0, "a=1 once=1 b=1 a=2 c=1 c=2 b a=3")
+    kept = [records[i] for i in (1, 5, 6, 7)]
+    becomes(lambda: k.read(topic), kept, 20, "the last record of each key")
+    return kept
+
+
+def test_compaction_keeps_the_last_record_of_each_key_at_its_offset(t):
+    c = kafka_cluster(t)
+    once, c2, _, _ = kept = compact(k := connect(c), "a")
+    equal([k.offset("a", time)[1] for time in (wire.EARLIEST, PAST, PAST + 11, PAST + 60, PAST + 71,
+                                               wire.LATEST)], [0, 1, 5, 6, -1, 8], "the offsets")
+    equal((k.read("a", 2), consumed(c, "a", "-f", "%o ")), (kept[1:], "1 5 6 7 "), "across gaps")
+    equal(k.set("a", delete_retention_ms=1), 0, "the change")
+    last = write_keyed(k, "a", 8, "a")
+    becomes(lambda: k.read("a"), [once, c2, *last], 20, "only the last tombstone stays")
+    c[1].kill()
+    equal(connect(c.start()).read("a"), [once, c2, *last], "the records after a restart")
+    equal(c.cli("--log", "a", "get", "once").ok().json[0]["value"], "1", "a kept value")
+
+
+def test_new_members_get_kept_records_and_groups(t):
+    c = kafka_cluster(t, 1, SMALL_WAL)
+    kept = compact(k := connect(c), "a")
+    g = Group(k, "g").enter()
+    equal(g.commit("a", {0: 5}), [0], "the commit")
+    c.append_lines(["w" * 3000] * 200, batch=10)
+    c.cli("truncate", "--upto", last := c.status()["last_seq"]).ok()
+    wait(lambda: c.status()["first_seq"] > last // 2, 20, "the WAL lacks the first records")
+    for node in (new := [t.node(2), t.node(3)]):
+        join(c, node)
+        node.stop()
+        add_port(node).start()
+    change(c, "add", "2")
+    change(c, "add", "3", "--wait")
+    c[1].kill()
+    g.k = wire.Connection(c.leader(among=new).kafka_port)
+    becomes(g.fetch, (0, {"a": (5, "", 0)}), 20, "the offset")
+    equal((g.k.read("a"), g.heartbeat()), (kept, 0), "the records, and the member of the group")
+
+
 def fill(c, count, size):
-    """Fills partition 1 of "a" in batches of 10 from one producer, and deletes three records."""
-    k = connect(c).create("a", 2, **SETTINGS).create("keyed", cleanup_policy="compact")
+    """Fills partition 1 of "a" in batches of 10 from one producer, and deletes three records. Also
+    compacts a topic, and commits offsets. Returns the records of both topics."""
+    k = connect(c).create("a", 2, **SETTINGS)
+    kept, g = compact(k, "keyed"), Group(k, "g")
+    equal(g.commit("a", {1: 15}) + g.commit("keyed", {0: 5}), [0, 0], "the commits")
     records = [r._replace(partition=1) for r in numbered(count, size=size)]
     for i in range(0, count, 10):
         k.write("a", records[i:i + 10], producer=(7, 0, i))
     equal(k.cut("a", 3, 1), (0, 3), "the deletion")
-    return records
+    return records, kept
 
 
-def check_filled(k, records):
+def check_filled(k, records, kept):
     n = len(records)
     equal((k.topics(), k.settings("a"), k.settings("keyed")),
           ({"a": (0, 2), "keyed": (0, 1)}, (0, SETTINGS),
-           (0, {"cleanup.policy": "compact", "retention.ms": "-1"})), "the topics")
+           (0, {"cleanup.policy": "compact", "retention.ms": "-1", "max.compaction.lag.ms": "1"})),
+          "the topics")
+    equal(k.read("keyed"), kept, "the kept records")
+    becomes(Group(k, "g").fetch, (0, {"a#1": (15, "", 0), "keyed": (5, "", 0)}), 10, "the commits")
     equal([k.offset("a", time, 1) for time in (wire.EARLIEST, wire.PAST + 15, wire.LATEST)],
           [(0, 3), (0, 15), (0, n)], "the offsets")
     equal(k.read("a", 3, 1), records[3:], "the records")
@@ -92,13 +195,13 @@ def check_filled(k, records):
     equal(k.offset("a", partition=1), (0, n), "the end after a repeated batch")
 
 
-def test_a_backup_has_settings_offsets_and_producers(t):
+def test_a_backup_has_settings_kept_records_producers_and_groups(t):
     c = kafka_cluster(t)
     records = fill(c, 30, 0)
     c.cli("checkpoint").ok()
     c.cli("backup", path := f"{t.dir}/backup").ok()
     c = restored(t, path, "restored")[0]
-    check_filled(k := restart_with_port(c), records)
+    check_filled(k := restart_with_port(c), *records)
     equal(k.produce("a", batch(numbered(1), producer=(7, 0, 30)), 1), (0, 30), "the next batch")
 
 
@@ -110,10 +213,10 @@ def test_records_are_fetched_from_the_archive_also_after_a_restore(t):
     archives.await_status(c, "old records have moved",
                           lambda s: s["archived_bytes"] and s["local_bytes"] <= 1 << 20, 40)
     sound(c.cli("log", "list", "a#1").ok().json[0]["archived_bytes"], "the partition has moved")
-    check_filled(connect(c), records)
+    check_filled(connect(c), *records)
     archives.await_backup(c)
     c.stop()
-    check_filled(restart_with_port(archives.restored(t, where, "restored")), records)
+    check_filled(restart_with_port(archives.restored(t, where, "restored")), *records)
 
 
 def test_retention_moves_the_start_and_keeps_the_offsets(t):

@@ -86,7 +86,10 @@ def test_names_counts_and_settings_of_topics(t):
             (wire.POLICY, "limit 16384", "a", 2**31 - 1, {}),
             (wire.INVALID_CONFIG, "no setting", "a", 1, {"colour": "red"}),
             (wire.INVALID_CONFIG, "soon", "a", 1, {"retention_ms": "soon"}),
-            (wire.INVALID_CONFIG, "remove it", "a", 1, {"max_compaction_lag_ms": 1000})):
+            (wire.INVALID_CONFIG, "is below", "a", 1, {"max_compaction_lag_ms": 1,
+                                                       "min_compaction_lag_ms": 2}),
+            (wire.INVALID_CONFIG, "both policies", "a", 1, {"max_compaction_lag_ms": 1,
+                                                            "cleanup_policy": "compact,delete"})):
         got, text = k.try_create(topic, partitions, **settings)
         sound(got == error and words in text, f"{topic}, {partitions}, {settings}: {got}, {text}")
     equal(k.topics(["a/b"], True), {"a/b": (wire.INVALID_TOPIC, 0)}, "a name in Metadata")

@@ -12,6 +12,9 @@ import urllib.request
 from browser import ENTER, RIGHT, TAB, browser
 from certificates import Certificates
 from harness import Appender, check, equal, paused, spawn, wait
+from kafka_clusters import connect, kafka_cluster
+from kafka_groups import HOSTILE, Group
+from kafka_wire import numbered
 from operations import health
 from proxy import Proxy
 from small_disks import fill, healthy_disk, small_cluster
@@ -213,3 +216,17 @@ def test_hostile_text_and_counter_resets_through_a_reverse_proxy(t):
         equal(page.script("try { document.body.innerHTML = '<p>' } catch (e) { return e.name }"),
               "TypeError", "the policy rejects markup")
         check(all("TrustedHTML" in line for line in page.console()), "no other errors")
+
+
+def test_groups_show_with_their_lag_and_their_names_stay_text(t):
+    c = kafka_cluster(t, 1, ["--http-log-names", "on"], http=True)
+    (k := connect(c).create("a")).write("a", numbered(10))
+    with browser(t, url(c[1])) as page:
+        page.shows(card(c[1]), c[1].address)
+        check(page.script("return document.getElementById('kafka').hidden"), "no groups yet")
+        equal(Group(k, HOSTILE).enter().commit("a", {0: 4})
+              + Group(k, "x" * 255).commit("a", {0: 9}), [0, 0], "the commits")
+        page.shows("#groups tfoot", "All 2\t1\t7")
+        page.shows("#groups tbody", "<img src=x>")
+        equal(page.script("return document.querySelectorAll('#groups img').length"), 0, "images")
+        page.check_layout("groups")

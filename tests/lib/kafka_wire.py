@@ -25,6 +25,7 @@ LATEST, EARLIEST, TOPIC = -1, -2, 2
 PAST = 1_700_000_000_000  # a time in ms
 WAIT_S = 10 * SLOW * PATIENCE
 LENGTHS = {"s": "h", "y": "i"}
+ANY_BYTES = "surrogateescape"  # "\udcff" in a string is the byte 255
 BATCH = "qiibIhiqqqhii"
 
 Record = collections.namedtuple("Record", "key value headers time offset partition",
@@ -59,7 +60,7 @@ def pack(layout, *values):
             out.append(pack("i", -1 if value is None else len(value)))
             out += [pack(*field, *(v if isinstance(v, tuple) else [v])) for v in value or ()]
         elif field in LENGTHS:
-            data = value.encode() if isinstance(value, str) else value
+            data = value.encode(errors=ANY_BYTES) if isinstance(value, str) else value
             out += [pack(LENGTHS[field], -1 if data is None else len(data)), data or b""]
         else:
             out.append(struct.pack(">" + field, value))
@@ -74,7 +75,7 @@ def unpack(layout, stream):
             values.append([unpack(*field, stream) for _ in range(unpack("i", stream))])
         elif field in LENGTHS:
             data = stream.read(n) if (n := unpack(LENGTHS[field], stream)) >= 0 else None
-            values.append(data.decode() if field == "s" and n >= 0 else data)
+            values.append(data.decode(errors=ANY_BYTES) if field == "s" and n >= 0 else data)
         else:
             values += struct.unpack(">" + field, stream.read(struct.calcsize(field)))
     return values[0] if len(values) == 1 else tuple(values)
@@ -154,8 +155,8 @@ def records_of(data, partition):
 # ---- Requests
 
 
-def frame(key, version, body=b"", number=0):
-    return pack("y", pack("hhis", key, version, number, "tests") + body)
+def frame(key, version, body=b"", number=0, client="tests"):
+    return pack("y", pack("hhis", key, version, number, client) + body)
 
 
 def dotted(settings):
@@ -178,6 +179,8 @@ class Connection:
     """Its methods return the error code, alone or as their first value. They raise
     ConnectionError if the member has closed the connection."""
 
+    client = "tests"
+
     def __init__(self, port, tls=None):
         self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
         if tls:
@@ -190,7 +193,7 @@ class Connection:
 
     def send(self, key, version, body=b""):
         self.n_sent += 1
-        self.socket.sendall(frame(key, version, body, self.n_sent))
+        self.socket.sendall(frame(key, version, body, self.n_sent, self.client))
         return self
 
     def receive(self, layout):
