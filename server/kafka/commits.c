@@ -7,6 +7,8 @@
 #include "server/kafka/partitions.h"
 #include "server/kafka/request.h"
 
+enum { MOST_CHECKED_TOPICS = 64 }; /* each one needs a search in all subscriptions */
+
 struct committing {
     struct partitions list;
     const struct group_handler *handler;
@@ -16,8 +18,9 @@ static enum step serve(struct request *r) {
     return coordinator_serve(r, ((const struct committing *)r->state)->handler);
 }
 
-static enum step begin(struct request *r, struct slice group, const struct group_handler *handler) {
-    enum kafka_error error = coordinator_permit(r, group);
+static enum step begin(struct request *r, struct slice group, enum role role,
+                       const struct group_handler *handler) {
+    enum kafka_error error = coordinator_permit(r, group, role);
     ((struct committing *)r->state)->handler = handler;
     if (!error) return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, serve);
     handler->refuse(r, error);
@@ -83,7 +86,7 @@ enum step offset_commit_begin(struct request *r) {
     struct kafka_offset_commit_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);
     if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
-    return begin(r, in->group, &handler);
+    return begin(r, in->group, ROLE_READ, &handler);
 }
 
 /* ---- OffsetFetch */
@@ -154,7 +157,7 @@ enum step offset_fetch_begin(struct request *r) {
     struct kafka_offset_fetch_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);
     if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
-    return begin(r, in->group, &handler);
+    return begin(r, in->group, ROLE_READ, &handler);
 }
 
 /* ---- OffsetDelete */
@@ -168,6 +171,11 @@ static enum step serve_delete(struct request *r, struct group_table *t) {
     const struct kafka_offset_delete_request *in = r->in;
     const struct committing *x = r->state;
     struct named_group *g = group_table_find(t, in->group);
+    if (g && g->group.n > 0 && in->topics.n > MOST_CHECKED_TOPICS) {
+        request_log_refusal(r, NULL, "name at most 64 topics while the group has members");
+        refuse_delete(r, KAFKA_INVALID_REQUEST);
+        return STEP_DONE;
+    }
     const uint8_t *topic = NULL;
     bool is_read = false;
     for (struct partition *p = x->list.items; g && p < x->list.items + x->list.n; p++) {
@@ -190,5 +198,5 @@ enum step offset_delete_begin(struct request *r) {
     struct kafka_offset_delete_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);
     if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
-    return begin(r, in->group, &handler);
+    return begin(r, in->group, ROLE_ADMIN, &handler);
 }

@@ -254,18 +254,18 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms) {
 
 /* ---- Requests */
 
-enum kafka_error coordinator_permit(struct request *r, struct slice group) {
+enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
     const struct access_client *client = &r->c->client;
     char text[700];
     if (!group_is_name(group)) {
         request_log_refusal(r, NULL, "the name of a group has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_GROUP_ID;
     }
-    if (access_client_role(client, group) >= ROLE_READ) return KAFKA_OK;
+    if (access_client_role(client, group) >= role) return KAFKA_OK;
     (void)snprintf(text, sizeof text,
-                   "\"%s\" needs the grant \"read %.*s\" for that group: see section [logs] of the "
+                   "\"%s\" needs the grant \"%s %.*s\" for that group: see section [logs] of the "
                    "access file",
-                   client->name, (int)group.size_bytes, (const char *)group.data);
+                   client->name, role_name(role), (int)group.size_bytes, (const char *)group.data);
     request_log_refusal(r, NULL, text);
     return KAFKA_GROUP_AUTHORIZATION_FAILED;
 }

@@ -29,6 +29,6 @@ enum step coordinator_serve(struct request *r, const struct group_handler *handl
 struct group_waiter *coordinator_waiter(struct request *r);
 
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
-enum kafka_error coordinator_permit(struct request *r, struct slice group);
+enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);
 
 #endif

@@ -11,7 +11,6 @@
 
 enum { MEASURE_MS = 2000, ENTRIES_PER_MS = 8 /* many entries lengthen the pause */ };
 
-/* A malformed entry is skipped: a dead letter may have been sent to this log. */
 replog_status group_store_each(struct store *store,
                                replog_status (*fn)(void *user, const struct group_record *record,
                                                    replog_error *err),
@@ -26,8 +25,13 @@ replog_status group_store_each(struct store *store,
     while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &e, err)) == REPLOG_OK) {
         const struct slice key = {e.key.data + HISTORY_PREFIX_BYTES,
                                   e.key.size_bytes - HISTORY_PREFIX_BYTES};
-        if (group_record_decode(key, e.value, &arena, &record)) status = fn(user, &record, err);
-        if (arena.failed) status = error_no_memory(err, "a group");
+        if (group_record_decode(key, e.value, &arena, &record))
+            status = fn(user, &record, err);
+        else if (arena.failed)
+            status = error_no_memory(err, "a group");
+        else
+            status = error_set(err, REPLOG_FAILED_PRECONDITION,
+                               "log " GROUP_LOG " has a key that this version cannot read");
     }
     store->ops->scan_close(scan);
     kafka_arena_free(&arena);

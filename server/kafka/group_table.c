@@ -127,7 +127,8 @@ bool group_table_commit(struct group_table *t, struct named_group *g, struct sli
         slice_compare(old->is.metadata, is->metadata) == 0)
         return true;
     bool grows = !old || is->metadata.size_bytes > old->is.metadata.size_bytes;
-    if ((grows && !group_table_has_room(t, offset_bytes(log, is))) || !set_offset(t, g, log, is))
+    if ((grows && t->size_bytes + offset_bytes(log, is) > GROUPS_OFFSETS_BYTES) ||
+        !set_offset(t, g, log, is))
         return false;
     size_t at = begin_record(t, g, log);
     kafka_encode(&kafka_stored_offset_type, 0, is, &t->queue);

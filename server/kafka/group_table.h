@@ -9,11 +9,12 @@
 enum {
     GROUPS_MAX = 16384,
     GROUPS_MAX_BYTES = 64 << 20,
+    GROUPS_OFFSETS_BYTES = 48 << 20,  /* above it, only members are added, so that groups go on */
     GROUPS_MAX_METADATA_BYTES = 4096, /* of an offset */
     GROUPS_MAX_IDLE_HOURS = 7 * 24
 };
 #define GROUPS_ARE_FULL                                                                            \
-    "the cluster has 16384 groups, or 64 MiB of their members and offsets: delete unused groups"
+    "the cluster has 16384 groups, or 48 MiB of their members and offsets: delete unused groups"
 
 struct group_offset {
     struct slice log; /* followed by a NUL */
@@ -46,9 +47,6 @@ struct named_group *group_table_find(const struct group_table *t, struct slice n
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log);
 /* Finds or adds a group with a valid name. Returns NULL at a limit, or if out of memory. */
 struct named_group *group_table_add(struct group_table *t, struct slice name, uint64_t now_ms);
-static inline bool group_table_has_room(const struct group_table *t, size_t more_bytes) {
-    return t->size_bytes + more_bytes <= GROUPS_MAX_BYTES;
-}
 /* Follows each change of a group's members. */
 void group_table_note(struct group_table *t, struct named_group *g);
 /* Commits an offset. Returns false at the limit, or if out of memory. */

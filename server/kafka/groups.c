@@ -48,7 +48,7 @@ static enum step serve_describe(struct request *r, struct group_table *t) {
     for (size_t i = 0; i < out->groups.n && !r->arena.failed; i++) {
         struct kafka_described_group *item = &out->groups.items[i];
         const struct named_group *g = group_table_find(t, item->name);
-        if ((item->error = coordinator_permit(r, item->name))) continue;
+        if ((item->error = coordinator_permit(r, item->name, ROLE_READ))) continue;
         item->state = slice_of_text(g ? group_state_name(g->group.state) : "Dead");
         if (g) describe(r, &g->group, item);
     }
@@ -111,7 +111,7 @@ static enum step serve_delete(struct request *r, struct group_table *t) {
     for (size_t i = 0; i < out->groups.n; i++) {
         struct kafka_name_result *item = &out->groups.items[i];
         struct named_group *g = group_table_find(t, item->name);
-        if ((item->error = coordinator_permit(r, item->name))) continue;
+        if ((item->error = coordinator_permit(r, item->name, ROLE_ADMIN))) continue;
         if (!g || g->group.state != GROUP_EMPTY)
             item->error = g ? KAFKA_NON_EMPTY_GROUP : KAFKA_GROUP_ID_NOT_FOUND;
         else

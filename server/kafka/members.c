@@ -1,5 +1,7 @@
 /* JoinGroup, SyncGroup, Heartbeat and LeaveGroup. A new member gets its id with the result of its
- * first JoinGroup, without MEMBER_ID_REQUIRED: if its connection closes before, it is removed. */
+ * first JoinGroup, without MEMBER_ID_REQUIRED: if its connection closes before, it is removed.
+ * If the leader fails between the commit of that result and the reply, the id waits for its session
+ * to end. */
 #include <inttypes.h>
 
 #include "base/clock.h"
@@ -31,7 +33,7 @@ static void leave_waiting(struct request *r, struct group_table *t) {
 }
 
 static enum step begin(struct request *r, struct slice group, const struct group_handler *handler) {
-    enum kafka_error error = coordinator_permit(r, group);
+    enum kafka_error error = coordinator_permit(r, group, ROLE_READ);
     if (!error) return coordinator_serve(r, handler);
     handler->refuse(r, error);
     return STEP_DONE;
@@ -45,6 +47,10 @@ static enum kafka_error explain(struct request *r, enum kafka_error error) {
     if (error == KAFKA_INVALID_SESSION_TIMEOUT)
         request_log_refusal(r, NULL, "session.timeout.ms must be between 1000 and 1800000");
     return error;
+}
+
+static bool has_room(const struct request *r, const struct group_table *t) {
+    return t->size_bytes + min_u64(r->frame.size_bytes, GROUP_MAX_BYTES) <= GROUPS_MAX_BYTES;
 }
 
 static enum kafka_error refuse_as_full(struct request *r) {
@@ -107,8 +113,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
         if (!group_is_name(in->protocols.items[i].name)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     struct named_group *g = group_table_find(t, in->group);
     if (!g && in->member.size_bytes) return KAFKA_UNKNOWN_MEMBER_ID;
-    if (!group_table_has_room(t, min_u64(r->frame.size_bytes, GROUP_MAX_BYTES)) ||
-        (!g && !(g = group_table_add(t, in->group, r->c->now_ms))))
+    if (!has_room(r, t) || (!g && !(g = group_table_add(t, in->group, r->c->now_ms))))
         return refuse_as_full(r);
     for (size_t i = 0; i < in->protocols.n; i++)
         kafka_encode(&kafka_named_bytes_type, 0, &in->protocols.items[i], &protocols);
@@ -168,14 +173,19 @@ enum step join_group_begin(struct request *r) {
 
 /* ---- SyncGroup */
 
+/* Clients do not expect COORDINATOR_LOADING from SyncGroup and Heartbeat, and some give up. */
+static enum kafka_error without_loading(enum kafka_error error) {
+    return error == KAFKA_COORDINATOR_LOADING ? KAFKA_COORDINATOR_NOT_AVAILABLE : error;
+}
+
 static void refuse_sync(struct request *r, enum kafka_error error) {
+    error = without_loading(error);
     *(struct kafka_sync_group_reply *)r->out = (struct kafka_sync_group_reply){.error = error};
 }
 
 static enum kafka_error assign(struct request *r, struct group_table *t, struct named_group *g) {
     const struct kafka_sync_group_request *in = r->in;
-    if (!group_table_has_room(t, min_u64(r->frame.size_bytes, GROUP_MAX_BYTES)))
-        return refuse_as_full(r);
+    if (!has_room(r, t)) return refuse_as_full(r);
     enum kafka_error error =
         kafka_group_assign(&g->group, in->assignments.items, in->assignments.n, r->c->now_ms);
     group_table_note(t, g);
@@ -214,7 +224,7 @@ enum step sync_group_begin(struct request *r) {
 /* ---- Heartbeat */
 
 static void refuse_heartbeat(struct request *r, enum kafka_error error) {
-    ((struct kafka_heartbeat_reply *)r->out)->error = error;
+    ((struct kafka_heartbeat_reply *)r->out)->error = without_loading(error);
 }
 
 static enum step serve_heartbeat(struct request *r, struct group_table *t) {

@@ -200,7 +200,7 @@ enum step find_coordinator_begin(struct request *r) {
     struct kafka_find_coordinator_reply *out = r->out;
     out->id = out->port = -1;
     if (in->key_type == GROUP_KEY) {
-        out->error = coordinator_permit(r, in->key);
+        out->error = coordinator_permit(r, in->key, ROLE_READ);
         return out->error ? STEP_DONE : partitions_await_topics(r, name_coordinator);
     }
     out->error = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;

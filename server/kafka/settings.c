@@ -233,6 +233,8 @@ bool settings_edit(struct request *r, struct plan *plan, struct settings *s,
                            "replog supports %s only with the value %s: remove it", name.text,
                            others[i].value);
     }
-    return plan_refuse(r, plan, KAFKA_INVALID_CONFIG, "replog has no setting \"%s\": remove it",
+    /* MirrorMaker resets each setting that has its default in the source. */
+    return operation == EDIT_RESET ||
+           plan_refuse(r, plan, KAFKA_INVALID_CONFIG, "replog has no setting \"%s\": remove it",
                        name.text);
 }

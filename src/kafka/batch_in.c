@@ -102,9 +102,8 @@ static enum kafka_error take_record(struct decoder *d, struct slice bytes) {
         extras = (struct extras){.flags = EXTRA_TIME, .time_ms = (int64_t)time_ms};
     enum kafka_error error = take_headers(d, &c, &extras);
     if (error) return error;
-    if (key.size_bytes == 0 && d->in->needs_keys)
-        return refuse(d->in, KAFKA_INVALID_RECORD,
-                      "a compacted topic needs a key that is not empty in each record");
+    if (!key.data && d->in->needs_keys)
+        return refuse(d->in, KAFKA_INVALID_RECORD, "a compacted topic needs a key in each record");
     if (key.size_bytes == 0)
         extras.flags |= (key.data ? EXTRA_EMPTY_KEY : 0u) | (value.data ? 0u : EXTRA_NULL_VALUE);
     replog_op op = key.size_bytes && !value.data ? REPLOG_OP_DELETE : REPLOG_OP_PUT;

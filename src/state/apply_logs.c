@@ -72,6 +72,8 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
     put_block(a->batch, s->id, s->end, h, bytes);
     if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
     if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
+    if ((h->flags & BLOCK_EXTRAS) && log_state_compacts(s))
+        compaction_note(a->batch, s->id, h, bytes);
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
     note(a, log);
 }

@@ -23,10 +23,24 @@ void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, stru
                         make_key(&key, log_id, offset), stored);
 }
 
+static bool has_empty_key(const replog_record *r) {
+    return r->key_bytes == 0 && (block_extras_of(r).flags & EXTRA_EMPTY_KEY);
+}
+
+void compaction_note(struct store_batch *b, uint64_t log_id, const struct block_header *h,
+                     const uint8_t *bytes) {
+    struct kept_key key;
+    replog_record r;
+    for (struct block_walk at = {0}; block_next(bytes, h, &at, &r);)
+        if (has_empty_key(&r))
+            store_batch_add(b, STORE_LOG_PUT, r.seq, make_key(&key, log_id, UINT64_MAX),
+                            (struct slice){0});
+}
+
 void compaction_forget(struct store_batch *b, uint64_t log_id) {
     struct kept_key from, to;
     store_batch_add(b, STORE_LOG_DELETE_RANGE, 0, make_key(&from, log_id, 0),
-                    make_key(&to, log_id, UINT64_MAX));
+                    make_key(&to, log_id + 1, 0));
 }
 
 /* ---- Reading */
@@ -73,13 +87,16 @@ static void list(const struct kept_record *record, struct compaction_budget *bud
 static replog_status find_is_last(struct store *store, const struct log_state *log,
                                   const struct kept_record *kept, bool *is_last,
                                   replog_error *err) {
+    struct kept_key key;
     replog_record r;
     uint64_t seq;
     (void)block_read_record(kept->bytes.data, &r);
     *is_last = kept->offset + 1 == log->end.records;
-    if (*is_last || r.key_bytes == 0) return REPLOG_OK;
+    if (*is_last || (r.key_bytes == 0 && !has_empty_key(&r))) return REPLOG_OK;
     replog_status status =
-        history_get(store, log->id, (struct slice){r.key, r.key_bytes}, NULL, &seq, err);
+        r.key_bytes
+            ? history_get(store, log->id, (struct slice){r.key, r.key_bytes}, NULL, &seq, err)
+            : store->ops->get_log(store, make_key(&key, log->id, UINT64_MAX), NULL, &seq, err);
     *is_last = status == REPLOG_OK ? seq == kept->seq : r.op == REPLOG_OP_DELETE;
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }

@@ -6,6 +6,7 @@
  * end.
  *
  *   'i' ID OFFSET   a kept record from its seq on (struct kept_record), with the seq of the KEEP
+ *   'i' ID 2^64-1   no value. Its seq is that of the last record with EXTRA_EMPTY_KEY
  *
  * Only the entries below the log's first block count. Thread-safe. */
 #ifndef STATE_COMPACTION_H
@@ -16,6 +17,9 @@
 
 /* Adds the effect of the KEEP at `seq`. */
 void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
+/* Notes the records of a new block that have an empty key. The key-value view lacks that key. */
+void compaction_note(struct store_batch *b, uint64_t log_id, const struct block_header *h,
+                     const uint8_t *bytes);
 /* Deletes all kept records of a log. */
 void compaction_forget(struct store_batch *b, uint64_t log_id);
 

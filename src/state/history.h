@@ -11,8 +11,7 @@
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
  *                        records), and the block (part_cut). Named logs keep only those with data
  *
- * job_store.h, timer_store.h, producer_table.h, time_leads.h, compaction.h, archived.h and
- * runs/format.h have further entries.
+ * README.md lists all other entries.
  *
  * Thread-safe, except that a cursor belongs to one thread at a time. All functions pass on the
  * errors of the store, and return DATA_LOSS for a malformed entry. */

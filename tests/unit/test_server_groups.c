@@ -173,8 +173,8 @@ static void the_table_has_limits(void **state) {
         assert_int_equal(g != NULL, i < GROUPS_MAX);
         if (g) n_offsets += group_table_commit(&t, g, slice_of_text("a"), &offset, 1);
     }
-    assert_in_range(n_offsets, GROUPS_MAX * 9 / 10, GROUPS_MAX - 1);
-    assert_in_range(t.size_bytes, 1, GROUPS_MAX_BYTES);
+    assert_in_range(n_offsets, GROUPS_MAX * 7 / 10, GROUPS_MAX * 3 / 4);
+    assert_in_range(t.size_bytes, 1, GROUPS_OFFSETS_BYTES);
     assert_true(group_table_is_behind(&t));
     offset.offset++;
     assert_true(group_table_commit(&t, t.groups[0], slice_of_text("a"), &offset, 1));

@@ -607,6 +607,7 @@ struct compactor {
     struct compaction_pass pass;
     size_t next_log;  /* the number of the log that had the last one */
     uint64_t calm_ms; /* until then, only urgent ones begin */
+    bool is_urgent;   /* the running pass */
     bool is_busy;     /* the last round has made progress */
 };
 

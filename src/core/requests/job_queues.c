@@ -202,7 +202,8 @@ void job_queues_follow_level(struct core *c, struct job_queue *q, struct core_ef
 struct named_log *job_queues_dead_letter_log(struct core *c, const struct job_queue *q) {
     const char *name = q->window.consumer.policy.dead_letter;
     bool may_move = name[0] && !c->space.blocks_appends && raft_commit(c->raft) >= q->moved_seq;
-    return may_move ? catalog_find(c, slice_of_text(name)) : NULL;
+    struct named_log *log = may_move ? catalog_find(c, slice_of_text(name)) : NULL;
+    return log && log->state.topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS ? log : NULL;
 }
 
 struct job_time job_queues_now(const struct core *c) {

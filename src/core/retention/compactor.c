@@ -57,11 +57,15 @@ static uint64_t tombstone_ms(const struct log_state *s) {
                                         : TOPIC_USUAL_TOMBSTONE_MS;
 }
 
+static bool is_urgent(const struct log_passes *p) {
+    return p->added_bytes > p->size_bytes / 2;
+}
+
 static bool is_due(struct core *c, struct named_log *log) {
     const struct log_state *s = &log->state;
     if (!log_state_compacts(s) || s->dropped.records == 0) return false;
     const struct log_passes *p = passes_of(c, log);
-    if (p->added_bytes > p->size_bytes / 2) return true;
+    if (is_urgent(p)) return true;
     return c->now_ms >= c->compactor.calm_ms &&
            (p->end_offset < s->dropped.records ||
             (p->has_deletes && c->now_ms - p->ended_ms >= tombstone_ms(s)));
@@ -76,6 +80,7 @@ static struct named_log *begin_pass(struct core *c) {
         if (!is_due(c, log)) continue;
         k->log_id = log->state.id;
         k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records};
+        k->is_urgent = is_urgent(&log->passes);
         log->passes.added_bytes = 0;
         return log;
     }
@@ -109,7 +114,7 @@ uint64_t compactor_take(struct core *c, const struct log_cut *cut, struct core_e
                                       k->pass.size_bytes,
                                       passes_of(c, log)->added_bytes,
                                       k->pass.has_deletes};
-    k->calm_ms = c->now_ms + CALM_MS + k->pass.size_bytes / CALM_BYTES_PER_MS;
+    if (!k->is_urgent) k->calm_ms = c->now_ms + CALM_MS + k->pass.size_bytes / CALM_BYTES_PER_MS;
     k->log_id = 0;
     return seq;
 }
