@@ -2,13 +2,18 @@
 consume through the port for Kafka. Each acknowledged record must be in its partition once, in the
 order of its producer, and at the reported offset. No failed record may be there. Each consumer must
 get the same records as `replog read`, without an error. Needs root.
+
+In `three_groups`, the consumers are groups, whose members are also killed and paused. No group may
+miss a record, and no member may begin below a commit that was acknowledged before its assignment.
 """
 
 import collections
 import concurrent.futures
 import pathlib
 import random
+import signal
 import subprocess
+import threading
 import time
 import zlib
 
@@ -22,12 +27,15 @@ LOADS = pathlib.Path(__file__).resolve().parent / "kafka"
 TOPIC, PARTITIONS, PORT = "torture", 4, 9092
 BROKERS = ",".join(f"{networks.address(i)}:{PORT}" for i in (1, 2, 3))
 LONG_KEY = "k" * 70_000  # clients send it, and members refuse it
-PATIENCE_S = 30
+PATIENCE_S, SESSION_S = 30, 6
+GROUP_SIZES = {"java": 2, "librdkafka": 3, "franz": 3}
 Record = tuple[str, int]  # the key, and the CRC32 of the value
 
 
 class Client:
     """A program of kafka/. Its output stays in the directory of the test."""
+
+    is_killed = False
 
     def __init__(self, t: Torture, name: str, command: list[str]) -> None:
         self.name, self.path, self.n_bytes = name, pathlib.Path(t.dir, f"{name}.out"), 0
@@ -42,7 +50,8 @@ class Client:
             data = f.read()
         data = data[:data.rfind(b"\n") + 1]
         self.n_bytes += len(data)
-        check(data or status is None, f"{self.name} has ended with status {status}")
+        check(data or status is None or self.is_killed,
+              f"{self.name} has ended with status {status}")
         return [line.split() for line in data.decode().splitlines()]
 
 
@@ -91,6 +100,67 @@ class Consumer(Client):
             sound(logs[partition][offset:offset + 1] == [(key, crc)], f"{what}: the log differs")
             self.logs[partition].append((key, crc))
         return self.logs == logs
+
+
+class Member(Client):
+    def __init__(self, t: Torture, name: str, command: list[str]) -> None:
+        super().__init__(t, name, command)
+        self.floors: dict[int, int] = {}  # by partition: the last commit before the assignment
+        self.positions: dict[int, int] = {}  # the next offset, after the first record
+
+
+class Group:
+    """`members` includes the killed ones, whose last lines count too."""
+
+    def __init__(self, t: Torture, name: str, program: list[str]) -> None:
+        self.t, self.name, self.members = t, name, []
+        self.command = [*program, "member", BROKERS, TOPIC, name, str(1000 * SESSION_S)]
+        self.seen: list[set[int]] = [set() for _ in range(PARTITIONS)]
+        self.commits = [[(0, 0)] for _ in range(PARTITIONS)]  # the offset and the time in ms
+        self.totals: dict[str, int] = collections.Counter()
+        t.tallies.append(lambda: self.totals)
+        for _ in range(GROUP_SIZES[name]):
+            self.add()
+
+    def add(self) -> None:
+        self.members.append(Member(self.t, f"{self.name}-{len(self.members)}", self.command))
+
+    def any_member(self) -> Member:
+        return self.t.rng.choice([m for m in self.members if not m.is_killed])
+
+    def check_record(self, m: Member, logs: list[list[Record]], key: str, *numbers: str) -> None:
+        partition, offset, crc = map(int, numbers)
+        what = f"{m.name} got {key} at offset {offset} of partition {partition}"
+        sound(logs[partition][offset:offset + 1] == [(key, crc)], f"{what}: the log differs")
+        floor, position = m.floors[partition], m.positions.get(partition, offset)
+        sound(offset >= floor, f"{what}, although {floor} was committed before its assignment")
+        sound(offset == position, f"{what}, instead of {position}")
+        self.totals["starts after a commit"] += floor > 0 and partition not in m.positions
+        self.totals["repeated" if offset in self.seen[partition] else "read"] += 1
+        m.positions[partition] = offset + 1
+        self.seen[partition].add(offset)
+
+    def has_committed(self, logs: list[list[Record]]) -> bool:
+        lines = [(m, line) for m in self.members for line in m.new_lines()]
+        # Commits come first, because an assignment is compared with those of all members.
+        for m, (kind, *words) in sorted(lines, key=lambda pair: pair[1][0] != "committed"):
+            if kind == "committed":
+                partition, offset, at_ms = map(int, words)
+                self.commits[partition].append((offset, at_ms))
+                self.totals["commits"] += 1
+            elif kind == "assigned":
+                partition, at_ms = map(int, words)
+                m.floors[partition] = max(n for n, ms in self.commits[partition] if ms < at_ms)
+                m.positions.pop(partition, None)
+            else:
+                sound(kind == "record", f"{m.name} reports: {' '.join(words)}")
+                self.check_record(m, logs, *words)
+        return all(max(commits)[0] == len(log) for commits, log in zip(self.commits, logs))
+
+    def check_nothing_missed(self, logs: list[list[Record]]) -> None:
+        for partition, (seen, log) in enumerate(zip(self.seen, logs)):
+            missed = sorted({*range(len(log))} - seen)
+            sound(not missed, f"{self.name} has missed {missed[:5]} of partition {partition}")
 
 
 class KafkaLoop(kill_loop.KillLoop):
@@ -249,11 +319,14 @@ class KafkaLoop(kill_loop.KillLoop):
                 load.result()
         self.wait_answered()
 
-    def run(self) -> None:
+    def begin(self) -> None:
         self.start(self.cluster.nodes)
         self.cluster.ready()
         self.t.run(*clients.java(), "org.apache.kafka.tools.TopicCommand", "--bootstrap-server",
                    BROKERS, "--create", "--topic", TOPIC, "--partitions", PARTITIONS).ok()
+
+    def run(self) -> None:
+        self.begin()
         self.producers = [Producer(self.t, *pair) for pair in self.programs.items()]
         self.consumers = [Consumer(self.t, *pair) for pair in self.programs.items()]
         while self.rounds < len(self.OPENINGS) or self.t.time_left() > 10:
@@ -263,6 +336,9 @@ class KafkaLoop(kill_loop.KillLoop):
             self.rounds += 1
             if self.rounds == 1:
                 self.happen("send_without_leader")
+        self.end()
+
+    def end(self) -> None:
         for producer in self.producers:
             producer.process.stdin.close()
             equal(producer.process.wait(PATIENCE_S), 0, f"exit status of {producer.name}")
@@ -275,4 +351,76 @@ class KafkaLoop(kill_loop.KillLoop):
               f"although the timeouts outlast each fault: {self.needless_failures[:1]}")
 
 
-TESTS = {"three_clients": timed(lambda t: KafkaLoop(t).run(), short_s=110, share=12)}
+class GroupLoop(KafkaLoop):
+    EVENTS = (*KafkaLoop.EVENTS, ("kill_consumers", 8), ("pause_consumers", 8))
+    OPENINGS = ("kill_consumers_and_leader", "expel_consumers", "lose_replies")
+
+    def kill_consumers(self) -> None:
+        for group in self.groups:
+            member = group.any_member()
+            check(member.process.poll() is None, f"{member.name} has ended")
+            member.is_killed = True
+            member.process.kill()
+            group.add()
+            self.totals["consumers killed"] += 1
+
+    def pause_consumers(self, least_s: float = 0) -> None:
+        """Returns at once, so that further faults happen during the pauses."""
+        for group in self.groups:
+            send = group.any_member().process.send_signal
+            send(signal.SIGSTOP)
+            timer = threading.Timer(self.rng.uniform(least_s, SESSION_S + 3), send,
+                                    [signal.SIGCONT])
+            timer.start()
+            self.totals["consumers paused"] += 1
+
+    def kill_consumers_and_leader(self) -> None:
+        """Only the next leader can return the last commits of these consumers."""
+        self.kill_consumers()
+        self.kill_leader()
+
+    def expel_consumers(self) -> None:
+        """Their sessions expire. They continue with stale partitions, and must not commit them."""
+        self.pause_consumers(SESSION_S + 2)
+        time.sleep(SESSION_S + 3)
+
+    def check_round(self) -> None:
+        super().check_round()
+        for group in self.groups:
+            wait(lambda: group.has_committed(self.logs), 2 * PATIENCE_S,
+                 f"{group.name} commits the ends", 0.2, Loss)
+            group.check_nothing_missed(self.logs)
+
+    def check_final_offsets(self) -> None:
+        """Restarts the cluster without consumers, which could repeat a lost commit."""
+        for member in (m for group in self.groups for m in group.members):
+            member.process.kill()
+        self.happen("kill_all")
+        for name in self.programs:
+            result = self.t.run(*self.programs["librdkafka"], "offsets", BROKERS, TOPIC, name,
+                                PARTITIONS, timeout=2 * PATIENCE_S).ok()
+            offsets, ends = [*map(int, result.out.split())], [*map(len, self.logs)]
+            sound(offsets == ends, f"{name} has the offsets {offsets}, and the ends are {ends}")
+
+    def run(self) -> None:
+        self.begin()
+        self.producers = [Producer(self.t, "librdkafka", self.programs["librdkafka"])]
+        self.consumers = []
+        self.groups = [Group(self.t, *pair) for pair in self.programs.items()]
+        self.producers[0].send([""] * 100)
+        self.wait_answered()
+        self.check_round()
+        while self.rounds < len(self.OPENINGS) or self.t.time_left() > 25:
+            self.round(self.rng.uniform(4, 14))
+            self.check_round()
+            self.rounds += 1
+        self.check_final_offsets()
+        for group in self.groups:
+            print(f"{group.name}: {dict(group.totals)}")
+            check(group.totals["starts after a commit"], f"{group.name} has never rebalanced")
+        self.cluster.wait_equal(PATIENCE_S)
+        self.end()
+
+
+TESTS = {"three_clients": timed(lambda t: KafkaLoop(t).run(), short_s=110, share=12),
+         "three_groups": timed(lambda t: GroupLoop(t).run(), short_s=120, share=12)}

@@ -8,9 +8,12 @@ import (
 	"fmt"
 	"hash/crc32"
 	"log"
+	"maps"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -54,6 +57,10 @@ func produce(topic string) {
 	must(0, errors.Join(lines.Err(), client.Flush(ctx)))
 }
 
+func printRecord(r *kgo.Record) {
+	fmt.Println("record", string(r.Key), r.Partition, r.Offset, crc32.ChecksumIEEE(r.Value))
+}
+
 func consume(topic string, nPartitions int) {
 	starts := map[int32]kgo.Offset{}
 	for i := range int32(nPartitions) {
@@ -63,9 +70,7 @@ func consume(topic string, nPartitions int) {
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()))
 	for {
 		fetches := client.PollFetches(ctx)
-		fetches.EachRecord(func(r *kgo.Record) {
-			fmt.Println("record", string(r.Key), r.Partition, r.Offset, crc32.ChecksumIEEE(r.Value))
-		})
+		fetches.EachRecord(printRecord)
 		if err := fetches.Err(); err != nil {
 			fmt.Println("error", err)
 			return
@@ -73,10 +78,54 @@ func consume(topic string, nPartitions int) {
 	}
 }
 
+func member(topic, group string, session time.Duration) {
+	var lock sync.Mutex
+	pending := map[int32]*kgo.Record{}
+	assigned := func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+		for _, p := range partitions[topic] {
+			fmt.Println("assigned", p, time.Now().UnixMilli())
+		}
+	}
+	revoked := func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+		lock.Lock()
+		defer lock.Unlock()
+		for _, p := range partitions[topic] {
+			delete(pending, p)
+		}
+	}
+	client := dial(kgo.ConsumeTopics(topic), kgo.ConsumerGroup(group), kgo.DisableAutoCommit(),
+		kgo.SessionTimeout(session), kgo.HeartbeatInterval(session/15), kgo.BlockRebalanceOnPoll(),
+		kgo.OnPartitionsAssigned(assigned), kgo.OnPartitionsRevoked(revoked),
+		kgo.OnPartitionsLost(revoked))
+	for ; ; time.Sleep(50 * time.Millisecond) {
+		fetches := client.PollFetches(nil) // does not wait
+		fetches.EachError(func(_ string, _ int32, err error) {
+			if rejoins := new(kgo.ErrGroupSession); !errors.As(err, &rejoins) {
+				fmt.Println("error", err)
+			}
+		})
+		lock.Lock()
+		fetches.EachRecord(func(r *kgo.Record) { printRecord(r); pending[r.Partition] = r })
+		if err := client.CommitRecords(ctx, slices.Collect(maps.Values(pending))...); err != nil {
+			log.Print(err)
+		} else {
+			for p, r := range pending {
+				fmt.Println("committed", p, r.Offset+1, time.Now().UnixMilli())
+			}
+			clear(pending)
+		}
+		lock.Unlock()
+		client.AllowRebalance()
+	}
+}
+
 func main() {
-	if os.Args[1] == "produce" {
+	switch os.Args[1] {
+	case "produce":
 		produce(os.Args[3])
-	} else {
+	case "member":
+		member(os.Args[3], os.Args[4], must(time.ParseDuration(os.Args[5]+"ms")))
+	default:
 		consume(os.Args[3], must(strconv.Atoi(os.Args[4])))
 	}
 }

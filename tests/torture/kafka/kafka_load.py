@@ -1,18 +1,24 @@
 """usage: kafka_load.py produce BROKERS TOPIC | consume BROKERS TOPIC PARTITIONS
+                     | member BROKERS TOPIC GROUP SESSION_TIMEOUT_MS
 
 The load with librdkafka. Its twins for Java and franz-go have the same arguments and lines.
 
 The producer is idempotent. It reads lines `PARTITION KEY VALUE`, and ends when its input has ended
 and each record has an answer. The consumer reads all partitions from offset 0, until it is killed
-or has an error. It never resets its position. All other settings are the defaults. They print:
+or has an error. It never resets its position. A member of a group commits synchronously after each
+poll, and repeats a failed commit while it owns the partition. It sends 15 heartbeats per session
+timeout. All other settings are the defaults. They print:
 
     acknowledged KEY PARTITION OFFSET TIME_MS
     failed KEY REASON        the record is not in the log
     unknown KEY REASON       it has timed out
     record KEY PARTITION OFFSET CRC32_OF_THE_VALUE
     error REASON             of the consumer
+    assigned PARTITION TIME_MS             before the member fetches the committed offset
+    committed PARTITION OFFSET TIME_MS     after the acknowledgement
 
 The OFFSET is None if librdkafka concludes the success of a batch from that of the next one.
+Only this program has `offsets BROKERS TOPIC GROUP PARTITIONS`, which prints the committed offsets.
 """
 
 import sys
@@ -20,7 +26,7 @@ import threading
 import time
 import zlib
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 
 
 def say(*words):
@@ -28,10 +34,18 @@ def say(*words):
     sys.stdout.flush()
 
 
+def now_ms():
+    return time.time_ns() // 10**6
+
+
+def say_record(m):
+    say("record", m.key().decode(), m.partition(), m.offset(), zlib.crc32(m.value()))
+
+
 def answer(error, message):
     key = message.key().decode()
     if not error:
-        say("acknowledged", key, message.partition(), message.offset(), time.time_ns() // 10**6)
+        say("acknowledged", key, message.partition(), message.offset(), now_ms())
     else:
         is_late = error.code() in (KafkaError._MSG_TIMED_OUT, KafkaError.REQUEST_TIMED_OUT)
         say("unknown" if is_late else "failed", key, error)
@@ -56,8 +70,44 @@ def consume(brokers, topic, n_partitions):
                          "group.id": "unused", "enable.auto.commit": False})
     consumer.assign([TopicPartition(topic, i, 0) for i in range(int(n_partitions))])
     while not (m := consumer.poll()).error():
-        say("record", m.key().decode(), m.partition(), m.offset(), zlib.crc32(m.value()))
+        say_record(m)
     say("error", m.error())
 
 
-{"produce": produce, "consume": consume}[sys.argv[1]](*sys.argv[2:])
+def member(brokers, topic, group, session_ms):
+    def assigned(_, partitions):
+        for p in partitions:
+            say("assigned", p.partition, now_ms())
+
+    def commit():
+        try:
+            for p in consumer.commit(offsets=[*pending.values()], asynchronous=False):
+                if not p.error:
+                    say("committed", p.partition, pending.pop(p.partition).offset, now_ms())
+        except KafkaException as error:
+            print(error, file=sys.stderr)
+
+    pending = {}
+    consumer = Consumer({"bootstrap.servers": brokers, "auto.offset.reset": "earliest",
+                         "group.id": group, "enable.auto.commit": False,
+                         "session.timeout.ms": session_ms,
+                         "heartbeat.interval.ms": int(session_ms) // 15})
+    consumer.subscribe([topic], on_assign=assigned, on_revoke=lambda *_: pending.clear())
+    while True:
+        while (m := consumer.poll(0)) is not None:
+            if m.error():
+                return say("error", m.error())
+            say_record(m)
+            pending[m.partition()] = TopicPartition(topic, m.partition(), m.offset() + 1)
+        if pending:
+            commit()
+        time.sleep(0.05)
+
+
+def offsets(brokers, topic, group, n_partitions):
+    consumer = Consumer({"bootstrap.servers": brokers, "group.id": group})
+    partitions = [TopicPartition(topic, i) for i in range(int(n_partitions))]
+    say(*(p.offset for p in consumer.committed(partitions)))
+
+
+{f.__name__: f for f in (produce, consume, member, offsets)}[sys.argv[1]](*sys.argv[2:])
