@@ -19,7 +19,7 @@ from typing import NamedTuple
 
 import install
 import systems
-from cluster import KAFKA_PORT, MIB, NODES, Cluster, Members
+from cluster import KAFKA_PORT, MIB, NODES, Cluster, Load, Members
 from figures import Figure, Figures
 from processes import Failed
 
@@ -34,11 +34,12 @@ LOADS = install.ROOT / "tests/torture/kafka"
 PROGRAMS = {"Java": lambda: clients.java(LOADS / "KafkaLoad.java"),
             "librdkafka": lambda: [*clients.python(), str(LOADS / "kafka_load.py")],
             "franz-go": lambda: clients.franz(LOADS / "kafka_load.go")}
+QUARTERS = tuple(f"{what} in quarter {i}" for what in ("memory", "disk") for i in (1, 2, 3, 4))
 
 
 class Kafka(systems.Kafka):
     name, first_warmup_s = f"{GROUP} kafka", 25
-    lacks = ("crowd",)  # its memory shows the size of its heap
+    lacks = ("crowd", "many-groups", "compacted")  # its memory shows the size of its heap
 
 
 class KafkaFsync(Kafka):
@@ -87,6 +88,7 @@ class Row(NamedTuple):
     values: Callable[[systems.Peer], Iterator[float] | Iterator[tuple[str, float]]]
     goals: tuple[Goal, ...] = ()
     parts: tuple[str, ...] = ()  # one load for several rows: each value comes with one of these
+    is_default: bool = True  # otherwise it runs only if --rows names it
 
     def titles(self) -> list[str]:
         return [self.title.format(part) for part in self.parts or [""]]
@@ -97,10 +99,10 @@ class Row(NamedTuple):
             yield Figure(TABLE, self.title.format(part), value, self.unit)
 
 
-def new_topic(s: systems.Peer, n_partitions: int = 1) -> tuple[str, int]:
+def new_topic(s: systems.Peer, n_partitions: int = 1, *settings: str) -> tuple[str, int]:
     """Creates `s.first_log()`, and returns the options of peers/load for it."""
     s.n_loads += 1
-    s.leader(*(shape := ("--partitions", n_partitions)))
+    s.leader(*(shape := ("--partitions", n_partitions)), *settings)
     os.sync()
     return shape
 
@@ -173,10 +175,14 @@ def latency(size: int, s: systems.Peer) -> Iterator[float]:
                 "--warmup", math.ceil(3 * s.o.scale))["reader_p99_us"] / 1000
 
 
+def printed(s: systems.Peer, name: str) -> list[str]:
+    return pathlib.Path(s.members.directory, f"{name}.out").read_text().split("\n")[:-1]
+
+
 def pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
     """Each client sends 100 records a second. Yields its longest time between two answers."""
     def times_ms(name: str) -> list[int]:
-        lines = pathlib.Path(group.directory, f"{name}.out").read_text().split("\n")[:-1]
+        lines = printed(s, name)
         if failed := [line for line in lines if not line.startswith("acknowledged ")]:
             raise Failed(f"{name} reports: {failed[0]}")
         return [int(line.split()[-1]) for line in lines]
@@ -210,11 +216,46 @@ def pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
         yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > killed_ms)
 
 
-def pause(s: systems.Peer) -> Iterator[tuple[str, float]]:
+def group_pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Each client is the only member of a group. Yields its longest time between two commits."""
+    def times_ms(name: str, kind: str = "committed") -> list[int]:
+        lines = printed(s, name)
+        if failed := [line for line in lines if line.startswith("error ")]:
+            raise Failed(f"{name} reports: {failed[0]}")
+        return [int(line.split()[-1]) for line in lines if line.startswith(kind)]
+
+    def commit(more_s: float) -> float:
+        """Returns the time of its end, which is more_s from now at the earliest."""
+        at_ms = 1000 * (time.time() + more_s)
+        group.wait_for("a commit of each group", lambda: all(
+            max(times_ms(name), default=0) > at_ms for name in PROGRAMS), 120)
+        return 1000 * time.time()
+
+    new_topic(s)  # the former members are still in their groups
+    group, leader, topic = s.members.group, s.leader(), s.first_log()
+    running = [group.start(name, [*program(), "member", s.endpoints(), topic, f"{topic}-{name}",
+                                  "45000"]) for name, program in PROGRAMS.items()]
+    running.append(group.start("feed", s.command("--rate", 100, "--size", 100, "--keyed",
+                                                 "--failover", "--seconds", 600)))
+    commit(0)
+    killed_ms = commit(2)
+    s.members.kill(leader)
+    commit(1)
+    commit(3)  # a heartbeat may start a rebalance
+    group.stop(*running)
+    s.members.start_node(leader)
+    for name in PROGRAMS:
+        if isinstance(s, Replog) and max(times_ms(name, "assigned")) > killed_ms:
+            raise Failed(f"the group of {name} has rebalanced after the kill")
+        yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > killed_ms)
+
+
+def pause(once: Callable[[systems.Peer], Iterator[tuple[str, float]]],
+          s: systems.Peer) -> Iterator[tuple[str, float]]:
     """Kafka's pause is long, and no goal depends on it: one kill is enough there."""
     new_topic(s)
     for _ in range(math.ceil(3 * s.o.scale) if isinstance(s, Replog) else 1):
-        yield from pause_once(s)
+        yield from once(s)
 
 
 def n_sockets(pid: int) -> int:
@@ -243,6 +284,57 @@ def crowd(s: systems.Peer) -> Iterator[float]:
     yield max(sizes) / MIB
 
 
+def group_backlog(s: systems.Peer) -> Iterator[float]:
+    shape = new_topic(s, 100)
+    s.members.group.output("fill", kcat(s, letters(1024), times=math.ceil(60 * s.o.scale)), 300)
+    os.sync()
+    for i in range(math.ceil(3 * s.o.scale)):
+        yield s.run(60, "--read", "--members", 8, "--first-group", i, *shape)["records_per_s"]
+
+
+def commits(s: systems.Peer) -> Iterator[float]:
+    yield s.run(8 * s.o.scale, "--members", 8, "--warmup", math.ceil(s.warmup_s * s.o.scale),
+                *new_topic(s, 8))["records_per_s"]
+
+
+def quarters(m: Cluster, load: Load) -> Iterator[tuple[str, float]]:
+    """Yields the peaks of memory and disk in each quarter of the time until the load ends."""
+    def has_ended() -> bool:
+        sizes.append((max(map(m.memory_bytes, NODES)), m.disk_bytes()))
+        time.sleep(0.4)
+        return load.process.poll() == 0 and len(sizes) >= 4
+
+    sizes: list[tuple[int, int]] = []
+    m.group.wait_for(f"the end of {load.name}", has_ended, 7200, may_end=True)
+    n = len(sizes)
+    yield from zip(QUARTERS, (max(series[i * n // 4:(i + 1) * n // 4]) / MIB
+                              for series in zip(*sizes) for i in range(4)))
+
+
+def many_groups(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    shape = new_topic(s, 5)
+    load = s.members.begin("groups", s.command(
+        "--groups", math.ceil(1000 * s.o.scale), "--members", 5, "--every", "1s",
+        "--seconds", max(math.ceil(240 * s.o.scale), 4), *shape))
+    yield from quarters(s.members, load)
+    load.finish(10)
+
+
+def compacted(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Writes all keys in turn. A reader must then get each at the offset of its last write."""
+    new_topic(s, 1, "--compacted")
+    m, n, times = s.members, 100_000, math.ceil(1000 * s.o.scale)
+    values = [*itertools.islice(itertools.cycle(letters(100)), n)]
+    load = m.begin("fill", kcat(s, values, "-X", "enable.idempotence=true", times=times))
+    yield from quarters(m, load)
+    m.group.stop(load.process)
+    out = m.group.output("read", ["kcat", "-C", "-e", "-b", s.endpoints(), "-t", s.first_log(),
+                                  "-f", "%k %o\n"], 600)
+    if dict(map(str.split, out.splitlines())) != {
+            str(key): str((times - 1) * n + key) for key in range(n)}:
+        raise Failed(f"a reader has not got the last write of each of the {n} keys")
+
+
 ROWS = {
     **{f"{name}-{size}{'-wide' * (n > 1)}": Row(
         f"{title}, {SIZES[size]}" + f", {n} partitions" * (n > 1), "/s",
@@ -261,13 +353,23 @@ ROWS = {
        for size, text in SIZES.items()},
     "crowd": Row("memory of a member with 1,000 connections and 10,000 partitions", " MiB", crowd,
                  (Goal(300, is_upper=True),)),
-    "pause": Row("pause of {} after the leader is killed", " ms", pause,
-                 (Goal(2000, is_upper=True),), tuple(PROGRAMS))}  # last: a restarted Java is slow
+    "group": Row("a group of 8 reads 100 partitions and commits, 1 KiB", "/s", group_backlog,
+                 (Goal(0.8, NO_FSYNC),)),
+    "commits": Row("synchronous commits of a group of 8", "/s", commits, (Goal(2, FSYNC),)),
+    "many-groups": Row("1,000 groups with 5,000 members: {}", " MiB", many_groups, (), QUARTERS),
+    "compacted": Row("100 million writes to 100,000 keys of a compacted topic: {}", " MiB",
+                     compacted, (), QUARTERS, is_default=False),
+    # These are last, because a restarted Java is slow.
+    "pause": Row("pause of {} after the leader is killed", " ms", partial(pause, pause_once),
+                 (Goal(2000, is_upper=True),), tuple(PROGRAMS)),
+    "group-pause": Row("pause of a group of {} after the leader is killed", " ms",
+                       partial(pause, group_pause_once), (Goal(3000, is_upper=True),),
+                       tuple(PROGRAMS))}
 GOALS = {title: row.goals for row in ROWS.values() for title in row.titles()}
 
 
 def prepare(rows: list[str]) -> None:
     if not shutil.which("kcat"):
         raise Failed(f"the group {GROUP} needs kcat: install it")
-    for program in PROGRAMS.values() if "pause" in rows else ():
+    for program in PROGRAMS.values() if {"pause", "group-pause"} & {*rows} else ():
         program()

@@ -44,9 +44,10 @@ def parse() -> argparse.Namespace:
     p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
                    metavar="LOAD,...",
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
-    p.add_argument("--rows", type=lambda text: text.split(","), default=list(kafka_port.ROWS),
-                   metavar="ROW,...",
-                   help=f"for the group {kafka_port.GROUP}, of {', '.join(kafka_port.ROWS)}")
+    p.add_argument("--rows", type=lambda text: text.split(","), metavar="ROW,...",
+                   default=[name for name, row in kafka_port.ROWS.items() if row.is_default],
+                   help=f"for the group {kafka_port.GROUP}, of {', '.join(kafka_port.ROWS)} "
+                   "(default: all but compacted)")
     p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
     p.add_argument("--steal", type=float, default=10, metavar="PERCENT",

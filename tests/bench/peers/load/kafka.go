@@ -18,6 +18,7 @@ var (
 	linger      = flag.Duration("linger", 0, "Kafka: how long a producer waits for more records")
 	nPartitions = flag.Int("partitions", 1, "Kafka: partitions of each topic")
 	isCrowd     = flag.Bool("crowd", false, "Kafka: each topic has a client that writes and reads it")
+	isCompacted = flag.Bool("compacted", false, "Kafka: new topics are compacted")
 )
 
 // A log is a topic, and workers are a share group.
@@ -35,6 +36,10 @@ func dialKafka(options ...kgo.Opt) *kgo.Client {
 func newKafka() system {
 	client := dialKafka()
 	k := kafka{client, kadm.NewClient(client)}
+	settings := map[string]*string{}
+	if *isCompacted {
+		settings["cleanup.policy"] = kadm.StringPtr("compact")
+	}
 	retry(attempt, func() error {
 		topics, err := k.admin.ListTopics(ctx)
 		if err != nil {
@@ -48,7 +53,8 @@ func newKafka() system {
 		for _, topic := range logs {
 			for i := range int32(*nPartitions) {
 				if len(topics[topic].Partitions[i].ISR) != len(servers) {
-					_, err = k.admin.CreateTopics(ctx, int32(*nPartitions), int16(len(servers)), nil, logs...)
+					_, err = k.admin.CreateTopics(ctx, int32(*nPartitions), int16(len(servers)), settings,
+						logs...)
 					return errors.Join(errors.New("a topic lacks replicas"), err)
 				}
 			}

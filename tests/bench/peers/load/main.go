@@ -269,6 +269,8 @@ func main() {
 		result["leader"] = s.leader() + 1
 	case *isHeld:
 		result["held"] = s.held()
+	case *nMembers > 0:
+		s.(kafka).groups()
 	case *isRead:
 		read(s)
 	case *isWatch:
