@@ -112,16 +112,19 @@ def test_each_partition_needs_its_grant(t):
 
 
 def test_a_group_and_its_partitions_need_the_right_to_read(t):
-    shop = Shop(t, ann="read orders, read ann-*")
-    for name in ("ann-1", "secret"):
+    shop = Shop(t, ann="read orders, read ann-*, admin ann-1")
+    for name in ("ann-1", "ann-2", "secret"):
         equal(Group(shop.admin, name).commit("orders", {0: 1, 1: 2}), [0, 0], "the commits")
     ann = shop.connect("ann")
     for g in (Group(ann, "secret"), Group(ann, "absent")):
         equal([g.coordinator()[0], g.join()[0], g.sync()[0], g.heartbeat(), g.leave(),
                *g.commit("orders", {0: 9}), g.fetch()[0], g.forget("orders")[0], g.describe()[0],
                g.delete()], [groups.GROUP_DENIED] * 10, f"the requests for {g.name}")
-    equal((groups.listed(ann), groups.listed(shop.admin)), (["ann-1"], ["ann-1", "secret"]),
-          "the listed groups")
+    equal((groups.listed(ann), groups.listed(shop.admin)),
+          (["ann-1", "ann-2"], ["ann-1", "ann-2", "secret"]), "the listed groups")
+    g = Group(ann, "ann-2")
+    equal((g.forget("orders")[0], g.delete(), g.offsets()),
+          (groups.GROUP_DENIED, groups.GROUP_DENIED, {"orders": 1}), "deletions without admin")
     own = Group(ann, "ann-1")
     equal((own.commit("orders", {0: 5, 1: 6}), own.forget("orders", 1), own.offsets(),
            own.fetch("orders", 1)[1]),

@@ -127,7 +127,7 @@ def write_keyed(k, topic, first, pairs):
 def compact(k, topic):
     """Creates a topic, and waits for its compaction. Returns the records that stay."""
     k.create(topic, cleanup_policy="compact", max_compaction_lag_ms=1)
-    records = write_keyed(k, topic, 0, "a=1 once=1 b=1 a=2 c=1 c=2 b a=3")
+    records = write_keyed(k, topic, 0, "a=1 once=1 b=1 a=2 =1 =2 b a=3")
     kept = [records[i] for i in (1, 5, 6, 7)]
     becomes(lambda: k.read(topic), kept, 20, "the last record of each key")
     return kept
@@ -135,15 +135,15 @@ def compact(k, topic):
 
 def test_compaction_keeps_the_last_record_of_each_key_at_its_offset(t):
     c = kafka_cluster(t)
-    once, c2, _, _ = kept = compact(k := connect(c), "a")
+    once, empty, _, _ = kept = compact(k := connect(c), "a")
     equal([k.offset("a", time)[1] for time in (wire.EARLIEST, PAST, PAST + 11, PAST + 60, PAST + 71,
                                                wire.LATEST)], [0, 1, 5, 6, -1, 8], "the offsets")
     equal((k.read("a", 2), consumed(c, "a", "-f", "%o ")), (kept[1:], "1 5 6 7 "), "across gaps")
     equal(k.set("a", delete_retention_ms=1), 0, "the change")
     last = write_keyed(k, "a", 8, "a")
-    becomes(lambda: k.read("a"), [once, c2, *last], 20, "only the last tombstone stays")
+    becomes(lambda: k.read("a"), [once, empty, *last], 20, "only the last tombstone stays")
     c[1].kill()
-    equal(connect(c.start()).read("a"), [once, c2, *last], "the records after a restart")
+    equal(connect(c.start()).read("a"), [once, empty, *last], "the records after a restart")
     equal(c.cli("--log", "a", "get", "once").ok().json[0]["value"], "1", "a kept value")
 
 

@@ -69,8 +69,8 @@ def test_invalid_batches_and_those_beyond_the_limits(t):
            for codec, name in enumerate(wire.CODECS, 1)},
         "a control batch": (wire.INVALID_RECORD, sealed(body, 2, CONTROL)),
         **{f"the count {n}": (wire.INVALID_RECORD, sealed(body, n)) for n in (0, 1, 3, 2**31 - 1)}})
-    check_refused(k, "keyed", {f"the key {key}": (wire.INVALID_RECORD, batch(
-        [Record(b"k", b"v"), Record(key, b"v")])) for key in (None, b"")})
+    check_refused(k, "keyed", {"no key": (wire.INVALID_RECORD, batch(
+        [Record(b"k", b"v"), Record(None, b"v")]))})
     largest = Record(bytes(64 * KIB), bytes(MIB), offset=0)
     equal((k.produce("a", zipped(largest)), k.read("a")), ((0, 0), [largest]), "the largest record")
     equal((k.produce("a", zipped(Record(), 65535)), k.offset("a")), ((0, 1), (0, 65536)),
