@@ -7,23 +7,14 @@ import re
 
 import pytest
 
-from drivers import LIMIT_S, Confluent, Franz, KafkaJS, KafkaPython, equal_records, java_tool
+from drivers import (LIMIT_S, Confluent, Franz, KafkaJS, KafkaPython, equal_records, java_tool,
+                     start, text_of)
 from harness import check, equal, wait
-from kafka_clusters import ODD, consumed, kafka_cluster, lines
+from kafka_clusters import ODD, consumed, lines
 from kafka_wire import CODECS, PAST, Record, numbered
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a client installs it
 each_client = pytest.mark.parametrize("kind", [Confluent, KafkaPython, Franz, KafkaJS])
-
-
-def start(t):
-    """Returns a cluster, and the reference client."""
-    c = kafka_cluster(t, 3, calm=True)
-    return c, Confluent(c)
-
-
-def text_of(records):
-    return "".join(r.value.decode() + "\n" for r in records)
 
 
 def check_round_trip(client, reference, topic, records, **settings):
@@ -32,7 +23,7 @@ def check_round_trip(client, reference, topic, records, **settings):
     written = [r for writer in (client, reference)
                for r in writer.write(topic, records, **settings)]
     equal([r.offset for r in written], list(range(len(written))), "the acknowledged offsets")
-    for read in filter(None, (reference.read, client.read)):
+    for read in (reference.read, client.read):
         equal(read(topic, len(written)), written, f"the records of {read.__qualname__}")
 
 

@@ -37,16 +37,16 @@ def module(name):
     return importlib.import_module(name)
 
 
-def jars():
-    """Returns the class path of Kafka's client and tools."""
+def jars(pom="pom.xml"):
+    """Returns the class path of Kafka's client and tools, or of another file for Maven."""
     needs(shutil.which("java") and shutil.which("mvn"), "no Java with Maven")
 
     def fill(directory):
-        shutil.copy(HERE / "pom.xml", directory)
+        shutil.copy(HERE / pom, directory / "pom.xml")
         step("mvn", "-q", "-B", "dependency:copy-dependencies", "-DoutputDirectory=.",
              cwd=directory)
 
-    return str(cached(CACHE, [HERE / "pom.xml"], fill, "kafka-jars") / "*")
+    return str(cached(CACHE, [HERE / pom], fill, "kafka-jars") / "*")
 
 
 def java(source=None):
@@ -60,6 +60,11 @@ def java(source=None):
     classes = cached(CACHE, [HERE / "pom.xml", source], lambda directory: step(
         "javac", "-proc:none", "-cp", path, "-d", directory, source), f"kafka-{source.stem}")
     return [*JVM, "-cp", f"{path}:{classes}", source.stem]
+
+
+def connect(name):
+    """Returns the command of a class of Kafka Connect, such as cli.ConnectStandalone."""
+    return [*JVM, "-cp", jars("connect.xml"), f"org.apache.kafka.connect.{name}"]
 
 
 def franz(source):

@@ -1,5 +1,5 @@
-// Drives KafkaJS for drivers.py: reads a job as JSON, and prints the records that it has written.
-const { Kafka, CompressionTypes, logLevel } = require("kafkajs");
+// Drives KafkaJS for drivers.py: reads a job as JSON, and prints the records that it wrote or read.
+const { Kafka, CompressionTypes, ConfigResourceTypes, logLevel } = require("kafkajs");
 
 const job = JSON.parse(require("node:fs").readFileSync(0));
 const kafka = new Kafka({ brokers: job.Bootstrap, logLevel: logLevel.NOTHING });
@@ -25,4 +25,49 @@ async function write() {
   return job.Records.map((r) => ({ ...r, Offset: next[r.Partition]++ }));
 }
 
-write().then((records) => console.log(JSON.stringify(records)));
+function record({ partition, message: m }) {
+  const text = (data) => data?.toString("base64") ?? null;
+  const Headers = Object.entries(m.headers).flatMap(([Key, values]) =>
+    [values].flat().map((value) => ({ Key, Value: text(value) })));
+  const place = { Timestamp: Number(m.timestamp), Partition: partition, Offset: Number(m.offset) };
+  return { Key: text(m.key), Value: text(m.value), Headers, ...place };
+}
+
+// KafkaJS reads only in a group.
+async function read() {
+  const consumer = kafka.consumer({ groupId: job.Group ?? `reader-${process.pid}` });
+  const records = [];
+  await consumer.subscribe({ topic: job.Topic, fromBeginning: true });
+  await new Promise((done, fail) => {
+    const eachMessage = async (m) => records.push(record(m)) === job.Count && setImmediate(done);
+    consumer.run({ eachMessage }).catch(fail);
+  });
+  await consumer.disconnect();
+  return records;
+}
+
+// Creates a topic and a group with one name, returns their descriptions, and deletes them.
+async function administer() {
+  const admin = kafka.admin();
+  const topic = job.Topic;
+  const resource = { type: ConfigResourceTypes.TOPIC, name: topic };
+  const create = () => admin.createTopics({ topics: [{ topic }], waitForLeaders: false });
+  const created = [await create(), await create()];
+  const configEntries = [{ name: "retention.ms", value: "7200000" }];
+  await admin.alterConfigs({ resources: [{ ...resource, configEntries }] });
+  await admin.setOffsets({ groupId: topic, topic, partitions: [{ partition: 0, offset: "0" }] });
+  const [{ partitions }] = await admin.fetchOffsets({ groupId: topic, topics: [topic] });
+  const { resources } = await admin.describeConfigs({
+    resources: [{ ...resource, configNames: ["retention.ms"] }],
+  });
+  const { groups: [{ state }] } = await admin.describeGroups([topic]);
+  const { groups } = await admin.listGroups();
+  await admin.deleteGroups([topic]);
+  await admin.deleteTopics({ topics: [topic] });
+  return [created, partitions[0].offset, resources[0].configEntries[0].configValue, state,
+    groups.map((g) => g.groupId)];
+}
+
+const transact = () => kafka.producer({ transactionalId: job.Topic }).transaction();
+const work = job.Admin ? administer : job.Transaction ? transact : job.Count ? read : write;
+work().then((result) => process.stdout.write(JSON.stringify(result), () => process.exit()));

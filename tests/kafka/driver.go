@@ -58,9 +58,11 @@ func main() {
 	var job struct {
 		Bootstrap    []string
 		Topic, Codec string
+		Group        string
 		Records      []record
 		Count        int
 		Lossy        bool
+		Transaction  bool
 	}
 	must(json.NewDecoder(os.Stdin).Decode(&job))
 	ctx := context.Background()
@@ -76,6 +78,8 @@ func main() {
 		"zstd": kgo.ZstdCompression()}
 	add(job.Codec != "", kgo.ProducerBatchCompression(codecs[job.Codec]))
 	add(job.Count > 0, kgo.ConsumeTopics(job.Topic))
+	add(job.Group != "", kgo.ConsumerGroup(job.Group))
+	add(job.Transaction, kgo.TransactionalID(job.Topic))
 	dial := func(_ context.Context, network, host string) (net.Conn, error) {
 		conn, err := net.Dial(network, host)
 		return &lossy{Conn: conn}, err
@@ -84,6 +88,9 @@ func main() {
 	client, err := kgo.NewClient(options...)
 	must(err)
 	defer client.Close()
+	if job.Transaction {
+		must(client.BeginTransaction())
+	}
 
 	var records []*kgo.Record
 	for _, r := range job.Records {
@@ -98,6 +105,9 @@ func main() {
 		fetches := client.PollFetches(ctx)
 		must(fetches.Err())
 		records = append(records, fetches.Records()...)
+	}
+	if job.Group != "" {
+		must(client.CommitUncommittedOffsets(ctx))
 	}
 	var out []record
 	for _, r := range records {

@@ -1,15 +1,18 @@
 """Gives Kafka's clients one interface. `write` returns its records with their acknowledged offsets,
-and `read` returns the first `count` records of a topic. Further keywords are settings of a client.
-All others keep their defaults, except that readers begin at the first record."""
+and `read` returns the first `count` records of a topic. With a `group`, it commits their offsets.
+Further keywords are settings of a client. All others keep their defaults, except that readers begin
+at the first record."""
 
 import base64
 import itertools
 import json
+import pathlib
+import subprocess
 
 import clients
-from harness import Failure, Loss, equal, wait
-from kafka_clusters import bootstrap
-from kafka_wire import CODECS, WAIT_S, Record
+from harness import Failure, Loss, equal, spawn, wait
+from kafka_clusters import bootstrap, kafka_cluster
+from kafka_wire import CODECS, WAIT_S, Record, dotted
 
 LIMIT_S = 3 * WAIT_S
 
@@ -45,9 +48,16 @@ class Confluent(Client):
             return e.args[0].name()
         raise Loss("the request was not refused")
 
-    def create(self, topic, partitions=1):
-        self.admin.create_topics([self.module.admin.NewTopic(topic, partitions)])[topic].result()
+    def create(self, topic, partitions=1, **settings):
+        new = self.module.admin.NewTopic(topic, partitions, config=dict(dotted(settings)))
+        self.admin.create_topics([new])[topic].result()
         return topic
+
+    def committed(self, group):
+        """Returns the offsets of a group, in the order of their topics and partitions."""
+        asked = self.admin.list_consumer_group_offsets(
+            [self.module.ConsumerGroupTopicPartitions(group)])[group].result().topic_partitions
+        return [p.offset for p in sorted(asked, key=lambda p: (p.topic, p.partition))]
 
     def partitions(self, topic):
         found = self.admin.list_topics(timeout=LIMIT_S).topics
@@ -86,6 +96,12 @@ class Confluent(Client):
                          for place in self.partitions(topic)])
         return consumer
 
+    def member(self, topic, group, callbacks=(), **settings):
+        consumer = self.module.Consumer(self.options(
+            group_id=group, auto_offset_reset="earliest", **settings))
+        consumer.subscribe([topic], **dict(callbacks))
+        return consumer
+
     def poll(self, consumer, count=1):
         messages = consumer.consume(count, 0.1)
         for error in filter(None, (m.error() for m in messages)):
@@ -99,8 +115,8 @@ class Confluent(Client):
              or len(records) == count, 30, f"{count} records", 0, Loss)
         return records
 
-    def read(self, topic, count, **settings):
-        consumer = self.consumer(topic, **settings)
+    def read(self, topic, count, group=None, **settings):
+        consumer = self.member(topic, group) if group else self.consumer(topic, **settings)
         try:
             return self.take(consumer, count)
         finally:
@@ -120,30 +136,46 @@ class KafkaPython(Client):
         producer.close()
         return written
 
-    def read(self, topic, count, **settings):
+    def read(self, topic, count, group=None, **settings):
         consumer = clients.module("kafka").KafkaConsumer(
             topic, bootstrap_servers=bootstrap(self.c), auto_offset_reset="earliest",
-            consumer_timeout_ms=LIMIT_S * 1000, **settings)
+            consumer_timeout_ms=LIMIT_S * 1000, group_id=group, **settings)
         records = [Record(m.key, m.value, tuple(m.headers), m.timestamp, m.offset, m.partition)
                    for m in itertools.islice(consumer, count)]
         consumer.close()
         return records
 
+    def refused_transaction(self, topic):
+        """Returns the text of the error."""
+        kafka = clients.module("kafka")
+        try:
+            kafka.KafkaProducer(bootstrap_servers=bootstrap(self.c),
+                                transactional_id=topic).init_transactions()
+        except kafka.errors.KafkaError as e:
+            return repr(e)
+        raise Loss("the transaction was not refused")
+
 
 class Program(Client):
     """A client in another language. Its `command` reads a job, and prints records, as JSON."""
+
+    def run(self, topic, **job):
+        job = {"Bootstrap": bootstrap(self.c).split(","), "Topic": topic,
+               **{name.title(): value for name, value in job.items()}}
+        text = json.dumps(job, default=lambda value: base64.b64encode(value).decode())
+        return self.c.test.run(*self.command(), stdin=text.encode())
+
+    def refused_transaction(self, topic):
+        return self.run(topic, transaction=True).fails().text
 
     def call(self, topic, **job):
         def data(text):
             return None if text is None else base64.b64decode(text)
 
-        job = {"Bootstrap": bootstrap(self.c).split(","), "Topic": topic,
-               **{name.title(): value for name, value in job.items()}}
-        text = json.dumps(job, default=lambda value: base64.b64encode(value).decode())
-        (records,) = self.c.test.run(*self.command(), stdin=text.encode()).ok().json
         return [Record(data(r["Key"]), data(r["Value"]),
                        tuple((h["Key"], data(h["Value"])) for h in r["Headers"] or ()),
-                       r["Timestamp"], r["Offset"], r["Partition"]) for r in records]
+                       r["Timestamp"], r["Offset"], r["Partition"])
+                for r in self.run(topic, **job).ok().json[0]]
 
     def write(self, topic, records, **job):
         return self.call(topic, **job, records=[
@@ -162,13 +194,40 @@ class Franz(Program):
 
 class KafkaJS(Program):
     codecs = ("gzip",)
-    read = None  # it reads only in a group
 
     def can_write(self, record):
         return record.value not in (b"interleaved", b"null")
 
     def command(self):
         return clients.kafkajs(clients.HERE / "driver.cjs")
+
+
+def start(t):
+    """Returns a cluster of three, and the reference client."""
+    c = kafka_cluster(t, 3, calm=True)
+    return c, Confluent(c)
+
+
+def text_of(records):
+    return "".join(r.value.decode() + "\n" for r in records)
+
+
+def properties(t, file, /, **settings):
+    """Writes a file of settings for a Java program, and returns its path."""
+    path = pathlib.Path(t.dir, f"{file}.properties")
+    path.write_text("".join(f"{name}={value}\n" for name, value in dotted(settings)))
+    return str(path)
+
+
+def background(t, name, *argv):
+    """Starts a program in the directory of the test, with its output in NAME.log."""
+    with open(f"{t.dir}/{name}.log", "ab") as log:
+        return spawn(argv, cwd=t.dir, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+
+
+def finish(process):
+    process.terminate()
+    process.wait(LIMIT_S)
 
 
 def java_tool(c, name, *args, stdin=""):

@@ -1,4 +1,4 @@
-<!-- Kafka's Java client and its tools, which clients.py copies into one directory. -->
+<!-- Kafka's Java client, its tools and Streams, which clients.py copies into one directory. -->
 <project>
   <modelVersion>4.0.0</modelVersion>
   <groupId>replog</groupId>
@@ -14,6 +14,11 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>kafka-tools</artifactId>
+      <version>${kafka}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-streams</artifactId>
       <version>${kafka}</version>
     </dependency>
     <dependency>
