@@ -5,7 +5,7 @@
 #include "kafka/batch.h"
 #include "kafka/group.h"
 #include "record/log_record.h"
-#include "kafka_stage.h"
+#include "tests/unit/kafka_stage.h"
 
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
     struct kafka_arena arena = {.limit_bytes = 1 << 16};

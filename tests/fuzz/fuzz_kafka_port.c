@@ -2,11 +2,11 @@
  * fields, bytes that damage them, the pieces in which they travel, and the time between these. The
  * replies must be whole frames in the order of the requests, and nothing may be left at the end. */
 #include "fuzz.h"
-#include "kafka_stage.h"
+#include "tests/unit/kafka_stage.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/port.h"
 #include "server_stage.h"
-#include "transport_mem.h"
+#include "tests/sim/transport_mem.h"
 
 static struct {
     struct byte_stream stream;

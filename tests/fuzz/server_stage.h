@@ -4,7 +4,7 @@
 #ifndef TESTS_FUZZ_SERVER_STAGE_H
 #define TESTS_FUZZ_SERVER_STAGE_H
 
-#include "one_member.h"
+#include "tests/sim/one_member.h"
 
 /* Starts the member. Called once, before the first input. */
 struct server *stage_start(void);

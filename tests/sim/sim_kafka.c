@@ -181,7 +181,7 @@ static void verify_progress(struct sim_tenant *t) {
         sim_logs_put_off_end(sim, 4000 * (uint64_t)WAKES_MS);
         sim_kafka_close(&writer);
         sim_kafka_close(&reader);
-        sim_thread_sleep(2 * LOOK_US);
+        sim_thread_sleep(2 * (uint64_t)LOOK_US);
         if (!sim_kafka_find_leader(&writer) || !sim_kafka_find_leader(&reader)) continue;
         a = question(sim, SIM_LASTING_TOPIC);
         a.offset = (int64_t)sim_oracle_log(sim, a.log).next_offset;

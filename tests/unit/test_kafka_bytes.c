@@ -2,7 +2,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
-#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -94,13 +93,12 @@ static void every_codec_gives_the_same_records(void **state) {
 }
 
 static void no_codec_expands_beyond_the_limit(void **state) {
-    const struct slice zeros = {calloc(KAFKA_MAX_INFLATED_BYTES + 1, 1),
-                                KAFKA_MAX_INFLATED_BYTES + 1};
+    static uint8_t bytes[KAFKA_MAX_INFLATED_BYTES + 1];
+    const struct slice zeros = {bytes, sizeof bytes};
     struct kafka_intake in = {0};
     (void)state;
     for (unsigned codec = KAFKA_GZIP; codec <= KAFKA_ZSTD; codec++)
         assert_int_equal(take(batch_of(codec, 1, zeros, 0), &in), KAFKA_MESSAGE_TOO_LARGE);
-    free((void *)(uintptr_t)zeros.data);
 }
 
 static void a_wrong_header_gets_its_error(void **state) {
