@@ -33,6 +33,24 @@ static replog_status change(replog_client *client, const char *method, const cha
     return client_finish_reply(&reply, method, valid, err);
 }
 
+static struct log_record create_record(const replog_log_settings *settings, uint64_t first_offset) {
+    struct log_record record = {.change = LOG_CREATE, .mark.records = first_offset};
+    if (settings) {
+        record.retain_ms = settings->retain_ms;
+        record.retain_bytes = settings->retain_bytes;
+        record.flags = settings->no_kv ? LOG_NO_KV : 0;
+    }
+    return record;
+}
+
+replog_status client_create_copy(replog_client *client, const char *name,
+                                 const replog_log_settings *settings, const uint64_t *topic,
+                                 uint64_t first_offset, bool *created, replog_error *err) {
+    struct log_record record = create_record(settings, first_offset);
+    memcpy(record.topic, topic, sizeof record.topic);
+    return change(client, "CreateLog", name, &record, 0, NULL, created, err);
+}
+
 replog_status replog_create_log(replog_client *client, const char *name,
                                 const replog_log_settings *settings, uint32_t timeout_ms,
                                 replog_log_info *info, bool *created, replog_error *err) {
@@ -43,12 +61,7 @@ replog_status replog_create_log_at(replog_client *client, const char *name,
                                    const replog_log_settings *settings, uint64_t first_offset,
                                    uint32_t timeout_ms, replog_log_info *info, bool *created,
                                    replog_error *err) {
-    struct log_record record = {.change = LOG_CREATE, .mark.records = first_offset};
-    if (settings) {
-        record.retain_ms = settings->retain_ms;
-        record.retain_bytes = settings->retain_bytes;
-        record.flags = settings->no_kv ? LOG_NO_KV : 0;
-    }
+    const struct log_record record = create_record(settings, first_offset);
     return change(client, "CreateLog", name, &record, timeout_ms, info, created, err);
 }
 

@@ -213,7 +213,9 @@ static void measure_all(struct task *task) {
             unary_fail(u, &err);
             return;
         }
-        list_logs_encode(&out, &(struct listed_log){logs[i].info, logs[i].timers});
+        struct listed_log log = {.info = logs[i].info, .timers = logs[i].timers};
+        memcpy(log.topic, logs[i].cut.log.topic, sizeof log.topic);
+        list_logs_encode(&out, &log);
     }
     list_logs_encode_end(&out, n > limit);
     unary_answer(u, &out);

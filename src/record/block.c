@@ -301,7 +301,7 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 /* Returns true if a record with this op may have these lengths. */
 static inline bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
     if (key_bytes > REPLOG_MAX_KEY_BYTES || value_bytes > REPLOG_MAX_VALUE_BYTES)
-        return op == REPLOG_OP_CARRY && key_bytes == 0;
+        return (op == REPLOG_OP_CARRY || op == REPLOG_OP_LOG) && key_bytes == 0; /* have records */
     if (op == REPLOG_OP_PUT) return true;
     if (op == REPLOG_OP_DELETE) return key_bytes > 0 && value_bytes == 0;
     if (op == REPLOG_OP_COMMIT) return key_bytes == 0 && value_bytes == 0;

@@ -20,15 +20,23 @@
     X(appended_records)                                                                            \
     X(appended_bytes) X(records_per_s) X(bytes_per_s) X(consumers) X(lag) X(lost_consumers)
 
+/* Omits the zeros at the end. */
+static size_t count_settings(const uint64_t topic[TOPIC_SETTINGS]) {
+    size_t n = TOPIC_SETTINGS;
+    while (n > 0 && topic[n - 1] == 0) n--;
+    return n;
+}
+
 static void encode_info(struct buffer *out, uint32_t number, const struct listed_log *log) {
     const replog_log_info_v2 *all = &log->info;
     const replog_log_info *info = &all->base;
-    Replog__V1__LogInfo m =
-        MESSAGE(log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
-                .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv,
-                .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
-                .archived_bytes = all->archived_bytes, .timers = log->timers.n,
-                .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms);
+    Replog__V1__LogInfo m = MESSAGE(
+        log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
+        .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv,
+        .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
+        .archived_bytes = all->archived_bytes, .timers = log->timers.n,
+        .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms,
+        .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic);
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
 #undef PUT
@@ -47,6 +55,8 @@ static bool decode_listed(const struct pb_field *field, struct listed_log *log) 
                                 .held_bytes = m->held_bytes,
                                 .archived_bytes = m->archived_bytes};
     log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
+    for (size_t i = 0; i < TOPIC_SETTINGS; i++)
+        log->topic[i] = i < m->n_topic_settings ? m->topic_settings[i] : 0;
     MESSAGE_TEXT(info->name, m->name);
 #define TAKE(field) info->field = m->field;
     NUMBERS(TAKE)
@@ -67,7 +77,8 @@ void change_log_encode_request(struct buffer *out, const struct log_record *r, b
     if (r->change == LOG_CREATE)
         MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
                      .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0,
-                     .first_offset = r->mark.records);
+                     .first_offset = r->mark.records, .n_topic_settings = count_settings(r->topic),
+                     .topic_settings = (uint64_t *)r->topic);
     if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
     if (r->change != LOG_SET) return;
     Replog__V1__SetLogRequest m =
@@ -84,6 +95,7 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
     struct unpacked u = {0};
     *r = (struct log_record){.change = change};
     *force = false;
+    bool is_known = true;
     if (change == LOG_CREATE) {
         const Replog__V1__CreateLogRequest *m =
             MESSAGE_UNPACK(&u, create_log_request, bytes, size_bytes);
@@ -91,6 +103,9 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->retain_bytes = m->retain_bytes;
         r->flags = m->no_kv ? LOG_NO_KV : 0;
         r->mark.records = m->first_offset;
+        for (size_t i = 0; i < m->n_topic_settings && i < TOPIC_SETTINGS; i++)
+            log_record_set_topic(r, (enum topic_setting)i, m->topic_settings[i]);
+        is_known = m->n_topic_settings <= TOPIC_SETTINGS;
     } else if (change == LOG_SET) {
         const Replog__V1__SetLogRequest *m = MESSAGE_UNPACK(&u, set_log_request, bytes, size_bytes);
         r->retain_ms = m->retain_ms;
@@ -103,10 +118,15 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->id = m->id;
         *force = m->force;
     }
-    return message_finish(&u);
+    return message_finish(&u) && is_known;
 }
 
 replog_status change_log_check(const struct log_record *r, replog_error *err) {
+    uint64_t policy = r->topic[TOPIC_POLICY];
+    if (policy > TOPIC_DOES_BOTH || (policy == TOPIC_COMPACTS && (r->flags & LOG_NO_KV)) ||
+        r->topic[TOPIC_LAST_PARTITION] >= REPLOG_MAX_LOGS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "these are not the settings of a topic: Kafka's groups cannot be copied");
     if (r->mark.records <= REPLOG_MAX_FIRST_OFFSET) return REPLOG_OK;
     return error_set(err, REPLOG_INVALID_ARGUMENT,
                      "first_offset is %" PRIu64 ", limit %llu: choose a lower one", r->mark.records,

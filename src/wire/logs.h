@@ -15,7 +15,8 @@
 void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
 bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
                                struct log_record *record, bool *force);
-/* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high. */
+/* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high, or its
+ * settings are not those of a topic. */
 replog_status change_log_check(const struct log_record *record, replog_error *err);
 /* Encodes the reply to CreateLog or SetLog. */
 void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created);
@@ -51,6 +52,7 @@ enum { TIMERS_LATE_MS = 1000 }; /* less lateness is normal */
 struct listed_log {
     replog_log_info_v2 info;
     struct timer_figures timers;
+    uint64_t topic[TOPIC_SETTINGS];
 };
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
 void list_logs_encode(struct buffer *out, const struct listed_log *log);

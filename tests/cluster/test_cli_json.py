@@ -8,6 +8,8 @@ from archives import archiving, await_backup, load, place
 from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
 from jobs import HOUR_MS, new_queue
+from kafka_clusters import connect, kafka_cluster
+from kafka_groups import Group
 from operations import join, waits_at
 from stock_grpc import T, Stub
 
@@ -88,6 +90,16 @@ def records(c, run):
         run("consumer", *line.split())
 
 
+def kafka_group(t, run):
+    c = kafka_cluster(t, name="kafka")
+    member = Group(connect(c), "g")
+    member.k.create("a")
+    equal(member.enter().commit("a", {0: 0}), [0], "a commit")
+    run("group", "list", at=c.endpoints)
+    run("group", "show", "g", at=c.endpoints)
+    c.stop()
+
+
 def job_settings(c, run) -> None:
     jobs = new_queue(c).named("host:1")
     run("consumer", *"set w --log q --time-limit 1h --backoff 1m --dead-letter b".split())
@@ -127,6 +139,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
 
     records(c, run)
     job_settings(c, run)
+    kafka_group(t, run)
     members(t, c, run)
     run("archive", "enable")
     await_backup(c)

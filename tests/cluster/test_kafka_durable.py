@@ -147,6 +147,27 @@ def test_compaction_keeps_the_last_record_of_each_key_at_its_offset(t):
     equal(c.cli("--log", "a", "get", "once").ok().json[0]["value"], "1", "a kept value")
 
 
+def test_compaction_keeps_the_largest_records(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy="compact", min_compaction_lag_ms=3_600_000)
+    sizes = {b"gone": 1, b"a": 250_000, b"k" * 65536: 1 << 20}
+    c.cli("--log", "a", "append", "--file", "-", stdin=b"".join(
+        key + b"\t" + b"v" * size + b"\n" for key, size in [*sizes.items(), (b"gone", 2)])).ok()
+    equal(k.set("a", min_compaction_lag_ms=0, max_compaction_lag_ms=1), 0, "the change")
+    wait(lambda: c.cli("log", "list").ok().json[0]["records"] == 0, 20, "the trim")
+    equal([(r.offset, len(r.key), len(r.value)) for r in k.read("a")],
+          [(1, 1, 250_000), (2, 65536, 1 << 20), (3, 4, 2)], "the kept records")
+
+
+def test_the_copy_of_a_compacted_topic_is_compacted(t):
+    c = kafka_cluster(t)
+    compact(k := connect(c), "a")
+    c.cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").ok()
+    equal(k.settings("b"), k.settings("a"), "the settings of the copy")
+    wait(lambda: c.cli("log", "list").ok().json[1]["records"] == 0, 20, "the trim of the copy")
+    equal({r.key: r.value for r in k.read("b")}, {b"a": b"3", b"once": b"1"}, "its values")
+
+
 def test_new_members_get_kept_records_and_groups(t):
     c = kafka_cluster(t, 1, SMALL_WAL)
     kept = compact(k := connect(c), "a")

@@ -21,6 +21,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/lib/halt.h"
+#include "client/lib/logs.h"
 #include "client/lib/probe.h"
 #include "replog/logs.h"
 #include "replog/records.h"
@@ -90,6 +91,7 @@ struct copy {
     uint32_t timeout_ms;
     replog_client *source, *target;
     replog_log_info original, found; /* source and target at the start of this run */
+    uint64_t topic[TOPIC_SETTINGS];  /* of the source */
     replog_session session;          /* as the last run has left it */
     uint64_t as_of_seq, old_keys, dropped_records;
     uint64_t first_offset;  /* of the target's first old key */
@@ -200,12 +202,13 @@ static replog_status report_writer(struct copy *c) {
 /* Returns a log in *info, whose id is 0 if it does not exist. */
 static replog_status find_log(struct copy *c, replog_client *client, const char *name,
                               replog_log_info *info) {
-    replog_log_info *logs;
+    struct listed_log *logs;
     size_t n;
     *info = (replog_log_info){0};
-    replog_status status = replog_list_logs(client, name, 0, &logs, &n, &c->err);
+    replog_status status = client_list_logs(client, name, 0, &logs, &n, &c->err);
     if (status) return explain(c, client, status);
-    if (n && strcmp(logs->name, name) == 0) *info = *logs;
+    if (n && strcmp(logs->info.base.name, name) == 0) *info = logs->info.base;
+    if (info->id && info == &c->original) memcpy(c->topic, logs->topic, sizeof c->topic);
     free(logs);
     return REPLOG_OK;
 }
@@ -278,10 +281,12 @@ static replog_status find_first_offset(struct copy *c, replog_client *client,
 static replog_status create_target(struct copy *c, const replog_log_settings *settings,
                                    uint64_t offset) {
     bool is_new = false;
+    if (strcmp(c->name, c->original.name) != 0) c->topic[TOPIC_LAST_PARTITION] = 0;
     replog_status status =
-        replog_create_log_at(c->target, c->name, settings, offset, 0, NULL, &is_new, &c->err);
+        client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
     if (!status && is_new) c->counted_keys = start_of(&c->original) - offset;
-    if (!status || !offset) return status;
+    /* Without its policy, the retention of a compacted log would drop the last values. */
+    if (!status || !offset || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS) return status;
     c->is_offset_refused = status == REPLOG_FAILED_PRECONDITION ||
                            replog_error_cause(&c->err) == REPLOG_CAUSE_UNKNOWN_FIELD;
     if (!c->is_offset_refused) return status;

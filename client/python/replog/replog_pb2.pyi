@@ -354,18 +354,20 @@ class CreateLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., created: bool = ...) -> None: ...
 
 class CreateLogRequest(_message.Message):
-    __slots__ = ["first_offset", "log", "no_kv", "retain_bytes", "retain_ms"]
+    __slots__ = ["first_offset", "log", "no_kv", "retain_bytes", "retain_ms", "topic_settings"]
     FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     first_offset: int
     log: str
     no_kv: bool
     retain_bytes: int
     retain_ms: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    topic_settings: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = ["prepared_seq"]
@@ -616,7 +618,7 @@ class ListTimersRequest(_message.Message):
     def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -639,6 +641,7 @@ class LogInfo(_message.Message):
     TIMERS_FIELD_NUMBER: _ClassVar[int]
     TIMER_BYTES_FIELD_NUMBER: _ClassVar[int]
     TIMER_LATE_MS_FIELD_NUMBER: _ClassVar[int]
+    TOPIC_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     appended_bytes: int
     appended_records: int
     archived_bytes: int
@@ -661,7 +664,8 @@ class LogInfo(_message.Message):
     timer_bytes: int
     timer_late_ms: int
     timers: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ...) -> None: ...
+    topic_settings: _containers.RepeatedScalarFieldContainer[int]
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]

@@ -13,6 +13,10 @@ enum {
     LOW_SPACE_GAIN = 3 /* on a low disk, a trim must free this multiple of what it keeps */
 };
 
+_Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPLOG_MAX_VALUE_BYTES <
+                   BLOCK_MAX_BYTES,
+               "a KEEP has room for one more record with its headers");
+
 /* Returns the seq of the last record; 1 if there is none, and 0 if out of memory. */
 static uint64_t append(struct core *c, const struct log_cut *cut, struct core_effects *fx) {
     const struct log_record record = {.change = LOG_KEEP, .id = cut->log.id};
