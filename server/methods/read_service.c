@@ -596,11 +596,13 @@ static void read_run(struct task *task) {
     }
     enum run_result result = run_once(r, indexed);
     /* ask_index may release a reference, but the task keeps its own until it sees `closed`. */
-    mutex_lock(&r->lock); // NOLINT(clang-analyzer-unix.Malloc)
+    // NOLINTBEGIN(clang-analyzer-unix.Malloc)
+    mutex_lock(&r->lock);
     bool again = result == RUN_AGAIN || r->state == RUNNING_AGAIN;
     r->state = again ? QUEUED : PARKED;
     if (again) read_workers_push(replica_read_workers(r->s->replica, READ_BULK), &r->task);
     mutex_unlock(&r->lock);
+    // NOLINTEND(clang-analyzer-unix.Malloc)
 }
 
 /* ---- The call */
