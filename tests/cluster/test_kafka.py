@@ -202,10 +202,13 @@ def test_offsets_are_found_by_time_and_hidden_by_a_deletion(t):
           [wire.OUT_OF_RANGE, 0, 0, wire.OUT_OF_RANGE], "the errors of fetches")
     equal(consumed(c, "a"), "v4\nv5\n", "the values from the beginning")
 
-    before_ms = int(time.time() * 1000)
+    # The leader reads its clock once for each turn, in steps of 1 ms. The first write ends a turn.
+    before_ms = int(time.time() * 1000) - 1
+    equal(k.produce("a", batch(records)), (0, 6), "a write after the deletion")
     k.write("stamped", records)
-    sound(all(before_ms <= r.time <= time.time() * 1000 for r in k.read("stamped")),
-          "the records have the time of their append")
+    times = [r.time for r in k.read("stamped")]
+    sound(len(times) == 6 and all(before_ms <= ms <= time.time() * 1000 + 1 for ms in times),
+          f"the records have the time of their append, from {before_ms} on: {times}")
 
 
 def test_replies_keep_their_order_and_a_fetch_waits_for_records(t):
