@@ -33,8 +33,8 @@ static const struct {
 static const char *const policies[] = {"", "delete", "compact", "compact,delete"};
 static const char *const time_types[] = {"CreateTime", "LogAppendTime"};
 
-/* Settings that are accepted, and not kept. Those without a value only tune Kafka's own files and
- * replication. The others would change what is stored, so only this value is accepted. */
+/* Settings that the port accepts, but does not store. A setting without a value here only tunes
+ * Kafka's files and replication. For the rest, any other value would change the stored records. */
 static const struct {
     const char *name, *value;
 } others[] = {{"compression.type", NULL},

@@ -1,5 +1,5 @@
-/* Decodes a message or a record batch of Kafka's protocol, as byte 0 selects. What is accepted must
- * stay the same when it is encoded and decoded again. A batch gets a valid header, except for the
+/* Decodes a message or a record batch of Kafka's protocol, as byte 0 selects. If that succeeds,
+ * encoding and decoding the result must not change it. A batch gets a valid header, except for the
  * fields that the input changes. */
 #include "fuzz.h"
 #include "kafka/batch.h"
