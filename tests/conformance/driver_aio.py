@@ -1,4 +1,4 @@
-"""Connects replog.aio to the conformance tests. README.md describes the protocol."""
+"""Connects replog.aio to the conformance tests. tests/lib/client_driver.py has the protocol."""
 
 import asyncio
 import gc

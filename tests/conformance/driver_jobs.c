@@ -1,4 +1,4 @@
-/* The commands for jobs of the C driver. README.md describes them. */
+/* The commands for jobs of the C driver. tests/lib/client_driver.py describes them. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
