@@ -169,7 +169,7 @@ def follow(t, m):
     m.run(1, create)
     appends = Appends(t, m)
     wait(lambda: os.path.exists(appends.path) and appends.count() > 20, 30, "appends")
-    for block in page("Drop old records", "settings"):
+    for block in page("Drop old records", "retention"):
         m.run(2, block.replace("5000", "10"))
 
     m.lose(3)
