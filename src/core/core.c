@@ -43,8 +43,8 @@
 #include "core/retention/checkpoint.h"
 #include "core/retention/default_log.h"
 #include "core/retention/holds.h"
-#include "core/retention/keeper.h"
-#include "core/retention/room.h"
+#include "core/retention/trimmer.h"
+#include "core/retention/reseed.h"
 #include "core/retention/space.h"
 
 /* ---- Opening */

@@ -10,7 +10,7 @@
 #include "replica/job_reader.h"
 #include "replica/workers/feed_worker.h"
 #include "replica/workers/inbox.h"
-#include "replica/workers/keeper_worker.h"
+#include "replica/workers/search_worker.h"
 #include "replica/workers/lookup_worker.h"
 #include "replica/replica.h"
 #include "replica/workers/store_worker.h"

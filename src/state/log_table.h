@@ -126,7 +126,7 @@ struct named_log {
     struct log_sample {
         uint64_t ms, bytes, records;
     } samples[2]; /* catalog.c: of `end`, for the rates; the older one first */
-    /* keeper.c, in `term`: the last question that had no record as its result, the seq up to which
+    /* trimmer.c, in `term`: the last question that had no record as its result, the seq up to which
      * that could have dropped the log, and the seq up to which it should be dropped. */
     struct log_trimming {
         uint64_t term, settled_question, settled_seq, wanted_seq;

@@ -26,7 +26,7 @@
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/retention/checkpoint.h"
-#include "core/retention/room.h"
+#include "core/retention/reseed.h"
 #include "record/levels.h"
 
 enum {

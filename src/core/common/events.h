@@ -10,7 +10,7 @@
 #include "raft/raft.h"
 #include "state/apply.h"
 #include "state/job_fetch.h"
-#include "state/cuts.h"
+#include "state/trim_points.h"
 #include "state/producer_table.h"
 #include "state/timer_search.h"
 #include "wal/lineage.h"

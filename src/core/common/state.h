@@ -537,7 +537,7 @@ struct space {
     char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
 };
 
-/* ---- room.c */
+/* ---- reseed.c */
 
 struct room {
     enum room_step request; /* this and the next three: of the last CORE_EV_ROOM */
@@ -578,7 +578,7 @@ struct default_log {
     uint64_t holders_ms;         /* the time of the last drops_settle_holders */
 };
 
-/* ---- keeper.c */
+/* ---- trimmer.c */
 
 enum { KEEPER_MAX_CUTS = 32 };
 struct keeper {
@@ -691,7 +691,7 @@ struct core_peer {
     struct peer_report report;
     struct replication replication;
     struct copy_watch copies;
-    struct peer_room offer; /* what this member sends it while it leads (room.c) */
+    struct peer_room offer; /* what this member sends it while it leads (reseed.c) */
 };
 
 struct core {

@@ -6,7 +6,7 @@
 #ifndef CORE_REQUESTS_JOB_WINDOW_H
 #define CORE_REQUESTS_JOB_WINDOW_H
 
-#include "core/requests/job_holders.h"
+#include "core/requests/job_workers.h"
 #include "core/requests/job_table.h"
 
 /* One pass over the jobs before end_seq, which has served those up to `seq`. Retries are served in

@@ -24,7 +24,7 @@
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
-#include "core/retention/keeper.h"
+#include "core/retention/trimmer.h"
 
 /* ---- Requests */
 

@@ -27,7 +27,7 @@ void drops_report(struct core *c, struct named_log *log, uint64_t upto,
               log_u64("retain_ms", settings.retain_ms));
 }
 
-/* Estimates the size that a consumer holds back from a truncation up to `upto`. keeper.c has
+/* Estimates the size that a consumer holds back from a truncation up to `upto`. trimmer.c has
  * measured the part in the store. */
 static uint64_t held_bytes_of(const struct core *c, const struct named_log *log,
                               const struct consumer *consumer, uint64_t upto) {

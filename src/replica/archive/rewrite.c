@@ -52,7 +52,7 @@ static replog_status read_piece(struct rewriting *w, const struct archived_piece
 }
 
 /* Returns true if a truncation or retain_ms covers the block. The result only divides a piece:
- * keeper.c drops blocks, according to monotonic clocks. */
+ * trimmer.c drops blocks, according to monotonic clocks. */
 static bool should_go(const struct rewriting *w, const struct block_header *h) {
     uint64_t now_us = archive_view_now_us(&w->duty->view);
     uint64_t age_ms = now_us > h->timestamp_us ? (now_us - h->timestamp_us) / 1000 : 0;

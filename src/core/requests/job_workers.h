@@ -1,7 +1,7 @@
-/* job_holders.h: the processes of workers that have given a name. A holder is shared by all queues,
+/* job_workers.h: the processes of workers that have given a name. A holder is shared by all queues,
  * because its death ends its leases in all of them. The process ends if it runs out of memory. */
-#ifndef CORE_REQUESTS_JOB_HOLDERS_H
-#define CORE_REQUESTS_JOB_HOLDERS_H
+#ifndef CORE_REQUESTS_JOB_WORKERS_H
+#define CORE_REQUESTS_JOB_WORKERS_H
 
 #include "record/work_record.h"
 

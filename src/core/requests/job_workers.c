@@ -1,4 +1,4 @@
-#include "core/requests/job_holders.h"
+#include "core/requests/job_workers.h"
 
 #include <stdlib.h>
 

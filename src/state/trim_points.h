@@ -1,8 +1,8 @@
-/* cuts.h: the reads that a leader needs to keep its logs small: where a log may be cut, and
- * which blocks of the default log have to be carried. The core asks (core/retention/keeper.c,
+/* trim_points.h: the reads that a leader needs to keep its logs small: where a log may be cut, and
+ * which blocks of the default log have to be carried. The core asks (core/retention/trimmer.c,
  * carry.c), and a worker calls these functions, which wait for the disk. Thread-safe. */
-#ifndef STATE_CUTS_H
-#define STATE_CUTS_H
+#ifndef STATE_TRIM_POINTS_H
+#define STATE_TRIM_POINTS_H
 
 #include "state/ages.h"
 #include "state/compaction.h"

@@ -1,6 +1,6 @@
-/* room.h: the leader's part in making room on the full disk of another member. */
-#ifndef CORE_RETENTION_ROOM_H
-#define CORE_RETENTION_ROOM_H
+/* reseed.h: the leader's part in making room on the full disk of another member. */
+#ifndef CORE_RETENTION_RESEED_H
+#define CORE_RETENTION_RESEED_H
 
 #include "core/common/state.h"
 

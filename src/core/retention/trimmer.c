@@ -1,14 +1,14 @@
 /* Trims the logs that are in the store: the named ones, and the carried part of the default log.
  *
  * Once a second, the leader chooses some logs that should be shorter. A worker finds the blocks at
- * which they may begin (cuts.h), and the leader appends a TRIM record for each. A named log
+ * which they may begin (trim_points.h), and the leader appends a TRIM record for each. A named log
  * loses records only in this way. The default log is dropped by CHECKPOINT records, and TRIM
  * follows them.
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. Further rounds
  * follow only while a client waits, while a sweep over all logs finds expired records, or while
  * compaction has work left. */
-#include "core/retention/keeper.h"
+#include "core/retention/trimmer.h"
 
 #include "base/hash.h"
 #include "core/common/effects.h"

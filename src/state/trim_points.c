@@ -1,4 +1,4 @@
-#include "state/cuts.h"
+#include "state/trim_points.h"
 
 #include "base/error.h"
 #include "state/archived.h"

@@ -1,8 +1,8 @@
-/* keeper_worker.h: does the reads of state/cuts.h, state/timer_search.h and state/producer_table.h
+/* search_worker.h: does the reads of state/trim_points.h, state/timer_search.h and state/producer_table.h
  * for the core. Runs on the read workers. The core has at most one job of each kind at a time. Only
  * for the thread that runs the loop. */
-#ifndef REPLICA_WORKERS_KEEPER_WORKER_H
-#define REPLICA_WORKERS_KEEPER_WORKER_H
+#ifndef REPLICA_WORKERS_SEARCH_WORKER_H
+#define REPLICA_WORKERS_SEARCH_WORKER_H
 
 #include "replica/workers/inbox.h"
 #include "replica/workers/read_workers.h"

@@ -1,6 +1,6 @@
-/* keeper.h: trims the logs that are in the store. */
-#ifndef CORE_RETENTION_KEEPER_H
-#define CORE_RETENTION_KEEPER_H
+/* trimmer.h: trims the logs that are in the store. */
+#ifndef CORE_RETENTION_TRIMMER_H
+#define CORE_RETENTION_TRIMMER_H
 
 #include "core/common/state.h"
 

@@ -7,7 +7,7 @@
  * 3. grants the request once the release is committed.
  *
  * A store that was set aside serves nobody, so deleting it takes only the proof. */
-#include "core/retention/room.h"
+#include "core/retention/reseed.h"
 
 #include "core/common/members.h"
 #include "core/common/queries.h"

@@ -1,4 +1,4 @@
-#include "replica/workers/keeper_worker.h"
+#include "replica/workers/search_worker.h"
 
 #include "base/logger.h"
 
