@@ -3,10 +3,6 @@
 #include "base/error.h"
 #include "state/archived.h"
 
-enum { SEARCHED_BYTES = 16 << 20 };
-
-/* ---- Cuts */
-
 uint64_t cuts_excess_bytes(const struct log_state *log) {
     uint64_t bytes = log->end.bytes - log->dropped.bytes;
     return log->retain_bytes && bytes > log->retain_bytes ? bytes - log->retain_bytes : 0;
@@ -101,57 +97,4 @@ void cuts_work(struct store *store, struct log_cut *cut, struct compaction_budge
         return;
     err->status = compaction_keep(store, &cut->log, &cut->place, budget, &cut->kept, err);
     cut->is_short = cut->place.before.records < end_offset;
-}
-
-/* ---- Blocks to carry */
-
-/* Moves the reader past the blocks of named logs after r->upto_seq, without reading them. */
-static replog_status skip_named(struct wal *wal, struct wal_reader **reader, struct carry_job *job,
-                                const struct carry_record *r) {
-    uint64_t seq = wal_skip_named(wal, r->upto_seq + 1);
-    if (seq == r->upto_seq + 1 || wal_segment_end(wal, seq) > job->upto_seq) return REPLOG_OK;
-    struct wal_shares s = wal_shares(wal, r->upto_seq, seq - 1);
-    job->passed_bytes += s.named_bytes + s.carried_bytes;
-    wal_reader_close(*reader);
-    *reader = NULL;
-    return wal_reader_open(wal, seq, reader, &job->error);
-}
-
-static replog_status add_blocks(struct wal *wal, struct wal_reader **reader, struct carry_job *job,
-                                struct carry_record *r) {
-    replog_status status = REPLOG_OK;
-    struct block_header h = {0};
-    for (uint64_t read_bytes = 0; !status && read_bytes < SEARCHED_BYTES; read_bytes += h.length) {
-        const uint8_t *bytes;
-        status = wal_reader_next(*reader, job->upto_seq, &h, &bytes, &job->error);
-        if (status != REPLOG_OK) break;
-        bool is_own = !(h.flags & BLOCK_LOG);
-        size_t size_bytes = job->value.size_bytes - CARRY_HEADER_BYTES;
-        if (is_own && size_bytes > 0 && size_bytes + h.length > job->max_bytes) break;
-        if (is_own) buffer_append(&job->value, bytes, h.length);
-        if (job->passed_bytes == 0) r->after_seq = h.first_seq - 1;
-        r->upto_seq = block_last_seq(&h);
-        job->passed_bytes += h.length;
-        if (!is_own) status = skip_named(wal, reader, job, r);
-    }
-    return status == REPLOG_NOT_FOUND && job->passed_bytes > 0 ? REPLOG_OK : status;
-}
-
-void cuts_gather_carry(struct wal *wal, struct carry_job *job) {
-    struct wal_reader *reader = NULL;
-    struct carry_record r = {0};
-    job->passed_bytes = 0;
-    job->error = (replog_error){.text = ""};
-    buffer_free(&job->value);
-    replog_status status = buffer_extend(&job->value, CARRY_HEADER_BYTES)
-                               ? wal_reader_open(wal, job->after_seq + 1, &reader, &job->error)
-                               : REPLOG_OK;
-    if (reader) status = add_blocks(wal, &reader, job, &r);
-    wal_reader_close(reader);
-    if (job->value.failed) status = error_no_memory(&job->error, "blocks of the default log");
-    job->error.status = status;
-    if (status != REPLOG_OK) return;
-    uint64_t data_seq = wal_last_data_seq(wal, r.after_seq);
-    r.data_seq = data_seq < r.after_seq ? data_seq : r.after_seq;
-    carry_record_encode(&r, job->value.data);
 }

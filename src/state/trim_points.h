@@ -7,7 +7,6 @@
 #include "state/ages.h"
 #include "state/compaction.h"
 #include "state/retention.h"
-#include "wal/wal.h"
 
 struct log_cut {
     struct log_state log; /* as of the commit seq. The store may have less of it */
@@ -33,18 +32,5 @@ void cuts_ask(const struct log_state *log, const struct consumer_table *consumer
 void cuts_find(struct store *store, struct log_cut *cut);
 /* Does the same for a leader, and prepares the KEEP records of a compacted log. */
 void cuts_work(struct store *store, struct log_cut *cut, struct compaction_budget *budget);
-
-struct carry_job {
-    /* The blocks after after_seq are wanted, up to at most upto_seq, and of about max_bytes. If
-     * after_seq lies inside of a block, that one is included. */
-    uint64_t after_seq, upto_seq;
-    size_t max_bytes;
-    /* Results */
-    replog_error error;  /* status OK: the next ones are set. NOT_FOUND: no block is in the range */
-    struct buffer value; /* of the CARRY record; the owner of the job frees it */
-    uint64_t passed_bytes; /* about the size of all blocks that it covers, of any log */
-};
-/* Sets the results. Reads a limited amount of the log. */
-void cuts_gather_carry(struct wal *wal, struct carry_job *job);
 
 #endif

@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "state/apply.h"
+#include "state/carry_gather.h"
 #include "state/trim_points.h"
 #include "store_mem.h"
 #include "wal_world.h"

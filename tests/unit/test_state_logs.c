@@ -130,14 +130,14 @@ static void the_table_has_limits(void **state) {
 }
 
 /* Returns a job that has gathered the blocks after after_seq. */
-static struct carry_job gather(struct stage *s, uint64_t after_seq, uint64_t upto_seq) {
-    struct carry_job job = {.after_seq = after_seq, .upto_seq = upto_seq, .max_bytes = 1 << 20};
-    cuts_gather_carry(s->w->wal, &job);
+static struct carry_gather gather(struct stage *s, uint64_t after_seq, uint64_t upto_seq) {
+    struct carry_gather job = {.after_seq = after_seq, .upto_seq = upto_seq, .max_bytes = 1 << 20};
+    carry_gather_blocks(s->w->wal, &job);
     assert_int_equal(job.error.status, REPLOG_OK);
     return job;
 }
 
-static void carry(struct stage *s, struct carry_job job) {
+static void carry(struct stage *s, struct carry_gather job) {
     control(s, "", REPLOG_OP_CARRY, job.value.data, job.value.size_bytes);
     buffer_free(&job.value);
 }
@@ -206,7 +206,7 @@ static void a_cursor_notices_a_skipped_marker(void **state) {
 static void a_malformed_carry_is_refused(void **state) {
     struct stage *s = *state;
     struct carry_record record;
-    struct carry_job job = gather(s, 0, put(s, NULL, 2, 1));
+    struct carry_gather job = gather(s, 0, put(s, NULL, 2, 1));
     uint8_t *value = job.value.data;
     for (size_t n = 0; n <= job.value.size_bytes; n++) {
         bool is_whole = n == CARRY_HEADER_BYTES || n == job.value.size_bytes;

@@ -10,6 +10,7 @@
 #include "raft/raft.h"
 #include "state/apply.h"
 #include "state/job_fetch.h"
+#include "state/carry_gather.h"
 #include "state/trim_points.h"
 #include "state/producer_table.h"
 #include "state/timer_search.h"
@@ -464,7 +465,7 @@ enum core_effect_type {
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
     /* for the keeper's worker. It borrows the job until it posts the event */
     CORE_FX_FIND_CUTS,      /* cuts_find for each one, then CUTS_FOUND */
-    CORE_FX_GATHER,         /* cuts_gather_carry, then GATHERED */
+    CORE_FX_GATHER,         /* carry_gather_blocks, then GATHERED */
     CORE_FX_FIND_TIMERS,    /* timer_search_run, then TIMERS_FOUND */
     CORE_FX_LOAD_PRODUCERS, /* producer_table_load, then PRODUCERS_LOADED */
     /* for the reader of jobs, likewise */
@@ -639,7 +640,7 @@ struct core_effect {
             unsigned n;
             struct compaction_budget budget; /* for all together */
         } find_cuts;
-        struct carry_job *gather;
+        struct carry_gather *gather;
         struct timer_search *find_timers;
         struct producer_load *load_producers;
         struct {

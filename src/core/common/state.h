@@ -614,7 +614,7 @@ struct compactor {
 /* ---- carry.c */
 
 struct carry {
-    struct carry_job job;
+    struct carry_gather gather;
     bool is_running;     /* a GATHER effect has no result yet */
     uint64_t term;       /* in which the job began, and the next two were set */
     uint64_t goal_seq;   /* the end of the segment that is being carried */

@@ -58,17 +58,17 @@ void carry_tick(struct core *c, struct core_effects *fx) {
         return;
     }
     size_t max_bytes = (size_t)(c->options.pending_bytes / 8);
-    k->job.after_seq = after_seq;
-    k->job.upto_seq = k->goal_seq;
-    k->job.max_bytes = max_bytes < CARRY_BYTES ? max_bytes : CARRY_BYTES;
+    k->gather.after_seq = after_seq;
+    k->gather.upto_seq = k->goal_seq;
+    k->gather.max_bytes = max_bytes < CARRY_BYTES ? max_bytes : CARRY_BYTES;
     k->is_running = true;
-    fx_add(fx, CORE_FX_GATHER)->gather = &k->job;
+    fx_add(fx, CORE_FX_GATHER)->gather = &k->gather;
 }
 
 /* Dense blocks of the default log gain nothing by themselves, but the rest of their segment may. */
-static bool frees_enough(const struct core *c, const struct carry_job *job) {
-    struct wal_shares s = wal_shares(c->wal, job->after_seq, job->upto_seq);
-    return job->passed_bytes >= LOW_SPACE_GAIN * job->value.size_bytes ||
+static bool frees_enough(const struct core *c, const struct carry_gather *gather) {
+    struct wal_shares s = wal_shares(c->wal, gather->after_seq, gather->upto_seq);
+    return gather->passed_bytes >= LOW_SPACE_GAIN * gather->value.size_bytes ||
            s.own_bytes + s.named_bytes + s.carried_bytes >= LOW_SPACE_GAIN * s.own_bytes;
 }
 
@@ -92,18 +92,18 @@ static bool pays_off_later(struct core *c, uint64_t after_seq) {
 
 void carry_gathered(struct core *c, struct core_effects *fx) {
     struct carry *k = &c->carry;
-    struct slice value = {k->job.value.data, k->job.value.size_bytes};
+    struct slice value = {k->gather.value.data, k->gather.value.size_bytes};
     bool is_current =
-        k->job.error.status == REPLOG_OK && core_may_propose(c) && k->term == raft_term(c->raft);
-    bool has_space =
-        !c->space.blocks_appends || frees_enough(c, &k->job) || pays_off_later(c, k->job.after_seq);
+        k->gather.error.status == REPLOG_OK && core_may_propose(c) && k->term == raft_term(c->raft);
+    bool has_space = !c->space.blocks_appends || frees_enough(c, &k->gather) ||
+                     pays_off_later(c, k->gather.after_seq);
     k->is_running = false;
     if (is_current && has_space)
         k->record_seq = local_log_append_named(c, "", REPLOG_OP_CARRY, value, fx);
     if (is_current && has_space && replay_follower_lag_ms(c) < CORE_STORE_LAGS_MS) k->due_ms = 0;
-    buffer_free(&k->job.value);
+    buffer_free(&k->gather.value);
 }
 
 void carry_free(struct core *c) {
-    buffer_free(&c->carry.job.value);
+    buffer_free(&c->carry.gather.value);
 }

@@ -25,7 +25,7 @@ struct mover {
     enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ASKS, HAS_ASKED, ADDED } phase;
     struct log_state log;
     struct buffer blocks, scratch;
-    struct carry_job job;
+    struct carry_gather job;
     struct archive_record plan, add;
     struct archive_sample sample;
     /* The pass of rewrites over all logs, and its last log. Moves take turns with it. */
@@ -120,7 +120,7 @@ static replog_status read_wal(struct mover *m, replog_error *err) {
     struct carry_record part;
     size_t max_bytes = m->duty.view.object_bytes;
     m->job.max_bytes = max_bytes - (size_t)min_u64(m->blocks.size_bytes, max_bytes);
-    cuts_gather_carry(replica_log(m->duty.replica), &m->job);
+    carry_gather_blocks(replica_log(m->duty.replica), &m->job);
     *err = m->job.error;
     if (err->status == REPLOG_DATA_LOSS) replica_report_damage(m->duty.replica, err->text);
     if (err->status != REPLOG_OK) return give_up(m);

@@ -25,8 +25,8 @@ static void find_cuts(struct task *task) {
 
 static void gather(struct task *task) {
     struct keeper_worker *k = WORKER_OF(task, gather_task);
-    cuts_gather_carry(k->wal, k->job);
-    report(k, &k->job->error, k->log_damaged);
+    carry_gather_blocks(k->wal, k->gather);
+    report(k, &k->gather->error, k->log_damaged);
     inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_GATHERED});
 }
 
@@ -55,7 +55,7 @@ static void load_producers(struct task *task) {
 void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx) {
     struct task *task = fx->type == CORE_FX_GATHER ? &k->gather_task : &k->cut_task;
     if (fx->type == CORE_FX_GATHER) {
-        k->job = fx->gather;
+        k->gather = fx->gather;
         task->run = gather;
     } else if (fx->type == CORE_FX_FIND_TIMERS) {
         k->timers = fx->find_timers;

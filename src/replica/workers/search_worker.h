@@ -22,7 +22,7 @@ struct keeper_worker {
     struct log_cut *cuts;
     struct compaction_budget budget;
     unsigned n_cuts;
-    struct carry_job *job;
+    struct carry_gather *gather;
     struct timer_search *timers;
     struct producer_load *producers;
 };
