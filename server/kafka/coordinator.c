@@ -33,7 +33,7 @@ struct coordinator {
     atomic_bool is_answered;
     uint64_t retry_ms, ticked_ms, pruned_ms;
     struct core_batch batch;
-    bool is_cut, needs_index;
+    bool is_aborted, needs_index;
     size_t appended_bytes;
     struct topics *topics; /* of the last read index, until it is used */
     uint64_t index_seq, index_term, logs_version;
@@ -159,7 +159,7 @@ static void create_log(struct coordinator *k, uint64_t now_ms) {
 /* Has no deadline: a table that is loaded later in this term must not miss the block. */
 static void append(struct coordinator *k) {
     struct core_event event = {.type = CORE_EV_APPEND,
-                               .append = {.is_cut = &k->is_cut, .batch = &k->batch}};
+                               .append = {.is_aborted = &k->is_aborted, .batch = &k->batch}};
     struct block_builder b;
     block_begin(&b);
     mutex_lock(&k->lock);
@@ -171,7 +171,7 @@ static void append(struct coordinator *k) {
         event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
     block_builder_free(&b);
     k->batch = (struct core_batch){.log_id = k->log_id, .term = k->term};
-    k->is_cut = false;
+    k->is_aborted = false;
     if (event.append.block) ask(k, ASKS_APPEND, &event, 0);
     blob_unref(event.append.block);
 }

@@ -139,7 +139,7 @@ static void submit(struct request *r, struct batch *b) {
                                      .append = {.block = b->block,
                                                 .n_records = b->n_records,
                                                 .flags = b->flags,
-                                                .is_cut = &r->c->is_cut,
+                                                .is_aborted = &r->c->is_aborted,
                                                 .batch = &b->core}};
     gate_enter(appends_gate(r->s), b->size_bytes);
     /* The core cuts the connection, unless the batch does not reach it. */

@@ -139,7 +139,7 @@ struct connection {
     char *authorization; /* of `client` */
 
     struct pace_flow flow;
-    bool is_cut;                /* see struct core_append */
+    bool is_aborted;            /* see struct core_append */
     enum kafka_error cut_error; /* the answer to all further batches; OK: none */
     bool follows_logs;          /* see replica_follow_logs */
 };

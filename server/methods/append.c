@@ -38,7 +38,7 @@ struct append_stream {
     LIST_ENTRY(append_stream) of_all; /* in appends.streams; under appends.lock */
     struct gate_waiter waiter;
     struct pace_flow flow;
-    bool is_cut;       /* see struct core_append */
+    bool is_aborted;   /* see struct core_append */
     struct mutex lock; /* guards all fields below */
     unsigned refs;     /* one for the call, for `waiter`, and for each request in flight */
     struct gate *gate; /* the last gate that has paused the stream, or NULL */
@@ -351,7 +351,7 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .acked_below = q.acked_below,
                                        .conditions = a->conditions,
                                        .n_conditions = q.n_conditions,
-                                       .is_cut = a->stream ? &a->stream->is_cut : NULL}};
+                                       .is_aborted = a->stream ? &a->stream->is_aborted : NULL}};
     if (is_named) ev.owner = scope_owner(call);
     uint64_t cost = apply_cost_of(block.flags, block.n_records, block.blob->size_bytes);
     if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))

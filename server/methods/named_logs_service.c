@@ -99,7 +99,7 @@ const struct rpc_handlers delete_log_handlers = {.message = delete_message};
 
 struct trial {
     replog_log_info info;
-    struct log_cut cut;
+    struct trim_point point;
 };
 
 /* Asks for the present logs, with a store that has them. Ignores NULL. */
@@ -113,16 +113,16 @@ static void ask_for_table(struct unary *u) {
 static void try_cut(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct trial *t = (struct trial *)(void *)u->items.data;
-    if (replica_find_cut(u->s->replica, &t->cut) != REPLOG_OK) {
-        unary_fail(u, &t->cut.error);
+    if (replica_find_trim_point(u->s->replica, &t->point) != REPLOG_OK) {
+        unary_fail(u, &t->point.error);
         return;
     }
-    struct log_mark from = t->cut.log.dropped, to = t->cut.wanted.before;
+    struct log_mark from = t->point.log.dropped, to = t->point.wanted.before;
     struct log_preview preview = {.info = t->info};
     struct buffer out = {0};
     if (to.records > from.records)
         preview = (struct log_preview){t->info, to.records - from.records, to.bytes - from.bytes,
-                                       to.data_seq, to.records - t->cut.place.before.records};
+                                       to.data_seq, to.records - t->point.place.before.records};
     log_preview_encode(&out, &preview);
     unary_answer(u, &out);
 }
@@ -133,15 +133,16 @@ static void previewed(struct replica_request *request, const struct replica_repl
     const struct named_log *found = log_table_find(reply->read_index.logs, slice_of_text(u->log));
     struct trial t = {0};
     if (!found) {
-        (void)error_caused(&t.cut.error, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
+        (void)error_caused(&t.point.error, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
                            (int)strlen(u->log), u->log);
-        unary_fail(u, &t.cut.error);
+        unary_fail(u, &t.point.error);
         return;
     }
     struct named_log log = *found;
     log_state_set(&log.state, &u->change);
     log_describe(&log, reply->read_index.now_ms, &t.info);
-    cuts_ask(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms, &t.cut);
+    trim_point_prepare(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms,
+                       &t.point);
     buffer_append(&u->items, &t, sizeof t);
     unary_read_store(u, try_cut);
 }
@@ -159,7 +160,7 @@ enum { MEASURED_HOLDS = 32 }; /* in one reply */
 
 struct listed {
     replog_log_info_v2 info;
-    struct log_cut cut;
+    struct trim_point point;
     struct timer_figures timers;
     uint64_t slowest_seq;
     uint64_t time_us;          /* of the cluster */
@@ -172,10 +173,10 @@ static const struct list_logs_request *request_of(const struct unary *u) {
 
 /* Returns an upper bound for the bytes that consumers keep from being dropped. */
 static uint64_t held_at_most(const struct listed *l) {
-    const struct retention_facts *f = &l->cut.facts;
-    if (f->hold_seq >= l->cut.log.end.data_seq) return 0;
+    const struct retention_facts *f = &l->point.facts;
+    if (f->hold_seq >= l->point.log.end.data_seq) return 0;
     return max_u64(f->requested_seq, f->age.seq) > f->hold_seq ? l->info.base.bytes
-                                                               : cuts_excess_bytes(&l->cut.log);
+                                                               : trim_excess_bytes(&l->point.log);
 }
 
 /* Finds the held bytes of the logs that may have most. Each takes a search in the store. */
@@ -185,15 +186,16 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
         for (size_t i = 1; i < n; i++)
             if (logs[i].unmeasured_bytes > most->unmeasured_bytes) most = &logs[i];
         if (most->unmeasured_bytes == 0) return;
-        if (replica_find_cut(r, &most->cut) == REPLOG_OK) /* it may have been deleted meanwhile */
-            most->info.held_bytes = min_u64(most->cut.held_bytes, most->unmeasured_bytes);
+        if (replica_find_trim_point(r, &most->point) ==
+            REPLOG_OK) /* it may have been deleted meanwhile */
+            most->info.held_bytes = min_u64(most->point.held_bytes, most->unmeasured_bytes);
         most->unmeasured_bytes = 0;
     }
 }
 
 /* Adds the size of the keys, the lateness of the timers, and the lag. */
 static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
-    const struct log_state *log = &l->cut.log;
+    const struct log_state *log = &l->point.log;
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
     replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
     if (status != REPLOG_OK) return status;
@@ -214,7 +216,7 @@ static void measure_all(struct task *task) {
             return;
         }
         struct listed_log log = {.info = logs[i].info, .timers = logs[i].timers};
-        memcpy(log.topic, logs[i].cut.log.topic, sizeof log.topic);
+        memcpy(log.topic, logs[i].point.log.topic, sizeof log.topic);
         list_logs_encode(&out, &log);
     }
     list_logs_encode_end(&out, n > limit);
@@ -252,8 +254,8 @@ static void listed(struct replica_request *request, const struct replica_reply *
                              .slowest_seq = log_slowest_seq(log),
                              .time_us = reply->read_index.time_us};
         log_describe(log, reply->read_index.now_ms, &one.info.base);
-        cuts_ask(&log->state, log->consumers, reply->read_index.ages, reply->read_index.now_ms,
-                 &one.cut);
+        trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
+                           reply->read_index.now_ms, &one.point);
         one.unmeasured_bytes = held_at_most(&one);
         buffer_append(&u->items, &one, sizeof one);
         n++;

@@ -133,7 +133,7 @@ void core_close(struct core *c) {
     timers_free(c);
     batches_free(c);
     carry_free(c);
-    keeper_free(c);
+    trimmer_free(c);
     reads_free(c);
     free(c);
 }
@@ -164,7 +164,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     holds_tick(c);
     archiving_tick(c);
     archive_advance(c, fx);
-    keeper_tick(c, fx);
+    trimmer_tick(c, fx);
     carry_tick(c, fx);
     default_log_tick(c, fx);
     checkpoint_advance(c, fx);
@@ -282,8 +282,8 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_LOOKED_UP:
         conditions_looked_up(c, event, fx);
         break;
-    case CORE_EV_CUTS_FOUND:
-        keeper_cuts_found(c, fx);
+    case CORE_EV_TRIM_POINTS_FOUND:
+        trimmer_points_found(c, fx);
         break;
     case CORE_EV_GATHERED:
         carry_gathered(c, fx);
@@ -597,7 +597,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->checkpoint_seq = c->checkpoints.durable_seq;
     out->safe_seq = l->committed.safe_seq;
     out->drop_upto = checkpoint_shown_seq(c);
-    out->logs_held_bytes = c->keeper.logs_held_bytes;
+    out->logs_held_bytes = c->trimmer.logs_held_bytes;
     view_peers(c, out);
     if (out->drop_upto > out->safe_seq)
         checkpoint_fill_holders((struct core *)c, out->drop_upto, HOLD_WAL, out->held_by,

@@ -484,7 +484,7 @@ static bool make_workers(struct replica *r) {
     if (!r->writer || !r->applying || !r->meter || !r->job_meter) return false;
     r->feeds = feed_worker_new(r->wal, r->readers[READ_FEEDS], &r->inbox, &r->stats, &r->damaged);
     if (!r->feeds) return false;
-    r->keeper = (struct keeper_worker){.workers = r->readers[READ_BULK],
+    r->search = (struct search_worker){.workers = r->readers[READ_BULK],
                                        .inbox = &r->inbox,
                                        .wal = r->wal,
                                        .store = r->store,
@@ -529,7 +529,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .store = r->applying,
                                                     .feeds = r->feeds,
                                                     .lookups = &r->lookups,
-                                                    .keeper = &r->keeper,
+                                                    .search = &r->search,
                                                     .jobs = &r->jobs,
                                                     .n_followers = &r->n_followers,
                                                     .seed = r->seed,

@@ -211,8 +211,8 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
                                  uint64_t *n, replog_error *err);
 /* Estimates the disk space of the keys of a named log; 0: unknown. May wait for the disk. */
 uint64_t replica_key_bytes(struct replica *r, uint64_t log_id);
-/* Calls cuts_find, and returns the status of the cut. */
-replog_status replica_find_cut(struct replica *r, struct log_cut *cut);
+/* Calls trim_point_find, and returns the status of the cut. */
+replog_status replica_find_trim_point(struct replica *r, struct trim_point *point);
 /* Returns the store for reading. UNAVAILABLE: after replica_stop, or while it is being filled. */
 replog_status replica_find_store(struct replica *r, struct store **store, replog_error *err);
 /* Returns where the default log begins. */

@@ -29,7 +29,7 @@ struct replica {
     struct read_workers *readers[READ_KINDS];
     struct feed_worker *feeds;
     struct lookup_worker lookups;
-    struct keeper_worker keeper;
+    struct search_worker search;
     struct job_reader jobs;
     struct archive_link *archive;
     struct cold_cache *cold;

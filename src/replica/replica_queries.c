@@ -141,11 +141,11 @@ replog_status replica_get(struct replica *r, struct slice log, struct slice key,
     return status;
 }
 
-replog_status replica_find_cut(struct replica *r, struct log_cut *cut) {
+replog_status replica_find_trim_point(struct replica *r, struct trim_point *point) {
     struct store *store;
-    if (replica_find_store(r, &store, &cut->error) == REPLOG_OK) cuts_find(store, cut);
-    if (cut->error.status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &cut->error);
-    return cut->error.status;
+    if (replica_find_store(r, &store, &point->error) == REPLOG_OK) trim_point_find(store, point);
+    if (point->error.status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &point->error);
+    return point->error.status;
 }
 
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,

@@ -27,7 +27,7 @@ struct run_loop_parts {
     struct store_worker *store;
     struct feed_worker *feeds;
     struct lookup_worker *lookups;
-    struct keeper_worker *keeper;
+    struct search_worker *search;
     struct job_reader *jobs;
     const atomic_uint *n_followers; /* clients that wait for new records of named logs */
     struct seed_target *seed;

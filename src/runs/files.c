@@ -72,7 +72,8 @@ static replog_status list(const struct run_dir *dir, struct buffer *numbers, rep
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
-replog_status run_dir_cut(const struct run_dir *dir, uint64_t last_file, replog_error *err) {
+replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file,
+                                   replog_error *err) {
     struct buffer numbers = {0};
     replog_status status = list(dir, &numbers, err);
     for (size_t at = 0; status == REPLOG_OK && at < numbers.size_bytes; at += 8)

@@ -13,7 +13,8 @@ struct run_dir {
 /* Creates the directory. UNIMPLEMENTED: its file system cannot free a part of a file. */
 replog_status run_dir_prepare(const struct run_dir *dir, replog_error *err);
 /* Deletes the files after `last_file`. */
-replog_status run_dir_cut(const struct run_dir *dir, uint64_t last_file, replog_error *err);
+replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file,
+                                   replog_error *err);
 /* Drops all files from the page cache. */
 void run_dir_uncache(const struct run_dir *dir);
 

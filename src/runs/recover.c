@@ -13,7 +13,7 @@ struct refill {
     struct runs *runs;
     struct log_table *table; /* `end` of each log moves; is_touched: except for its data_seq */
     size_t bytes;
-    struct buffer value, cut;
+    struct buffer value, part_block;
 };
 
 typedef replog_status block_fn(struct refill *f, struct named_log *log,
@@ -29,10 +29,10 @@ static replog_status each_part(struct refill *f, block_fn *fn, const struct bloc
         struct named_log *log = part_enters_log(&part) ? log_table_find(f->table, part.log) : NULL;
         struct block_header own = part_header(h, &part);
         if (!log || block_last_seq(&own) < log_state_local_seq(&log->state)) continue;
-        buffer_clear(&f->cut);
-        part_cut(h, &part, &f->cut);
-        status =
-            f->cut.failed ? error_no_memory(err, "a block") : fn(f, log, &own, f->cut.data, err);
+        buffer_clear(&f->part_block);
+        part_cut(h, &part, &f->part_block);
+        status = f->part_block.failed ? error_no_memory(err, "a block")
+                                      : fn(f, log, &own, f->part_block.data, err);
     }
     return status;
 }
@@ -143,7 +143,7 @@ static replog_status refill(struct runs *r, replog_error *err) {
     }
     log_table_free(f.table);
     buffer_free(&f.value);
-    buffer_free(&f.cut);
+    buffer_free(&f.part_block);
     return status;
 }
 
@@ -172,7 +172,7 @@ replog_status runs_recover(struct runs *r, replog_error *err) {
     /* Its first flush was not completed, so it may be a part of a copy. */
     if (r->durable_seq == 0 && runs_are_used(&r->header))
         return runs_write(&r->base, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
-    status = run_dir_cut(&r->dir, r->header.last_file, err);
+    status = run_dir_delete_after(&r->dir, r->header.last_file, err);
     if (status == REPLOG_OK && runs_are_used(&r->header)) status = load_floors(r, err);
     bool awaits_copy = r->applied_seq < wal_base(wal).seq;
     return status || r->header.whole_seq == UINT64_MAX || awaits_copy ? status : refill(r, err);

@@ -170,7 +170,7 @@ static void forget_all(struct runs *r) {
 /* The files go once no crash can bring their index back. */
 static replog_status delete_files(struct runs *r, replog_error *err) {
     replog_status status = runs_flush_index(r, err);
-    if (status == REPLOG_OK) status = run_dir_cut(&r->dir, 0, err);
+    if (status == REPLOG_OK) status = run_dir_delete_after(&r->dir, 0, err);
     r->has_cleared_files = status != REPLOG_OK;
     return status;
 }

@@ -41,7 +41,7 @@ void apply_logs_clear(struct log_applier *a) {
         if (a->touched[i].log) a->touched[i].log->is_touched = false;
     a->n_touched = 0;
     a->has_change = false;
-    buffer_free(&a->cut);
+    buffer_free(&a->part_block);
 }
 
 /* ---- Blocks and keys */
@@ -88,12 +88,12 @@ static void add_part(struct log_applier *a, struct named_log *log, const struct 
     }
     if (!part_enters_log(part)) return;
     struct block_header own = part_header(h, part);
-    buffer_clear(&a->cut);
-    part_cut(h, part, &a->cut);
-    if (a->cut.failed)
+    buffer_clear(&a->part_block);
+    part_cut(h, part, &a->part_block);
+    if (a->part_block.failed)
         a->batch->bytes.failed = true;
     else
-        add_data(a, log, &own, a->cut.data);
+        add_data(a, log, &own, a->part_block.data);
 }
 
 static void add_parts(struct log_applier *a, const struct block_header *h, const uint8_t *bytes) {

@@ -512,9 +512,9 @@ replog_status history_find(struct store *store, const struct log_state *state,
                            replog_error *err) {
     struct unit u;
     replog_status status = find_unit(store, state, by, limit, &u, err);
-    bool is_cut = u.before.bytes < state->dropped.bytes; /* a TRIM has preceded the ADD */
-    *place = is_cut ? (struct history_place){state->first_seq, state->dropped}
-                    : (struct history_place){u.piece.first_seq, u.before};
+    bool is_trimmed = u.before.bytes < state->dropped.bytes; /* a TRIM has preceded the ADD */
+    *place = is_trimmed ? (struct history_place){state->first_seq, state->dropped}
+                        : (struct history_place){u.piece.first_seq, u.before};
     return status;
 }
 

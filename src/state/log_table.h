@@ -129,7 +129,7 @@ struct named_log {
     /* trimmer.c, in `term`: the last question that had no record as its result, the seq up to which
      * that could have dropped the log, and the seq up to which it should be dropped. */
     struct log_trimming {
-        uint64_t term, settled_question, settled_seq, wanted_seq;
+        uint64_t term, settled_hash, settled_seq, wanted_seq;
         uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
     } trimming;
     /* compactor.c, in `term`: the results of the last pass over the kept records, which has ended

@@ -8,7 +8,7 @@
 #include "state/compaction.h"
 #include "state/retention.h"
 
-struct log_cut {
+struct trim_point {
     struct log_state log; /* as of the commit seq. The store may have less of it */
     struct retention_settings settings;
     struct retention_facts facts; /* size.seq is a result */
@@ -18,19 +18,20 @@ struct log_cut {
     struct retention_verdict verdict;
     struct history_place place, wanted; /* where the log may begin now; and without its consumers */
     uint64_t held_bytes;                /* of the blocks between hold_seq and wanted_seq */
-    /* Only for cuts_work, and a compacted log */
+    /* Only for trim_point_find_for_leader, and a compacted log */
     struct compaction_pass pass; /* if it has an end, the cut only continues this pass */
     struct buffer kept;          /* for KEEP records; the owner of the cut frees it */
     bool is_short;               /* the budget has ended before the place that is permitted */
 };
 /* Returns by how much a named log exceeds its retain_bytes. */
-uint64_t cuts_excess_bytes(const struct log_state *log);
+uint64_t trim_excess_bytes(const struct log_state *log);
 /* Prepares the cut of a named log, as if no member or scan needed it. Does not wait. */
-void cuts_ask(const struct log_state *log, const struct consumer_table *consumers,
-              const struct ages *ages, uint64_t now_ms, struct log_cut *cut);
+void trim_point_prepare(const struct log_state *log, const struct consumer_table *consumers,
+                        const struct ages *ages, uint64_t now_ms, struct trim_point *point);
 /* Sets the results. */
-void cuts_find(struct store *store, struct log_cut *cut);
+void trim_point_find(struct store *store, struct trim_point *point);
 /* Does the same for a leader, and prepares the KEEP records of a compacted log. */
-void cuts_work(struct store *store, struct log_cut *cut, struct compaction_budget *budget);
+void trim_point_find_for_leader(struct store *store, struct trim_point *point,
+                                struct compaction_budget *budget);
 
 #endif

@@ -72,8 +72,8 @@ static bool *task_of_effect(struct outstanding *open, const struct core_effect *
         return &open->trim;
     case CORE_FX_SEED:
         return &open->seed;
-    case CORE_FX_FIND_CUTS:
-        return &open->find_cuts;
+    case CORE_FX_FIND_TRIM_POINTS:
+        return &open->find_trim_points;
     case CORE_FX_GATHER:
         return &open->gather;
     case CORE_FX_FIND_TIMERS:
@@ -90,7 +90,7 @@ static void note_event(struct outstanding *open, const struct core_event *ev) {
     if (ev->type == CORE_EV_FLUSHED) open->flush = false;
     if (ev->type == CORE_EV_HEAD_TRIMMED) open->trim = false;
     if (ev->type == CORE_EV_SEEDED) open->seed = false;
-    if (ev->type == CORE_EV_CUTS_FOUND) open->find_cuts = false;
+    if (ev->type == CORE_EV_TRIM_POINTS_FOUND) open->find_trim_points = false;
     if (ev->type == CORE_EV_GATHERED) open->gather = false;
     if (ev->type == CORE_EV_TIMERS_FOUND) open->find_timers = false;
     if (ev->type == CORE_EV_FETCHED) open->fetch[ev->fetched] = false;
@@ -101,7 +101,7 @@ static void check_awaited(const struct core *c, const struct outstanding *open) 
     EQUAL(rule, open->flush, c->checkpoints.flush_pending);
     EQUAL(rule, open->trim, c->checkpoints.trim_ordered != c->checkpoints.trim_done);
     EQUAL(rule, open->seed, c->seeding.is_running);
-    EQUAL(rule, open->find_cuts, c->keeper.n_cuts > 0);
+    EQUAL(rule, open->find_trim_points, c->trimmer.n_points > 0);
     EQUAL(rule, open->gather, c->carry.is_running);
     EQUAL(rule, open->find_timers, c->timers.is_searching);
     for (unsigned i = 0; i < JOB_FETCHES; i++)

@@ -51,7 +51,7 @@ static inline size_t count_unnamed(const struct session_table *t) {
 /* Unfinished work, counted from the events and effects alone. */
 struct outstanding {
     uint64_t n_requests;
-    bool flush, trim, seed, find_cuts, gather, find_timers, fetch[JOB_FETCHES];
+    bool flush, trim, seed, find_trim_points, gather, find_timers, fetch[JOB_FETCHES];
 };
 
 /* ---- The checks. All but invariants_effects need a core that has its raft core. */

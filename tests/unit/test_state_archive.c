@@ -173,9 +173,9 @@ static void a_consumer_does_not_hold_what_it_has_read_of_a_piece(void **state) {
     archive(s, "a", &r);
     assert_int_equal(state_of(s, "a").archived_seq, 5);
     for (uint64_t seq = 1; seq <= 8; seq++) {
-        struct log_cut cut = {state_of(s, "a"),
-                              .facts = {.requested_seq = 9, .hold_seq = seq, .limit_seq = 9}};
-        cuts_find(s->store, &cut);
+        struct trim_point cut = {state_of(s, "a"),
+                                 .facts = {.requested_seq = 9, .hold_seq = seq, .limit_seq = 9}};
+        trim_point_find(s->store, &cut);
         assert_int_equal(cut.error.status, REPLOG_OK);
         assert_int_equal(cut.held_bytes, (seq > 1 && seq < 5 ? 4 : 9 - seq) * block_bytes);
     }

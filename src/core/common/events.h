@@ -155,8 +155,8 @@ enum core_event_type {
     CORE_EV_FLUSHED,   /* the store is durable up to seq */
     CORE_EV_SEEDED,    /* the store was filled with that of another member, or this has failed */
     CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
-    /* from the keeper's worker */
-    CORE_EV_CUTS_FOUND,
+    /* from the trimmer's worker */
+    CORE_EV_TRIM_POINTS_FOUND,
     CORE_EV_GATHERED,
     CORE_EV_TIMERS_FOUND,
     CORE_EV_PRODUCERS_LOADED,
@@ -237,7 +237,7 @@ struct core_append {
      * set when a number turns out to be taken. The later appends of the stream are then refused,
      * although the session expects their numbers. A refused `batch` sets it if it may be sent
      * again. */
-    bool *is_cut;
+    bool *is_aborted;
     const struct core_batch *batch; /* must exist until the reply; NULL: it is no such append */
 };
 
@@ -463,11 +463,11 @@ enum core_effect_type {
     CORE_FX_FEED, /* read blocks from seq to limit_seq, about max_bytes, then post FED */
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
-    /* for the keeper's worker. It borrows the job until it posts the event */
-    CORE_FX_FIND_CUTS,      /* cuts_find for each one, then CUTS_FOUND */
-    CORE_FX_GATHER,         /* carry_gather_blocks, then GATHERED */
-    CORE_FX_FIND_TIMERS,    /* timer_search_run, then TIMERS_FOUND */
-    CORE_FX_LOAD_PRODUCERS, /* producer_table_load, then PRODUCERS_LOADED */
+    /* for the trimmer's worker. It borrows the job until it posts the event */
+    CORE_FX_FIND_TRIM_POINTS, /* trim_point_find for each one, then TRIM_POINTS_FOUND */
+    CORE_FX_GATHER,           /* carry_gather_blocks, then GATHERED */
+    CORE_FX_FIND_TIMERS,      /* timer_search_run, then TIMERS_FOUND */
+    CORE_FX_LOAD_PRODUCERS,   /* producer_table_load, then PRODUCERS_LOADED */
     /* for the reader of jobs, likewise */
     CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
@@ -636,10 +636,10 @@ struct core_effect {
             uint32_t n;
         } lookup;
         struct {
-            struct log_cut *cuts;
+            struct trim_point *points;
             unsigned n;
             struct compaction_budget budget; /* for all together */
-        } find_cuts;
+        } find_trim_points;
         struct carry_gather *gather;
         struct timer_search *find_timers;
         struct producer_load *load_producers;

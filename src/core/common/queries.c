@@ -134,10 +134,10 @@ struct log_bounds core_default_bounds(const struct core *c) {
     return log_bounds_join(wal_bounds(c->wal), log_state_bounds(carried), carried->last_seq);
 }
 
-bool core_is_cut(const struct core *c, const struct named_log *log, uint64_t seq) {
+bool core_is_trimmed(const struct core *c, const struct named_log *log, uint64_t seq) {
     bool is_settled = log->trimming.term == raft_term(c->raft) && log->trimming.settled_seq >= seq;
     bool is_gone = log->state.first_seq > seq || log->state.first_seq > log->state.last_seq;
-    return (is_settled || is_gone) && c->replay.applied_seq >= c->keeper.record_seq;
+    return (is_settled || is_gone) && c->replay.applied_seq >= c->trimmer.record_seq;
 }
 
 const struct consumer_record *core_next_consumer_change(const struct core *c, uint64_t log_hash,

@@ -46,7 +46,7 @@ static inline struct consumer_table *core_default_consumers(const struct core *c
 /* Returns the state of the default log's carried part, as of the commit seq. */
 const struct log_state *core_carried(const struct core *c);
 /* Returns true if this leader's store has none of a log's blocks that may go up to `seq`. */
-bool core_is_cut(const struct core *c, const struct named_log *log, uint64_t seq);
+bool core_is_trimmed(const struct core *c, const struct named_log *log, uint64_t seq);
 /* Returns where the default log begins. */
 struct log_bounds core_default_bounds(const struct core *c);
 /* Returns the seq of the last PUT or DELETE, or the commit seq if that is lower. */

@@ -580,12 +580,12 @@ struct default_log {
 
 /* ---- trimmer.c */
 
-enum { KEEPER_MAX_CUTS = 32 };
-struct keeper {
-    struct log_cut cuts[KEEPER_MAX_CUTS]; /* of the running round */
-    uint64_t questions[KEEPER_MAX_CUTS];  /* hashes of what they ask */
-    unsigned n_cuts;                      /* 0: no round is running */
-    uint64_t term;                        /* in which it began */
+enum { TRIMMER_MAX_POINTS = 32 };
+struct trimmer {
+    struct trim_point points[TRIMMER_MAX_POINTS]; /* of the running round */
+    uint64_t input_hashes[TRIMMER_MAX_POINTS];    /* hashes of what they ask */
+    unsigned n_points;                            /* 0: no round is running */
+    uint64_t term;                                /* in which it began */
     uint64_t round_ms, extra_ms; /* of the last regular round, and of the last of any kind */
     bool is_hurried;             /* a client waits for a truncation */
     size_t next_log;             /* the number of the log whose turn it is */
@@ -732,7 +732,7 @@ struct core {
     struct holds holds;
     struct checkpointing checkpoints;
     struct default_log default_log;
-    struct keeper keeper;
+    struct trimmer trimmer;
     struct compactor compactor;
     struct carry carry;
     struct archiving archiving;

@@ -434,7 +434,7 @@ static void repeat(struct core *c, const struct core_event *event,
     const struct core_append *a = &event->append;
     (void)session_was_rejected(c->log.sessions, a->session, a->number, &p->rejected);
     replog_status status = retries_compare(&c->log.tail, c->wal, a, before, &p->rejected);
-    if (status && a->is_cut) *a->is_cut = true;
+    if (status && a->is_aborted) *a->is_aborted = true;
     if (status == REPLOG_ALREADY_EXISTS) {
         struct refusal why = {.verdict = SESSION_TAKEN, .session = a->session, .number = a->number};
         reads_refuse(c, event, &why, fx);
@@ -481,7 +481,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
     const struct core_append *a = &event->append;
     struct pending p = {
         .token = event->token, .number = a->number, .deadline_ms = event->deadline_ms};
-    if (a->is_cut && *a->is_cut) {
+    if (a->is_aborted && *a->is_aborted) {
         fx_refuse(c, fx, event->token, REPLOG_ABORTED,
                   "an earlier append of the stream has failed");
         return;

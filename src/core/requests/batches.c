@@ -106,7 +106,7 @@ static bool find_slot(struct core *c, struct candidate *k, struct core_effects *
               "%u pairs of a producer and a partition were used within the last %u s, which is the "
               "limit: retry later, or keep producers open for longer",
               (unsigned)c->options.max_producers, (unsigned)c->options.producer_use_ms / 1000);
-    *k->event->append.is_cut = true;
+    *k->event->append.is_aborted = true;
     return false;
 }
 
@@ -177,10 +177,10 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
 }
 
 void batches_append(struct core *c, const struct core_event *event, struct core_effects *fx) {
-    bool *is_cut = event->append.is_cut;
-    if (*is_cut)
+    bool *is_aborted = event->append.is_aborted;
+    if (*is_aborted)
         fx_refuse(c, fx, event->token, REPLOG_ABORTED,
                   "an earlier batch of the connection has failed");
     else if (!is_prepared(c, event->token, fx) || !decide(c, event, fx))
-        *is_cut = true;
+        *is_aborted = true;
 }

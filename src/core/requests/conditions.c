@@ -257,7 +257,7 @@ static uint64_t log_id_of(const struct core *c, const struct core_append *a, str
 /* Returns true if an append waits for LEVEL_EXTRAS. One of a stream without a session is refused
  * instead, because later ones would overtake it. */
 static bool awaits_level(struct core *c, const struct core_append *a) {
-    return targets_apply_to(a) && (a->session || !a->is_cut) && targets_lack_level(c, a);
+    return targets_apply_to(a) && (a->session || !a->is_aborted) && targets_lack_level(c, a);
 }
 
 /* Moves a new or waiting append on, or repeats its lookup. */

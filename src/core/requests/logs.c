@@ -6,7 +6,7 @@
  * - On full disks, the CREATE of an existing log gets no record. The program that can free them may
  *   create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
- * - A TRUNCATE waits until the keeper has dropped what can go. */
+ * - A TRUNCATE waits until the trimmer has dropped what can go. */
 #include "core/requests/logs.h"
 
 #include <inttypes.h>
@@ -175,7 +175,7 @@ static bool answer_truncate(struct core *c, struct wait *w, struct core_effects 
         return true;
     }
     if (checkpoint_answer_truncate(c, w, log, w->log.record.seq, fx)) return true;
-    keeper_hurry(c);
+    trimmer_hurry(c);
     return false;
 }
 

@@ -80,7 +80,7 @@ uint64_t checkpoint_logs_unneeded_seq(struct core *c) {
 }
 
 uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
-    return max_u64(max_u64(c->keeper.wanted_seq, c->carry.wanted_seq), c->archiving.wanted_seq);
+    return max_u64(max_u64(c->trimmer.wanted_seq, c->carry.wanted_seq), c->archiving.wanted_seq);
 }
 
 static uint64_t requested_seq(const struct core *c) {
@@ -249,11 +249,11 @@ static bool is_truncated(struct core *c, const struct named_log *log, uint64_t u
     if (online_checkpoint(c) < upto) return false;
     uint64_t possible = min_u64(upto, consumer_table_limit(log->consumers));
     if (log->state.id)
-        return core_is_cut(c, log, min_u64(possible, checkpoint_logs_unneeded_seq(c)));
+        return core_is_trimmed(c, log, min_u64(possible, checkpoint_logs_unneeded_seq(c)));
     if (core_archive_hold_seq(c) - 1 < upto) return false; /* the upload follows at once */
     possible = min_u64(possible, checkpoint_unneeded_seq(c));
     return c->log.committed.safe_seq >= possible && c->checkpoints.trim_done >= possible &&
-           (!core_has_logs(c) || core_is_cut(c, log, possible));
+           (!core_has_logs(c) || core_is_trimmed(c, log, possible));
 }
 
 bool checkpoint_answer_truncate(struct core *c, const struct wait *w, const struct named_log *log,

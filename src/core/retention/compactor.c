@@ -18,11 +18,11 @@ _Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPL
                "a KEEP has room for one more record with its headers");
 
 /* Returns the seq of the last record; 1 if there is none, and 0 if out of memory. */
-static uint64_t append(struct core *c, const struct log_cut *cut, struct core_effects *fx) {
-    const struct log_record record = {.change = LOG_KEEP, .id = cut->log.id};
+static uint64_t append(struct core *c, const struct trim_point *point, struct core_effects *fx) {
+    const struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
     uint8_t head[LOG_RECORD_MAX_BYTES];
     uint64_t seq = 1, offset;
-    for (struct slice rest = {cut->kept.data, cut->kept.size_bytes}; rest.size_bytes && seq;) {
+    for (struct slice rest = {point->kept.data, point->kept.size_bytes}; rest.size_bytes && seq;) {
         const uint8_t *begin = rest.data;
         struct buffer value = {0};
         while (rest.data - begin < RECORD_BYTES &&
@@ -32,7 +32,7 @@ static uint64_t append(struct core *c, const struct log_cut *cut, struct core_ef
         buffer_append(&value, begin, (size_t)(rest.data - begin));
         seq = value.failed
                   ? 0
-                  : local_log_append_named(c, cut->log.name, REPLOG_OP_LOG,
+                  : local_log_append_named(c, point->log.name, REPLOG_OP_LOG,
                                            (struct slice){value.data, value.size_bytes}, fx);
         buffer_free(&value);
     }
@@ -45,13 +45,13 @@ static struct log_passes *passes_of(const struct core *c, struct named_log *log)
     return &log->passes;
 }
 
-bool compactor_keep(struct core *c, struct named_log *log, const struct log_cut *cut,
+bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
                     struct core_effects *fx) {
-    uint64_t freed_bytes = cut->place.before.bytes - log->state.dropped.bytes;
-    if (c->space.blocks_appends && freed_bytes < LOW_SPACE_GAIN * cut->kept.size_bytes)
+    uint64_t freed_bytes = point->place.before.bytes - log->state.dropped.bytes;
+    if (c->space.blocks_appends && freed_bytes < LOW_SPACE_GAIN * point->kept.size_bytes)
         return false;
-    passes_of(c, log)->added_bytes += cut->kept.size_bytes;
-    return append(c, cut, fx) != 0;
+    passes_of(c, log)->added_bytes += point->kept.size_bytes;
+    return append(c, point, fx) != 0;
 }
 
 /* ---- Passes */
@@ -91,7 +91,7 @@ static struct named_log *begin_pass(struct core *c) {
     return NULL;
 }
 
-bool compactor_choose(struct core *c, struct log_cut *cut) {
+bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
     if (k->term != raft_term(c->raft)) *k = (struct compactor){.term = raft_term(c->raft)};
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
@@ -99,17 +99,17 @@ bool compactor_choose(struct core *c, struct log_cut *cut) {
     k->is_busy = false;
     if (!log && !(log = begin_pass(c))) return false;
     k->pass.old_seq = ages_find(&c->times.ages, tombstone_ms(&log->state), c->now_ms);
-    *cut = (struct log_cut){.log = log->state, .pass = k->pass};
+    *point = (struct trim_point){.log = log->state, .pass = k->pass};
     return true;
 }
 
-uint64_t compactor_take(struct core *c, const struct log_cut *cut, struct core_effects *fx) {
+uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx) {
     struct compactor *k = &c->compactor;
-    struct named_log *log = catalog_find(c, slice_of_text(cut->log.name));
-    if (cut->error.status != REPLOG_OK || !log || log->state.id != cut->log.id) return 0;
-    uint64_t seq = c->space.blocks_deletes ? 0 : append(c, cut, fx);
+    struct named_log *log = catalog_find(c, slice_of_text(point->log.name));
+    if (point->error.status != REPLOG_OK || !log || log->state.id != point->log.id) return 0;
+    uint64_t seq = c->space.blocks_deletes ? 0 : append(c, point, fx);
     if (!seq) return 0;
-    k->pass = cut->pass;
+    k->pass = point->pass;
     k->is_busy = true;
     if (k->pass.offset < k->pass.end_offset) return seq;
     log->passes = (struct log_passes){k->term,

@@ -48,7 +48,7 @@ static void measure(struct core *c) {
     struct default_log *k = &c->default_log;
     uint64_t bytes = c->options.retain_bytes, commit_seq = raft_commit(c->raft);
     uint64_t seq = bytes ? measure_wal(c, bytes) : 0;
-    struct retention_measure carried = c->keeper.carried_size;
+    struct retention_measure carried = c->trimmer.carried_size;
     k->size = carried.limit == bytes && carried.seq > seq
                   ? carried
                   : (struct retention_measure){bytes, min_u64(seq, commit_seq)};

@@ -30,13 +30,13 @@ enum {
 /* The cut has no settings, because default_log.c decides. It measures the size for that: the store
  * has to keep the part of retain_bytes that is not in the WAL. Neither padding nor the open
  * segment count, or the CHECKPOINT of each drop would cause the next one. */
-static void ask_default(struct core *c, const struct log_state *s, struct log_cut *cut) {
+static void prepare_default(struct core *c, const struct log_state *s, struct trim_point *point) {
     uint64_t keep_bytes = c->options.retain_bytes;
     uint64_t sealed_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
     uint64_t wal_bytes =
         wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), sealed_seq).unpadded_bytes;
     uint64_t rest_bytes = keep_bytes > wal_bytes ? keep_bytes - wal_bytes : 0;
-    *cut = (struct log_cut){
+    *point = (struct trim_point){
         .log = *s,
         .facts = {.requested_seq = min_u64(checkpoint_wanted_seq(c), s->last_seq),
                   .size.limit = keep_bytes,
@@ -46,16 +46,17 @@ static void ask_default(struct core *c, const struct log_state *s, struct log_cu
 }
 
 /* Prepares a cut, with a verdict that ignores the size. Returns false if nothing has to go. */
-static bool ask(struct core *c, struct named_log *log, uint64_t unneeded_seq, struct log_cut *cut) {
+static bool prepare(struct core *c, struct named_log *log, uint64_t unneeded_seq,
+                    struct trim_point *point) {
     const struct log_state *s = &log->state;
     if (s->first_seq > s->last_seq || catalog_proposed(c, log)->is_deleted) return false;
     if (s->id)
-        cuts_ask(s, log->consumers, &c->times.ages, c->now_ms, cut);
+        trim_point_prepare(s, log->consumers, &c->times.ages, c->now_ms, point);
     else
-        ask_default(c, s, cut);
-    cut->facts.limit_seq = min_u64(unneeded_seq, s->last_seq);
-    cut->verdict = retention_decide(cut->settings, cut->facts);
-    return cut->verdict.wanted_seq >= s->first_seq || cut->upto_bytes > s->dropped.bytes;
+        prepare_default(c, s, point);
+    point->facts.limit_seq = min_u64(unneeded_seq, s->last_seq);
+    point->verdict = retention_decide(point->settings, point->facts);
+    return point->verdict.wanted_seq >= s->first_seq || point->upto_bytes > s->dropped.bytes;
 }
 
 static struct log_trimming *trimming_of(const struct core *c, struct named_log *log) {
@@ -69,40 +70,41 @@ enum selection { ANY_LOG, ONLY_RIPE /* records can go now, whatever the size is 
 /* Adds a log to the round if something may have to go, and the question is new. */
 static void consider(struct core *c, struct named_log *log, uint64_t unneeded_seq,
                      enum selection selection) {
-    struct keeper *k = &c->keeper;
+    struct trimmer *k = &c->trimmer;
     const struct log_state *s = &log->state;
-    struct log_cut *cut = &k->cuts[k->n_cuts];
-    if (k->n_cuts == KEEPER_MAX_CUTS || !ask(c, log, unneeded_seq, cut)) return;
-    if (selection == ONLY_RIPE && cut->verdict.drop_seq < s->first_seq) return;
+    struct trim_point *point = &k->points[k->n_points];
+    if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
+    if (selection == ONLY_RIPE && point->verdict.drop_seq < s->first_seq) return;
     bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
-    uint64_t parts[] = {hash64(&cut->facts, sizeof cut->facts),
-                        cut->upto_bytes,
+    uint64_t parts[] = {hash64(&point->facts, sizeof point->facts),
+                        point->upto_bytes,
                         s->first_seq,
                         log->proposed.changed_seq,
                         log->rewritten_seq,
                         store_lags};
-    uint64_t question = hash64(parts, sizeof parts);
-    if (question == trimming_of(c, log)->settled_question) return;
-    for (unsigned i = 0; i < k->n_cuts; i++)
-        if (k->cuts[i].log.id == s->id && !k->cuts[i].pass.end_offset) return;
-    k->questions[k->n_cuts++] = question;
+    uint64_t input_hash = hash64(parts, sizeof parts);
+    if (input_hash == trimming_of(c, log)->settled_hash) return;
+    for (unsigned i = 0; i < k->n_points; i++)
+        if (k->points[i].log.id == s->id && !k->points[i].pass.end_offset) return;
+    k->input_hashes[k->n_points++] = input_hash;
 }
 
 /* Adds up what the named logs want to drop, and returns their excess. */
 static uint64_t survey(struct core *c) {
-    struct keeper *k = &c->keeper;
+    struct trimmer *k = &c->trimmer;
     struct named_log *log;
-    struct log_cut cut;
+    struct trim_point point;
     uint64_t excess_bytes = k->wanted_seq = k->logs_held_bytes = 0;
     for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++) {
-        struct log_trimming *notes = trimming_of(c, log);
-        if (!ask(c, log, 0, &cut)) {
-            notes->wanted_seq = notes->held_bytes = 0;
+        struct log_trimming *trimming = trimming_of(c, log);
+        if (!prepare(c, log, 0, &point)) {
+            trimming->wanted_seq = trimming->held_bytes = 0;
             continue;
         }
-        k->wanted_seq = max_u64(k->wanted_seq, max_u64(cut.verdict.wanted_seq, notes->wanted_seq));
-        k->logs_held_bytes += notes->held_bytes;
-        excess_bytes += cuts_excess_bytes(&log->state);
+        k->wanted_seq =
+            max_u64(k->wanted_seq, max_u64(point.verdict.wanted_seq, trimming->wanted_seq));
+        k->logs_held_bytes += trimming->held_bytes;
+        excess_bytes += trim_excess_bytes(&log->state);
     }
     return excess_bytes;
 }
@@ -112,49 +114,50 @@ static void choose_requested(struct core *c, uint64_t unneeded_seq) {
     uint64_t dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
     consider(c, log, min_u64(dropped_seq, holds_limit(c, HOLD_WAL)), ANY_LOG);
     for (size_t i = 0;
-         c->keeper.n_cuts < KEEPER_MAX_CUTS / 4 && (log = log_table_at(c->catalog.table, i)); i++)
+         c->trimmer.n_points < TRIMMER_MAX_POINTS / 4 && (log = log_table_at(c->catalog.table, i));
+         i++)
         if (log->state.drop_upto >= log->state.first_seq) consider(c, log, unneeded_seq, ANY_LOG);
 }
 
 /* The logs with a large part of all excess come first. The others take turns, so that none waits
  * for ever. A sweep begins if the round has no room for all. */
 static void choose_regular(struct core *c, uint64_t unneeded_seq) {
-    struct keeper *k = &c->keeper;
+    struct trimmer *k = &c->trimmer;
     const struct log_table *table = c->catalog.table;
     size_t n = log_table_count(table);
     uint64_t total_bytes = survey(c);
     for (size_t i = 0; i < n; i++) {
         struct named_log *log = log_table_at(table, i);
-        if (cuts_excess_bytes(&log->state) > total_bytes / (KEEPER_MAX_CUTS / 2))
+        if (trim_excess_bytes(&log->state) > total_bytes / (TRIMMER_MAX_POINTS / 2))
             consider(c, log, unneeded_seq, ANY_LOG);
     }
-    for (size_t i = 0; i < n && k->n_cuts < KEEPER_MAX_CUTS; i++) {
+    for (size_t i = 0; i < n && k->n_points < TRIMMER_MAX_POINTS; i++) {
         k->next_log = (k->next_log + 1) % n;
         consider(c, log_table_at(table, k->next_log), unneeded_seq, ANY_LOG);
     }
-    if (k->n_cuts == KEEPER_MAX_CUTS && k->n_unswept == 0) k->n_unswept = n;
+    if (k->n_points == TRIMMER_MAX_POINTS && k->n_unswept == 0) k->n_unswept = n;
 }
 
 static void sweep(struct core *c, uint64_t unneeded_seq) {
-    struct keeper *k = &c->keeper;
-    while (k->n_unswept > 0 && k->n_cuts < KEEPER_MAX_CUTS) {
+    struct trimmer *k = &c->trimmer;
+    while (k->n_unswept > 0 && k->n_points < TRIMMER_MAX_POINTS) {
         struct named_log *log = log_table_at(c->catalog.table, --k->n_unswept);
         if (log) consider(c, log, unneeded_seq, ONLY_RIPE);
     }
 }
 
-void keeper_hurry(struct core *c) {
-    c->keeper.is_hurried = true;
+void trimmer_hurry(struct core *c) {
+    c->trimmer.is_hurried = true;
 }
 
-void keeper_tick(struct core *c, struct core_effects *fx) {
-    struct keeper *k = &c->keeper;
+void trimmer_tick(struct core *c, struct core_effects *fx) {
+    struct trimmer *k = &c->trimmer;
     bool is_hurried = k->is_hurried || c->waits[WAIT_CHECKPOINT].n > 0;
     k->is_hurried = false;
     if (!core_can_serve(c) || k->term != raft_term(c->raft))
         k->record_seq = k->wanted_seq = k->carried_size.seq = k->held_bytes = k->logs_held_bytes =
             0;
-    if (!core_may_propose(c) || !core_has_logs(c) || k->n_cuts > 0) return;
+    if (!core_may_propose(c) || !core_has_logs(c) || k->n_points > 0) return;
     k->term = raft_term(c->raft);
     bool is_regular = c->now_ms - k->round_ms >= ROUND_MS;
     bool is_extra = (is_hurried || k->n_unswept > 0) && c->now_ms - k->extra_ms >= EXTRA_MS;
@@ -162,7 +165,7 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
     uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c);
     k->extra_ms = c->now_ms;
     if (is_regular) k->round_ms = c->now_ms;
-    if (is_regular && compactor_choose(c, &k->cuts[0])) k->n_cuts = 1;
+    if (is_regular && compactor_choose(c, &k->points[0])) k->n_points = 1;
     if (is_regular || is_hurried) choose_requested(c, unneeded_seq);
     if (is_regular) choose_regular(c, unneeded_seq);
     sweep(c, unneeded_seq);
@@ -170,11 +173,11 @@ void keeper_tick(struct core *c, struct core_effects *fx) {
         k->flushed_ms = c->now_ms;
         checkpoint_want_flush(c, k->wanted_seq);
     }
-    if (k->n_cuts == 0) return;
-    struct core_effect *e = fx_add(fx, CORE_FX_FIND_CUTS);
-    e->find_cuts.cuts = k->cuts;
-    e->find_cuts.n = k->n_cuts;
-    e->find_cuts.budget =
+    if (k->n_points == 0) return;
+    struct core_effect *e = fx_add(fx, CORE_FX_FIND_TRIM_POINTS);
+    e->find_trim_points.points = k->points;
+    e->find_trim_points.n = k->n_points;
+    e->find_trim_points.budget =
         (struct compaction_budget){c->options.pending_bytes, c->options.pending_bytes / 8};
 }
 
@@ -189,62 +192,65 @@ static struct named_log *find_unchanged(struct core *c, const struct log_state *
     return is_same && log->proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
 }
 
-static void take_cut(struct core *c, const struct log_cut *cut, uint64_t question,
-                     struct core_effects *fx) {
-    struct keeper *k = &c->keeper;
-    struct named_log *log = cut->error.status == REPLOG_OK ? find_unchanged(c, &cut->log) : NULL;
+static void take_point(struct core *c, const struct trim_point *point, uint64_t input_hash,
+                       struct core_effects *fx) {
+    struct trimmer *k = &c->trimmer;
+    struct named_log *log =
+        point->error.status == REPLOG_OK ? find_unchanged(c, &point->log) : NULL;
     if (!log) return;
-    struct log_record trim = {
-        .change = LOG_TRIM, .id = log->state.id, .seq = cut->place.seq, .mark = cut->place.before};
-    struct log_trimming *notes = trimming_of(c, log);
-    bool is_settled = !cut->is_short;
+    struct log_record trim = {.change = LOG_TRIM,
+                              .id = log->state.id,
+                              .seq = point->place.seq,
+                              .mark = point->place.before};
+    struct log_trimming *trimming = trimming_of(c, log);
+    bool is_settled = !point->is_short;
     if (trim.id) {
-        notes->wanted_seq = cut->verdict.wanted_seq;
-        notes->held_bytes = cut->held_bytes;
+        trimming->wanted_seq = point->verdict.wanted_seq;
+        trimming->held_bytes = point->held_bytes;
         /* The cut has measured only the slowest consumers. */
-        is_settled &= !drops_settle_holders(c, log, cut->facts.hold_seq + 1, fx);
+        is_settled &= !drops_settle_holders(c, log, point->facts.hold_seq + 1, fx);
     } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
-        trim.seq = min_u64(trim.seq, cut->facts.limit_seq + 1);
-        k->carried_size = cut->facts.size;
-        k->held_seq = cut->facts.hold_seq;
-        k->held_bytes = cut->held_bytes;
+        trim.seq = min_u64(trim.seq, point->facts.limit_seq + 1);
+        k->carried_size = point->facts.size;
+        k->held_seq = point->facts.hold_seq;
+        k->held_bytes = point->held_bytes;
     }
     if (trim.mark.bytes > log->state.dropped.bytes || trim.seq > log->state.first_seq) {
         uint64_t limit_seq = trim.id ? checkpoint_logs_limit(c) : checkpoint_limit(c);
         bool drops = trim.mark.bytes != log->state.dropped.bytes;
         if (drops && trim.mark.data_seq > limit_seq) return;
-        if (drops && log_state_compacts(&log->state) && !compactor_keep(c, log, cut, fx)) return;
+        if (drops && log_state_compacts(&log->state) && !compactor_keep(c, log, point, fx)) return;
         if (drops && trim.id)
-            drops_report(c, log, trim.mark.data_seq, cut->verdict.reason, cut->settings);
+            drops_report(c, log, trim.mark.data_seq, point->verdict.reason, point->settings);
         k->record_seq =
             max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
     } else if (is_settled) {
-        notes->settled_question = question;
-        notes->settled_seq =
-            min_u64(cut->verdict.wanted_seq, min_u64(cut->facts.hold_seq, cut->facts.limit_seq));
+        trimming->settled_hash = input_hash;
+        trimming->settled_seq = min_u64(point->verdict.wanted_seq,
+                                        min_u64(point->facts.hold_seq, point->facts.limit_seq));
     }
 }
 
-void keeper_cuts_found(struct core *c, struct core_effects *fx) {
-    struct keeper *k = &c->keeper;
+void trimmer_points_found(struct core *c, struct core_effects *fx) {
+    struct trimmer *k = &c->trimmer;
     bool has_work = false;
-    for (unsigned i = 0; i < k->n_cuts && core_may_propose(c) && k->term == raft_term(c->raft);
+    for (unsigned i = 0; i < k->n_points && core_may_propose(c) && k->term == raft_term(c->raft);
          i++) {
-        const struct log_cut *cut = &k->cuts[i];
-        if (cut->pass.end_offset)
-            k->record_seq = max_u64(k->record_seq, compactor_take(c, cut, fx));
+        const struct trim_point *point = &k->points[i];
+        if (point->pass.end_offset)
+            k->record_seq = max_u64(k->record_seq, compactor_take(c, point, fx));
         else
-            take_cut(c, cut, k->questions[i], fx);
-        has_work |= (cut->is_short && !c->space.blocks_appends) || compactor_is_busy(c);
+            take_point(c, point, k->input_hashes[i], fx);
+        has_work |= (point->is_short && !c->space.blocks_appends) || compactor_is_busy(c);
     }
     if (has_work) k->round_ms = c->now_ms + EXTRA_MS - ROUND_MS;
-    keeper_free(c);
+    trimmer_free(c);
 }
 
-void keeper_free(struct core *c) {
-    struct keeper *k = &c->keeper;
-    for (; k->n_cuts > 0; k->n_cuts--) {
-        buffer_free(&k->cuts[k->n_cuts - 1].kept);
-        k->cuts[k->n_cuts - 1].pass.end_offset = 0;
+void trimmer_free(struct core *c) {
+    struct trimmer *k = &c->trimmer;
+    for (; k->n_points > 0; k->n_points--) {
+        buffer_free(&k->points[k->n_points - 1].kept);
+        k->points[k->n_points - 1].pass.end_offset = 0;
     }
 }

@@ -4,11 +4,11 @@
 
 #include "core/common/state.h"
 
-void keeper_tick(struct core *c, struct core_effects *fx);
-void keeper_cuts_found(struct core *c, struct core_effects *fx);
+void trimmer_tick(struct core *c, struct core_effects *fx);
+void trimmer_points_found(struct core *c, struct core_effects *fx);
 /* Lets requested truncations go on at the next tick, because a client waits. */
-void keeper_hurry(struct core *c);
+void trimmer_hurry(struct core *c);
 /* Frees the results of the last round. */
-void keeper_free(struct core *c);
+void trimmer_free(struct core *c);
 
 #endif

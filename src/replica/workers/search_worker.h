@@ -8,7 +8,7 @@
 #include "replica/workers/read_workers.h"
 
 /* The owner sets the fields up to `user`. */
-struct keeper_worker {
+struct search_worker {
     struct read_workers *workers;
     struct inbox *inbox;
     struct wal *wal;
@@ -18,17 +18,17 @@ struct keeper_worker {
     void (*store_damaged)(void *user, const replog_error *err);
     void *user;
 
-    struct task cut_task, gather_task, timer_task, producer_task;
-    struct log_cut *cuts;
+    struct task trim_task, gather_task, timer_task, producer_task;
+    struct trim_point *points;
     struct compaction_budget budget;
-    unsigned n_cuts;
+    unsigned n_points;
     struct carry_gather *gather;
     struct timer_search *timers;
     struct producer_load *producers;
 };
 
-/* Starts a FIND_CUTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its event,
+/* Starts a FIND_TRIM_POINTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its event,
  * and borrows `k` until then. */
-void keeper_worker_start(struct keeper_worker *k, const struct core_effect *fx);
+void search_worker_start(struct search_worker *k, const struct core_effect *fx);
 
 #endif
