@@ -152,7 +152,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     vitals_tick(c, fx);
     leadership_tick(c, fx);
     space_tick(c, fx);
-    room_tick(c);
+    reseed_tick(c);
     admission_tick(c, fx);
     conditions_tick(c, fx);
     consumers_settle(c, fx);
@@ -309,8 +309,8 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_WHOLENESS:
         vitals_set_wholeness(c, event->wholeness);
         break;
-    case CORE_EV_ROOM:
-        room_measured(c, event);
+    case CORE_EV_RESEED:
+        reseed_measured(c, event);
         break;
     case CORE_EV_READS_WAIT:
         vitals_reads_wait(c, event->waited_ms);
@@ -622,5 +622,5 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);
-    room_view(c, &out->room);
+    reseed_view(c, &out->reseed);
 }

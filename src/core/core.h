@@ -103,7 +103,7 @@ struct replica_view {
     uint64_t pending_bytes, tail_bytes, sessions, appends, bytes_appended, elections;
     uint64_t n_address_changes; /* rises when core_client_addresses changes */
     unsigned n_holding;         /* number of consumers for which truncation waits (core_holding) */
-    struct room_view room;
+    struct reseed_view reseed;
     struct topics_view topics;
     bool space_low;      /* this member lacks disk space */
     bool blocks_appends; /* this leader refuses appends for lack of disk space */

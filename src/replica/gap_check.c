@@ -71,7 +71,7 @@ static bool is_needed(struct replica *r) {
         config_find_directory(&v.config, wal_identity(r->wal).incarnation);
     for (unsigned i = 0; self && config_votes(self) && i < v.n_peers; i++)
         if (v.peers[i].online && v.peers[i].wholeness == WHOLENESS_GAP) return true;
-    return v.room.needs_proof;
+    return v.reseed.needs_proof;
 }
 
 static bool is_outdated(const struct gap_check *c, uint64_t now_ms) {

@@ -40,7 +40,7 @@ static uint64_t aside_bytes(const struct replica *r) {
 
 /* A WAL that reaches the beginning of the leader's stays as it is until the store is filled. */
 static uint64_t needed_wal_bytes(const struct replica *r, const struct replica_view *v) {
-    const struct peer_room *offer = &v->room.offer;
+    const struct peer_room *offer = &v->reseed.offer;
     if (offer->base_seq > v->durable_seq) return offer->wal_bytes;
     struct wal_shares s = wal_shares(r->wal, 0, offer->base_seq);
     return offer->wal_bytes + s.own_bytes + s.named_bytes + s.carried_bytes;
@@ -55,7 +55,7 @@ static uint64_t lacking_bytes(const struct replica *r, const struct replica_view
                               bool is_stuck) {
     struct usage store = measure(r, r->store_space.dir.text), wal = measure(r, wal_dir(r->wal));
     uint64_t low_bytes = stats_get(&r->stats.disk_reserve_bytes) / 8 * 9;
-    uint64_t store_bytes = v->room.offer.store_bytes; /* includes the reserve of the store */
+    uint64_t store_bytes = v->reseed.offer.store_bytes; /* includes the reserve of the store */
     uint64_t wal_bytes = needed_wal_bytes(r, v) + r->options.log_reserve_bytes;
     /* If writes fail although there is free space, a quota forbids its use. */
     if (is_stuck && min_u64(store.free_bytes, wal.free_bytes) > low_bytes)
@@ -73,28 +73,28 @@ static uint64_t lacking_bytes(const struct replica *r, const struct replica_view
 static bool stays_stuck(struct room_maker *m, const struct replica_view *v, uint64_t now_ms) {
     if (!v->space_low || v->checkpoint_seq != m->stuck_seq) m->stuck_ms = 0;
     m->stuck_seq = v->checkpoint_seq;
-    if (v->room.is_stuck && !m->stuck_ms) m->stuck_ms = now_ms;
+    if (v->reseed.is_stuck && !m->stuck_ms) m->stuck_ms = now_ms;
     const struct replica_stats *stats = &m->replica->stats;
     bool has_space = stats_get(&stats->disk_free_bytes) > 2 * stats_get(&stats->disk_reserve_bytes);
     return m->stuck_ms && now_ms - m->stuck_ms >= (has_space ? RECOVERY_MS : STUCK_MS);
 }
 
 static enum room_step choose(const struct replica *r, const struct replica_view *v, bool is_stuck) {
-    bool needs_copy = is_stuck || v->is_seeding || v->room.is_overtaken;
-    if (!v->room.offer.store_bytes || v->has_diverged || !needs_copy) return ROOM_NONE;
+    bool needs_copy = is_stuck || v->is_seeding || v->reseed.is_overtaken;
+    if (!v->reseed.offer.store_bytes || v->has_diverged || !needs_copy) return ROOM_NONE;
     uint64_t lacks_bytes = lacking_bytes(r, v, is_stuck);
     bool fits = lacks_bytes == 0;
     if (v->is_seeding && (is_stuck || !fits) && aside_bytes(r)) return ROOM_DROP_ASIDE;
     /* A copy over the old store would leave garbage, and no room to compact it. */
-    bool is_in_the_way = v->room.is_overtaken && v->space_low && !v->is_seeding;
+    bool is_in_the_way = v->reseed.is_overtaken && v->space_low && !v->is_seeding;
     if (fits && (is_stuck || is_in_the_way)) return ROOM_DROP_STORE;
     if (fits)
         return r->options.core.was_store_discarded && v->is_seeding ? ROOM_DROP_LOG : ROOM_NONE;
-    if (is_stuck || v->room.is_overtaken)
+    if (is_stuck || v->reseed.is_overtaken)
         log_problem(r->io->log, LOG_WARN, "data_do_not_fit",
                     log_u64("lacks_mib", (lacks_bytes >> 20) + 1),
-                    log_u64("store_mib", v->room.offer.store_bytes >> 20),
-                    log_u64("wal_mib", v->room.offer.wal_bytes >> 20),
+                    log_u64("store_mib", v->reseed.offer.store_bytes >> 20),
+                    log_u64("wal_mib", v->reseed.offer.wal_bytes >> 20),
                     log_text("action", "delete or truncate logs, or enlarge this disk"));
     return ROOM_TOO_SMALL;
 }
@@ -134,23 +134,23 @@ void room_maker_step(struct room_maker *m) {
     if (!r->io->used_bytes || now_ms < m->due_ms || atomic_load(&r->draining)) return;
     m->due_ms = now_ms + LOOK_MS;
     replica_view(r, &v);
-    if (v.room.needs_size)
+    if (v.reseed.needs_size)
         store_bytes = r->io->used_bytes(r->io->ctx, r->store_space.dir.text) +
                       stats_get(&r->stats.store_room_bytes);
     bool is_stuck = stays_stuck(m, &v, now_ms);
     enum room_step request = choose(r, &v, is_stuck);
-    uint64_t free_bytes = v.space_low && !v.room.is_stuck ? least_free_bytes(r) : 0;
+    uint64_t free_bytes = v.space_low && !v.reseed.is_stuck ? least_free_bytes(r) : 0;
     uint64_t spare_bytes = find_spare_bytes(r);
     if (request != m->request || store_bytes != m->store_bytes || free_bytes != m->free_bytes ||
         spare_bytes != m->spare_bytes)
         inbox_post(&r->inbox,
-                   &(struct core_event){.type = CORE_EV_ROOM,
-                                        .room = {request, store_bytes, free_bytes, spare_bytes}});
+                   &(struct core_event){.type = CORE_EV_RESEED,
+                                        .reseed = {request, store_bytes, free_bytes, spare_bytes}});
     m->request = request;
     m->store_bytes = store_bytes;
     m->free_bytes = free_bytes;
     m->spare_bytes = spare_bytes;
-    if (v.room.offer.step != request) return;
+    if (v.reseed.offer.step != request) return;
     if (request == ROOM_DROP_ASIDE) drop_aside(m, is_stuck);
     if (request == ROOM_DROP_STORE) replica_discard_store(r);
 }

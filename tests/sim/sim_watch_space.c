@@ -104,7 +104,7 @@ void sim_watch_space_discard(struct sim_member *m) {
 void sim_watch_space_effect(struct sim_member *m, const struct core_effect *fx) {
     struct space_record *r = space_of(m);
     if (fx->type == CORE_FX_TRIM_HEAD && r->trims++ == 0) r->trim_steps = 0;
-    if (fx->type == CORE_FX_SEND && m->node->room.request == ROOM_DROP_STORE)
+    if (fx->type == CORE_FX_SEND && m->node->reseed.request == ROOM_DROP_STORE)
         m->released_us = m->sim->now_us; /* like a command of the operator */
     if (fx->type == CORE_FX_SEND && m->node->role == RAFT_LEADER) check_grant(m, fx);
     if (fx->type == CORE_FX_SEND && fx->send.msg.kind == PEER_RAFT &&

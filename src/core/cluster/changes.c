@@ -150,7 +150,7 @@ static bool release_absent(struct core *c, struct config *next, struct core_effe
     for (uint32_t i = 0; i < next->n_members; i++) {
         const struct config_member *m = &next->members[i];
         uint64_t held_bytes = checkpoint_held_bytes(c, m);
-        bool asks = room_should_release(c, m) && !upgrade_find_old(c);
+        bool asks = reseed_should_release(c, m) && !upgrade_find_old(c);
         if (!asks && !(limit_bytes && held_bytes > limit_bytes)) continue;
         struct core_event event = {.change_member = {.change = MEMBER_RELEASE,
                                                      .id = m->id,
@@ -373,7 +373,7 @@ static bool is_admitted(struct core *c, const struct core_peer *p) {
     if (is_new) return m->needed_seq || (m->is_released && !config_votes(m));
     /* Its log matches, or its version does not know this message. */
     if (p->replication.streaming || p->link.hello.level < LEVEL_MEMBERS) return false;
-    if (m->is_released && room_delays_return(c, p)) return false;
+    if (m->is_released && reseed_delays_return(c, p)) return false;
     /* The old log is dropped only if there is a store that has its records. */
     return !c->seeding.is_needed || leadership_find_successor(c, false) != NULL;
 }

@@ -126,8 +126,8 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->hold_seq = holds_lowest(c, HOLD_WAL);
     msg->scan_seq = msg->hold_seq && core_has_logs(c) ? holds_lowest(c, HOLD_LOGS) : 0;
     msg->space_low = c->space.is_low;
-    msg->free_bytes = c->room.free_bytes;
-    msg->spare_bytes = c->room.spare_bytes;
+    msg->free_bytes = c->reseed.free_bytes;
+    msg->spare_bytes = c->reseed.spare_bytes;
     msg->takes_deletes = c->space.takes_deletes;
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);
@@ -136,7 +136,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         msg->wholeness = WHOLENESS_UNKNOWN;
     if (msg->wholeness == WHOLENESS_PROVEN)
         msg->n_logs = (uint32_t)log_table_count(c->catalog.table);
-    msg->room.step = c->room.request;
+    msg->room.step = c->reseed.request;
     if (core_is_leader(c)) {
         msg->room = p->offer;
         msg->misses_receiver = !core_peer_online(c, p);

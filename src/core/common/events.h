@@ -167,7 +167,7 @@ enum core_event_type {
     CORE_EV_STALE_WAL, /* from the sweeper: the WAL has dropped records up to stale_seq */
     /* from the watchdog */
     CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
-    CORE_EV_ROOM,       /* the request of this member for room, or the size of its store */
+    CORE_EV_RESEED,     /* the request of this member for room, or the size of its store */
     CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
 
     /* client requests: each one gets exactly one REPLY effect with its token */
@@ -386,7 +386,7 @@ struct core_event {
             uint64_t store_bytes; /* with the room for a compaction; 0: not measured */
             uint64_t free_bytes;  /* measured while space is low */
             uint64_t spare_bytes; /* until space is low, but at least 1; 0: not measured */
-        } room;
+        } reseed;
         unsigned fetched; /* the slot of the effect */
         struct work_request *work;
         struct core_append append;
@@ -673,7 +673,7 @@ enum { CORE_PASSES = 3 };
 unsigned core_effect_pass(const struct core_effect *fx);
 
 /* The part of the view for replica/room_maker.h. */
-struct room_view {
+struct reseed_view {
     bool is_stuck;          /* the log or the store cannot go on for lack of space */
     bool is_overtaken;      /* the leader has dropped records that this log lacks */
     bool needs_size;        /* on a leader: a member has to know the size of its store */

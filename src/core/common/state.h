@@ -539,8 +539,8 @@ struct space {
 
 /* ---- reseed.c */
 
-struct room {
-    enum room_step request; /* this and the next three: of the last CORE_EV_ROOM */
+struct reseed {
+    enum room_step request; /* this and the next three: of the last CORE_EV_RESEED */
     uint64_t store_bytes, free_bytes, spare_bytes;
     uint64_t looked_ms;
 };
@@ -740,7 +740,7 @@ struct core {
     struct times times;
     struct presence presence;
     struct space space;
-    struct room room;
+    struct reseed reseed;
 
     bool publish; /* set by all files if the view has changed */
     bool fatal;   /* set by fx_fatal */

@@ -79,7 +79,7 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *
 /* Returns the free space above the reserve, on the fullest disk of the members that are online. */
 static uint64_t least_spare_bytes(const struct core *c) {
     const struct config *config = &c->members.current.config;
-    uint64_t spare_bytes = c->room.spare_bytes ? c->room.spare_bytes : UINT64_MAX;
+    uint64_t spare_bytes = c->reseed.spare_bytes ? c->reseed.spare_bytes : UINT64_MAX;
     for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
         if (p->report.spare_bytes && core_peer_online(c, p) &&
             config_find_directory(config, p->incarnation))

@@ -18,11 +18,11 @@ enum {
     KEPT_SEGMENTS = 3 /* the open one, and those that carry.c spares */
 };
 
-void room_measured(struct core *c, const struct core_event *event) {
-    c->room.request = event->room.request;
-    c->room.store_bytes = event->room.store_bytes;
-    c->room.free_bytes = event->room.free_bytes;
-    c->room.spare_bytes = event->room.spare_bytes;
+void reseed_measured(struct core *c, const struct core_event *event) {
+    c->reseed.request = event->reseed.request;
+    c->reseed.store_bytes = event->reseed.store_bytes;
+    c->reseed.free_bytes = event->reseed.free_bytes;
+    c->reseed.spare_bytes = event->reseed.spare_bytes;
 }
 
 /* ---- Sizes after a release. A wrong estimate deletes nothing: grants come with measured sizes. */
@@ -45,7 +45,7 @@ static uint64_t estimate_store(const struct core *c, uint64_t default_seq) {
             &log->state, min_u64(log->trimming.wanted_seq, consumer_table_limit(log->consumers)));
     }
     /* Records take at most 2.5 times their size, with the room for a compaction. */
-    double bytes = (double)c->room.store_bytes, scale = bytes < 2.5 * all ? bytes / all : 2.5;
+    double bytes = (double)c->reseed.store_bytes, scale = bytes < 2.5 * all ? bytes / all : 2.5;
     return bytes > dropped * scale ? (uint64_t)(bytes - dropped * scale) + 1 : 1;
 }
 
@@ -85,12 +85,12 @@ static bool may_drop_store(struct core *c, const struct core_peer *p) {
     return p->report.room.step == ROOM_DROP_STORE && is_proven(c) && can_spare(c, p);
 }
 
-bool room_should_release(struct core *c, const struct config_member *m) {
+bool reseed_should_release(struct core *c, const struct config_member *m) {
     const struct core_peer *p = core_find_peer(c, m->incarnation);
     return !m->is_released && p && core_peer_online(c, p) && may_drop_store(c, p);
 }
 
-bool room_delays_return(struct core *c, const struct core_peer *p) {
+bool reseed_delays_return(struct core *c, const struct core_peer *p) {
     return p->report.full_ms && p->report.room.step != ROOM_DROP_LOG && core_can_serve(c) &&
            can_spare(c, p);
 }
@@ -102,10 +102,10 @@ static bool needs_offer(const struct core *c, const struct core_peer *p) {
 static struct peer_room make_offer(struct core *c, const struct core_peer *p) {
     const struct config_at *current = &c->members.current;
     const struct config_member *m = config_find_directory(&current->config, p->incarnation);
-    if (!m || !core_can_serve(c) || !c->room.store_bytes || !needs_offer(c, p))
+    if (!m || !core_can_serve(c) || !c->reseed.store_bytes || !needs_offer(c, p))
         return (struct peer_room){0};
     bool is_released = m->is_released && members_committed(c) == current;
-    struct peer_room offer = {ROOM_NONE, c->room.store_bytes, wal_size_bytes(c->wal),
+    struct peer_room offer = {ROOM_NONE, c->reseed.store_bytes, wal_size_bytes(c->wal),
                               c->log.base.seq};
     if (p->report.full_ms && !is_released) offer = estimate(c);
     if (is_released && may_drop_store(c, p)) offer.step = ROOM_DROP_STORE;
@@ -113,16 +113,16 @@ static struct peer_room make_offer(struct core *c, const struct core_peer *p) {
     return offer;
 }
 
-void room_tick(struct core *c) {
-    if (core_is_leader(c) && c->now_ms - c->room.looked_ms < LOOK_MS) return;
-    c->room.looked_ms = c->now_ms;
+void reseed_tick(struct core *c) {
+    if (core_is_leader(c) && c->now_ms - c->reseed.looked_ms < LOOK_MS) return;
+    c->reseed.looked_ms = c->now_ms;
     for (struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++) {
         p->offer = make_offer(c, p);
         if (core_is_leader(c) && needs_offer(c, p)) c->publish = true;
     }
 }
 
-void room_view(const struct core *c, struct room_view *out) {
+void reseed_view(const struct core *c, struct reseed_view *out) {
     const bool *lacks = c->space.lacks;
     bool leads = core_is_leader(c);
     for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++) {

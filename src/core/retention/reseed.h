@@ -4,14 +4,14 @@
 
 #include "core/common/state.h"
 
-/* Carries out CORE_EV_ROOM. */
-void room_measured(struct core *c, const struct core_event *event);
-void room_tick(struct core *c);
+/* Carries out CORE_EV_RESEED. */
+void reseed_measured(struct core *c, const struct core_event *event);
+void reseed_tick(struct core *c);
 /* Returns true if the member asks to delete its store, and lacks only a release for that. */
-bool room_should_release(struct core *c, const struct config_member *m);
+bool reseed_should_release(struct core *c, const struct config_member *m);
 /* Returns true if the log of a released member should not begin again yet. It would lose its old
  * copy for one that may not fit, and the next truncation would overtake it again. */
-bool room_delays_return(struct core *c, const struct core_peer *p);
-void room_view(const struct core *c, struct room_view *out);
+bool reseed_delays_return(struct core *c, const struct core_peer *p);
+void reseed_view(const struct core *c, struct reseed_view *out);
 
 #endif

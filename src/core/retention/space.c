@@ -35,7 +35,7 @@ static bool lacks_majority(struct core *c, uint32_t online, uint32_t full) {
 bool space_suffices(struct core *c, uint64_t bytes) {
     const struct config *config = &c->members.current.config;
     uint32_t online, full, stuck;
-    if (c->space.is_low && c->room.free_bytes < bytes) return false;
+    if (c->space.is_low && c->reseed.free_bytes < bytes) return false;
     look_at_disks(c, &online, &full, &stuck);
     for (uint32_t i = 0; i < config->n_members; i++) {
         const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
