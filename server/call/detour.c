@@ -5,7 +5,7 @@
 
 enum { LEAST_MS = 3000 }; /* keeps a call from moving with each burst of appends */
 
-void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms) {
+void detour_begin_locked(struct call_context *p, uint64_t next_seq, uint64_t now_ms) {
     struct detour *d = &p->detour;
     struct read_request ask;
     if (!(p->entry->method->flags & METHOD_FOLLOWS) ||
@@ -18,7 +18,7 @@ void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms) 
     d->return_ms = now_ms + LEAST_MS;
 }
 
-void detour_note_reply_locked(struct passage *p, struct slice reply) {
+void detour_note_reply_locked(struct call_context *p, struct slice reply) {
     struct detour *d = &p->detour;
     struct read_summary got = read_decode_summary(reply);
     if (got.has_records) d->seeks_time = false;
@@ -27,16 +27,16 @@ void detour_note_reply_locked(struct passage *p, struct slice reply) {
     p->give_up_ms = 0; /* the wait for a leader begins again at the next break */
 }
 
-bool detour_may_end_locked(const struct passage *p, uint64_t now_ms) {
+bool detour_may_end_locked(const struct call_context *p, uint64_t now_ms) {
     return p->detour.follows && now_ms >= p->detour.return_ms &&
            replica_lacks(p->entry->s->replica, NEED_STORE) == AILMENT_NONE;
 }
 
-bool detour_is_complete(const struct passage *p) {
+bool detour_is_complete(const struct call_context *p) {
     return p->detour.to_seq && p->detour.next_seq > p->detour.to_seq;
 }
 
-struct slice detour_request(const struct passage *p, struct buffer *room) {
+struct slice detour_request(const struct call_context *p, struct buffer *room) {
     struct read_request ask;
     uint64_t log_id = atomic_load(&p->detour.log_id);
     if (!(p->detour.next_seq || log_id) ||

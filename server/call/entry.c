@@ -82,23 +82,24 @@ static bool take_bytes(const struct entry *e, size_t size_bytes) {
     return false;
 }
 
-/* Creates the passage of a call. Stores the request if it may have to be forwarded: always, except
+/* Creates the context of a call. Stores the request if it may have to be forwarded: always, except
  * for a stream that this member can process. */
-static struct passage *passage_new(const struct entry *e, struct rpc_call *call,
-                                   const uint8_t *bytes, size_t size_bytes, bool is_here) {
+static struct call_context *call_context_new(const struct entry *e, struct rpc_call *call,
+                                             const uint8_t *bytes, size_t size_bytes,
+                                             bool is_here) {
     struct forwards *f = e->s->forwards;
     const char *choice = rpc_call_metadata(call, "replog-forward");
     bool stores =
         may_forward(e, call, choice) && !(is_here && e->is_stream) && take_bytes(e, size_bytes);
     bool has_bundles = e->is_stream && e->is_append && bundles_offer(call) > 0;
-    size_t end = sizeof(struct passage) + (stores ? size_bytes : 0);
+    size_t end = sizeof(struct call_context) + (stores ? size_bytes : 0);
     end += -end % _Alignof(struct bundles);
-    struct passage *p = malloc(end + (has_bundles ? sizeof(struct bundles) : 0));
+    struct call_context *p = malloc(end + (has_bundles ? sizeof(struct bundles) : 0));
     if (!p) {
         if (stores) (void)atomic_fetch_sub(&f->stored_bytes, size_bytes);
         return NULL;
     }
-    memset(p, 0, offsetof(struct passage, text));
+    memset(p, 0, offsetof(struct call_context, text));
     p->entry = e;
     p->call = call;
     p->may_forward = stores;
@@ -123,7 +124,7 @@ static void log_call(const struct entry *e, const struct rpc_call *call, struct 
 }
 
 void forward_log_call(const struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     log_call(p->entry, call, (struct slice){bytes, size_bytes});
 }
 
@@ -140,7 +141,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         refuse(call, &err);
         return;
     }
-    struct passage *p = passage_new(e, call, bytes, size_bytes, is_here);
+    struct call_context *p = call_context_new(e, call, bytes, size_bytes, is_here);
     if (!p) {
         const struct failure why = {.status = REPLOG_RESOURCE_EXHAUSTED,
                                     .text = "out of memory",
@@ -170,7 +171,7 @@ static void begin(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
 /* ---- Handlers */
 
 static void pass_request(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (p->is_relayed)
         relay_request(p, bytes, size_bytes);
     else if (!p->is_refused)
@@ -178,7 +179,7 @@ static void pass_request(struct rpc_call *call, const uint8_t *bytes, size_t siz
 }
 
 static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (!p)
         begin(call, bytes, size_bytes);
     else if (p->bundles)
@@ -188,7 +189,7 @@ static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_
 }
 
 static void on_end(struct rpc_call *call) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (!p) { /* a stream without requests */
         const struct entry *e = rpc_call_user(call);
         if (e->is_stream) rpc_finish(call, REPLOG_OK, NULL);
@@ -200,7 +201,7 @@ static void on_end(struct rpc_call *call) {
 }
 
 static void on_writable(struct rpc_call *call) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (!p) return;
     atomic_fetch_add(&p->n_in_writable, 1);
     if (p->is_relayed || atomic_load(&p->is_detour))
@@ -211,7 +212,7 @@ static void on_writable(struct rpc_call *call) {
 }
 
 static void on_closed(struct rpc_call *call, replog_status status, const char *text) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (!p) return;
     (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, p->size_bytes);
     if (p->is_refused || (p->may_forward && !forward_closed(p, status))) return;
@@ -244,22 +245,22 @@ struct rpc_method forward_register(struct server *s, const struct method *method
 }
 
 replog_status forward_reply(struct rpc_call *call, struct slice reply) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     return p->bundles ? bundles_reply(p->bundles, reply)
                       : rpc_send(call, &(struct rpc_piece){reply.data, reply.size_bytes, NULL}, 1);
 }
 
 void forward_flush_replies(const struct rpc_call *call) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     if (p && p->bundles) bundles_flush(p->bundles);
 }
 
 bool forward_needs_leader(const struct rpc_call *call) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     return p && p->entry->needs_leader;
 }
 
 struct server *forward_server(const struct rpc_call *call) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     return p->entry->s;
 }

@@ -47,9 +47,9 @@ static struct target find_target(struct server *s) {
     return t;
 }
 
-/* ---- The list of passages. Locked, like all functions whose names say so. */
+/* ---- The list of contexts. Locked, like all functions whose names say so. */
 
-static bool lasts(const struct passage *p) {
+static bool lasts(const struct call_context *p) {
     return p->entry->method->flags & (METHOD_STREAM_IN | METHOD_STREAM_OUT);
 }
 
@@ -58,25 +58,25 @@ static unsigned max_streams(const struct forwards *f) {
     return is_old ? FORWARD_MAX_OLD_STREAMS : FORWARD_MAX_STREAMS;
 }
 
-static void add_locked(struct passage *p) {
+static void add_locked(struct call_context *p) {
     struct forwards *f = p->entry->s->forwards;
-    p->next = f->passages;
-    p->at = &f->passages;
+    p->next = f->contexts;
+    p->at = &f->contexts;
     if (p->next) p->next->at = &p->next;
-    f->passages = p;
-    f->n_passages++;
+    f->contexts = p;
+    f->n_contexts++;
     f->n_streams += lasts(p);
     f->n_reads += lasts(p) && p->entry->is_read;
 }
 
-static void remove_locked(struct passage *p, enum phase phase) {
+static void remove_locked(struct call_context *p, enum phase phase) {
     struct forwards *f = p->entry->s->forwards;
     p->phase = phase;
     if (!p->at) return;
     *p->at = p->next;
     if (p->next) p->next->at = p->at;
     p->at = NULL;
-    f->n_passages--;
+    f->n_contexts--;
     f->n_streams -= lasts(p);
     f->n_reads -= lasts(p) && p->entry->is_read;
     relay_free_locked(p);
@@ -85,7 +85,7 @@ static void remove_locked(struct passage *p, enum phase phase) {
 /* ---- Answers */
 
 /* Writes the leader's address as in the trailers. Returns NULL if it is unknown. */
-static const char *leader_text(const struct passage *p, char text[SERVER_LEADER_BYTES]) {
+static const char *leader_text(const struct call_context *p, char text[SERVER_LEADER_BYTES]) {
     struct server *s = p->entry->s;
     return server_leader_text(s, s->forwards->target.id, text) ? text : NULL;
 }
@@ -94,7 +94,7 @@ static const char *leader_text(const struct passage *p, char text[SERVER_LEADER_
  * nothing was changed: after FAILED_PRECONDITION for an evicted session, a client may append again
  * in a new one. NOT_FOUND is also the answer to a DeleteLog that has taken effect. If it is the
  * final result of an append, the client's retry gets it again. */
-static void correct(const struct passage *p, struct failure *why) {
+static void correct(const struct call_context *p, struct failure *why) {
     if (why->status == REPLOG_ABORTED) return; /* a rejection is in the log, and final */
     if (!p->may_be_logged || why->outcome == REPLOG_OUTCOME_APPLIED) return;
     if (why->status != REPLOG_UNAVAILABLE) why->cause = CAUSE(NONE); /* it is as misleading */
@@ -102,7 +102,7 @@ static void correct(const struct passage *p, struct failure *why) {
     why->outcome = REPLOG_OUTCOME_UNKNOWN;
 }
 
-void forward_fail_locked(struct passage *p, const struct failure *why) {
+void forward_fail_locked(struct call_context *p, const struct failure *why) {
     struct failure last = *why;
     char leader[SERVER_LEADER_BYTES];
     if (!last.leader) last.leader = leader_text(p, leader);
@@ -119,7 +119,7 @@ static uint64_t give_up_ms(const struct rpc_call *call, uint64_t now_ms) {
     return deadline_ms > now_ms + MARGIN_MS ? deadline_ms - MARGIN_MS : now_ms;
 }
 
-static void give_up_locked(struct passage *p) {
+static void give_up_locked(struct call_context *p) {
     char text[sizeof p->text + 64];
     (void)snprintf(text, sizeof text, "no leader has accepted the call in time: %s",
                    p->text[0] ? p->text : "none is known");
@@ -133,25 +133,25 @@ static void give_up_locked(struct passage *p) {
 
 /* Returns true if another attempt cannot apply the call twice, although the first one may have been
  * applied. */
-static bool is_repeatable(const struct passage *p) {
+static bool is_repeatable(const struct call_context *p) {
     const struct method *method = p->entry->method;
     return method->is_repeatable && method->is_repeatable(p->message, p->size_bytes);
 }
 
 /* Keeps a refusal, in case no leader accepts the call. */
-static void keep_refusal(struct passage *p, const struct failure *why) {
+static void keep_refusal(struct call_context *p, const struct failure *why) {
     (void)snprintf(p->text, sizeof p->text, "%.*s", (int)sizeof p->text - 1, why->text);
     p->cause = why->cause.code;
 }
 
 /* Returns true, and lets the call wait, if a failed attempt is followed by another one. */
-static bool wait_again_locked(struct passage *p, const struct failure *why) {
+static bool wait_again_locked(struct call_context *p, const struct failure *why) {
     const struct forwards *f = p->entry->s->forwards;
     uint64_t now_ms = clock_mono_ms();
     bool is_stopping = replica_is_draining(p->entry->s->replica) && f->target.kind != TARGET_OTHER;
     if (why->status != REPLOG_UNAVAILABLE || why->outcome == REPLOG_OUTCOME_APPLIED ||
         p->is_closed || f->target.kind == TARGET_NEVER || is_stopping || now_ms >= p->give_up_ms ||
-        (!p->at && f->n_passages >= FORWARD_MAX_CALLS))
+        (!p->at && f->n_contexts >= FORWARD_MAX_CALLS))
         return false;
     if (why->outcome == REPLOG_OUTCOME_UNKNOWN) {
         if (!is_repeatable(p)) return false;
@@ -165,7 +165,7 @@ static bool wait_again_locked(struct passage *p, const struct failure *why) {
 }
 
 static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_bytes) {
-    struct passage *p = rpc_call_user(out);
+    struct call_context *p = rpc_call_user(out);
     struct forwards *f = p->entry->s->forwards;
     mutex_lock(&f->lock);
     if (p->entry->is_read) p->replaced_at_ms = 0; /* a former leader can complete a read */
@@ -178,7 +178,7 @@ static void on_reply(struct rpc_call *out, const uint8_t *bytes, size_t size_byt
     mutex_unlock(&f->lock);
 }
 
-static replog_outcome outcome_of(const struct passage *p, const struct rpc_call *out) {
+static replog_outcome outcome_of(const struct call_context *p, const struct rpc_call *out) {
     const char *name = rpc_call_metadata(out, "replog-outcome");
     if (p->entry->is_read) return REPLOG_OUTCOME_NOT_APPLIED;
     if (name && strcmp(name, "applied") == 0) return REPLOG_OUTCOME_APPLIED;
@@ -190,8 +190,8 @@ static replog_outcome outcome_of(const struct passage *p, const struct rpc_call 
 }
 
 /* Handles the answer of the leader, or the end of the connection. */
-static void answered_locked(struct passage *p, const struct rpc_call *out, replog_status status,
-                            const char *text) {
+static void answered_locked(struct call_context *p, const struct rpc_call *out,
+                            replog_status status, const char *text) {
     char leader[SERVER_LEADER_BYTES];
     if (status == REPLOG_OK || detour_is_complete(p)) {
         const struct rpc_trailer trailer = {"replog-leader", leader_text(p, leader)};
@@ -234,7 +234,7 @@ static void answered_locked(struct passage *p, const struct rpc_call *out, replo
 }
 
 static void on_answer(struct rpc_call *out, replog_status status, const char *text) {
-    struct passage *p = rpc_call_user(out);
+    struct call_context *p = rpc_call_user(out);
     struct forwards *f = p->entry->s->forwards;
     struct rpc_call *call = p->call;
     mutex_lock(&f->lock);
@@ -247,7 +247,7 @@ static void on_answer(struct rpc_call *out, replog_status status, const char *te
 
 /* Returns false if the leader would misread the request. The call then fails, or goes on waiting
  * for a newer leader. */
-static bool may_send_locked(struct passage *p, uint64_t now_ms) {
+static bool may_send_locked(struct call_context *p, uint64_t now_ms) {
     struct failure why;
     p->level = p->entry->s->forwards->target.level;
     if (!forward_is_misread_locked(p, (struct slice){p->message, p->size_bytes}, &why)) return true;
@@ -273,7 +273,7 @@ static void add_header(struct headers *h, const char *name, const char *value) {
 }
 
 /* Describes the caller as far as the leader's handler needs it. The leader only sees a member. */
-static void fill_headers(const struct passage *p, struct headers *h) {
+static void fill_headers(const struct call_context *p, struct headers *h) {
     struct server *s = p->entry->s;
     unsigned flags = p->entry->method->flags;
     h->n = 0;
@@ -294,7 +294,7 @@ static void fill_headers(const struct passage *p, struct headers *h) {
     }
 }
 
-static void send_locked(struct passage *p, uint64_t now_ms) {
+static void send_locked(struct call_context *p, uint64_t now_ms) {
     static const struct rpc_handlers handlers = {.message = on_reply, .closed = on_answer};
     struct server *s = p->entry->s;
     const struct target *to = &s->forwards->target;
@@ -329,14 +329,14 @@ static void send_locked(struct passage *p, uint64_t now_ms) {
     if (!p->entry->is_stream) rpc_end(p->out);
 }
 
-void forward_begin(struct passage *p) {
+void forward_begin(struct call_context *p) {
     struct forwards *f = p->entry->s->forwards;
     uint64_t now_ms = clock_mono_ms();
     if (p->entry->is_stream) rpc_pause(p->call); /* until the first request has a reply */
     mutex_lock(&f->lock);
     p->phase = PHASE_WAITS;
     p->give_up_ms = give_up_ms(p->call, now_ms);
-    bool has_room = f->n_passages < FORWARD_MAX_CALLS &&
+    bool has_room = f->n_contexts < FORWARD_MAX_CALLS &&
                     (!p->entry->is_stream || f->n_streams < max_streams(f));
     if (!has_room) {
         static const struct failure full = {
@@ -362,7 +362,7 @@ static bool awaits_leader_locked(const struct server *s) {
            (ailment == AILMENT_NONE || ailment == AILMENT_BEHIND);
 }
 
-bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
+bool forward_read(struct call_context *p, bool is_held, uint64_t next_seq) {
     struct forwards *f = p->entry->s->forwards;
     if (!p->may_forward || (is_held && replica_is_draining(p->entry->s->replica))) return false;
     uint64_t now_ms = clock_mono_ms();
@@ -370,7 +370,7 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
     bool has_leader = f->target.kind == TARGET_OTHER && f->target.level >= forward_level_of_read(p);
     /* Half of the places are left to appends. */
     bool goes = (has_leader || awaits_leader_locked(p->entry->s)) && !p->is_closed &&
-                f->n_passages < FORWARD_MAX_CALLS / 2 &&
+                f->n_contexts < FORWARD_MAX_CALLS / 2 &&
                 (!lasts(p) || f->n_reads < FORWARD_MAX_READS);
     if (goes) {
         atomic_store(&p->need, NEED_LOOP);
@@ -380,7 +380,7 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
         detour_begin_locked(p, next_seq, now_ms);
         p->phase = PHASE_WAITS;
         add_locked(p);
-        /* The loop still uses the passage while it starts the handlers. */
+        /* The loop still uses the context while it starts the handlers. */
         if (has_leader && !p->is_starting) send_locked(p, now_ms);
     }
     mutex_unlock(&f->lock);
@@ -388,7 +388,7 @@ bool forward_read(struct passage *p, bool is_held, uint64_t next_seq) {
 }
 
 /* Forwards a read that this member has failed. */
-static bool forward_failed(struct passage *p, bool is_held, const struct failure *why) {
+static bool forward_failed(struct call_context *p, bool is_held, const struct failure *why) {
     keep_refusal(p, why);
     return forward_read(p, is_held, 0);
 }
@@ -399,7 +399,7 @@ bool forward_instead(struct rpc_call *call, const replog_error *why) {
 }
 
 bool forward_again(struct server *s, struct rpc_call *call, struct failure *why) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     if (!p || !p->may_forward) return false;
     struct forwards *f = s->forwards;
     if (p->entry->is_read)
@@ -424,7 +424,7 @@ bool forward_again(struct server *s, struct rpc_call *call, struct failure *why)
 }
 
 /* Passes a call that has waited to the handlers of this member. Not locked. */
-static void process_here(struct passage *p) {
+static void process_here(struct call_context *p) {
     const struct entry *e = p->entry;
     struct forwards *f = e->s->forwards;
     struct rpc_call *call = p->call;
@@ -448,7 +448,7 @@ static void process_here(struct passage *p) {
     rpc_call_unref(call);
 }
 
-bool forward_closed(struct passage *p, replog_status status) {
+bool forward_closed(struct call_context *p, replog_status status) {
     struct forwards *f = p->entry->s->forwards;
     mutex_lock(&f->lock);
     p->is_closed = true;
@@ -464,7 +464,7 @@ bool forward_closed(struct passage *p, replog_status status) {
 
 /* Handles a call whose leader was replaced, or is not known any more. That leader may be
  * unreachable, and would not reply. */
-static void check_sent_locked(struct passage *p, uint64_t now_ms) {
+static void check_sent_locked(struct call_context *p, uint64_t now_ms) {
     const struct target *target = &p->entry->s->forwards->target;
     uint64_t grace_ms = target->incarnation ? GRACE_MS : WAIT_MS;
     if (p->is_brief && target->is_cut_off) grace_ms = 0;
@@ -480,7 +480,7 @@ static void check_sent_locked(struct passage *p, uint64_t now_ms) {
 }
 
 /* Returns true if the handlers of this member have to process a waiting call now. */
-static bool check_waiting_locked(struct passage *p, uint64_t now_ms) {
+static bool check_waiting_locked(struct call_context *p, uint64_t now_ms) {
     const struct server *s = p->entry->s;
     enum target_kind target = s->forwards->target.kind;
     bool is_stopping = replica_is_draining(s->replica) && target != TARGET_OTHER;
@@ -500,7 +500,7 @@ void forward_tick(struct server *s) {
     struct forwards *f = s->forwards;
     struct target target = find_target(s);
     uint64_t now_ms = clock_mono_ms();
-    struct passage *here = NULL;
+    struct call_context *here = NULL;
     bundles_tick(&f->holders);
     mutex_lock(&f->lock);
     f->target = target;
@@ -509,7 +509,7 @@ void forward_tick(struct server *s) {
     atomic_store(&f->cluster_name,
                  f->cluster_text[0] && !target.is_superseded ? f->cluster_text : NULL);
     atomic_store(&f->is_here, target.kind == TARGET_HERE || target.kind == TARGET_NEVER);
-    for (struct passage *p = f->passages, *next; p; p = next) {
+    for (struct call_context *p = f->contexts, *next; p; p = next) {
         next = p->next;
         if (p->phase == PHASE_SENT) {
             check_sent_locked(p, now_ms);
@@ -522,14 +522,14 @@ void forward_tick(struct server *s) {
         }
     }
     mutex_unlock(&f->lock);
-    for (struct passage *next; here; here = next) {
+    for (struct call_context *next; here; here = next) {
         next = here->next;
         process_here(here);
     }
 }
 
 static void end_idle_worker(void *user, struct rpc_call *call) {
-    const struct passage *p = rpc_call_attached(call);
+    const struct call_context *p = rpc_call_attached(call);
     struct failure why = relay_stopping;
     (void)user;
     why.outcome = REPLOG_OUTCOME_UNKNOWN;
@@ -540,7 +540,7 @@ void forward_drain(struct server *s) {
     struct forwards *f = s->forwards;
     rpc_server_each_call(s->rpc, end_idle_worker, NULL);
     mutex_lock(&f->lock);
-    for (struct passage *p = f->passages, *next; p; p = next) {
+    for (struct call_context *p = f->contexts, *next; p; p = next) {
         next = p->next;
         if (p->phase == PHASE_SENT && (p->is_relayed || p->entry->is_stream))
             relay_drain_locked(p);

@@ -22,7 +22,8 @@ static const char *feature_of(const struct entry *e, struct slice request) {
 }
 
 /* Checks the cluster id of an append, with the same result as a leader that knows the field. */
-static bool is_for_another_cluster(struct passage *p, struct slice request, struct failure *why) {
+static bool is_for_another_cluster(struct call_context *p, struct slice request,
+                                   struct failure *why) {
     struct pb_field f;
     uint64_t id = 0, own = p->entry->s->forwards->target.cluster_id;
     if (!p->entry->is_append || !request_find(request, PB_APPEND_REQUEST_CLUSTER_ID, &f) ||
@@ -41,11 +42,11 @@ static bool is_for_another_cluster(struct passage *p, struct slice request, stru
 
 /* Returns true if a leader before LEVEL_LOGS would process the call, and ignore its owner. Such a
  * leader does not have the service Logs. */
-static bool needs_owners(const struct passage *p) {
+static bool needs_owners(const struct call_context *p) {
     return session_owner_is_set(p->ticket.owner) && !p->entry->named_type;
 }
 
-uint32_t forward_level_of_read(const struct passage *p) {
+uint32_t forward_level_of_read(const struct call_context *p) {
     if (needs_owners(p)) return LEVEL_LOGS;
     struct slice request = {p->message, p->size_bytes};
     struct pb_field f;
@@ -55,7 +56,7 @@ uint32_t forward_level_of_read(const struct passage *p) {
     return is_new ? LEVEL_PROOFS : LEVEL_NAMES;
 }
 
-bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why) {
+bool forward_is_misread_locked(struct call_context *p, struct slice request, struct failure *why) {
     if (p->level < LEVEL_LOGS && needs_owners(p)) {
         (void)snprintf(
             p->text, sizeof p->text,

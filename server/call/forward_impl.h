@@ -1,8 +1,8 @@
 /* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c, detour.c and
  * relay.c.
  *
- * Each call of a client has a `struct passage`, which is freed with the call. forwards.lock guards
- * the passages that may be forwarded. The lock is also held around calls of rpc.h, but never while
+ * Each call of a client has a `struct call_context`, which is freed with the call. forwards.lock guards
+ * the contexts that may be forwarded. The lock is also held around calls of rpc.h, but never while
  * a handler of this member runs. */
 #ifndef SERVER_CALL_FORWARD_IMPL_H
 #define SERVER_CALL_FORWARD_IMPL_H
@@ -66,7 +66,7 @@ struct detour {
 };
 
 /* The way of one call. */
-struct passage {
+struct call_context {
     const struct entry *entry;
     struct rpc_call *call;  /* of the client; frees this object with itself */
     _Atomic enum need need; /* see needs.h */
@@ -84,7 +84,7 @@ struct passage {
     bool is_starting;   /* a thread of the loop is calling the handlers of this member */
     bool is_closed;     /* the client's call has ended, with `closed_with` */
     replog_status closed_with;
-    struct passage *next, **at; /* in forwards.passages, while it waits or was sent */
+    struct call_context *next, **at; /* in forwards.contexts, while it waits or was sent */
     uint64_t give_up_ms, retry_ms;
     struct rpc_call *out;    /* to the leader */
     uint64_t sent_to;        /* the incarnation of that leader */
@@ -131,64 +131,64 @@ struct forwards {
     char cluster_text[17];
     struct mutex lock; /* guards all fields below */
     struct target target;
-    struct passage *passages;
-    unsigned n_passages, n_streams, n_reads;
+    struct call_context *contexts;
+    unsigned n_contexts, n_streams, n_reads;
 };
 
 /* ---- forward.c */
 
 /* Forwards a call, or lets it wait for a leader. */
-void forward_begin(struct passage *p);
+void forward_begin(struct call_context *p);
 /* Forwards a read that this member cannot serve. A Read that has sent records continues at
  * next_seq; otherwise that is 0. Returns false if forwarding is not possible. */
-bool forward_read(struct passage *p, bool is_held, uint64_t next_seq);
+bool forward_read(struct call_context *p, bool is_held, uint64_t next_seq);
 /* Handles the end of the client's call. Returns true if the handlers of this member have the call,
  * whose `closed` must then be called. */
-bool forward_closed(struct passage *p, replog_status status);
+bool forward_closed(struct call_context *p, replog_status status);
 /* Ends the client's call with an error, and a call to the leader. Locked. */
-void forward_fail_locked(struct passage *p, const struct failure *why);
+void forward_fail_locked(struct call_context *p, const struct failure *why);
 
 /* ---- forward_check.c */
 
 /* Returns true if a leader with p->level would ignore a field that matters. Sets *why, whose text
  * is p->text. Its status is UNAVAILABLE if the request can succeed after an upgrade. Locked. */
-bool forward_is_misread_locked(struct passage *p, struct slice request, struct failure *why);
+bool forward_is_misread_locked(struct call_context *p, struct slice request, struct failure *why);
 
 /* Returns the level that a leader must support to understand a read. */
-uint32_t forward_level_of_read(const struct passage *p);
+uint32_t forward_level_of_read(const struct call_context *p);
 
 /* ---- detour.c: the position of a followed Read, which moves between this member and the leader */
 
 /* Begins a detour, at next_seq unless that is 0. Locked, like the next two functions. */
-void detour_begin_locked(struct passage *p, uint64_t next_seq, uint64_t now_ms);
+void detour_begin_locked(struct call_context *p, uint64_t next_seq, uint64_t now_ms);
 /* Notes the position in a reply that the client was sent. */
-void detour_note_reply_locked(struct passage *p, struct slice reply);
+void detour_note_reply_locked(struct call_context *p, struct slice reply);
 /* Returns true if this member should serve the call again. */
-bool detour_may_end_locked(const struct passage *p, uint64_t now_ms);
+bool detour_may_end_locked(const struct call_context *p, uint64_t now_ms);
 /* Returns true if the client was sent all records up to to_seq. */
-bool detour_is_complete(const struct passage *p);
+bool detour_is_complete(const struct call_context *p);
 /* Returns the request for the next attempt of any call. It is in `room` if it differs from the
  * client's. */
-struct slice detour_request(const struct passage *p, struct buffer *room);
+struct slice detour_request(const struct call_context *p, struct buffer *room);
 
 /* ---- relay.c: streams, after the first reply of the leader */
 
 /* Sends another request to the leader. */
-void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+void relay_request(struct call_context *p, const uint8_t *bytes, size_t size_bytes);
 /* Handles the end of the requests. */
-void relay_end(struct passage *p);
+void relay_end(struct call_context *p);
 /* Continues with the replies, which the client reads again. */
-void relay_writable(struct passage *p);
+void relay_writable(struct call_context *p);
 /* Passes a reply on to the client. Locked. */
-void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+void relay_reply_locked(struct call_context *p, const uint8_t *bytes, size_t size_bytes);
 /* Ends the stream after the replies to all requests that were sent. Locked. */
-void relay_drain_locked(struct passage *p);
+void relay_drain_locked(struct call_context *p);
 /* Returns the stream's share of the limits. Locked. */
-void relay_free_locked(struct passage *p);
+void relay_free_locked(struct call_context *p);
 
 /* Passes a reply to the client, of any call. Pauses the leader if the client does not read.
  * Locked. */
-void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes);
+void relay_pass_locked(struct call_context *p, const uint8_t *bytes, size_t size_bytes);
 extern const struct failure relay_stopping;
 
 #endif

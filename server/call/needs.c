@@ -13,7 +13,7 @@ static const char *leader_hint(struct server *s, enum need need, char text[SERVE
 }
 
 /* Returns true, after ending the call, if there is an ailment that defeats its need. */
-static bool refuses(struct server *s, struct passage *p, enum need need, enum ailment ailment,
+static bool refuses(struct server *s, struct call_context *p, enum need need, enum ailment ailment,
                     replog_outcome outcome) {
     if (ailment == AILMENT_NONE) return false;
     char text[TEXT_BYTES], leader[SERVER_LEADER_BYTES];
@@ -31,7 +31,7 @@ static bool refuses(struct server *s, struct passage *p, enum need need, enum ai
 /* The need is stored before the ailments are read, and the watchdog does the opposite. So one of
  * them ends the call. */
 bool needs_require(struct server *s, struct rpc_call *call, enum need need) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     atomic_store(&p->need, need);
     return !refuses(s, p, need, replica_lacks(s->replica, need), REPLOG_OUTCOME_NOT_APPLIED);
 }
@@ -46,14 +46,14 @@ bool needs_admit(struct server *s, struct rpc_call *call, enum need need) {
 
 /* Returns true if a call goes on although this member is behind. The core ends a unary call, which
  * is then forwarded. So is a stream, unless its client is a library that continues elsewhere. */
-static bool outlasts_lag(const struct passage *p, enum ailment ailment) {
+static bool outlasts_lag(const struct call_context *p, enum ailment ailment) {
     bool is_unary = !(p->entry->method->flags & METHOD_STREAM_OUT);
     return p->entry->is_read && (is_unary ? p->may_forward : !p->can_continue) &&
            ailment == AILMENT_BEHIND;
 }
 
 bool needs_follow(struct server *s, struct rpc_call *call, enum need need, uint64_t next_seq) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     atomic_store(&p->need, need);
     enum ailment ailment = replica_lacks(s->replica, need);
     if (outlasts_lag(p, ailment)) return !forward_read(p, true, next_seq);
@@ -61,7 +61,7 @@ bool needs_follow(struct server *s, struct rpc_call *call, enum need need, uint6
 }
 
 static void review(void *user, struct rpc_call *call) {
-    struct passage *p = rpc_call_attached(call);
+    struct call_context *p = rpc_call_attached(call);
     struct server *s = user;
     if (!p) return;
     enum need need = atomic_load(&p->need);

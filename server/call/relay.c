@@ -6,7 +6,7 @@
 enum { BURST_BYTES = 512 << 10, BURST_REQUESTS = 1024 };
 
 /* Ends the stream if it is ending, and all requests have their replies. */
-static void end_if_answered_locked(struct passage *p) {
+static void end_if_answered_locked(struct call_context *p) {
     const struct relay *r = &p->relay;
     if (r->ending.status && r->n_replied == r->n_sent) forward_fail_locked(p, &r->ending);
 }
@@ -19,7 +19,7 @@ static bool is_burst_full(const struct relay *r) {
 
 /* Begins a new burst if the second one is full and the first one is answered. Returns false if the
  * stream must wait for replies. */
-static bool next_burst_locked(struct passage *p) {
+static bool next_burst_locked(struct call_context *p) {
     struct relay *r = &p->relay;
     if (!is_burst_full(r)) return true;
     if (r->n_replied < r->n_first) return false;
@@ -30,7 +30,7 @@ static bool next_burst_locked(struct passage *p) {
     return true;
 }
 
-static void send_request_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+static void send_request_locked(struct call_context *p, const uint8_t *bytes, size_t size_bytes) {
     struct forwards *f = p->entry->s->forwards;
     struct relay *r = &p->relay;
     r->n_sent++;
@@ -43,7 +43,7 @@ static void send_request_locked(struct passage *p, const uint8_t *bytes, size_t 
     rpc_pause(p->call);
 }
 
-void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+void relay_request(struct call_context *p, const uint8_t *bytes, size_t size_bytes) {
     struct forwards *f = p->entry->s->forwards;
     struct slice request = {bytes, size_bytes};
     struct slice log;
@@ -75,7 +75,7 @@ void relay_request(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
     mutex_unlock(&f->lock);
 }
 
-void relay_end(struct passage *p) {
+void relay_end(struct call_context *p) {
     struct forwards *f = p->entry->s->forwards;
     mutex_lock(&f->lock);
     if (p->phase == PHASE_SENT && p->out) rpc_end(p->out);
@@ -84,7 +84,7 @@ void relay_end(struct passage *p) {
 
 /* ---- Replies */
 
-void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+void relay_pass_locked(struct call_context *p, const uint8_t *bytes, size_t size_bytes) {
     struct relay *r = &p->relay;
     r->n_replied++;
     if (forward_reply(p->call, (struct slice){bytes, size_bytes}) == REPLOG_RESOURCE_EXHAUSTED &&
@@ -94,7 +94,7 @@ void relay_pass_locked(struct passage *p, const uint8_t *bytes, size_t size_byte
     }
 }
 
-void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_bytes) {
+void relay_reply_locked(struct call_context *p, const uint8_t *bytes, size_t size_bytes) {
     struct relay *r = &p->relay;
     relay_pass_locked(p, bytes, size_bytes);
     if (r->n_replied == r->n_sent) {
@@ -110,7 +110,7 @@ void relay_reply_locked(struct passage *p, const uint8_t *bytes, size_t size_byt
     end_if_answered_locked(p);
 }
 
-void relay_writable(struct passage *p) {
+void relay_writable(struct call_context *p) {
     struct forwards *f = p->entry->s->forwards;
     mutex_lock(&f->lock);
     if (p->relay.replies_wait && p->out) rpc_resume(p->out);
@@ -124,12 +124,12 @@ const struct failure relay_stopping = {.status = REPLOG_UNAVAILABLE,
                                        .text = "this member is stopping; try another one",
                                        .outcome = REPLOG_OUTCOME_NOT_APPLIED};
 
-void relay_drain_locked(struct passage *p) {
+void relay_drain_locked(struct call_context *p) {
     if (!p->relay.ending.status) p->relay.ending = relay_stopping;
     end_if_answered_locked(p);
 }
 
-void relay_free_locked(struct passage *p) {
+void relay_free_locked(struct call_context *p) {
     struct relay *r = &p->relay;
     (void)atomic_fetch_sub(&p->entry->s->forwards->stored_bytes, r->first_bytes + r->second_bytes);
     r->first_bytes = r->second_bytes = 0;

@@ -7,7 +7,7 @@
 #include "wire/frozen.h"
 #include "wire/request.h"
 
-static struct passage *passage_of(const struct rpc_call *call) {
+static struct call_context *call_context_of(const struct rpc_call *call) {
     return rpc_call_attached(call);
 }
 
@@ -43,7 +43,7 @@ static replog_status permit_job(struct server *s, const struct rpc_call *call, s
 }
 
 /* Checks the rights to the logs that the records and conditions of an append name. */
-static replog_status permit_logs(struct passage *p, const struct rpc_call *call,
+static replog_status permit_logs(struct call_context *p, const struct rpc_call *call,
                                  struct slice request, replog_error *err) {
     struct pb_reader at = pb_read(request.data, request.size_bytes);
     struct method need = *p->entry->method;
@@ -61,7 +61,7 @@ static replog_status permit_logs(struct passage *p, const struct rpc_call *call,
 }
 
 /* Checks the right to append to a dead-letter log. The method's role covers reading the jobs. */
-static replog_status permit_dead_letter(struct passage *p, const struct rpc_call *call,
+static replog_status permit_dead_letter(struct call_context *p, const struct rpc_call *call,
                                         struct slice request, replog_error *err) {
     const struct method *method = p->entry->method;
     struct consumer_record record;
@@ -75,7 +75,7 @@ static replog_status permit_dead_letter(struct passage *p, const struct rpc_call
 
 replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
                            replog_error *err) {
-    struct passage *p = passage_of(call);
+    struct call_context *p = call_context_of(call);
     const struct method *method = p->entry->method;
     /* For other methods, the role decides alone, and access_permit has checked it. */
     if (!(method->flags & (METHOD_OF_LOGS | METHOD_OF_SESSIONS))) return REPLOG_OK;
@@ -90,25 +90,25 @@ replog_status scope_permit(const struct rpc_call *call, struct slice request, st
 
 replog_status scope_check(const struct rpc_call *call, struct slice request, struct slice *log,
                           replog_error *err) {
-    replog_status status = scope_find_log(passage_of(call)->entry, request, log, err);
+    replog_status status = scope_find_log(call_context_of(call)->entry, request, log, err);
     return status == REPLOG_OK ? scope_permit(call, request, *log, err) : status;
 }
 
 void scope_bind(struct rpc_call *call, uint64_t log_id) {
-    atomic_store(&passage_of(call)->detour.log_id, log_id);
+    atomic_store(&call_context_of(call)->detour.log_id, log_id);
 }
 
 bool scope_is_named(const struct rpc_call *call) {
-    return passage_of(call)->entry->named_type != NULL;
+    return call_context_of(call)->entry->named_type != NULL;
 }
 
 struct session_owner scope_owner(const struct rpc_call *call) {
-    return passage_of(call)->ticket.owner;
+    return call_context_of(call)->ticket.owner;
 }
 
-/* A call without a passage has its first check ahead, and so has the next request of an append. */
+/* A call without a context has its first check ahead, and so has the next request of an append. */
 void scope_review(struct rpc_call *call) {
-    const struct passage *p = passage_of(call);
+    const struct call_context *p = call_context_of(call);
     struct access_ticket ticket = {0};
     replog_error err;
     if (!p || !p->entry->named_type || p->entry->is_append) return;

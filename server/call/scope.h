@@ -15,7 +15,7 @@ struct entry;
 replog_status scope_find_log(const struct entry *e, struct slice request, struct slice *log,
                              replog_error *err);
 /* Checks the right to the logs of a request, and to its job. Fails like access_check. This and the
- * functions below need the passage of the call. */
+ * functions below need the context of the call. */
 replog_status scope_permit(const struct rpc_call *call, struct slice request, struct slice log,
                            replog_error *err);
 /* Does both. A handler with METHOD_APPENDS calls it itself for the service Logs, so that errors
@@ -29,7 +29,7 @@ void scope_bind(struct rpc_call *call, uint64_t log_id);
 bool scope_is_named(const struct rpc_call *call);
 /* Returns the owner of the sessions that a call may use, after the check of its first request. */
 struct session_owner scope_owner(const struct rpc_call *call);
-/* Ends an open call whose caller has lost the right to its log. Accepts calls without a passage. */
+/* Ends an open call whose caller has lost the right to its log. Accepts calls without a context. */
 void scope_review(struct rpc_call *call);
 
 #endif
