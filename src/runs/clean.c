@@ -23,7 +23,7 @@ enum {
     INDEX_BYTES_PER_MS = 4096
 };
 
-struct job {
+struct floor_work {
     struct floor floor; /* a copy, in which from_seq and split_ms advance */
     bool is_buffered;   /* a buffer may still get sealed with blocks below the goal */
     bool is_split;
@@ -34,8 +34,8 @@ struct step {
     uint64_t now_ms, raw_bytes;
     struct store_batch batch;
     struct buffer memory;
-    size_t n_jobs, n_dead, n_files;
-    struct job jobs[MAX_LOGS];
+    size_t n_works, n_dead, n_files;
+    struct floor_work works[MAX_LOGS];
     struct run dead[MAX_RUNS];
     uint64_t files[MAX_FILES];
 };
@@ -66,13 +66,14 @@ static bool is_buffered(const struct runs *r, struct run_place end) {
 
 /* Finds the next floor with work. Its goal stays until it is reached: the last state of a floor
  * that rises all the time is never ripe. */
-static bool choose(struct runs *r, uint64_t now_ms, struct job *job) {
+static bool choose(struct runs *r, uint64_t now_ms, struct floor_work *work) {
     for (size_t i = ARRAY_COUNT_BELOW(r->floors, r->n_floors, r->next_id); i < r->n_floors; i++) {
         struct floor *f = &r->floors[i];
         if (f->from_seq >= f->now.seq && now_ms < f->split_ms) continue;
         if (f->from_seq >= f->goal.seq || is_ripe(r, f->id, f->now.version)) f->goal = f->now;
         if (!is_ripe(r, f->id, f->goal.version)) continue;
-        *job = (struct job){*f, is_buffered(r, (struct run_place){f->id, f->goal.seq}), false};
+        *work =
+            (struct floor_work){*f, is_buffered(r, (struct run_place){f->id, f->goal.seq}), false};
         return true;
     }
     return false;
@@ -90,9 +91,9 @@ static void add_dead(struct step *s, const struct store_op *entry, const struct 
     s->files[s->n_files++] = run->file;
 }
 
-static replog_status split(struct step *s, struct job *job, struct run_place last, struct run *run,
-                           replog_error *err) {
-    struct floor *f = &job->floor;
+static replog_status split(struct step *s, struct floor_work *work, struct run_place last,
+                           struct run *run, replog_error *err) {
+    struct floor *f = &work->floor;
     struct run_item item = {0};
     f->split_ms = s->now_ms + SPLIT_AFTER_MS;
     replog_status status = run_read(&s->runs->dir, run, &s->memory, err);
@@ -104,13 +105,13 @@ static replog_status split(struct step *s, struct job *job, struct run_place las
     f->from_seq = f->goal.seq - 1;
     run_put(&s->batch, (struct run_place){f->id, f->from_seq}, run);
     run_put(&s->batch, last, &later);
-    job->is_split = true;
+    work->is_split = true;
     return REPLOG_OK;
 }
 
-static replog_status walk(struct step *s, struct job *job, struct store_scan *scan,
+static replog_status walk(struct step *s, struct floor_work *work, struct store_scan *scan,
                           replog_error *err) {
-    struct floor *f = &job->floor;
+    struct floor *f = &work->floor;
     while (!is_full(s)) {
         struct store_op entry;
         struct run run = {.first_seq = UINT64_MAX};
@@ -124,28 +125,28 @@ static replog_status walk(struct step *s, struct job *job, struct store_scan *sc
             f->split_ms = 0;
             continue;
         }
-        if (job->is_buffered) break;
+        if (work->is_buffered) break;
         f->from_seq = f->goal.seq;
         if (run.first_seq >= f->goal.seq)
             f->split_ms = 0;
         else if (f->split_ms == 0)
             f->split_ms = s->now_ms + SPLIT_AFTER_MS;
         else if (f->split_ms <= s->now_ms)
-            return split(s, job, last, &run, err);
+            return split(s, work, last, &run, err);
         break;
     }
     return REPLOG_OK;
 }
 
-static replog_status collect(struct step *s, struct job *job, replog_error *err) {
-    const struct floor *f = &job->floor;
+static replog_status collect(struct step *s, struct floor_work *work, replog_error *err) {
+    const struct floor *f = &work->floor;
     struct store_scan *scan = NULL;
-    if (job->is_buffered) runs_want_flush(s->runs, f->goal.seq);
+    if (work->is_buffered) runs_want_flush(s->runs, f->goal.seq);
     replog_status status =
         runs_scan_index(s->runs, run_block_key((struct run_place){f->id, f->from_seq}),
                         run_block_key((struct run_place){f->id + 1, 0}), false, &scan, err);
     if (status != REPLOG_OK) return status;
-    status = walk(s, job, scan, err);
+    status = walk(s, work, scan, err);
     s->runs->index->ops->scan_close(scan);
     return status;
 }
@@ -161,13 +162,13 @@ static int by_place(const void *left, const void *right) {
 static replog_status free_in_file(struct step *s, const struct run *runs, size_t n,
                                   replog_error *err) {
     struct store *index = s->runs->index;
-    struct run_key key = run_note_key(RUN_NOTE_FILE, runs->file);
+    struct run_key key = index_meta_key(INDEX_META_FILE, runs->file);
     uint64_t n_live = 0;
     replog_status status = index->ops->get_log(index, run_key_slice(&key), NULL, &n_live, err);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
     if (n_live < n)
         return error_set(err, REPLOG_DATA_LOSS, "store: a file has more runs than were counted");
-    run_set_note(&s->batch, RUN_NOTE_FILE, runs->file, n_live - n);
+    index_meta_set(&s->batch, INDEX_META_FILE, runs->file, n_live - n);
     return run_free(&s->runs->dir, runs, n, n_live == n, err);
 }
 
@@ -189,12 +190,12 @@ static bool is_done(const struct runs *r, const struct floor *copy) {
 
 static void update_floors(struct runs *r, const struct step *s) {
     size_t n = 0;
-    for (const struct job *job = s->jobs; job < s->jobs + s->n_jobs; job++) {
-        struct floor *f = runs_find_floor(r, job->floor.id);
-        if (is_done(r, &job->floor)) f->now.seq = 0;
-        f->from_seq = job->floor.from_seq;
-        f->split_ms = job->floor.split_ms;
-        if (job->is_split) f->now.version = f->goal.version = r->floor_version = r->version;
+    for (const struct floor_work *work = s->works; work < s->works + s->n_works; work++) {
+        struct floor *f = runs_find_floor(r, work->floor.id);
+        if (is_done(r, &work->floor)) f->now.seq = 0;
+        f->from_seq = work->floor.from_seq;
+        f->split_ms = work->floor.split_ms;
+        if (work->is_split) f->now.version = f->goal.version = r->floor_version = r->version;
     }
     for (size_t i = 0; i < r->n_floors; i++)
         if (r->floors[i].now.seq) r->floors[n++] = r->floors[i];
@@ -205,8 +206,9 @@ static replog_status commit(struct runs *r, struct step *s, replog_error *err) {
     mutex_lock(&r->order);
     struct runs_header header = r->header;
     header.raw_bytes -= s->raw_bytes;
-    for (const struct job *job = s->jobs; job < s->jobs + s->n_jobs; job++)
-        if (is_done(r, &job->floor)) run_set_note(&s->batch, RUN_NOTE_FLOOR, job->floor.id, 0);
+    for (const struct floor_work *work = s->works; work < s->works + s->n_works; work++)
+        if (is_done(r, &work->floor))
+            index_meta_set(&s->batch, INDEX_META_FLOOR, work->floor.id, 0);
     replog_status status = runs_change_header(r, &s->batch, &header, err);
     if (status == REPLOG_OK) update_floors(r, s);
     mutex_unlock(&r->lock);
@@ -217,22 +219,22 @@ static replog_status commit(struct runs *r, struct step *s, replog_error *err) {
 /* ---- Steps */
 
 /* A log that cannot be read does not keep the others from being cleaned. */
-static replog_status run_step(struct runs *r, struct step *s, replog_error *err) {
+static replog_status clean_step(struct runs *r, struct step *s, replog_error *err) {
     replog_error why;
     replog_status found = REPLOG_OK;
-    while (found == REPLOG_OK && s->n_jobs < MAX_LOGS && !is_full(s)) {
-        struct job *job = &s->jobs[s->n_jobs];
+    while (found == REPLOG_OK && s->n_works < MAX_LOGS && !is_full(s)) {
+        struct floor_work *work = &s->works[s->n_works];
         mutex_lock(&r->lock);
-        bool has_job = choose(r, s->now_ms, job);
+        bool has_work = choose(r, s->now_ms, work);
         mutex_unlock(&r->lock);
-        r->next_id = has_job ? job->floor.id + 1 : 0;
-        if (!has_job) break;
-        s->n_jobs++;
-        found = collect(s, job, &why);
+        r->next_id = has_work ? work->floor.id + 1 : 0;
+        if (!has_work) break;
+        s->n_works++;
+        found = collect(s, work, &why);
     }
     r->has_rest |= is_full(s);
     replog_status status = free_dead(s, err);
-    if (status == REPLOG_OK && s->n_jobs) status = commit(r, s, err);
+    if (status == REPLOG_OK && s->n_works) status = commit(r, s, err);
     return status || !found ? status : error_copy(err, &why);
 }
 
@@ -258,7 +260,7 @@ replog_status runs_clean(struct store *store, bool *has_more, replog_error *err)
     s->now_ms = now_ms;
     mutex_lock(&r->cleaning);
     if (r->next_id == 0) r->has_rest = false;
-    replog_status status = run_step(r, s, flushed ? NULL : err);
+    replog_status status = clean_step(r, s, flushed ? NULL : err);
     *has_more = status == REPLOG_OK && (r->next_id || r->has_rest);
     mutex_unlock(&r->cleaning);
     store_batch_free(&s->batch);

@@ -11,7 +11,7 @@
 #include "runs/runs.h"
 
 /* Each write delays those of the WAL, so they are small unless the writer is in a hurry. */
-enum { PIECE_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
+enum { CHUNK_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
 /* After a few runs that do not shrink, only some are tried. */
 enum { PACK_TRIES = 4, PACK_EVERY = 16 };
 
@@ -98,19 +98,19 @@ void run_dir_uncache(const struct run_dir *dir) {
 /* ---- Writing */
 
 static replog_status begin_file(struct run_writer *w, replog_error *err) {
-    w->piece = aligned_alloc(RUN_PAGE_BYTES, PIECE_BYTES);
-    if (!w->piece) return error_no_memory(err, "a file of runs");
+    w->chunk = aligned_alloc(RUN_PAGE_BYTES, CHUNK_BYTES);
+    if (!w->chunk) return error_no_memory(err, "a file of runs");
     replog_status status = create_file(w->dir, w->number, &w->file, err);
     if (status != REPLOG_NOT_FOUND) return status;
     status = make_dir(w->dir, err); /* a copy of the store may lack an empty directory */
     return status ? status : create_file(w->dir, w->number, &w->file, err);
 }
 
-static replog_status write_piece(struct run_writer *w, size_t bytes, replog_error *err) {
+static replog_status write_chunk(struct run_writer *w, size_t bytes, replog_error *err) {
     replog_status status = REPLOG_OK;
-    size_t most = w->is_hurried ? PIECE_BYTES : GENTLE_BYTES;
+    size_t most = w->is_hurried ? CHUNK_BYTES : GENTLE_BYTES;
     for (size_t at = 0; status == REPLOG_OK && at < bytes; at += most) {
-        const struct iovec part = {w->piece + at, min_u64(most, bytes - at)};
+        const struct iovec part = {w->chunk + at, min_u64(most, bytes - at)};
         status = w->dir->disk->write_direct(w->file, &part, 1, w->size_bytes - bytes + at, err);
     }
     return status;
@@ -119,12 +119,12 @@ static replog_status write_piece(struct run_writer *w, size_t bytes, replog_erro
 static replog_status write_padded(struct run_writer *w, struct slice rest, replog_error *err) {
     replog_status status = REPLOG_OK;
     while (status == REPLOG_OK && rest.size_bytes > 0) {
-        size_t at = w->size_bytes % PIECE_BYTES, n = min_u64(rest.size_bytes, PIECE_BYTES - at);
-        memcpy(w->piece + at, rest.data, n);
-        memset(w->piece + at + n, 0, run_padded(n) - n);
+        size_t at = w->size_bytes % CHUNK_BYTES, n = min_u64(rest.size_bytes, CHUNK_BYTES - at);
+        memcpy(w->chunk + at, rest.data, n);
+        memset(w->chunk + at + n, 0, run_padded(n) - n);
         rest = (struct slice){rest.data + n, rest.size_bytes - n};
         w->size_bytes += run_padded(n);
-        if (w->size_bytes % PIECE_BYTES == 0) status = write_piece(w, PIECE_BYTES, err);
+        if (w->size_bytes % CHUNK_BYTES == 0) status = write_chunk(w, CHUNK_BYTES, err);
     }
     return status;
 }
@@ -157,8 +157,8 @@ replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error
 
 replog_status run_writer_finish(struct run_writer *w, replog_error *err) {
     if (!w->file) return REPLOG_OK;
-    size_t rest = w->size_bytes % PIECE_BYTES;
-    replog_status status = rest ? write_piece(w, rest, err) : REPLOG_OK;
+    size_t rest = w->size_bytes % CHUNK_BYTES;
+    replog_status status = rest ? write_chunk(w, rest, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = w->dir->disk->sync(w->file, err);
     return status ? status : sync_names(w->dir, err);
 }
@@ -167,7 +167,7 @@ void run_writer_close(struct run_writer *w, bool keeps_file) {
     if (w->file) w->dir->disk->close(w->file);
     if (w->file && !keeps_file) (void)delete_file(w->dir, w->number, NULL);
     buffer_free(&w->packed);
-    free(w->piece);
+    free(w->chunk);
 }
 
 /* ---- Reading */

@@ -24,7 +24,7 @@ struct run_writer {
     uint64_t number;
     bool is_hurried, skips_packing; /* may change between runs */
     struct disk_file *file;
-    uint8_t *piece; /* the bytes after the last whole piece */
+    uint8_t *chunk; /* the bytes after the last whole piece */
     struct buffer packed;
     uint64_t size_bytes, raw_bytes, n_runs;
     unsigned n_unpacked; /* the runs since the last compressed one */

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "state/history.h"
 
-enum { NOTES = 'R', NOTE_KEY_BYTES = 10 };
+enum { INDEX_META = 'R', META_KEY_BYTES = 10 };
 
 static replog_status malformed(replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS, "store: an entry about runs is malformed");
@@ -11,23 +11,23 @@ static replog_status malformed(replog_error *err) {
 
 /* ---- Keys */
 
-struct run_key run_note_key(int note, uint64_t number) {
-    struct run_key key = {{NOTES, (uint8_t)note}, NOTE_KEY_BYTES};
+struct run_key index_meta_key(int kind, uint64_t number) {
+    struct run_key key = {{INDEX_META, (uint8_t)kind}, META_KEY_BYTES};
     put_u64(key.bytes + 2, __builtin_bswap64(number));
     return key;
 }
 
-bool run_is_note(const struct store_op *entry) {
-    return entry->type == STORE_LOG_PUT && entry->key.size_bytes == NOTE_KEY_BYTES &&
-           entry->key.data[0] == NOTES;
+bool index_meta_is_entry(const struct store_op *entry) {
+    return entry->type == STORE_LOG_PUT && entry->key.size_bytes == META_KEY_BYTES &&
+           entry->key.data[0] == INDEX_META;
 }
 
-uint64_t run_note_number(const struct store_op *entry) {
+uint64_t index_meta_number(const struct store_op *entry) {
     return __builtin_bswap64(get_u64(entry->key.data + 2));
 }
 
-void run_set_note(struct store_batch *b, enum run_note note, uint64_t number, uint64_t seq) {
-    struct run_key key = run_note_key((int)note, number);
+void index_meta_set(struct store_batch *b, enum index_meta kind, uint64_t number, uint64_t seq) {
+    struct run_key key = index_meta_key((int)kind, number);
     buffer_append(store_batch_key(b, seq ? STORE_LOG_PUT : STORE_LOG_DELETE, seq), key.bytes,
                   key.size_bytes);
 }
@@ -53,7 +53,7 @@ struct run_place run_place_of(enum store_op_type type, struct slice key) {
 /* ---- The header */
 
 void runs_header_put(struct store_batch *b, const struct runs_header *header) {
-    run_set_note(b, RUN_NOTE_HEADER, 0, 1);
+    index_meta_set(b, INDEX_META_HEADER, 0, 1);
     struct buffer *value = store_batch_value(b);
     buffer_u64(value, header->plain_seq);
     buffer_u64(value, header->whole_seq);
@@ -62,7 +62,7 @@ void runs_header_put(struct store_batch *b, const struct runs_header *header) {
 }
 
 replog_status runs_header_get(struct store *index, struct runs_header *header, replog_error *err) {
-    struct run_key key = run_note_key(RUN_NOTE_HEADER, 0);
+    struct run_key key = index_meta_key(INDEX_META_HEADER, 0);
     struct buffer value = {0};
     uint64_t unused;
     *header = RUNS_NO_HEADER;
@@ -78,7 +78,7 @@ replog_status runs_header_get(struct store *index, struct runs_header *header, r
 /* ---- Runs */
 
 void run_put(struct store_batch *b, struct run_place last, const struct run *run) {
-    history_put_block_key(store_batch_key(b, STORE_LOG_PUT, RUN_MARK), last.id, last.seq);
+    history_put_block_key(store_batch_key(b, STORE_LOG_PUT, RUN_ENTRY_SEQ), last.id, last.seq);
     struct buffer *value = store_batch_value(b);
     buffer_u64(value, run->first_seq);
     buffer_u64(value, run->data_seq);
@@ -104,7 +104,7 @@ replog_status run_decode(const struct store_op *entry, struct run *run, replog_e
         run->stored_bytes = cursor_u64(&c);
         run->hash = cursor_u64(&c);
     }
-    if (c.failed || entry->seq != RUN_MARK || run->stored_bytes > run->raw_bytes ||
+    if (c.failed || entry->seq != RUN_ENTRY_SEQ || run->stored_bytes > run->raw_bytes ||
         run->raw_bytes > INT32_MAX)
         return malformed(err);
     run->bytes = (struct slice){c.data + c.offset, c.size_bytes - c.offset};

@@ -4,7 +4,7 @@
  *   'R' 'f' ID       a floor, as the entry's seq: the blocks of that log below it are deleted
  *   'R' 'h' 0        struct runs_header
  *   'R' 'l' FILE     the number of runs in that file, as the entry's seq
- *   'r' ID LAST_SEQ  with the seq RUN_MARK: struct run, in the place of its last block
+ *   'r' ID LAST_SEQ  with the seq RUN_ENTRY_SEQ: struct run, in the place of its last block
  *
  * A run has successive blocks of one log. For each: the seq in its key, the seq of its entry, the
  * size of its value (4), and that value. A file has nothing but runs, each padded to whole
@@ -15,7 +15,7 @@
 #include "state/store_batch.h"
 #include "store/store.h"
 
-#define RUN_MARK UINT64_MAX
+#define RUN_ENTRY_SEQ UINT64_MAX
 enum { RUN_PAGE_BYTES = 4096, RUN_ITEM_HEAD_BYTES = 20 };
 
 /* ---- Keys */
@@ -28,12 +28,12 @@ static inline struct slice run_key_slice(const struct run_key *key) {
     return (struct slice){key->bytes, key->size_bytes};
 }
 
-enum run_note { RUN_NOTE_FLOOR = 'f', RUN_NOTE_HEADER = 'h', RUN_NOTE_FILE = 'l' };
-struct run_key run_note_key(int note, uint64_t number);
-bool run_is_note(const struct store_op *entry);
-uint64_t run_note_number(const struct store_op *entry);
+enum index_meta { INDEX_META_FLOOR = 'f', INDEX_META_HEADER = 'h', INDEX_META_FILE = 'l' };
+struct run_key index_meta_key(int kind, uint64_t number);
+bool index_meta_is_entry(const struct store_op *entry);
+uint64_t index_meta_number(const struct store_op *entry);
 /* Adds a note without a value to the batch. A `seq` of 0 deletes it. */
-void run_set_note(struct store_batch *b, enum run_note note, uint64_t number, uint64_t seq);
+void index_meta_set(struct store_batch *b, enum index_meta kind, uint64_t number, uint64_t seq);
 
 /* A place among the blocks of all logs. */
 struct run_place {
@@ -77,7 +77,7 @@ struct run {
     bool was_cold; /* not stored: run_read has missed the page cache */
 };
 void run_put(struct store_batch *b, struct run_place last, const struct run *run);
-/* Decodes an entry with RUN_MARK. run->bytes points into it. */
+/* Decodes an entry with RUN_ENTRY_SEQ. run->bytes points into it. */
 replog_status run_decode(const struct store_op *entry, struct run *run, replog_error *err);
 static inline uint64_t run_padded(uint64_t bytes) {
     return (bytes + RUN_PAGE_BYTES - 1) / RUN_PAGE_BYTES * RUN_PAGE_BYTES;

@@ -85,7 +85,7 @@ static replog_status find_data_seq(const struct runs *r, struct log_state *s, ui
                         run_block_key((struct run_place){s->id, first_seq}), true, &scan, err);
     if (status != REPLOG_OK) return status;
     status = r->index->ops->scan_next(scan, &entry, err);
-    if (status == REPLOG_OK && entry.seq == RUN_MARK)
+    if (status == REPLOG_OK && entry.seq == RUN_ENTRY_SEQ)
         status = run_decode(&entry, &run, err);
     else if (status == REPLOG_OK)
         run.data_seq = history_data_seq(entry.value);
@@ -150,12 +150,13 @@ static replog_status refill(struct runs *r, replog_error *err) {
 static replog_status load_floors(struct runs *r, replog_error *err) {
     struct store_scan *scan = NULL;
     struct store_op entry;
-    replog_status status = runs_scan_index(r, run_note_key(RUN_NOTE_FLOOR, 0),
-                                           run_note_key(RUN_NOTE_FLOOR + 1, 0), false, &scan, err);
+    replog_status status =
+        runs_scan_index(r, index_meta_key(INDEX_META_FLOOR, 0),
+                        index_meta_key(INDEX_META_FLOOR + 1, 0), false, &scan, err);
     if (status != REPLOG_OK) return status;
     while ((status = r->index->ops->scan_next(scan, &entry, err)) == REPLOG_OK) {
-        if (!run_is_note(&entry)) continue;
-        struct run_place from = {run_note_number(&entry), 0};
+        if (!index_meta_is_entry(&entry)) continue;
+        struct run_place from = {index_meta_number(&entry), 0};
         runs_raise_floor(r, from, entry.seq)->split_ms = 1; /* its age is unknown */
     }
     r->index->ops->scan_close(scan);

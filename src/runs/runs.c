@@ -96,7 +96,7 @@ static void close_runs(struct store *s) {
     runs_end_seal(r, true); /* the next start deletes the file */
     for (int i = 0; i < BUFFERS; i++) run_buffer_free(r->buffers[i]);
     run_buffer_free(r->spare);
-    store_batch_free(&r->notes);
+    store_batch_free(&r->added);
     blob_unref(r->ends);
     free(r->passed);
     free(r->floors);

@@ -55,7 +55,7 @@ struct runs {
     /* For the thread that calls `write`. */
     struct store_op *passed; /* the operations for the index */
     size_t n_passed, passed_capacity;
-    struct store_batch notes; /* those that it adds */
+    struct store_batch added; /* those that it adds */
     uint64_t plain_upto;      /* the last block that went to the index since it was opened */
     uint64_t prepare_ms;      /* when run_dir_prepare may be tried again */
     bool has_cleared_files;   /* those from before a STORE_CLEAR still exist */

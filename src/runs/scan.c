@@ -8,7 +8,7 @@
 #include "runs/runs_impl.h"
 #include "state/history.h"
 
-struct scan {
+struct runs_scan {
     struct runs *runs;
     struct store_scan *index;
     uint64_t applied_seq, n_clears;
@@ -29,13 +29,13 @@ struct scan {
     unsigned n_covered; /* the next runs, which need not read ahead again */
 };
 
-static struct scan *scan_of(struct store_scan *scan) {
-    return (struct scan *)(void *)scan;
+static struct runs_scan *scan_of(struct store_scan *scan) {
+    return (struct runs_scan *)(void *)scan;
 }
 
 /* ---- Opening and closing */
 
-static replog_status capture(struct runs *r, struct scan *s, replog_error *err) {
+static replog_status capture(struct runs *r, struct runs_scan *s, replog_error *err) {
     size_t first = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.first_id);
     size_t n = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.end_id) - first;
     if (n && !(s->floors = malloc(n * sizeof *s->floors)))
@@ -57,7 +57,7 @@ static replog_status capture(struct runs *r, struct scan *s, replog_error *err) 
 }
 
 /* Leaves the scan without a pin if a write has come between. */
-static replog_status try_open(struct runs *r, struct scan *s, const struct store_range *range,
+static replog_status try_open(struct runs *r, struct runs_scan *s, const struct store_range *range,
                               replog_error *err) {
     mutex_lock(&r->lock);
     uint64_t version = r->version;
@@ -74,8 +74,8 @@ static replog_status try_open(struct runs *r, struct scan *s, const struct store
 }
 
 /* The first attempt does not delay writes. */
-static replog_status open_pinned(struct runs *r, struct scan *s, const struct store_range *range,
-                                 replog_error *err) {
+static replog_status open_pinned(struct runs *r, struct runs_scan *s,
+                                 const struct store_range *range, replog_error *err) {
     replog_status status = try_open(r, s, range, err);
     if (status != REPLOG_OK || s->is_pinned) return status;
     if (s->index) r->index->ops->scan_close(s->index);
@@ -97,7 +97,7 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
                              struct store_scan **scan, uint64_t *applied_seq, replog_error *err) {
     struct runs *r = runs_of(store);
     struct run_place end = !range || range->is_of_logs ? RUN_PLACE_END : (struct run_place){0};
-    struct scan *s = calloc(1, sizeof *s);
+    struct runs_scan *s = calloc(1, sizeof *s);
     if (!s) return error_no_memory(err, "a scan of the store");
     s->runs = r;
     if (range && range->is_of_logs) {
@@ -122,7 +122,7 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
 }
 
 void runs_scan_close(struct store_scan *scan) {
-    struct scan *s = scan_of(scan);
+    struct runs_scan *s = scan_of(scan);
     if (!s) return;
     struct runs *r = s->runs;
     if (s->index) r->index->ops->scan_close(s->index);
@@ -142,15 +142,15 @@ void runs_scan_close(struct store_scan *scan) {
 /* ---- Reading */
 
 /* Returns the place from which the blocks of a log are still to be returned. */
-static struct run_place wanted_of(const struct scan *s, uint64_t id) {
+static struct run_place wanted_of(const struct runs_scan *s, uint64_t id) {
     size_t i = ARRAY_COUNT_BELOW(s->floors, s->n_floors, id);
     uint64_t floor_seq = i < s->n_floors && s->floors[i].id == id ? s->floors[i].seq : 0;
     return (struct run_place){id, max_u64(floor_seq, id == s->at.id ? s->at.seq : 0)};
 }
 
 /* Finds the next block of a buffer, if it comes before *best. */
-static bool find_buffered(const struct scan *s, const struct run_buffer *b, struct run_place *best,
-                          struct run_item *item) {
+static bool find_buffered(const struct runs_scan *s, const struct run_buffer *b,
+                          struct run_place *best, struct run_item *item) {
     struct run_item found;
     for (struct run_place from = s->at; b;) {
         struct run_place place = run_buffer_find(b, from, &found);
@@ -166,7 +166,7 @@ static bool find_buffered(const struct scan *s, const struct run_buffer *b, stru
 }
 
 /* Within a log, the buffers continue the index. */
-static bool next_buffered(struct scan *s, struct run_place *before, struct run_item *item) {
+static bool next_buffered(struct runs_scan *s, struct run_place *before, struct run_item *item) {
     bool is_found = false;
     if (before->id == s->at.id) return false;
     mutex_lock(&s->runs->lock);
@@ -175,18 +175,18 @@ static bool next_buffered(struct scan *s, struct run_place *before, struct run_i
     return is_found;
 }
 
-static replog_status look_ahead(struct scan *s, replog_error *err) {
+static replog_status look_ahead(struct runs_scan *s, replog_error *err) {
     while (!s->has_ahead && !s->has_index_ended) {
         replog_status status = s->runs->index->ops->scan_next(s->index, &s->ahead, err);
         if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
         s->has_index_ended = status == REPLOG_NOT_FOUND;
-        s->has_ahead = status == REPLOG_OK && !run_is_note(&s->ahead);
+        s->has_ahead = status == REPLOG_OK && !index_meta_is_entry(&s->ahead);
     }
     return REPLOG_OK;
 }
 
 /* Reads ahead after a miss in the page cache, unless the caller may want only a single block. */
-static void read_ahead(struct scan *s, struct run_place last, const struct run *run) {
+static void read_ahead(struct runs_scan *s, struct run_place last, const struct run *run) {
     if (s->n_covered > 0)
         s->n_covered--;
     else if (run->was_cold && s->key.size_bytes > 0)
@@ -194,7 +194,7 @@ static void read_ahead(struct scan *s, struct run_place last, const struct run *
 }
 
 /* Reads the run that is ahead, unless it is deleted. After an error it is still ahead. */
-static replog_status enter_run(struct scan *s, struct run_place last, replog_error *err) {
+static replog_status enter_run(struct runs_scan *s, struct run_place last, replog_error *err) {
     struct run run = {0};
     replog_status status = REPLOG_OK;
     s->at = wanted_of(s, last.id);
@@ -208,7 +208,7 @@ static replog_status enter_run(struct scan *s, struct run_place last, replog_err
     return status;
 }
 
-static replog_status give(struct scan *s, uint64_t id, const struct run_item *item,
+static replog_status give(struct runs_scan *s, uint64_t id, const struct run_item *item,
                           struct store_op *entry) {
     s->key = run_block_key((struct run_place){id, item->key_seq});
     s->at = (struct run_place){id, item->key_seq + 1};
@@ -217,7 +217,7 @@ static replog_status give(struct scan *s, uint64_t id, const struct run_item *it
 }
 
 replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err) {
-    struct scan *s = scan_of(scan);
+    struct runs_scan *s = scan_of(scan);
     struct run_item item = {0};
     if (!s->is_pinned) return s->runs->index->ops->scan_next(s->index, entry, err);
     for (;;) {
@@ -230,7 +230,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
             s->has_ahead ? run_place_of(s->ahead.type, s->ahead.key) : RUN_PLACE_END;
         if (next_buffered(s, &place, &item)) return give(s, place.id, &item, entry);
         if (!s->has_ahead) return REPLOG_NOT_FOUND;
-        if (!run_place_is_named(place) || s->ahead.seq != RUN_MARK) {
+        if (!run_place_is_named(place) || s->ahead.seq != RUN_ENTRY_SEQ) {
             s->has_ahead = false;
             s->at = place;
             *entry = s->ahead;
@@ -245,7 +245,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
 
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                replog_error *err) {
-    struct scan *s = scan_of(scan);
+    struct runs_scan *s = scan_of(scan);
     const struct store_ops *ops = s->runs->index->ops;
     const struct run_place place = s->at = run_place_of(last->type, last->key);
     s->has_ahead = s->has_index_ended = false;

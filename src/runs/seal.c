@@ -19,12 +19,12 @@ static size_t size_at(const struct run_buffer *b, const struct run_list *list, s
 static struct slice gather(struct seal *s, const struct run_list *list, size_t *at) {
     const struct run_buffer *b = s->buffer;
     size_t first = *at, bytes = 0;
-    bool is_in_one_piece = true;
+    bool is_contiguous = true;
     do {
-        is_in_one_piece &= list->offsets[*at] == list->offsets[first] + bytes;
+        is_contiguous &= list->offsets[*at] == list->offsets[first] + bytes;
         bytes += size_at(b, list, (*at)++);
     } while (*at < list->n && bytes + size_at(b, list, *at) <= RUN_BYTES);
-    if (is_in_one_piece) return (struct slice){b->bytes + list->offsets[first], bytes};
+    if (is_contiguous) return (struct slice){b->bytes + list->offsets[first], bytes};
     buffer_clear(&s->gathered);
     for (size_t i = first; i < *at; i++)
         buffer_append(&s->gathered, b->bytes + list->offsets[i], size_at(b, list, i));
@@ -76,7 +76,7 @@ static replog_status enter(struct runs *r, struct seal *s, replog_error *err) {
     if (s->writer.n_runs) {
         header.last_file = s->writer.number;
         header.raw_bytes += s->writer.raw_bytes;
-        run_set_note(&s->batch, RUN_NOTE_FILE, s->writer.number, s->writer.n_runs);
+        index_meta_set(&s->batch, INDEX_META_FILE, s->writer.number, s->writer.n_runs);
     }
     run_ends_put_all(r->ends, &s->batch);
     replog_status status = runs_change_header(r, &s->batch, &header, err);

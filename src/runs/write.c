@@ -51,12 +51,12 @@ static void pass(struct runs *r, const struct store_op *op) {
     if (ARRAY_GROW(r->passed, r->n_passed, r->passed_capacity))
         r->passed[r->n_passed++] = *op;
     else
-        r->notes.bytes.failed = true;
+        r->added.bytes.failed = true;
 }
 
 static void divide(struct runs *r, struct write *w) {
     r->n_passed = 0;
-    store_batch_clear(&r->notes);
+    store_batch_clear(&r->added);
     for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
         struct run_place last = last_place(op);
         if (is_deferred(w, op)) continue;
@@ -68,8 +68,8 @@ static void divide(struct runs *r, struct write *w) {
         } else {
             struct run_key end = run_block_key((struct run_place){last.id, w->plain_seq + 1});
             if (slice_compare(op->key, run_key_slice(&end)) < 0)
-                store_batch_add(&r->notes, op->type, 0, op->key, run_key_slice(&end));
-            run_set_note(&r->notes, RUN_NOTE_FLOOR, last.id, last.seq + 1);
+                store_batch_add(&r->added, op->type, 0, op->key, run_key_slice(&end));
+            index_meta_set(&r->added, INDEX_META_FLOOR, last.id, last.seq + 1);
             w->is_change = true;
         }
     }
@@ -111,10 +111,10 @@ static replog_status commit(struct runs *r, const struct write *w, replog_error 
         fresh->after_seq = r->applied_seq;
         header.whole_seq = min_u64(header.whole_seq, r->applied_seq);
     }
-    if (memcmp(&header, &r->header, sizeof header) != 0) runs_header_put(&r->notes, &header);
-    replog_status status = store_batch_finish(&r->notes, err);
-    for (size_t i = 0; status == REPLOG_OK && i < r->notes.n; i++) pass(r, &r->notes.ops[i]);
-    if (r->notes.bytes.failed) {
+    if (memcmp(&header, &r->header, sizeof header) != 0) runs_header_put(&r->added, &header);
+    replog_status status = store_batch_finish(&r->added, err);
+    for (size_t i = 0; status == REPLOG_OK && i < r->added.n; i++) pass(r, &r->added.ops[i]);
+    if (r->added.bytes.failed) {
         run_buffer_free(fresh);
         return error_no_memory(err, "a store batch");
     }
