@@ -68,7 +68,7 @@ static void read_timers(struct task *task) {
     replog_error err;
     replog_status status = replica_find_store(u->s->replica, &store, &err);
     if (status == REPLOG_OK) status = history_find_log(store, slice_of_text(u->log), &log, &err);
-    if (l->log_id == 0) *l = (struct listing){log.id, log.timers.floor, l->limit};
+    if (l->log_id == 0) *l = (struct listing){log.id, log.timers.bound, l->limit};
     log.id = l->log_id;
     if (status == REPLOG_OK && log.timers.n > 0) status = encode_page(store, l, &out, &err);
     if (status == REPLOG_OK) status = history_refresh(store, &log, &err);

@@ -156,8 +156,8 @@ static enum transfer_state begin(struct verify *v, replog_error *err) {
     v->phase = AWAITS_MARK;
     v->request.done = marked;
     (void)atomic_fetch_add(&v->refs, 1);
-    if (replica_ask(v->s->replica, &v->request, &(struct core_event){.type = CORE_EV_MARK}, 0,
-                    err) == REPLOG_OK)
+    if (replica_ask(v->s->replica, &v->request,
+                    &(struct core_event){.type = CORE_EV_CHECKPOINT_NOW}, 0, err) == REPLOG_OK)
         return TRANSFER_WORKS;
     unref(v);
     return TRANSFER_FAILED;

@@ -43,10 +43,10 @@ static size_t list_members(const struct core *c, struct raft_members_at out[2]) 
 }
 
 replog_status consensus_start(struct core *c, replog_error *err) {
-    size_t n_runs = wal_term_runs(c->wal, NULL, 0);
-    struct term_run *runs = calloc(n_runs + 1, sizeof *runs);
-    if (!runs) return error_no_memory(err, "the table of terms");
-    n_runs = wal_term_runs(c->wal, runs, n_runs);
+    size_t n_terms = wal_term_runs(c->wal, NULL, 0);
+    struct term_run *terms = calloc(n_terms + 1, sizeof *terms);
+    if (!terms) return error_no_memory(err, "the table of terms");
+    n_terms = wal_term_runs(c->wal, terms, n_terms);
     struct raft_config config = {.self = c->bootstrap.incarnation,
                                  .heartbeat_ms = c->options.heartbeat_ms,
                                  .election_ms = c->options.election_ms,
@@ -60,15 +60,15 @@ replog_status consensus_start(struct core *c, replog_error *err) {
                                .base_seq = c->log.base.seq,
                                .base_term = c->log.base.term,
                                .last_seq = last_seq,
-                               .runs = runs,
-                               .n_runs = n_runs,
+                               .runs = terms,
+                               .n_runs = n_terms,
                                .commit_seq = c->log.loaded_commit_seq,
                                .members = members,
                                .n_members = n_members,
                                .now_ms = c->now_ms,
                                .is_incomplete = c->seeding.is_needed};
     c->raft = raft_new(&config, &start);
-    free(runs);
+    free(terms);
     if (!c->raft) return error_no_memory(err, "the raft core");
     local_log_synced(c, last_seq, raft_epoch(c->raft)); /* the log was made durable when it was
                                                            opened */

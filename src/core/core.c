@@ -347,7 +347,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_CHECKPOINT:
     case CORE_EV_TRUNCATE:
-    case CORE_EV_MARK:
+    case CORE_EV_CHECKPOINT_NOW:
         checkpoint_request(c, event, fx);
         break;
     case CORE_EV_INIT:

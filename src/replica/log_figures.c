@@ -59,7 +59,7 @@ void log_meter_read(struct log_meter *m, struct log_figures *out) {
 
 /* Returns an upper bound. Only the store has the time of the first timer. */
 static uint64_t max_late_ms(const struct log_state *log, uint64_t time_us) {
-    uint64_t due_us = log->timers.floor.due_us;
+    uint64_t due_us = log->timers.bound.due_us;
     return log->timers.n && due_us < time_us ? (time_us - due_us) / 1000 : 0;
 }
 

@@ -445,8 +445,8 @@ static bool batch_full(const struct applier *a) {
     return a->n_touched >= MAX_TOUCHED - 1 || a->batch.bytes.size_bytes >= BATCH_BYTES;
 }
 
-replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
-                        replog_error *err) {
+replog_status apply_step(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
+                         replog_error *err) {
     replog_status status = REPLOG_OK;
     uint64_t reached = a->applied;
     size_t done_bytes = 0;

@@ -17,11 +17,11 @@ struct applier;
 
 /* Limit of the runs of blocks in memory: those that the core passes before they are applied, and
  * the run that was applied last, which is released later. */
-enum { APPLY_MAX_GIVEN = WINDOW_MAX_RUNS + 1 };
+enum { APPLY_MAX_GIVEN = WINDOW_MAX_SLICES + 1 };
 
 /* Loads sessions, checkpoint and CONFIG from the store. Borrows wal and store. max_sessions: see
  * session_table_new. Returns DATA_LOSS if the store ends after the log. If it ends before the log
- * begins, it has to be filled (seed_target.h), and apply_run must not be called before that. */
+ * begins, it has to be filled (seed_target.h), and apply_step must not be called before that. */
 replog_status apply_open(struct wal *wal, struct store *store, size_t max_sessions,
                          struct applier **applier, replog_error *err);
 void apply_close(struct applier *a);
@@ -33,8 +33,8 @@ void apply_give(struct applier *a, struct blob_slice blocks);
 /* Applies blocks up to `upto`, which must be committed and durable here, but only about max_bytes
  * of them. Sets *applied to the new applied seq. After an error the call can be repeated. Returns
  * DATA_LOSS if the log is damaged. */
-replog_status apply_run(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
-                        replog_error *err);
+replog_status apply_step(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
+                         replog_error *err);
 /* Calls fn(user, seq) each time when the applied seq is that of a CHECKPOINT record. Every member
  * ends a step there, and its store is then equal to that of the others. */
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
@@ -47,7 +47,7 @@ replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error 
  * complete. Returns false if that is not possible: call apply_flush then. */
 bool apply_poll_flush(struct applier *a, uint64_t seq, bool *is_durable);
 
-/* Returns true if the last error of apply_run or apply_flush came from the store, not the log. */
+/* Returns true if the last error of apply_step or apply_flush came from the store, not the log. */
 bool apply_store_failed(const struct applier *a);
 
 /* Returns the applied seq. */

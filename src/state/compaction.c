@@ -148,13 +148,14 @@ static void decide(const struct log_state *log, struct compaction_pass *pass,
                    struct kept_record record, uint64_t keep_seq, bool stays,
                    struct compaction_budget *budget, struct buffer *kept) {
     bool is_delete = record.bytes.data[0] == REPLOG_OP_DELETE;
-    bool is_unmarked = is_delete && record.seq != 0, is_end = record.offset + 1 == log->end.records;
-    if (is_delete && !is_unmarked && keep_seq <= pass->old_seq && !is_end) stays = false;
+    bool is_new_delete = is_delete && record.seq != 0,
+         is_end = record.offset + 1 == log->end.records;
+    if (is_delete && !is_new_delete && keep_seq <= pass->old_seq && !is_end) stays = false;
     if (stays) pass->size_bytes += record.bytes.size_bytes;
     pass->has_deletes |= stays && is_delete;
     record.seq = 0;
     if (!stays) record.bytes.size_bytes = 0;
-    if (!stays || is_unmarked) list(&record, budget, kept);
+    if (!stays || is_new_delete) list(&record, budget, kept);
 }
 
 replog_status compaction_continue(struct store *store, const struct log_state *log,

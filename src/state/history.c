@@ -66,7 +66,7 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
     X(end.data_seq) X(end.bytes) X(end.records) X(carried_at)
 #define ARCHIVED_NUMBERS(X) X(archived_seq) X(archived.data_seq) X(archived.bytes) \
     X(archived.records)
-#define TIMER_NUMBERS(X) X(timers.n) X(timers.bytes) X(timers.floor.due_us) X(timers.floor.seq)
+#define TIMER_NUMBERS(X) X(timers.n) X(timers.bytes) X(timers.bound.due_us) X(timers.bound.seq)
 // clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
@@ -346,8 +346,8 @@ static replog_status missing(const struct history_cursor *c, uint64_t last_seq, 
 
 /* Checks that the scan has skipped no markers up to last_seq, which data_seq cannot show. In a
  * named log, the only one is the COMMIT right after it. */
-static replog_status check_markers(const struct history_cursor *c, uint64_t data_seq,
-                                   uint64_t last_seq, replog_error *err) {
+static replog_status check_control_blocks(const struct history_cursor *c, uint64_t data_seq,
+                                          uint64_t last_seq, replog_error *err) {
     struct buffer key = {0};
     uint64_t unused;
     if (last_seq < c->next_seq) return REPLOG_OK;
@@ -365,7 +365,8 @@ static replog_status check_beginning(const struct history_cursor *c, replog_erro
     struct log_state now = c->log;
     if (c->applied_seq < c->log.last_seq)
         return error_set(err, REPLOG_UNAVAILABLE, "the store is being filled");
-    if (before.data_seq < c->next_seq) return check_markers(c, before.data_seq, last_seq, err);
+    if (before.data_seq < c->next_seq)
+        return check_control_blocks(c, before.data_seq, last_seq, err);
     replog_status status = history_refresh(c->store, &now, err);
     if (status != REPLOG_OK || before.bytes <= log_state_local_mark(&now).bytes) return status;
     return missing(c, last_seq, err);

@@ -16,7 +16,7 @@ static struct slice make_key(struct lead_key *key, uint64_t log_id, unsigned ran
 }
 
 /* Returns the lead above which a rank begins. */
-static uint64_t floor_ms(unsigned rank) {
+static uint64_t rank_start_ms(unsigned rank) {
     return rank == RANKS ? UINT64_MAX : (uint64_t)LEAST_MS << 2 * rank;
 }
 
@@ -31,7 +31,7 @@ void time_leads_note(struct store_batch *b, struct named_log *log, const struct 
     uint64_t lead_ms = (uint64_t)(latest_ms - own_ms);
     unsigned rank = 0;
     if (lead_ms <= LEAST_MS) return;
-    while (lead_ms > floor_ms(rank + 1)) rank++;
+    while (lead_ms > rank_start_ms(rank + 1)) rank++;
     if (log->stored_leads & 1u << rank) return;
     log->stored_leads |= (uint16_t)(1u << rank);
     struct lead_key key;
@@ -49,7 +49,7 @@ replog_status time_leads_find(struct store *store, uint64_t log_id, uint64_t *le
     struct lead_key key;
     uint64_t seq;
     for (unsigned above = RANKS; above > 0; above--) {
-        *lead_ms = floor_ms(above);
+        *lead_ms = rank_start_ms(above);
         replog_status status =
             store->ops->get_log(store, make_key(&key, log_id, above - 1), NULL, &seq, err);
         if (status != REPLOG_NOT_FOUND) return status;

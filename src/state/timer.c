@@ -21,7 +21,7 @@ bool timer_next_expiry(const struct block_header *h, const struct part *part, st
 
 /* The added timers have higher seqs, so the times decide about the floor. */
 static void add(struct log_timers *timers, struct log_timers added) {
-    if (timers->n == 0 || added.floor.due_us < timers->floor.due_us) timers->floor = added.floor;
+    if (timers->n == 0 || added.bound.due_us < timers->bound.due_us) timers->bound = added.bound;
     timers->n += added.n;
     timers->bytes += added.bytes;
 }
@@ -48,8 +48,8 @@ void timer_change_apply(struct log_timers *timers, const struct timer_change *ch
     } else if (change->ended_bytes) {
         timers->n--;
         timers->bytes -= change->ended_bytes;
-        if (change->passed.seq || change->passed.due_us > timers->floor.due_us)
-            timers->floor = change->passed;
+        if (change->passed.seq || change->passed.due_us > timers->bound.due_us)
+            timers->bound = change->passed;
     }
     if (change->added.n) add(timers, change->added);
 }

@@ -16,7 +16,7 @@ struct timer_place {
 /* All zero for a log without timers. */
 struct log_timers {
     uint64_t n, bytes;
-    struct timer_place floor; /* no timer precedes it. Scans thus avoid the deleted entries */
+    struct timer_place bound; /* no timer precedes it. Scans thus avoid the deleted entries */
 };
 
 /* Returns the size that a timer with these encoded records counts. */

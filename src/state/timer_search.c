@@ -39,7 +39,7 @@ static void link_records(struct timer_search *s) {
     }
 }
 
-void timer_search_run(struct store *store, struct timer_search *s) {
+void timer_search_find(struct store *store, struct timer_search *s) {
     replog_status status = REPLOG_OK;
     for (struct timer_cancel *k = s->cancels; !status && k < s->cancels + s->n_cancels; k++) {
         status = timer_store_find(store, k->log_id, k->seq, &k->timer, &s->error);

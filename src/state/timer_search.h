@@ -32,7 +32,7 @@ struct timer_search {
     replog_error error;
 };
 
-void timer_search_run(struct store *store, struct timer_search *search);
+void timer_search_find(struct store *store, struct timer_search *search);
 /* Frees a search and its results. Ignores NULL. */
 void timer_search_free(struct timer_search *search);
 

@@ -163,7 +163,7 @@ replog_status timer_store_late_ms(struct store *store, const struct log_state *l
     struct part first = {0};
     *late_ms = 0;
     if (log->timers.n == 0) return REPLOG_OK;
-    replog_status status = timer_cursor_open(&c, store, log->id, log->timers.floor, now_us, err);
+    replog_status status = timer_cursor_open(&c, store, log->id, log->timers.bound, now_us, err);
     if (status == REPLOG_OK) status = timer_cursor_next(&c, &first, err);
     timer_cursor_close(&c);
     if (status == REPLOG_OK) *late_ms = (now_us - first.time_us) / 1000;

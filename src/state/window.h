@@ -9,14 +9,14 @@
 
 #include "base/check.h"
 
-enum { WINDOW_MAX_RUNS = 256 };
+enum { WINDOW_MAX_SLICES = 256 };
 
 struct window {
     uint64_t bytes;
     unsigned n, head;
     struct {
         uint64_t last_seq, bytes;
-    } runs[WINDOW_MAX_RUNS]; /* a ring */
+    } slices[WINDOW_MAX_SLICES]; /* a ring */
 };
 
 static inline void window_clear(struct window *w) {
@@ -26,23 +26,23 @@ static inline void window_clear(struct window *w) {
 
 /* Returns true if more blocks may be sent. The next blocks may exceed max_bytes. */
 static inline bool window_open(const struct window *w, uint64_t max_bytes) {
-    return w->bytes < max_bytes && w->n < WINDOW_MAX_RUNS;
+    return w->bytes < max_bytes && w->n < WINDOW_MAX_SLICES;
 }
 
 /* Adds blocks up to last_seq. The window must be open. */
 static inline void window_add(struct window *w, uint64_t last_seq, uint64_t bytes) {
-    CHECK(w->n < WINDOW_MAX_RUNS);
-    unsigned at = (w->head + w->n++) % WINDOW_MAX_RUNS;
-    w->runs[at].last_seq = last_seq;
-    w->runs[at].bytes = bytes;
+    CHECK(w->n < WINDOW_MAX_SLICES);
+    unsigned at = (w->head + w->n++) % WINDOW_MAX_SLICES;
+    w->slices[at].last_seq = last_seq;
+    w->slices[at].bytes = bytes;
     w->bytes += bytes;
 }
 
 /* Removes the blocks up to seq, which were acknowledged. */
 static inline void window_acked(struct window *w, uint64_t seq) {
-    while (w->n > 0 && w->runs[w->head].last_seq <= seq) {
-        w->bytes -= w->runs[w->head].bytes;
-        w->head = (w->head + 1) % WINDOW_MAX_RUNS;
+    while (w->n > 0 && w->slices[w->head].last_seq <= seq) {
+        w->bytes -= w->slices[w->head].bytes;
+        w->head = (w->head + 1) % WINDOW_MAX_SLICES;
         w->n--;
     }
 }

@@ -47,7 +47,7 @@ static void check_store(const struct core *c, const struct core_before *before) 
             c->checkpoints.durable_seq, p->applied_seq);
     if (c->seeding.is_needed) return;
     ORDERED("the log continues the durable store", c->log.base.seq, c->checkpoints.durable_seq);
-    EQUAL("the store has a lag only while it has work", p->n_marks > 0,
+    EQUAL("the store has a lag only while it has work", p->n_samples > 0,
           p->applied_seq < p->ordered_seq);
 }
 
@@ -132,12 +132,12 @@ static size_t check_window(const struct window *w, uint64_t after_seq, uint64_t 
                            uint64_t limit_bytes) {
     uint64_t bytes = 0;
     for (unsigned i = 0; i < w->n; i++) {
-        unsigned at = (w->head + i) % WINDOW_MAX_RUNS;
-        ORDERED("a window has unacknowledged blocks, in order", after_seq + 1, w->runs[at].last_seq,
-                upto_seq);
+        unsigned at = (w->head + i) % WINDOW_MAX_SLICES;
+        ORDERED("a window has unacknowledged blocks, in order", after_seq + 1,
+                w->slices[at].last_seq, upto_seq);
         ORDERED("a full window takes no blocks", bytes + 1, limit_bytes);
-        after_seq = w->runs[at].last_seq;
-        bytes += w->runs[at].bytes;
+        after_seq = w->slices[at].last_seq;
+        bytes += w->slices[at].bytes;
     }
     EQUAL("a window counts its bytes", w->bytes, bytes);
     return w->n;

@@ -108,10 +108,10 @@ static void check_log(const struct log_state *s, uint64_t commit_seq) {
     ORDERED("dropped, archived and local records add up", s->dropped.records, local.records,
             s->end.records);
     ALWAYS("timers have a size and a floor",
-           !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.floor.due_us);
-    if (s->timers.floor.seq)
+           !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.bound.due_us);
+    if (s->timers.bound.seq)
         ORDERED("timers are committed records of their named log", 1, s->id,
-                s->timers.floor.seq - 1, commit_seq - 1);
+                s->timers.bound.seq - 1, commit_seq - 1);
 }
 
 static size_t check_uncommitted(const struct core *c) {

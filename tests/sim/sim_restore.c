@@ -32,7 +32,7 @@ static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
     uint64_t end_seq = wal_tail(wal).seq, applied_seq = 0, seq;
     replog_status status = apply_open(wal, store, sim->max_sessions, &applier, &err);
     while (status == REPLOG_OK && applied_seq < end_seq)
-        status = apply_run(applier, end_seq, 1 << 20, &applied_seq, &err);
+        status = apply_step(applier, end_seq, 1 << 20, &applied_seq, &err);
     if (status != REPLOG_OK) sim_fail(sim, "[restore] a restored log has no replay: %s", err.text);
     apply_close(applier);
     struct store_scan *scan;

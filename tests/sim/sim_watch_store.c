@@ -84,8 +84,8 @@ static void count_timers(struct timer_counts *k, const struct store_op *e) {
     for (size_t i = 0; e->key.data[0] == 't' && i < k->n; i++) {
         struct log_timers *t = &k->logs[i].timers;
         uint64_t due_us = key_number(e, 1);
-        if (k->logs[i].id != key_number(e, 0) || due_us < t->floor.due_us ||
-            (due_us == t->floor.due_us && key_number(e, 2) < t->floor.seq))
+        if (k->logs[i].id != key_number(e, 0) || due_us < t->bound.due_us ||
+            (due_us == t->bound.due_us && key_number(e, 2) < t->bound.seq))
             continue;
         t->n--;
         t->bytes -= e->value.size_bytes + MORE_BYTES;

@@ -100,7 +100,7 @@ static uint64_t replay(void) {
         EXPECT(!status || status == REPLOG_RESOURCE_EXHAUSTED, "open: %s", err.text);
     }
     for (int failures = 0; a && applied < tail.seq && failures < ATTEMPTS;) {
-        status = apply_run(a, tail.seq, 20000, &applied, &err);
+        status = apply_step(a, tail.seq, 20000, &applied, &err);
         failures += status != REPLOG_OK;
         EXPECT(!status || status == REPLOG_RESOURCE_EXHAUSTED, "apply: %d %s", (int)status,
                err.text);

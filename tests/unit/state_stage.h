@@ -31,7 +31,7 @@ static inline int setup(void **state) {
 static inline uint64_t apply_all(struct stage *s, struct applier *applier, size_t step_bytes) {
     uint64_t applied = 0, last = wal_tail(s->w->wal).seq;
     while (applied < last)
-        world_ok(s->w, apply_run(applier, last, step_bytes, &applied, &s->w->err));
+        world_ok(s->w, apply_step(applier, last, step_bytes, &applied, &s->w->err));
     return last;
 }
 
@@ -58,7 +58,7 @@ static inline int teardown(void **state) {
         for (uint64_t applied = 0, last = apply_seq(s->applier); applied < last;) {
             struct applier *applier;
             assert_int_equal(apply_open(s->w->wal, other, 0, &applier, NULL), REPLOG_OK);
-            assert_int_equal(apply_run(applier, last, is_stepwise ? 1 : SIZE_MAX, &applied, NULL),
+            assert_int_equal(apply_step(applier, last, is_stepwise ? 1 : SIZE_MAX, &applied, NULL),
                              REPLOG_OK);
             apply_close(applier);
         }

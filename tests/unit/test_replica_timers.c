@@ -112,7 +112,7 @@ static void scans_need_not_pass_old_cancelled_timers(void **state) {
     (void)state;
     assert_int_equal(append(20000), REPLOG_OK);
     world_run(w, 100);
-    uint64_t began_us = stored().timers.floor.due_us - 20000000;
+    uint64_t began_us = stored().timers.bound.due_us - 20000000;
     for (int i = 0; i < 10; i++, world_run(w, 1000)) {
         assert_int_equal(append(1500), REPLOG_OK);
         const struct core_event cancel = {
@@ -120,7 +120,7 @@ static void scans_need_not_pass_old_cancelled_timers(void **state) {
             .cancel_timer = {"log", world_snapshot(w, leader).last_seq}};
         assert_int_equal(ask(cancel), REPLOG_OK);
     }
-    assert_true(stored().timers.floor.due_us > began_us + 8000000);
+    assert_true(stored().timers.bound.due_us > began_us + 8000000);
     world_run(w, 11000);
     assert_int_equal(n_entered(), 1);
 }

@@ -27,7 +27,7 @@ static void bounds(void **state) {
     window_acked(&w, 1000);
     assert_int_equal(w.n, 0);
     assert_int_equal(w.bytes, 0);
-    for (unsigned i = 0; i < WINDOW_MAX_RUNS; i++) {
+    for (unsigned i = 0; i < WINDOW_MAX_SLICES; i++) {
         assert_true(window_open(&w, 1000));
         window_add(&w, 2000 + i, 1);
     }

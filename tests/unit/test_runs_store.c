@@ -217,7 +217,7 @@ static void runs_may_begin_with_the_retry_of_a_failed_write(void **state) {
     fill(4);
     set_index_full(true);
     assert_int_equal(
-        apply_run(t.applier, apply_seq(t.plain->applier), SIZE_MAX, &(uint64_t){0}, NULL),
+        apply_step(t.applier, apply_seq(t.plain->applier), SIZE_MAX, &(uint64_t){0}, NULL),
         REPLOG_RESOURCE_EXHAUSTED);
     set_index_full(false);
     permit_runs();
@@ -602,7 +602,7 @@ static void write_anything(void) {
 /* Any call may fail. */
 static void work_anyhow(uint64_t *checkpoint) {
     uint64_t dice = rng_between(&t.rng, 1, 100), unused;
-    if (dice % 2) (void)apply_run(t.applier, apply_seq(t.plain->applier), 80000, &unused, &t.err);
+    if (dice % 2) (void)apply_step(t.applier, apply_seq(t.plain->applier), 80000, &unused, &t.err);
     if (dice <= 15) {
         runs_seal(t.store);
     } else if (dice <= 30) {

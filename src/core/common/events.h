@@ -183,11 +183,11 @@ enum core_event_type {
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
     CORE_EV_TRUNCATE,
-    CORE_EV_INIT,          /* unite the members that --cluster names into a new cluster */
-    CORE_EV_CHANGE_MEMBER, /* add, replace, remove, promote or release a member */
-    CORE_EV_MOVE_LEADER,   /* let the member `transfer.id` lead, without a failed append */
-    CORE_EV_MARK,          /* append a CHECKPOINT record at once, without a flush */
-    CORE_EV_HOLD,          /* keep this member's log, because somebody reads it */
+    CORE_EV_INIT,           /* unite the members that --cluster names into a new cluster */
+    CORE_EV_CHANGE_MEMBER,  /* add, replace, remove, promote or release a member */
+    CORE_EV_MOVE_LEADER,    /* let the member `transfer.id` lead, without a failed append */
+    CORE_EV_CHECKPOINT_NOW, /* append a CHECKPOINT record at once, without a flush */
+    CORE_EV_HOLD,           /* keep this member's log, because somebody reads it */
 
     CORE_EV_TRANSFER,  /* transfer leadership to another member */
     CORE_EV_MOVE_HOLD, /* the reader has moved on, or has ended */
@@ -466,7 +466,7 @@ enum core_effect_type {
     /* for the trimmer's worker. It borrows the job until it posts the event */
     CORE_FX_FIND_TRIM_POINTS, /* trim_point_find for each one, then TRIM_POINTS_FOUND */
     CORE_FX_GATHER,           /* carry_gather_blocks, then GATHERED */
-    CORE_FX_FIND_TIMERS,      /* timer_search_run, then TIMERS_FOUND */
+    CORE_FX_FIND_TIMERS,      /* timer_search_find, then TIMERS_FOUND */
     CORE_FX_LOAD_PRODUCERS,   /* producer_table_load, then PRODUCERS_LOADED */
     /* for the reader of jobs, likewise */
     CORE_FX_FETCH, /* then FETCHED */

@@ -3,18 +3,18 @@
 #include <string.h>
 
 void recent_ends_note(struct recent_ends *e, uint64_t now_ms, uint64_t end_seq, uint64_t age_ms) {
-    while (e->n > 0 && now_ms - e->marks[0].at_ms >= age_ms) {
-        e->old_seq = e->marks[0].seq;
-        memmove(e->marks, e->marks + 1, --e->n * sizeof *e->marks);
+    while (e->n > 0 && now_ms - e->samples[0].at_ms >= age_ms) {
+        e->old_seq = e->samples[0].seq;
+        memmove(e->samples, e->samples + 1, --e->n * sizeof *e->samples);
     }
     if (e->n == RECENT_ENDS) return;
-    if (e->n > 0 && now_ms - e->marks[e->n - 1].at_ms < age_ms / RECENT_ENDS) return;
-    e->marks[e->n].at_ms = now_ms;
-    e->marks[e->n++].seq = end_seq;
+    if (e->n > 0 && now_ms - e->samples[e->n - 1].at_ms < age_ms / RECENT_ENDS) return;
+    e->samples[e->n].at_ms = now_ms;
+    e->samples[e->n++].seq = end_seq;
 }
 
 void recent_ends_truncate(struct recent_ends *e, uint64_t keep_seq) {
     if (e->old_seq > keep_seq) e->old_seq = keep_seq;
     for (unsigned i = 0; i < e->n; i++)
-        if (e->marks[i].seq > keep_seq) e->marks[i].seq = keep_seq;
+        if (e->samples[i].seq > keep_seq) e->samples[i].seq = keep_seq;
 }

@@ -12,7 +12,7 @@ struct recent_ends {
     uint64_t old_seq; /* the blocks up to here have been in the log for at least age_ms */
     struct {
         uint64_t at_ms, seq;
-    } marks[RECENT_ENDS]; /* the oldest first */
+    } samples[RECENT_ENDS]; /* the oldest first */
     unsigned n;
 };
 

@@ -436,10 +436,10 @@ struct read_indexes {
 
 /* ---- replay.c */
 
-enum { REPLAY_MARKS = 128 };
+enum { REPLAY_SAMPLES = 128 };
 
 /* The records after the previous mark, up to `seq`, were passed to the store at `ms` or later. */
-struct replay_mark {
+struct replay_sample {
     uint64_t seq, ms;
 };
 
@@ -450,8 +450,9 @@ struct replay {
                                yet */
     uint64_t waiting_bytes; /* approximate size of the blocks committed since the last APPLY */
     uint64_t ordered_ms, applied_ms;
-    struct replay_mark marks[REPLAY_MARKS]; /* a ring, for the records that are not applied yet */
-    unsigned first_mark, n_marks;
+    struct replay_sample
+        samples[REPLAY_SAMPLES]; /* a ring, for the records that are not applied yet */
+    unsigned first_sample, n_samples;
     uint64_t lag_ms;    /* age of the first mark at the last tick or step of the store; 0: none */
     bool has_followers; /* as in the last tick */
     bool is_lagging;    /* this was logged, and the store has not caught up since */
@@ -559,7 +560,7 @@ struct checkpointing {
     uint64_t drop_requested;
     uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
                                          one */
-    uint64_t marked_until_ms;         /* until then, only requests cause a CHECKPOINT record */
+    uint64_t quiet_until_ms;          /* until then, only requests cause a CHECKPOINT record */
     /* The log up to carried_seq is no longer needed once all stores have the CARRY at carried_at.
      * They have for freed_seq, and this member may trim its log up to free_upto. */
     uint64_t carried_seq, carried_at, freed_seq, free_upto;

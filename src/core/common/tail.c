@@ -138,23 +138,23 @@ static size_t below(const struct tail *t, uint64_t seq) {
     return low;
 }
 
-bool tail_run(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_bytes,
-              struct blob_slice *out, uint64_t *last_seq) {
+bool tail_slice(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_bytes,
+                struct blob_slice *out, uint64_t *last_seq) {
     size_t i = below(t, seq);
     if (i == t->n || at(t, i)->first_seq != seq || at(t, i)->last_seq > upto_seq) return false;
     const struct tail_block *b = at(t, i);
-    struct blob_slice run = {.blob = b->blob, .offset = b->offset, .size_bytes = b->length};
+    struct blob_slice blocks = {.blob = b->blob, .offset = b->offset, .size_bytes = b->length};
     *last_seq = b->last_seq;
     for (i++; i < t->n; i++) {
         b = at(t, i);
-        if (b->blob != run.blob || b->offset != run.offset + run.size_bytes ||
-            run.size_bytes + b->length > max_bytes || b->last_seq > upto_seq)
+        if (b->blob != blocks.blob || b->offset != blocks.offset + blocks.size_bytes ||
+            blocks.size_bytes + b->length > max_bytes || b->last_seq > upto_seq)
             break;
-        run.size_bytes += b->length;
+        blocks.size_bytes += b->length;
         *last_seq = b->last_seq;
     }
-    blob_ref(run.blob);
-    *out = run;
+    blob_ref(blocks.blob);
+    *out = blocks;
     return true;
 }
 

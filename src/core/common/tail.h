@@ -49,8 +49,8 @@ void tail_evict(struct tail *t, uint64_t limit_bytes, uint64_t durable_seq);
 /* Finds consecutive blocks in one blob, from the block that begins at `seq` up to upto_seq. They
  * have at most max_bytes, unless a single block is larger. Stores them in *out, with a reference.
  * Returns false if no block in memory begins at `seq`. */
-bool tail_run(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_bytes,
-              struct blob_slice *out, uint64_t *last_seq);
+bool tail_slice(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_bytes,
+                struct blob_slice *out, uint64_t *last_seq);
 /* Finds the position at `seq`. Returns false if it is neither the base nor the end of a block in
  * memory. */
 bool tail_pos(const struct tail *t, uint64_t seq, struct wal_pos *pos);

@@ -60,7 +60,7 @@ void catalog_truncate(struct core *c, uint64_t keep_seq) {
 static void commit_timers(struct catalog *k, struct named_log *log, const struct named_block *b) {
     timer_change_apply(&log->state.timers, &b->timers);
     if (b->timers.added.n == 0) return;
-    catalog_wake_by(log, b->timers.added.floor.due_us);
+    catalog_wake_by(log, b->timers.added.bound.due_us);
     k->timers_seq = b->last_seq;
 }
 

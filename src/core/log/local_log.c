@@ -202,17 +202,17 @@ replog_status local_log_load(struct core *c, const struct applier *applier, repl
 
 /* Notes the blocks in memory from from_seq on. */
 static bool load_tail(struct core *c, uint64_t from_seq) {
-    struct blob_slice run;
+    struct blob_slice blocks;
     uint64_t last_seq;
     bool ok = true;
-    while (ok && tail_run(&c->log.tail, from_seq, UINT64_MAX, WRITE_BYTES, &run, &last_seq)) {
+    while (ok && tail_slice(&c->log.tail, from_seq, UINT64_MAX, WRITE_BYTES, &blocks, &last_seq)) {
         struct block_header h;
-        for (size_t at = 0; ok && at < run.size_bytes; at += h.length) {
-            const uint8_t *bytes = run.blob->data + run.offset + at;
-            CHECK(block_peek(bytes, run.size_bytes - at, &h, NULL) == REPLOG_OK);
+        for (size_t at = 0; ok && at < blocks.size_bytes; at += h.length) {
+            const uint8_t *bytes = blocks.blob->data + blocks.offset + at;
+            CHECK(block_peek(bytes, blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
             ok = note_block(c, bytes, &h);
         }
-        blob_unref(run.blob);
+        blob_unref(blocks.blob);
         from_seq = last_seq + 1;
     }
     return ok;
@@ -508,11 +508,11 @@ bool local_log_commit(struct core *c, uint64_t seq, const struct commit_listener
 
 void local_log_write(struct core *c, struct core_effects *fx) {
     struct local_log *l = &c->log;
-    struct blob_slice run;
+    struct blob_slice blocks;
     uint64_t last_seq;
-    while (tail_run(&l->tail, l->write_next, UINT64_MAX, WRITE_BYTES, &run, &last_seq)) {
+    while (tail_slice(&l->tail, l->write_next, UINT64_MAX, WRITE_BYTES, &blocks, &last_seq)) {
         struct core_effect *e = fx_add(fx, CORE_FX_WRITE);
-        e->write.blocks = run;
+        e->write.blocks = blocks;
         e->write.last_seq = last_seq;
         e->write.epoch = raft_epoch(c->raft);
         l->write_next = last_seq + 1;

@@ -7,36 +7,36 @@
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
 
-enum { STEP_BYTES = 1 << 20, STEP_MS = 15, RUN_BYTES = 1 << 20 /* limit of one APPLY */ };
+enum { STEP_BYTES = 1 << 20, STEP_MS = 15, APPLY_BYTES = 1 << 20 /* limit of one APPLY */ };
 
-enum { MARK_MS = 10, CAUGHT_UP_MS = 500 };
+enum { SAMPLE_MS = 10, CAUGHT_UP_MS = 500 };
 
 /* ---- The lag */
 
-static struct replay_mark *mark_at(struct replay *r, unsigned i) {
-    return &r->marks[(r->first_mark + i) % REPLAY_MARKS];
+static struct replay_sample *sample_at(struct replay *r, unsigned i) {
+    return &r->samples[(r->first_sample + i) % REPLAY_SAMPLES];
 }
 
 /* Notes when the records up to `seq` were passed to the store. The distance of the marks grows with
  * the lag, so that the ring covers minutes. */
-static void add_mark(struct replay *r, uint64_t seq, uint64_t now_ms) {
-    struct replay_mark *last = r->n_marks ? mark_at(r, r->n_marks - 1) : NULL;
-    if (last && (r->n_marks == REPLAY_MARKS || now_ms - last->ms < MARK_MS + r->lag_ms / 16))
+static void add_sample(struct replay *r, uint64_t seq, uint64_t now_ms) {
+    struct replay_sample *last = r->n_samples ? sample_at(r, r->n_samples - 1) : NULL;
+    if (last && (r->n_samples == REPLAY_SAMPLES || now_ms - last->ms < SAMPLE_MS + r->lag_ms / 16))
         last->seq = seq;
     else
-        *mark_at(r, r->n_marks++) = (struct replay_mark){seq, now_ms};
+        *sample_at(r, r->n_samples++) = (struct replay_sample){seq, now_ms};
 }
 
 static void update_lag(struct replay *r, uint64_t now_ms) {
-    for (; r->n_marks > 0 && mark_at(r, 0)->seq <= r->applied_seq; r->n_marks--)
-        r->first_mark = (r->first_mark + 1) % REPLAY_MARKS;
-    r->lag_ms = r->n_marks ? now_ms - mark_at(r, 0)->ms : 0;
+    for (; r->n_samples > 0 && sample_at(r, 0)->seq <= r->applied_seq; r->n_samples--)
+        r->first_sample = (r->first_sample + 1) % REPLAY_SAMPLES;
+    r->lag_ms = r->n_samples ? now_ms - sample_at(r, 0)->ms : 0;
 }
 
 void replay_tick(struct core *c, bool has_followers) {
     struct replay *r = &c->replay;
     r->has_followers = has_followers;
-    if (c->seeding.is_needed) r->n_marks = 0;
+    if (c->seeding.is_needed) r->n_samples = 0;
     update_lag(r, c->now_ms);
     if (r->is_lagging ? r->lag_ms >= CAUGHT_UP_MS : r->lag_ms < CORE_STORE_LAGS_MS) return;
     r->is_lagging = !r->is_lagging;
@@ -110,17 +110,17 @@ static void order_step(struct core_effects *fx, uint64_t seq, struct blob_slice 
 static void order(struct core *c, uint64_t upto_seq, struct core_effects *fx) {
     struct replay *r = &c->replay;
     uint64_t next_seq = r->ordered_seq + 1, last_seq = r->ordered_seq;
-    struct blob_slice run;
+    struct blob_slice blocks;
     while (window_open(&r->given, c->options.apply_given_bytes) &&
-           tail_run(&c->log.tail, next_seq, upto_seq, RUN_BYTES, &run, &last_seq)) {
-        order_step(fx, last_seq, run);
-        window_add(&r->given, last_seq, run.size_bytes);
+           tail_slice(&c->log.tail, next_seq, upto_seq, APPLY_BYTES, &blocks, &last_seq)) {
+        order_step(fx, last_seq, blocks);
+        window_add(&r->given, last_seq, blocks.size_bytes);
         next_seq = last_seq + 1;
     }
     if (last_seq < upto_seq) order_step(fx, upto_seq, (struct blob_slice){0});
     r->ordered_seq = upto_seq;
     r->ordered_ms = c->now_ms;
-    add_mark(r, upto_seq, c->now_ms);
+    add_sample(r, upto_seq, c->now_ms);
     /* A member that catches up knows that blocks are committed before they are durable here. */
     bool is_ahead = upto_seq < raft_commit(c->raft);
     r->waiting_bytes = is_ahead ? tail_bytes_above(&c->log.tail, upto_seq) : 0;

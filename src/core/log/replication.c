@@ -255,14 +255,15 @@ static void send_next(struct core *c, struct core_peer *p, struct core_effects *
     r->gathering = false;
     while (r->streaming && p->link.up && !r->read_pending &&
            window_open(&r->inflight, window_bytes)) {
-        struct blob_slice run;
+        struct blob_slice blocks;
         uint64_t last_seq;
         bool in_memory = r->next_seq > tail->base.seq && r->next_seq <= tail_end(tail).seq;
         r->gathering = in_memory && should_gather(c, r);
         if (r->gathering) break;
         if (r->next_seq > last_allowed(c, r)) break;
-        if (tail_run(tail, r->next_seq, last_allowed(c, r), message_bytes(r), &run, &last_seq)) {
-            send_blocks(c, p, run, last_seq, fx);
+        if (tail_slice(tail, r->next_seq, last_allowed(c, r), message_bytes(r), &blocks,
+                       &last_seq)) {
+            send_blocks(c, p, blocks, last_seq, fx);
             continue;
         }
         if (r->next_seq > tail->base.seq || r->next_seq > raft_persisted(c->raft)) break;

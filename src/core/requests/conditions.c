@@ -39,7 +39,7 @@
 enum {
     MAX_DELAYED = 32768,
     RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for so long */
-    INDEX_RUN_BYTES = 1 << 20,
+    INDEX_SLICE_BYTES = 1 << 20,
     /* Sizes of the index. They follow from the size of the log in memory, so that tests with a
      * small one also reach the limits of the index. */
     BYTES_PER_RECORD = 128,
@@ -183,13 +183,13 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
 }
 
 /* Adds the records of a run of blocks. Returns false if the index cannot take them. */
-static bool index_run(struct recent_keys *recent, const struct blob_slice *run) {
+static bool index_blocks(struct recent_keys *recent, const struct blob_slice *blocks) {
     struct block_header h;
-    for (size_t at = 0; at < run->size_bytes; at += h.length) {
-        const uint8_t *bytes = run->blob->data + run->offset + at;
+    for (size_t at = 0; at < blocks->size_bytes; at += h.length) {
+        const uint8_t *bytes = blocks->blob->data + blocks->offset + at;
         struct block_walk walk = {0};
         replog_record record;
-        CHECK(block_peek(bytes, run->size_bytes - at, &h, NULL) == REPLOG_OK);
+        CHECK(block_peek(bytes, blocks->size_bytes - at, &h, NULL) == REPLOG_OK);
         if (!(h.flags & BLOCK_KEYED)) continue;
         if (!index_parts(recent, bytes, &h)) return false;
         while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))
@@ -211,14 +211,14 @@ static uint64_t needed_seq(const struct core *c) {
 
 void conditions_index(struct core *c) {
     struct recent_keys *recent = c->conditions.recent;
-    struct blob_slice run;
+    struct blob_slice blocks;
     uint64_t last_seq;
     bool ok = true;
     if (!recent || recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq) return;
-    while (ok && tail_run(&c->log.tail, recent_keys_end_seq(recent) + 1, UINT64_MAX,
-                          INDEX_RUN_BYTES, &run, &last_seq)) {
-        ok = index_run(recent, &run);
-        blob_unref(run.blob);
+    while (ok && tail_slice(&c->log.tail, recent_keys_end_seq(recent) + 1, UINT64_MAX,
+                            INDEX_SLICE_BYTES, &blocks, &last_seq)) {
+        ok = index_blocks(recent, &blocks);
+        blob_unref(blocks.blob);
         recent_keys_cover(recent, last_seq);
     }
     if (ok && recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq)

@@ -9,7 +9,7 @@ enum {
     JITTER_PART = 4   /* jitter adds up to this part of a delay */
 };
 
-static bool may_run_again(const struct job_window *w) {
+static bool may_repeat(const struct job_window *w) {
     return w->consumer.attempts > 1;
 }
 
@@ -158,14 +158,14 @@ static void release(struct job_window *w, struct job *job, const struct work_lea
     job->state.doubts = 0; /* its worker has survived it */
     /* A job whose own failure makes its program stop would otherwise come first for ever. */
     bool is_endless = !lease->delay_ms && job->state.interruptions == JOB_MAX_INTERRUPTIONS;
-    if (lease->is_interrupted && may_run_again(w) && !is_endless) {
+    if (lease->is_interrupted && may_repeat(w) && !is_endless) {
         if (!lease->delay_ms) job->state.interruptions++;
         return_free(w, job, lease->delay_ms, now);
         return;
     }
     job_set_reason(job, lease->is_interrupted ? slice_of_text("interrupted") : lease->reason);
     /* A full disk is no fault of the job, and would park all of them. */
-    bool is_free = job->lacks_space && may_run_again(w) && !lease->no_retry;
+    bool is_free = job->lacks_space && may_repeat(w) && !lease->no_retry;
     uint64_t delay_ms =
         lease->delay_ms ? lease->delay_ms : usual_delay_ms(w, job, job->state.attempts - is_free);
     if (is_free) {
@@ -179,7 +179,7 @@ static void release(struct job_window *w, struct job *job, const struct work_lea
 /* Returns true if the silence of its worker may have another cause than this job. */
 static bool is_in_doubt(const struct job_window *w, const struct job *job) {
     const struct job_holder *h = job->holder;
-    if (!h || !may_run_again(w) || job->state.doubts == JOB_MAX_DOUBTS) return false;
+    if (!h || !may_repeat(w) || job->state.doubts == JOB_MAX_DOUBTS) return false;
     return job->is_unconfirmed || h->n_leased > 1 || h->passed_ms > job->renewed_ms;
 }
 

@@ -32,8 +32,8 @@ void job_table_place(struct job_table *t, struct job *job, unsigned sets) {
         t->blocks[i / BLOCK_JOBS].members[set] ^= UINT64_C(1) << i % BLOCK_JOBS;
         if (!(sets >> set & 1))
             t->counts[set]--;
-        else if (t->counts[set]++ == 0 || i < t->floors[set])
-            t->floors[set] = i;
+        else if (t->counts[set]++ == 0 || i < t->first_indexes[set])
+            t->first_indexes[set] = i;
     }
     job->sets = (uint16_t)sets;
 }
@@ -47,14 +47,14 @@ static struct job *member_from(const struct job_table *t, unsigned set, size_t i
 }
 
 struct job *job_table_first(struct job_table *t, unsigned set) {
-    struct job *job = member_from(t, set, t->floors[set]);
-    if (job) t->floors[set] = index_of(t, job);
+    struct job *job = member_from(t, set, t->first_indexes[set]);
+    if (job) t->first_indexes[set] = index_of(t, job);
     return job;
 }
 
 struct job *job_table_after(const struct job_table *t, unsigned set, uint64_t seq) {
     size_t i = ARRAY_COUNT_BELOW(t->jobs, t->n_used, seq + 1);
-    return member_from(t, set, max_u64(i, t->floors[set]));
+    return member_from(t, set, max_u64(i, t->first_indexes[set]));
 }
 
 struct job *job_table_find(const struct job_table *t, uint64_t seq) {

@@ -55,8 +55,8 @@ struct job_table {
     struct job_block *blocks;
     uint32_t *keys; /* a hash table with the last opened job of each key, as index + 1 */
     size_t counts[JOB_SETS];
-    size_t floors[JOB_SETS]; /* no job of the set has a lower index */
-    uint64_t due_ms;         /* no timer ends before this time */
+    size_t first_indexes[JOB_SETS]; /* no job of the set has a lower index */
+    uint64_t due_ms;                /* no timer ends before this time */
 };
 
 /* Frees the table, but nothing that its jobs point to. */

@@ -18,13 +18,14 @@ uint64_t retries_content(const struct core_append *a) {
 /* Finds the header of the block that begins at seq, in memory or on disk. */
 static replog_status find_header(const struct tail *tail, struct wal *wal, uint64_t seq,
                                  struct block_header *h) {
-    struct blob_slice run;
+    struct blob_slice blocks;
     struct wal_reader *reader = NULL;
     const uint8_t *bytes;
     uint64_t last_seq;
-    if (tail_run(tail, seq, UINT64_MAX, 1, &run, &last_seq)) {
-        replog_status status = block_peek(run.blob->data + run.offset, run.size_bytes, h, NULL);
-        blob_unref(run.blob);
+    if (tail_slice(tail, seq, UINT64_MAX, 1, &blocks, &last_seq)) {
+        replog_status status =
+            block_peek(blocks.blob->data + blocks.offset, blocks.size_bytes, h, NULL);
+        blob_unref(blocks.blob);
         return status;
     }
     replog_status status = wal_reader_open(wal, seq, &reader, NULL);

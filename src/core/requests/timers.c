@@ -70,7 +70,7 @@ static void choose_logs(struct core *c) {
     for (size_t i = t->next_log, end = i + n; i < end; i++) {
         struct named_log *log = log_table_at(c->catalog.table, i % n);
         if (log->state.timers.n == 0 || catalog_proposed(c, log)->is_deleted) continue;
-        uint64_t due_us = max_u64(log->proposed.wake_us, log->state.timers.floor.due_us);
+        uint64_t due_us = max_u64(log->proposed.wake_us, log->state.timers.bound.due_us);
         t->wake_us = min_u64(t->wake_us, due_us);
         if (due_us > now_us) continue;
         struct timer_search *s = open_round(c);
@@ -112,7 +112,7 @@ static struct named_log *log_of(struct core *c, const struct due_log *due) {
 static struct timer_place first_place(const struct named_log *log, uint64_t old_wake_us) {
     if (!log || log->state.timers.n == 0) return (struct timer_place){UINT64_MAX, 0};
     const struct timer_place wake = {min_u64(old_wake_us, log->proposed.wake_us), 0};
-    return wake.due_us > log->state.timers.floor.due_us ? wake : log->state.timers.floor;
+    return wake.due_us > log->state.timers.bound.due_us ? wake : log->state.timers.bound;
 }
 
 void timers_applied(struct core *c, struct core_effects *fx) {

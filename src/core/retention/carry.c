@@ -33,8 +33,9 @@ static bool is_worthwhile(const struct core *c, uint64_t after_seq) {
 /* Chooses the next segment, if one should go. */
 static void look(struct core *c, uint64_t after_seq) {
     struct carry *k = &c->carry;
-    uint64_t sealed_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
-    k->wanted_seq = sealed_seq > after_seq && is_worthwhile(c, after_seq) ? sealed_seq : 0;
+    uint64_t full_segments_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
+    k->wanted_seq =
+        full_segments_seq > after_seq && is_worthwhile(c, after_seq) ? full_segments_seq : 0;
     if (k->wanted_seq > raft_commit(c->raft)) k->wanted_seq = raft_commit(c->raft);
     if (k->wanted_seq > after_seq && k->goal_seq <= after_seq)
         k->goal_seq = wal_segment_end(c->wal, after_seq + 1);

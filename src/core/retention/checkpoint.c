@@ -23,7 +23,7 @@
 enum {
     ADMIN_WAIT_MS = 5000,
     /* Verify fetches the snapshots of its record before the next one replaces them. */
-    MARK_MS = 1000
+    QUIET_MS = 1000
 };
 
 /* Returns a member's checkpoint: the one that it has reported, or the safe_seq of the last
@@ -183,7 +183,7 @@ static bool record_in_flight(const struct core *c) {
 
 static bool may_write_record(struct core *c) {
     return core_may_propose(c) && !c->consensus.in_step && !record_in_flight(c) &&
-           c->now_ms >= c->checkpoints.marked_until_ms;
+           c->now_ms >= c->checkpoints.quiet_until_ms;
 }
 
 bool checkpoint_drop(struct core *c, uint64_t upto, struct core_effects *fx) {
@@ -375,18 +375,18 @@ void checkpoint_request(struct core *c, const struct core_event *event, struct c
                   event->truncate.upto, core_default_bounds(c).first_seq, commit);
         return;
     }
-    bool marks = event->type == CORE_EV_MARK;
+    bool is_immediate = event->type == CORE_EV_CHECKPOINT_NOW;
     struct wait w = wait_of(c, event);
     if (!event->deadline_ms) w.deadline_ms = c->now_ms + 2ull * ADMIN_WAIT_MS;
     w.checkpoint.truncate = truncate;
     w.checkpoint.target_seq = truncate ? event->truncate.upto : commit;
-    if (marks) w.seq = write_record(c, fx);
+    if (is_immediate) w.seq = write_record(c, fx);
     waits_add(c, WAIT_CHECKPOINT, &w);
     if (truncate)
         c->checkpoints.drop_requested =
             max_u64(c->checkpoints.drop_requested, event->truncate.upto);
-    if (marks) c->checkpoints.marked_until_ms = c->now_ms + MARK_MS;
-    if (!marks) checkpoint_want_flush(c, truncate ? event->truncate.upto : commit);
+    if (is_immediate) c->checkpoints.quiet_until_ms = c->now_ms + QUIET_MS;
+    if (!is_immediate) checkpoint_want_flush(c, truncate ? event->truncate.upto : commit);
     checkpoint_advance(c, fx);
 }
 

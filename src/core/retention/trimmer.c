@@ -32,9 +32,9 @@ enum {
  * segment count, or the CHECKPOINT of each drop would cause the next one. */
 static void prepare_default(struct core *c, const struct log_state *s, struct trim_point *point) {
     uint64_t keep_bytes = c->options.retain_bytes;
-    uint64_t sealed_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
+    uint64_t full_segments_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
     uint64_t wal_bytes =
-        wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), sealed_seq).unpadded_bytes;
+        wal_shares(c->wal, wal_segment_end(c->wal, s->last_seq), full_segments_seq).unpadded_bytes;
     uint64_t rest_bytes = keep_bytes > wal_bytes ? keep_bytes - wal_bytes : 0;
     *point = (struct trim_point){
         .log = *s,

@@ -48,7 +48,7 @@ static enum apply_worker_next apply_slice(struct apply_worker *a, uint64_t targe
     replog_error err;
     uint64_t applied = 0;
     size_t slice_bytes = a->slice_bytes ? a->slice_bytes : SLICE_BYTES;
-    replog_status st = apply_run(a->applier, target_seq, slice_bytes, &applied, &err);
+    replog_status st = apply_step(a->applier, target_seq, slice_bytes, &applied, &err);
     if (st != REPLOG_OK) return failed(a, "replay", st, &err);
     uint64_t bytes = apply_bytes(a->applier);
     a->slices++;

@@ -33,7 +33,7 @@ static void gather(struct task *task) {
 static void find_timers(struct task *task) {
     struct search_worker *k = WORKER_OF(task, timer_task);
     const replog_error *err = &k->timers->error;
-    timer_search_run(k->store, k->timers);
+    timer_search_find(k->store, k->timers);
     if (err->status == REPLOG_DATA_LOSS)
         k->store_damaged(k->user, err);
     else if (err->status != REPLOG_OK)
