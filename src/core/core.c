@@ -397,7 +397,7 @@ void core_pump(struct core *c, struct core_effects *fx) {
 }
 
 bool core_wants_pump(const struct core *c) {
-    return replication_holds_back(c);
+    return replication_has_delayed(c);
 }
 
 uint64_t core_quorum_bytes(struct core *c) {

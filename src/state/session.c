@@ -15,7 +15,7 @@ enum { SPARE_RESULTS = 16, SPARE_UNDOS = 4096 }; /* arrays of this size never sh
 static struct session_list *list_of(struct session_table *t, const struct session *s) {
     if (s->ended_seq) return &t->lists[SESSIONS_ENDED];
     if (s->name) return &t->lists[SESSIONS_NAMED];
-    return &t->lists[s->n_counted ? SESSIONS_HOLDING : SESSIONS_EMPTY];
+    return &t->lists[s->n_counted ? SESSIONS_WITH_RESULTS : SESSIONS_EMPTY];
 }
 
 static void link_newest(struct session_table *t, struct session *s) {
@@ -25,7 +25,7 @@ static void link_newest(struct session_table *t, struct session *s) {
     *(s->older ? &s->older->newer : &list->oldest) = s;
     list->newest = s;
     list->n++;
-    if (list == &t->lists[SESSIONS_HOLDING]) t->n_results += s->n_counted;
+    if (list == &t->lists[SESSIONS_WITH_RESULTS]) t->n_results += s->n_counted;
     if (s->tenant) session_tenant_link(s);
 }
 
@@ -34,7 +34,7 @@ static void unlink_session(struct session_table *t, struct session *s) {
     *(s->older ? &s->older->newer : &list->oldest) = s->newer;
     *(s->newer ? &s->newer->older : &list->newest) = s->older;
     list->n--;
-    if (list == &t->lists[SESSIONS_HOLDING]) t->n_results -= s->n_counted;
+    if (list == &t->lists[SESSIONS_WITH_RESULTS]) t->n_results -= s->n_counted;
     if (s->tenant) session_tenant_unlink(s);
 }
 
@@ -276,7 +276,7 @@ static void evict(struct session_table *t, struct session *s, uint64_t seq) {
 }
 
 static size_t count_unnamed(const struct session_table *t) {
-    return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_HOLDING].n;
+    return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_WITH_RESULTS].n;
 }
 
 /* Returns the session without a name that is unused for the longest time: of a tenant, or of all if
@@ -284,8 +284,10 @@ static size_t count_unnamed(const struct session_table *t) {
 static struct session *longest_unused(const struct session_table *t,
                                       const struct session_tenant *tenant) {
     struct session *empty = (tenant ? &tenant->empty : &t->lists[SESSIONS_EMPTY])->oldest;
-    struct session *holding = (tenant ? &tenant->holding : &t->lists[SESSIONS_HOLDING])->oldest;
-    return !holding || (empty && empty->used_seq < holding->used_seq) ? empty : holding;
+    struct session *with_results =
+        (tenant ? &tenant->with_results : &t->lists[SESSIONS_WITH_RESULTS])->oldest;
+    return !with_results || (empty && empty->used_seq < with_results->used_seq) ? empty
+                                                                                : with_results;
 }
 
 struct victim {
@@ -311,10 +313,10 @@ static size_t count_after_append(const struct session *s, uint64_t acked_below) 
 /* Returns the victim of one more result of `s`. It is never `s` itself. */
 static struct victim victim_of_result(const struct session_table *t, const struct session *s) {
     const struct session_tenant *tenant = session_tenant_to_evict(t, s->tenant, RESOURCE_RESULTS);
-    struct session *oldest = tenant ? tenant->holding.oldest : NULL;
+    struct session *oldest = tenant ? tenant->with_results.oldest : NULL;
     if (oldest == s) oldest = s->tenant_newer;
     if (oldest) return (struct victim){oldest, tenant != s->tenant};
-    oldest = t->lists[SESSIONS_HOLDING].oldest;
+    oldest = t->lists[SESSIONS_WITH_RESULTS].oldest;
     return (struct victim){oldest == s ? s->newer : oldest, false};
 }
 
@@ -346,8 +348,8 @@ bool session_append_must_wait(const struct session_table *t, uint64_t session, u
 
 uint64_t session_guess_idle_seq(const struct session_table *t) {
     const struct session_list *empty = &t->lists[SESSIONS_EMPTY];
-    const struct session_list *holding = &t->lists[SESSIONS_HOLDING];
-    const struct session *s = (empty->n > holding->n ? empty : holding)->oldest;
+    const struct session_list *with_results = &t->lists[SESSIONS_WITH_RESULTS];
+    const struct session *s = (empty->n > with_results->n ? empty : with_results)->oldest;
     uint64_t seq = 0;
     for (size_t n = t->limits.sessions / 16; s && n > 0; n--, s = s->newer) seq = s->used_seq;
     return seq;

@@ -34,8 +34,8 @@ struct session {
 
 /* Each session is in one list. The fields that select it change only while it is unlinked. */
 enum session_list_kind {
-    SESSIONS_EMPTY,   /* without a name and without results, by used_seq */
-    SESSIONS_HOLDING, /* without a name, with results, by used_seq */
+    SESSIONS_EMPTY,        /* without a name and without results, by used_seq */
+    SESSIONS_WITH_RESULTS, /* without a name, with results, by used_seq */
     SESSIONS_NAMED,
     SESSIONS_ENDED, /* by ended_seq */
     SESSION_LISTS
@@ -53,9 +53,10 @@ struct session_slot {
 
 /* The sessions without a name of one owner. */
 struct session_tenant {
-    struct session_list empty, holding; /* its parts of SESSIONS_EMPTY and SESSIONS_HOLDING */
-    size_t n_results;                   /* sum of n_counted in `holding` */
-    size_t n_references;                /* its sessions, also those that have ended */
+    struct session_list empty,
+        with_results;    /* its parts of SESSIONS_EMPTY and SESSIONS_WITH_RESULTS */
+    size_t n_results;    /* sum of n_counted in `holding` */
+    size_t n_references; /* its sessions, also those that have ended */
 };
 
 struct session_tenant_slot {
@@ -74,7 +75,7 @@ struct session_table {
     size_t n, capacity;
     struct session_list lists[SESSION_LISTS];
     bool is_unsorted; /* the lists are in the order of loading */
-    size_t n_results; /* sum of n_counted in SESSIONS_HOLDING */
+    size_t n_results; /* sum of n_counted in SESSIONS_WITH_RESULTS */
     struct session_limits limits;
     bool is_max_fixed; /* the number of sessions does not follow the feature level */
     bool keeps_proofs, spares_used;

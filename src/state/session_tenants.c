@@ -54,7 +54,7 @@ void session_tenant_leave(struct session_table *t, struct session *s) {
 }
 
 static struct session_list *list_of(const struct session *s) {
-    return s->n_counted ? &s->tenant->holding : &s->tenant->empty;
+    return s->n_counted ? &s->tenant->with_results : &s->tenant->empty;
 }
 
 void session_tenant_link(struct session *s) {
@@ -85,7 +85,8 @@ void session_tenants_unlink_all(struct session_table *t) {
 }
 
 static size_t amount_of(const struct session_tenant *tenant, enum session_resource resource) {
-    return resource == RESOURCE_RESULTS ? tenant->n_results : tenant->empty.n + tenant->holding.n;
+    return resource == RESOURCE_RESULTS ? tenant->n_results
+                                        : tenant->empty.n + tenant->with_results.n;
 }
 
 const struct session_tenant *session_tenant_to_evict(const struct session_table *t,

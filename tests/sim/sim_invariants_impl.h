@@ -45,7 +45,7 @@ struct core_before {
 };
 
 static inline size_t count_unnamed(const struct session_table *t) {
-    return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_HOLDING].n;
+    return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_WITH_RESULTS].n;
 }
 
 /* Unfinished work, counted from the events and effects alone. */

@@ -7,26 +7,26 @@ enum { MOST_HOLDERS = 256, KEY_SLOTS = 256 /* more than any run has keys */ };
 
 /* What the jobs of all windows add up to. */
 struct sums {
-    size_t bytes, n_jobs, n_holders;
+    size_t bytes, n_jobs, n_workers;
     struct holding {
-        const struct job_holder *holder;
+        const struct job_worker *worker;
         size_t n_refs, n_leased, n_suspects, n_lone;
-    } holders[MOST_HOLDERS];
+    } workers[MOST_HOLDERS];
 };
 
 /* ---- Holders */
 
-static struct holding *add_reference(struct sums *all, const struct job_holder *holder) {
+static struct holding *add_reference(struct sums *all, const struct job_worker *worker) {
     size_t i = 0;
-    while (i < all->n_holders && all->holders[i].holder != holder) i++;
+    while (i < all->n_workers && all->workers[i].worker != worker) i++;
     CHECK(i < MOST_HOLDERS);
-    if (i == all->n_holders) all->holders[all->n_holders++] = (struct holding){.holder = holder};
-    all->holders[i].n_refs++;
-    return &all->holders[i];
+    if (i == all->n_workers) all->workers[all->n_workers++] = (struct holding){.worker = worker};
+    all->workers[i].n_refs++;
+    return &all->workers[i];
 }
 
-static void count_holder(struct sums *all, const struct job *job) {
-    struct holding *h = add_reference(all, job->holder);
+static void count_worker(struct sums *all, const struct job *job) {
+    struct holding *h = add_reference(all, job->worker);
     if (job->state.stage != JOB_LEASED) return;
     h->n_leased++;
     h->n_suspects += job->state.doubts == JOB_MAX_DOUBTS - 1;
@@ -35,12 +35,12 @@ static void count_holder(struct sums *all, const struct job *job) {
 
 static void check_holder(const struct core *c, const struct holding *h) {
     const char *rule = "a holder counts its leases in all queues";
-    EQUAL(rule, h->holder->n_leased, h->n_leased);
-    EQUAL(rule, h->holder->n_suspects, h->n_suspects);
-    EQUAL(rule, h->holder->n_lone, h->n_lone);
-    ORDERED("jobs, drains and requests refer to a holder", h->n_refs, h->holder->n_refs,
+    EQUAL(rule, h->worker->n_leased, h->n_leased);
+    EQUAL(rule, h->worker->n_suspects, h->n_suspects);
+    EQUAL(rule, h->worker->n_lone, h->n_lone);
+    ORDERED("jobs, drains and requests refer to a holder", h->n_refs, h->worker->n_refs,
             h->n_refs + c->work.n_waits);
-    ALWAYS("a holder is in its table", *h->holder->link == h->holder);
+    ALWAYS("a holder is in its table", *h->worker->link == h->worker);
 }
 
 /* ---- One job */
@@ -108,7 +108,7 @@ static void check_table(const struct job_table *t) {
         const struct job *job = &t->jobs[i];
         if (job->state.stage == JOB_ENDED) {
             ALWAYS("an ended job keeps nothing",
-                   !job->sets && !job->due_ms && !job->record && !job->holder && !job->reason);
+                   !job->sets && !job->due_ms && !job->record && !job->worker && !job->reason);
             n_removed++;
             continue;
         }
@@ -137,7 +137,7 @@ static void check_window(const struct core *c, const struct job_window *w, struc
         EQUAL("the new jobs are the last ones", job->state.stage == JOB_NEW, i >= n_opened);
         check_job(c, w, job);
         seq = job->state.seq;
-        if (job->holder) count_holder(all, job);
+        if (job->worker) count_worker(all, job);
         if (job->record) *(i < n_opened ? &bytes : &new_bytes) += job_record_bytes(job->record);
     }
     seq = n_opened < t->n_used ? t->jobs[n_opened].state.seq : w->fetch_seq;
@@ -154,7 +154,7 @@ size_t invariants_jobs(const struct core *c) {
     const struct job_queues *k = &c->jobs;
     struct sums all;
     size_t n_visited = 0;
-    all.bytes = all.n_jobs = all.n_holders = 0;
+    all.bytes = all.n_jobs = all.n_workers = 0;
     for (size_t i = 0; i < k->n; i++) {
         const struct job_queue *q = k->items[i];
         unsigned n_fetches = 0;
@@ -169,6 +169,6 @@ size_t invariants_jobs(const struct core *c) {
     }
     EQUAL("the queues count the bytes of all windows", k->record_bytes, all.bytes);
     EQUAL("the queues count the jobs of all windows", k->n_jobs, all.n_jobs);
-    for (size_t i = 0; i < all.n_holders; i++) check_holder(c, &all.holders[i]);
+    for (size_t i = 0; i < all.n_workers; i++) check_holder(c, &all.workers[i]);
     return n_visited;
 }

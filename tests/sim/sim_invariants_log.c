@@ -75,7 +75,7 @@ static void check_trimming(const struct core *c, const struct core_before *befor
 static void check_stream(const struct core *c, const struct core_peer *p) {
     const struct replication *stream = &p->replication;
     if (c->role != RAFT_LEADER) {
-        ALWAYS("only a leader replicates", !stream->streaming && !stream->heartbeat_held);
+        ALWAYS("only a leader replicates", !stream->streaming && !stream->heartbeat_delayed);
         return;
     }
     int i = raft_member_index(c->raft, p->incarnation);

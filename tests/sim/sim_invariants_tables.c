@@ -13,7 +13,7 @@ void invariants_session_limits(const struct core *c, const struct core_before *b
     if (before->was_seeding || c->raft->epoch != before->epoch) return;
     ORDERED("sessions without a name never grow beyond their limit", count_unnamed(t),
             max_u64(before->allowed.sessions, t->limits.sessions));
-    if (t->lists[SESSIONS_HOLDING].n == 1) return; /* a session never evicts itself */
+    if (t->lists[SESSIONS_WITH_RESULTS].n == 1) return; /* a session never evicts itself */
     ORDERED("results of sessions never grow beyond their limit", t->n_results,
             max_u64(before->allowed.results, t->limits.results));
 }
@@ -42,7 +42,7 @@ static size_t check_session(const struct raft *r, const struct session *s) {
 
 static enum session_list_kind kind_of(const struct session *s) {
     if (s->ended_seq) return SESSIONS_ENDED;
-    return s->name ? SESSIONS_NAMED : s->n_counted ? SESSIONS_HOLDING : SESSIONS_EMPTY;
+    return s->name ? SESSIONS_NAMED : s->n_counted ? SESSIONS_WITH_RESULTS : SESSIONS_EMPTY;
 }
 
 size_t invariants_sessions(const struct core *c) {
@@ -58,11 +58,11 @@ size_t invariants_sessions(const struct core *c) {
         ALWAYS("a session is in the list of its kind",
                s->newer ? s->newer->older == s && kind_of(s->newer) == kind
                         : t->lists[kind].newest == s);
-        if (s->newer && kind <= SESSIONS_HOLDING && !t->is_unsorted)
+        if (s->newer && kind <= SESSIONS_WITH_RESULTS && !t->is_unsorted)
             ORDERED("sessions are evicted in the order of their last use", s->used_seq,
                     s->newer->used_seq);
         n_of_kind[kind]++;
-        if (kind == SESSIONS_HOLDING) n_results += s->n_counted;
+        if (kind == SESSIONS_WITH_RESULTS) n_results += s->n_counted;
         n_visited += check_session(c->raft, s);
     }
     for (int kind = 0; kind < SESSION_LISTS; kind++)

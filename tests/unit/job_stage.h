@@ -21,7 +21,7 @@ static struct stage {
     uint64_t rng, now_ms, token;
     unsigned n_names;
     size_t all_bytes, all_jobs, n_queues;
-    struct job_holders *holders;
+    struct job_workers *workers;
     struct queue queues[STAGE_QUEUES];
 } stage;
 
@@ -34,7 +34,7 @@ static inline struct job_time now(void) {
 }
 
 static inline void stage_begin(uint64_t seed) {
-    stage = (struct stage){.rng = seed, .now_ms = 1, .holders = job_holders_new()};
+    stage = (struct stage){.rng = seed, .now_ms = 1, .workers = job_workers_new()};
 }
 
 static inline void stage_end(void) {
@@ -43,14 +43,14 @@ static inline void stage_end(void) {
         for (size_t seq = 0; seq < STAGE_SEQS; seq++) buffer_free(&q->stored[seq]);
     }
     assert_true(stage.all_bytes == 0 && stage.all_jobs == 0);
-    free(stage.holders);
+    free(stage.workers);
 }
 
 /* Returns a reference to a process with a new name. */
-static inline struct job_holder *new_holder(void) {
+static inline struct job_worker *new_worker(void) {
     char name[16];
     (void)snprintf(name, sizeof name, "p%u", stage.n_names++);
-    return job_holders_get(stage.holders, (struct session_owner){0}, slice_of_text(name));
+    return job_workers_get(stage.workers, (struct session_owner){0}, slice_of_text(name));
 }
 
 /* Returns the window that a new leader would get from the store. */
@@ -63,7 +63,7 @@ static inline struct job_window queue_load(const struct queue *q) {
     struct job_fetch f = {.tally = q->tally};
     for (const struct buffer *b = q->stored; b <= q->stored + q->last_seq; b++)
         if (b->size_bytes) buffer_append(&f.jobs, b->data, b->size_bytes);
-    job_window_load(&w, &f, stage.holders);
+    job_window_load(&w, &f, stage.workers);
     job_leases_resume(&w, now());
     buffer_free(&f.jobs);
     return w;
@@ -118,8 +118,8 @@ static inline bool queue_fetch(struct queue *q) {
     return f.n_seqs + f.n_new > 0;
 }
 
-static inline struct job_taker new_taker(struct job_holder *holder) {
-    return (struct job_taker){.holder = holder, .token = ++stage.token, .answer_ms = stage.now_ms};
+static inline struct job_taker new_taker(struct job_worker *worker) {
+    return (struct job_taker){.worker = worker, .token = ++stage.token, .answer_ms = stage.now_ms};
 }
 
 /* Returns the next lease of a request. Its seq is 0 if there is none. */
@@ -134,16 +134,16 @@ static inline struct work_lease take_next(struct queue *q, struct job_taker *tak
     return lease;
 }
 
-static inline struct work_lease take(struct queue *q, struct job_holder *holder) {
-    struct job_taker taker = new_taker(holder);
+static inline struct work_lease take(struct queue *q, struct job_worker *worker) {
+    struct job_taker taker = new_taker(worker);
     return take_next(q, &taker);
 }
 
 /* Returns false if the lease is lost. */
-static inline bool use(struct queue *q, struct job_holder *holder, struct work_lease lease,
+static inline bool use(struct queue *q, struct job_worker *worker, struct work_lease lease,
                        enum lease_use how) {
     lease.use = how;
-    job_lease_use(&q->w, &lease, holder, now());
+    job_lease_use(&q->w, &lease, worker, now());
     return !lease.is_lost;
 }
 

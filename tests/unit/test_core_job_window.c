@@ -13,7 +13,7 @@
 enum { N_JOBS = 60, MAX_PROCESSES = 6, MAX_SLOTS = 12, TICK_MS = 50 };
 
 struct process {
-    struct job_holder *holder;
+    struct job_worker *worker;
     size_t n;
     struct run {
         struct queue *q;
@@ -32,7 +32,7 @@ static bool is_poison(const struct poison *p, const struct run *r) {
 
 static void ask(const struct poison *p, struct process *me) {
     struct queue *q = &stage.queues[below(2)];
-    struct job_taker taker = new_taker(me->holder);
+    struct job_taker taker = new_taker(me->worker);
     taker.is_unconfirmed = below(2);
     while (me->n < p->n_slots) {
         struct run r = {q, take_next(q, &taker)};
@@ -48,16 +48,16 @@ static void work(struct poison *p, struct process *me) {
         struct run *r = &me->runs[i];
         bool ends = below(4) == 0;
         if (ends && is_poison(p, r)) {
-            job_holder_assign(&me->holder, NULL);
-            *me = (struct process){.holder = new_holder()};
+            job_worker_assign(&me->worker, NULL);
+            *me = (struct process){.worker = new_worker()};
             p->n_deaths++;
             return;
         }
-        assert_true(use(r->q, me->holder, r->lease, ends ? LEASE_DONE : LEASE_RENEW));
+        assert_true(use(r->q, me->worker, r->lease, ends ? LEASE_DONE : LEASE_RENEW));
         p->n_done += ends;
         if (ends) *r = me->runs[--me->n];
     }
-    assert_int_equal(me->holder->n_leased, me->n);
+    assert_int_equal(me->worker->n_leased, me->n);
 }
 
 static void elect(void) {
@@ -78,7 +78,7 @@ static void run_with_poison(size_t n_poisons) {
                         N_JOBS);
         if (i < n_poisons) p.seqs[i] = 1 + below(N_JOBS);
     }
-    for (size_t i = 0; i < n; i++) all[i] = (struct process){.holder = new_holder()};
+    for (size_t i = 0; i < n; i++) all[i] = (struct process){.worker = new_worker()};
     const struct job_window *a = &stage.queues[0].w, *b = &stage.queues[1].w;
     while (p.n_done + job_window_count(a, SET_PARKED) + job_window_count(b, SET_PARKED) <
            2 * (size_t)N_JOBS) {
@@ -92,7 +92,7 @@ static void run_with_poison(size_t n_poisons) {
     }
     assert_int_equal(p.n_done + n_poisons, 2 * N_JOBS);
     assert_in_range(p.n_deaths, n_poisons * attempts, n_poisons * (attempts + JOB_MAX_DOUBTS));
-    for (size_t i = 0; i < n; i++) job_holder_assign(&all[i].holder, NULL);
+    for (size_t i = 0; i < n; i++) job_worker_assign(&all[i].worker, NULL);
 }
 
 static void a_job_that_kills_its_process_is_parked_alone(void **state) {
@@ -166,10 +166,10 @@ static void no_retry_starves_behind_older_ones(void **state) {
 /* ---- The ends of a lease */
 
 /* Returns a queue of two jobs. The first one has all doubts, and is due. */
-static struct queue *queue_with_lone_job(struct job_holder *holder) {
+static struct queue *queue_with_lone_job(struct job_worker *worker) {
     struct queue *q = queue_new((struct consumer){.lease_ms = 2000, .attempts = 5}, 64, 1);
     for (int i = 0; i < JOB_MAX_DOUBTS; i++) {
-        assert_int_equal(take(q, holder).seq, 1);
+        assert_int_equal(take(q, worker).seq, 1);
         elect();          /* the new leader cannot know that the job has arrived */
         pass_time(10000); /* the lease */
         pass_time(10000); /* the delay */
@@ -182,7 +182,7 @@ static struct queue *queue_with_lone_job(struct job_holder *holder) {
 static void any_release_clears_the_doubts(void **state) {
     (void)state;
     stage_begin(1);
-    struct job_holder *h = new_holder();
+    struct job_worker *h = new_worker();
     for (uint32_t i = 0; i < 4; i++) {
         struct queue *q = queue_with_lone_job(h);
         assert_true(use(q, h, take(q, h), LEASE_UNUSED));
@@ -194,7 +194,7 @@ static void any_release_clears_the_doubts(void **state) {
         assert_int_equal(job_window_find(&q->w, 1)->state.doubts, 0);
         assert_true(!h->n_leased && !h->n_suspects && !h->n_lone);
     }
-    job_holder_assign(&h, NULL);
+    job_worker_assign(&h, NULL);
     stage_end();
 }
 
@@ -221,7 +221,7 @@ static void a_refused_renewal_without_a_name_ends_the_lease(void **state) {
     stage_begin(1);
     for (unsigned i = 0; i < 4; i++) {
         bool has_name = i & 1, renews = i & 2;
-        struct job_holder *h = has_name ? new_holder() : NULL;
+        struct job_worker *h = has_name ? new_worker() : NULL;
         struct queue *q = queue_new(
             (struct consumer){.lease_ms = 100, .attempts = 5, .policy.time_limit_ms = 100}, 64, 1);
         struct work_lease lease = take(q, h);
@@ -229,7 +229,7 @@ static void a_refused_renewal_without_a_name_ends_the_lease(void **state) {
         if (renews) assert_false(use(q, h, lease, LEASE_RENEW));
         elect();
         assert_int_equal(use(q, h, lease, LEASE_DONE), has_name || !renews);
-        job_holder_assign(&h, NULL);
+        job_worker_assign(&h, NULL);
     }
     stage_end();
 }
@@ -237,7 +237,7 @@ static void a_refused_renewal_without_a_name_ends_the_lease(void **state) {
 static void a_lone_job_bars_its_holder_for_ten_minutes(void **state) {
     (void)state;
     stage_begin(1);
-    struct job_holder *h = new_holder();
+    struct job_worker *h = new_worker();
     struct queue *q = queue_with_lone_job(h);
     struct work_lease lone = take(q, h);
     for (int s = 0; s < 600; s++) {
@@ -247,7 +247,7 @@ static void a_lone_job_bars_its_holder_for_ten_minutes(void **state) {
         assert_true(use(q, h, lone, LEASE_RENEW));
     }
     assert_int_equal(take(q, h).seq, 2);
-    job_holder_assign(&h, NULL);
+    job_worker_assign(&h, NULL);
     stage_end();
 }
 
@@ -317,7 +317,7 @@ static void check_same_job(const struct job *a, const struct job *b) {
     assert_true(x->at_us == y->at_us && x->lease_ms == y->lease_ms && x->doubts == y->doubts);
     assert_true(x->is_excused == y->is_excused && x->is_overdue == y->is_overdue);
     assert_int_equal(x->interruptions, y->interruptions);
-    assert_true(a->holder == b->holder && job_is_blocked(a) == job_is_blocked(b));
+    assert_true(a->worker == b->worker && job_is_blocked(a) == job_is_blocked(b));
     assert_string_equal(a->reason ? a->reason : "", b->reason ? b->reason : "");
     assert_int_equal(b->due_ms, x->stage == JOB_LEASED ? stage.now_ms + x->lease_ms : a->due_ms);
 }
@@ -337,7 +337,7 @@ static void check_stored(struct queue *q) {
     job_window_clear(&loaded);
 }
 
-static void act_as_worker(struct queue *q, struct job_holder *holder, struct work_lease *held) {
+static void act_as_worker(struct queue *q, struct job_worker *worker, struct work_lease *held) {
     struct work_lease lease = *held;
     enum lease_use how = (enum lease_use)below(4);
     if (how == LEASE_RELEASE) {
@@ -346,7 +346,7 @@ static void act_as_worker(struct queue *q, struct job_holder *holder, struct wor
         lease.is_interrupted = !lease.no_retry && below(3) == 0;
         lease.delay_ms = lease.no_retry || below(2) ? 0 : below(500);
     }
-    if (!use(q, holder, lease, how) || how != LEASE_RENEW) *held = take(q, holder);
+    if (!use(q, worker, lease, how) || how != LEASE_RENEW) *held = take(q, worker);
 }
 
 static void act_as_operator(struct queue *q) {
@@ -363,7 +363,7 @@ static void a_new_leader_loads_the_same_jobs(void **state) {
     (void)state;
     for (uint64_t seed = 1; seed <= 48; seed++) {
         stage_begin(seed);
-        struct job_holder *holders[] = {NULL, new_holder(), new_holder()};
+        struct job_worker *workers[] = {NULL, new_worker(), new_worker()};
         struct work_lease held[9] = {0};
         struct queue *q =
             queue_new((struct consumer){.lease_ms = 200,
@@ -373,7 +373,7 @@ static void a_new_leader_loads_the_same_jobs(void **state) {
                       8, 100);
         for (int step = 0; step < 300; step++) {
             uint32_t i = below(9);
-            act_as_worker(q, holders[i % 3], &held[i]);
+            act_as_worker(q, workers[i % 3], &held[i]);
             pass_time(below(60));
             if (below(10) == 0) act_as_operator(q);
             if (below(20) == 0) job_window_drop_records(&q->w);
@@ -382,9 +382,9 @@ static void a_new_leader_loads_the_same_jobs(void **state) {
         }
         job_window_clear(&q->w);
         for (size_t i = 1; i < 3; i++) {
-            const struct job_holder *h = holders[i];
+            const struct job_worker *h = workers[i];
             assert_true(h->n_refs == 1 && !h->n_leased && !h->n_suspects && !h->n_lone);
-            job_holder_assign(&holders[i], NULL);
+            job_worker_assign(&workers[i], NULL);
         }
         stage_end();
     }

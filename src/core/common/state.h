@@ -291,9 +291,9 @@ struct replication {
     bool gathering;         /* blocks are delayed, to send more of them together */
     bool read_pending;      /* a FEED effect has no result yet */
     uint64_t ticket;        /* identifies the newest FEED; results of earlier ones are ignored */
-    bool heartbeat_held;    /* `heartbeat` is delayed, because the next blocks may replace it */
+    bool heartbeat_delayed; /* `heartbeat` is delayed, because the next blocks may replace it */
     struct raft_msg heartbeat;
-    uint64_t held_since_ms;
+    uint64_t delayed_since_ms;
     uint64_t sent_round; /* the newest round that was sent */
     /* The follower's writes that ended during the leader's present write, which began at
      * overtakes_ms, and when the first of them ended. */
@@ -374,7 +374,7 @@ struct job_queues {
     size_t next_look;
     uint64_t looked_ms;
     size_t record_bytes, n_jobs; /* of all windows */
-    struct job_holders *holders; /* exists from the first queue on */
+    struct job_workers *workers; /* exists from the first queue on */
     uint64_t wanted_seq;         /* a queue waits until the store has applied this seq */
 };
 

@@ -169,7 +169,7 @@ bool tail_pos(const struct tail *t, uint64_t seq, struct wal_pos *pos) {
     return true;
 }
 
-bool tail_holds_above(const struct tail *t, uint64_t seq, uint64_t bytes) {
+bool tail_has_bytes_above(const struct tail *t, uint64_t seq, uint64_t bytes) {
     uint64_t found = 0;
     for (size_t i = t->n; i-- > 0 && found < bytes && at(t, i)->first_seq > seq;)
         found += at(t, i)->length;

@@ -61,6 +61,6 @@ uint64_t tail_bytes_above(const struct tail *t, uint64_t seq);
 uint64_t tail_last_data_seq(const struct tail *t);
 /* Returns true if tail_bytes_above(t, seq) is at least `bytes`. Faster, because it checks only a
  * few blocks. */
-bool tail_holds_above(const struct tail *t, uint64_t seq, uint64_t bytes);
+bool tail_has_bytes_above(const struct tail *t, uint64_t seq, uint64_t bytes);
 
 #endif

@@ -25,7 +25,7 @@ enum {
     MUCH_FASTER = 3, /* a follower has a much faster disk if it completes three writes during one of
                         the leader, or the same write in a third of the time */
     LAST_STALLS = 5, /* after 5 times stall_ms one write is sufficient: there may be no others */
-    HEARTBEAT_HELD_MS = 2 /* delay of a message that only carries a commit seq, because the next
+    HEARTBEAT_DELAY_MS = 2 /* delay of a message that only carries a commit seq, because the next
                                 blocks carry it as well */
 };
 
@@ -52,7 +52,7 @@ void replication_stop(struct core *c, uint64_t peer) {
 
 void replication_reset(struct core_peer *p) {
     p->replication.streaming = false;
-    p->replication.heartbeat_held = false;
+    p->replication.heartbeat_delayed = false;
     p->replication.probed = (struct wal_pos){0};
 }
 
@@ -153,9 +153,9 @@ void replication_send(struct core *c, const struct raft_msg *msg, struct core_ef
     if (msg->type == RAFT_APPEND && r->streaming) {
         /* delays the heartbeat, because the next blocks carry the commit seq and the round as
          * well */
-        if (!r->heartbeat_held) r->held_since_ms = c->now_ms;
+        if (!r->heartbeat_delayed) r->delayed_since_ms = c->now_ms;
         r->heartbeat = *msg;
-        r->heartbeat_held = true;
+        r->heartbeat_delayed = true;
         return;
     }
     struct peer_msg out = {.kind = PEER_RAFT, .raft = *msg};
@@ -171,10 +171,10 @@ static void note_round(const struct core *c, struct replication *r, uint64_t rou
 
 static void send_heartbeat(struct core *c, struct core_peer *p, struct core_effects *fx) {
     struct replication *r = &p->replication;
-    if (!r->heartbeat_held) return;
+    if (!r->heartbeat_delayed) return;
     bool only_commit = r->heartbeat.round == r->sent_round;
-    if (only_commit && c->now_ms - r->held_since_ms < HEARTBEAT_HELD_MS) return;
-    r->heartbeat_held = false;
+    if (only_commit && c->now_ms - r->delayed_since_ms < HEARTBEAT_DELAY_MS) return;
+    r->heartbeat_delayed = false;
     note_round(c, r, r->heartbeat.round);
     struct peer_msg msg = {.kind = PEER_RAFT, .raft = r->heartbeat};
     fx_send(c, fx, p, &msg);
@@ -193,7 +193,7 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
     r->copied_bytes += blocks.size_bytes;
     r->sent_ms = c->now_ms;
     r->next_seq = last_seq + 1;
-    r->heartbeat_held = false;
+    r->heartbeat_delayed = false;
     fx_send(c, fx, p, &msg);
     consensus_step(c, (struct raft_event){.type = RAFT_EV_SENT, .sent = {p->incarnation, last_seq}},
                    fx);
@@ -205,7 +205,7 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
  * because acknowledgements over a long distance take much longer. */
 static bool should_gather(const struct core *c, const struct replication *r) {
     return r->inflight.n >= GATHER_MESSAGES && c->now_ms - r->sent_ms < GATHER_MS &&
-           !tail_holds_above(&c->log.tail, r->next_seq - 1, GATHER_BYTES);
+           !tail_has_bytes_above(&c->log.tail, r->next_seq - 1, GATHER_BYTES);
 }
 
 /* Returns the last seq that may be sent. A learner receives only committed blocks: with others, its
@@ -288,9 +288,9 @@ void replication_pump(struct core *c, struct core_effects *fx) {
     }
 }
 
-bool replication_holds_back(const struct core *c) {
+bool replication_has_delayed(const struct core *c) {
     for (unsigned i = 0; i < c->n_peers; i++)
-        if (c->peers[i].replication.heartbeat_held || c->peers[i].replication.gathering)
+        if (c->peers[i].replication.heartbeat_delayed || c->peers[i].replication.gathering)
             return true;
     return false;
 }

@@ -19,7 +19,7 @@ void replication_fed(struct core *c, const struct core_event *event, struct core
  * judged by the present write, which has taken busy_ms so far. Returns NULL if there is none. */
 const struct core_peer *replication_faster_voter(const struct core *c, uint64_t busy_ms);
 /* Returns true if a heartbeat or blocks are delayed. */
-bool replication_holds_back(const struct core *c);
+bool replication_has_delayed(const struct core *c);
 
 /* Adapts the limit of the bytes in flight to a follower's reply. */
 void replication_answered(struct core *c, struct core_peer *p, const struct raft_msg *reply);

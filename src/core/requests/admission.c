@@ -397,10 +397,10 @@ static bool is_accepted(struct core *c, const struct core_append *a, struct name
     if (rejected->condition) return false;
     if (!*log && (a->flags & (BLOCK_LOG | BLOCK_PARTS)) == BLOCK_LOG)
         rejected->condition = REJECTED_NO_LOG;
-    else if ((a->flags & BLOCK_JOB) && work_check_lease(c, core_append_job(a)) != LEASE_HOLDS)
+    else if ((a->flags & BLOCK_JOB) && work_check_lease(c, core_append_job(a)) != LEASE_IS_VALID)
         rejected->condition = REJECTED_NO_LEASE;
     else
-        return a->n_conditions == 0 || conditions_hold(c, a, *log, rejected);
+        return a->n_conditions == 0 || conditions_are_met(c, a, *log, rejected);
     return false;
 }
 

@@ -6,7 +6,7 @@
 
 void admission_free(struct core *c);
 void admission_append(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Does the same for an append whose conditions can be decided now (conditions_hold). */
+/* Does the same for an append whose conditions can be decided now (conditions_are_met). */
 void admission_resume(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Returns true if this member leads and accepts requests. Otherwise fails the request. */
 bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx);

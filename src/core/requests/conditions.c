@@ -365,8 +365,8 @@ static struct named_log *log_of(struct core *c, const struct core_condition *con
     return condition->log.size_bytes ? catalog_find(c, condition->log) : own;
 }
 
-bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
-                     struct rejected_record *rejected) {
+bool conditions_are_met(struct core *c, const struct core_append *a, struct named_log *log,
+                        struct rejected_record *rejected) {
     for (uint32_t i = 0; (a->flags & BLOCK_LOG) && i < a->n_conditions; i++) {
         const struct named_log *its = log_of(c, &a->conditions[i], log);
         if (its && (!its->state.no_kv || a->conditions[i].key.size_bytes == 0)) continue;

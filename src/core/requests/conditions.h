@@ -10,8 +10,8 @@ void conditions_free(struct core *c);
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Returns true if all conditions hold at the end of the log. Otherwise sets *rejected. Only for
  * admission_resume. `log` is that of the append; NULL: the default log, or it has parts. */
-bool conditions_hold(struct core *c, const struct core_append *a, struct named_log *log,
-                     struct rejected_record *rejected);
+bool conditions_are_met(struct core *c, const struct core_append *a, struct named_log *log,
+                        struct rejected_record *rejected);
 /* Returns true if the index has all records after `seq`. Otherwise it will, for a later seq. */
 bool conditions_cover(struct core *c, uint64_t seq);
 /* Returns the seq that a condition needs at the end of the log. The index must cover the records

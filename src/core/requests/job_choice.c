@@ -1,14 +1,14 @@
 #include "core/requests/job_choice.h"
 
-enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its holder's other jobs */
+enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its worker's other jobs */
 
 static bool is_closed(const struct job_window *w) {
     return w->consumer.policy.is_paused || job_window_count(w, SET_LEASED) >= w->max_open;
 }
 
-bool job_choice_bars(const struct job_window *w, const struct job_holder *holder, uint64_t now_ms) {
+bool job_choice_bars(const struct job_window *w, const struct job_worker *worker, uint64_t now_ms) {
     return is_closed(w) ||
-           (holder && ((holder->n_lone && now_ms < holder->lone_ms) || now_ms < holder->drain_ms));
+           (worker && ((worker->n_lone && now_ms < worker->lone_ms) || now_ms < worker->drain_ms));
 }
 
 bool job_choice_has_suspects(const struct job_window *w) {
@@ -23,7 +23,7 @@ void job_choice_review(struct job_window *w) {
 
 static bool is_single(const struct job_window *w, const struct job *job,
                       const struct job_taker *taker) {
-    return taker->holder && job->state.attempts && job->state.attempts + 1 >= w->consumer.attempts;
+    return taker->worker && job->state.attempts && job->state.attempts + 1 >= w->consumer.attempts;
 }
 
 static struct job *first_of(struct job_window *w, enum job_lane lane,
@@ -34,27 +34,27 @@ static struct job *first_of(struct job_window *w, enum job_lane lane,
     return job && taker->n_taken && is_single(w, job, taker) ? NULL : job;
 }
 
-/* A busy holder is never without jobs by itself, so one of them gets no further ones. */
+/* A busy worker is never without jobs by itself, so one of them gets no further ones. */
 static struct job *choose_lone(struct job_window *w, const struct job_taker *taker,
                                uint64_t now_ms) {
-    struct job_holder *h = taker->holder;
+    struct job_worker *worker = taker->worker;
     struct job *job = first_of(w, LANE_LONE, taker);
-    if (!job || is_closed(w) || (h && (h->n_lone || taker->n_taken))) return NULL;
-    if (!h || h->n_leased == 0 || (w->drained && now_ms >= w->drain_ms)) {
+    if (!job || is_closed(w) || (worker && (worker->n_lone || taker->n_taken))) return NULL;
+    if (!worker || worker->n_leased == 0 || (w->drained && now_ms >= w->drain_ms)) {
         job_window_end_drain(w);
         return job;
     }
     if (!w->drained) {
-        job_holder_assign(&w->drained, h);
-        w->drain_ms = h->drain_ms = now_ms + DRAIN_MS;
+        job_worker_assign(&w->drained, worker);
+        w->drain_ms = worker->drain_ms = now_ms + DRAIN_MS;
     }
     return NULL;
 }
 
 static struct job *choose(struct job_window *w, const struct job_taker *taker, uint64_t now_ms) {
     struct job *job = choose_lone(w, taker, now_ms);
-    if (job || job_choice_bars(w, taker->holder, now_ms)) return job;
-    if (!taker->holder || taker->holder->n_suspects == 0) job = first_of(w, LANE_SUSPECT, taker);
+    if (job || job_choice_bars(w, taker->worker, now_ms)) return job;
+    if (!taker->worker || taker->worker->n_suspects == 0) job = first_of(w, LANE_SUSPECT, taker);
     if (job) return job;
     struct job *retry = first_of(w, LANE_RETRY, taker);
     if (!retry || !w->is_turn_of_retries) {

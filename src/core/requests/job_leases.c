@@ -40,8 +40,8 @@ static uint64_t overdue_ms(const struct job_window *w, const struct job *job) {
 }
 
 static void keep_alone(const struct job *job) {
-    if (job->holder && job_lane_of(job) == LANE_LONE && job->begun_ms > -LONE_MS)
-        job->holder->lone_ms = (uint64_t)(job->begun_ms + LONE_MS);
+    if (job->worker && job_lane_of(job) == LANE_LONE && job->begun_ms > -LONE_MS)
+        job->worker->lone_ms = (uint64_t)(job->begun_ms + LONE_MS);
 }
 
 static void renew(struct job_window *w, struct job *job, uint64_t now_ms) {
@@ -91,12 +91,12 @@ void job_leases_adapt(struct job_window *w) {
 
 /* ---- The beginning of a lease */
 
-static void set_leased(struct job_window *w, struct job *job, struct job_holder *holder,
+static void set_leased(struct job_window *w, struct job *job, struct job_worker *worker,
                        uint64_t since_us) {
     job->state.stage = JOB_LEASED;
     job->state.at_us = since_us;
     job->state.is_excused = job->state.is_overdue = job->lacks_space = false;
-    job_holder_assign(&job->holder, holder);
+    job_worker_assign(&job->worker, worker);
     job_count_lease(job, 1);
     keep_alone(job);
     job_window_save(w, job);
@@ -111,18 +111,18 @@ struct job_record *job_lease_give(struct job_window *w, struct job *job,
     record->token = job->state.token = taker->token;
     record->attempt = ++job->state.attempts;
     job_lease_begin(w, job, taker->answer_ms);
-    set_leased(w, job, taker->holder, now.us);
+    set_leased(w, job, taker->worker, now.us);
     return record;
 }
 
 /* Continues a lease that has passed, as if it had not. */
-static void revive(struct job_window *w, struct job *job, struct job_holder *holder,
+static void revive(struct job_window *w, struct job *job, struct job_worker *worker,
                    struct job_time now) {
     free(job_window_take_record(w, job));
     if (job->state.is_excused) job->state.doubts--;
     if (job->state.is_excused || job->state.attempts == 0) job->state.attempts++;
     renew(w, job, now.ms);
-    set_leased(w, job, holder, now.us - (uint64_t)((int64_t)now.ms - job->begun_ms) * 1000);
+    set_leased(w, job, worker, now.us - (uint64_t)((int64_t)now.ms - job->begun_ms) * 1000);
 }
 
 /* ---- Its end */
@@ -178,9 +178,9 @@ static void release(struct job_window *w, struct job *job, const struct work_lea
 
 /* Returns true if the silence of its worker may have another cause than this job. */
 static bool is_in_doubt(const struct job_window *w, const struct job *job) {
-    const struct job_holder *h = job->holder;
-    if (!h || !may_repeat(w) || job->state.doubts == JOB_MAX_DOUBTS) return false;
-    return job->is_unconfirmed || h->n_leased > 1 || h->passed_ms > job->renewed_ms;
+    const struct job_worker *worker = job->worker;
+    if (!worker || !may_repeat(w) || job->state.doubts == JOB_MAX_DOUBTS) return false;
+    return job->is_unconfirmed || worker->n_leased > 1 || worker->passed_ms > job->renewed_ms;
 }
 
 static void pass(struct job_window *w, struct job *job, struct job_time now) {
@@ -189,8 +189,8 @@ static void pass(struct job_window *w, struct job *job, struct job_time now) {
     s->is_overdue = now.ms >= overdue_ms(w, job);
     s->is_excused = is_silent && is_in_doubt(w, job);
     job_count_lease(job, -1);
-    if (is_silent && job->holder) job->holder->passed_ms = now.ms;
-    job_set_reason(job, slice_of_text(s->is_overdue && !(is_silent && job->holder)
+    if (is_silent && job->worker) job->worker->passed_ms = now.ms;
+    job_set_reason(job, slice_of_text(s->is_overdue && !(is_silent && job->worker)
                                           ? "the time limit has passed"
                                           : "the lease has passed without a renewal"));
     if (s->is_excused) {
@@ -215,7 +215,7 @@ void job_retry(struct job_window *w, struct job *job) {
     const struct job_state old = job->state;
     job->state =
         (struct job_state){.seq = old.seq, .time_us = old.time_us, .key_hash = old.key_hash};
-    job_holder_assign(&job->holder, NULL);
+    job_worker_assign(&job->worker, NULL);
     job_set_reason(job, (struct slice){0});
     set_stage(w, job, JOB_PENDING, 0, (struct job_time){0});
 }
@@ -227,10 +227,10 @@ struct job *job_lease_find(const struct job_window *w, uint64_t seq, uint64_t to
     return job && token && job->state.token == token ? job : NULL;
 }
 
-static void confirm(struct job_window *w, struct job *job, struct job_holder *holder,
+static void confirm(struct job_window *w, struct job *job, struct job_worker *worker,
                     uint64_t now_ms) {
     job_count_lease(job, -1);
-    job_holder_assign(&job->holder, holder);
+    job_worker_assign(&job->worker, worker);
     job_count_lease(job, 1);
     job->is_unconfirmed = false;
     renew(w, job, now_ms);
@@ -244,17 +244,17 @@ static void revoke_lease(struct job_window *w, struct job *job) {
     job_window_save(w, job);
 }
 
-void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_holder *holder,
+void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_worker *worker,
                    struct job_time now) {
     struct job *job = job_lease_find(w, lease->seq, lease->token);
     bool needs_time = lease->use == LEASE_RENEW || lease->use == LEASE_RELEASE;
     if (!job || (needs_time && (job->state.is_overdue || now.ms >= overdue_ms(w, job)))) {
         lease->is_lost = true;
         lease->has_ended = job_window_has_ended(w, lease->seq);
-        if (job && !holder && lease->use == LEASE_RENEW) revoke_lease(w, job);
+        if (job && !worker && lease->use == LEASE_RENEW) revoke_lease(w, job);
         return;
     }
-    if (job->state.stage != JOB_LEASED && lease->use != LEASE_DONE) revive(w, job, holder, now);
+    if (job->state.stage != JOB_LEASED && lease->use != LEASE_DONE) revive(w, job, worker, now);
     switch (lease->use) {
     case LEASE_DONE:
         job_window_end(w, job, false);
@@ -263,7 +263,7 @@ void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_ho
         release(w, job, lease, now);
         break;
     case LEASE_RENEW:
-        confirm(w, job, holder, now.ms);
+        confirm(w, job, worker, now.ms);
         break;
     case LEASE_UNUSED:
         job_lease_give_back(w, job);

@@ -24,7 +24,7 @@ uint32_t job_leases_duration_ms(const struct job_window *w);
 
 /* The recipient of new leases. */
 struct job_taker {
-    struct job_holder *holder; /* may be NULL */
+    struct job_worker *worker; /* may be NULL */
     uint64_t token;
     uint64_t answer_ms;  /* it gets them by this time; job_lease_begin follows then */
     bool is_unconfirmed; /* its program has not just asked for them */
@@ -41,7 +41,7 @@ void job_lease_give_back(struct job_window *w, struct job *job);
 /* Returns the job that this lease can still finish, or NULL. */
 struct job *job_lease_find(const struct job_window *w, uint64_t seq, uint64_t token);
 /* Does what a worker asks for, and sets the results of `lease`. */
-void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_holder *holder,
+void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_worker *worker,
                    struct job_time now);
 /* Ends the lease or the delay of a job from job_table_next_due. */
 void job_expire(struct job_window *w, struct job *job, struct job_time now);

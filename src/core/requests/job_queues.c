@@ -39,7 +39,7 @@ static struct job_queue *add(struct core *c, const char *log, const char *name, 
     q->hash = hash_of(slice_of_text(log), slice_of_text(name));
     q->load_seq = load_seq;
     q->last_wait = &q->waits;
-    if (!k->holders) k->holders = job_holders_new();
+    if (!k->workers) k->workers = job_workers_new();
     k->items[k->n++] = q;
     job_queues_wake(c, q);
     return q;
@@ -160,7 +160,7 @@ void job_queues_free(struct core *c) {
     job_queues_clear(c);
     for (unsigned i = 0; i < JOB_FETCHES; i++) end_fetch(&c->jobs.slots[i]);
     free(c->jobs.items);
-    free(c->jobs.holders);
+    free(c->jobs.workers);
 }
 
 bool job_queues_is_gone(const struct core *c, const struct job_queue *q) {
@@ -401,7 +401,7 @@ static void take_results(struct core *c, struct job_queue *q, struct job_fetch *
                                         .all_bytes = &c->jobs.record_bytes,
                                         .all_jobs = &c->jobs.n_jobs,
                                         .writes_details = may_write_details(c, q)};
-        job_window_load(&q->window, f, c->jobs.holders);
+        job_window_load(&q->window, f, c->jobs.workers);
         job_leases_resume(&q->window, job_queues_now(c));
         q->is_loaded = true;
     }

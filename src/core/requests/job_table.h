@@ -11,8 +11,8 @@
 enum job_lane {
     LANE_FIRST,   /* it has not failed yet */
     LANE_RETRY,   /* it has */
-    LANE_SUSPECT, /* workers have died with it twice: a holder gets one such job at a time */
-    LANE_LONE,    /* three times: its holder gets no other job for some minutes */
+    LANE_SUSPECT, /* workers have died with it twice: a worker gets one such job at a time */
+    LANE_LONE,    /* three times: its worker gets no other job for some minutes */
     LANE_DEAD,    /* it is parked, and would move to a dead-letter log */
     JOB_LANES
 };
@@ -31,7 +31,7 @@ enum job_set {
 struct job {
     struct job_state state;    /* must be the first member */
     struct job_record *record; /* NULL: it is not in memory. A new job always has one */
-    struct job_holder *holder; /* of its present or last lease; NULL: that has no name */
+    struct job_worker *worker; /* of its present or last lease; NULL: that has no name */
     char *reason;              /* of its last failure; may be NULL */
     int64_t begun_ms;          /* of that lease, for the time limit */
     uint64_t renewed_ms;

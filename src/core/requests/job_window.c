@@ -30,11 +30,11 @@ enum job_lane job_lane_of(const struct job *job) {
 }
 
 void job_count_lease(const struct job *job, int n) {
-    if (!job->holder) return;
+    if (!job->worker) return;
     enum job_lane lane = job_lane_of(job);
-    job->holder->n_leased += (size_t)n;
-    if (lane == LANE_SUSPECT) job->holder->n_suspects += (size_t)n;
-    if (lane == LANE_LONE) job->holder->n_lone += (size_t)n;
+    job->worker->n_leased += (size_t)n;
+    if (lane == LANE_SUSPECT) job->worker->n_suspects += (size_t)n;
+    if (lane == LANE_LONE) job->worker->n_lone += (size_t)n;
 }
 
 void job_set_reason(struct job *job, struct slice reason) {
@@ -61,7 +61,7 @@ void job_window_place(struct job_window *w, struct job *job) {
 
 void job_window_save(struct job_window *w, struct job *job) {
     struct job_texts texts = {0};
-    if (job->holder) texts.worker = (struct slice){job->holder->name, job->holder->name_bytes};
+    if (job->worker) texts.worker = (struct slice){job->worker->name, job->worker->name_bytes};
     if (job->reason) texts.reason = slice_of_text(job->reason);
     job_window_place(w, job);
     job_state_encode(&job->state, w->writes_details ? &texts : NULL, &w->changes);
@@ -231,7 +231,7 @@ bool job_window_has_ended(struct job_window *w, uint64_t seq) {
 /* Frees everything that an open or parked job points to. */
 static void forget(struct job_window *w, struct job *job) {
     if (job->state.stage == JOB_LEASED) job_count_lease(job, -1);
-    job_holder_assign(&job->holder, NULL);
+    job_worker_assign(&job->worker, NULL);
     job_set_reason(job, (struct slice){0});
     free(job_window_take_record(w, job));
     --*w->all_jobs;
@@ -295,12 +295,12 @@ bool job_window_skip_waiting(struct job_window *w, uint64_t seq) {
 
 void job_window_end_drain(struct job_window *w) {
     if (w->drained) w->drained->drain_ms = 0;
-    job_holder_assign(&w->drained, NULL);
+    job_worker_assign(&w->drained, NULL);
 }
 
 /* ---- The stored state */
 
-void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_holders *holders) {
+void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_workers *workers) {
     struct cursor jobs = {.data = f->jobs.data, .size_bytes = f->jobs.size_bytes};
     struct job_texts texts;
     w->written = f->tally;
@@ -316,7 +316,7 @@ void job_window_load(struct job_window *w, const struct job_fetch *f, struct job
         }
         struct job *job = job_table_add(&w->table, &state);
         /* The owner is not stored. A renewal supplies it. */
-        job->holder = job_holders_get(holders, (struct session_owner){0}, texts.worker);
+        job->worker = job_workers_get(workers, (struct session_owner){0}, texts.worker);
         job_set_reason(job, texts.reason);
         if (state.stage == JOB_LEASED) job_count_lease(job, 1);
         job_table_open(&w->table, job);

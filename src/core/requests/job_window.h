@@ -38,13 +38,13 @@ struct job_window {
     /* For job_choice.c */
     bool is_turn_of_retries;
     struct job_round leased_retries;
-    struct job_holder *drained; /* makes room for a job of LANE_LONE; NULL: none */
-    uint64_t drain_ms;          /* from then on, any holder gets that job */
+    struct job_worker *drained; /* makes room for a job of LANE_LONE; NULL: none */
+    uint64_t drain_ms;          /* from then on, any worker gets that job */
 };
 
 /* Fills a window that is zero, apart from the fields of its owner. job_leases_resume must
  * follow. */
-void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_holders *holders);
+void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_workers *workers);
 /* Frees its memory, and makes it zero. */
 void job_window_clear(struct job_window *w);
 static inline size_t job_window_count(const struct job_window *w, unsigned set) {
@@ -82,7 +82,7 @@ struct job *job_window_open(struct job_window *w);
 struct job *job_window_next_in_round(struct job_window *w, struct job_round *round, unsigned set);
 /* Returns the lane that a job has whenever it is pending. */
 enum job_lane job_lane_of(const struct job *job);
-/* Counts a lease for its holder: `n` is 1 at its beginning, and -1 at its end. */
+/* Counts a lease for its worker: `n` is 1 at its beginning, and -1 at its end. */
 void job_count_lease(const struct job *job, int n);
 /* Replaces the reason of a job with a copy of this one. */
 void job_set_reason(struct job *job, struct slice reason);
@@ -94,7 +94,7 @@ void job_window_save(struct job_window *w, struct job *job);
 void job_window_end(struct job_window *w, struct job *job, bool is_logged);
 /* Ends a record of the log that is neither opened nor skipped. Returns false at the limit. */
 bool job_window_skip_waiting(struct job_window *w, uint64_t seq);
-/* Lets the drained holder have jobs again. */
+/* Lets the drained worker have jobs again. */
 void job_window_end_drain(struct job_window *w);
 
 /* Appends the value of a WORK record with all changes to `out`, and forgets them. Returns false,

@@ -1,12 +1,12 @@
-/* job_workers.h: the processes of workers that have given a name. A holder is shared by all queues,
+/* job_workers.h: the processes of workers that have given a name. A worker is shared by all queues,
  * because its death ends its leases in all of them. The process ends if it runs out of memory. */
 #ifndef CORE_REQUESTS_JOB_WORKERS_H
 #define CORE_REQUESTS_JOB_WORKERS_H
 
 #include "record/work_record.h"
 
-struct job_holder {
-    struct job_holder *next, **link;
+struct job_worker {
+    struct job_worker *next, **link;
     size_t n_refs;
     struct session_owner owner;
     /* For job_leases.c and job_choice.c */
@@ -18,14 +18,14 @@ struct job_holder {
     uint8_t name[];
 };
 
-struct job_holders;
+struct job_workers;
 
-/* Returns an empty table. `free` frees it, after the last reference to a holder. */
-struct job_holders *job_holders_new(void);
-/* Returns a reference to a holder, which is created if necessary. NULL: the name is empty. */
-struct job_holder *job_holders_get(struct job_holders *all, struct session_owner owner,
+/* Returns an empty table. `free` frees it, after the last reference to a worker. */
+struct job_workers *job_workers_new(void);
+/* Returns a reference to a worker, which is created if necessary. NULL: the name is empty. */
+struct job_worker *job_workers_get(struct job_workers *all, struct session_owner owner,
                                    struct slice name);
-/* Replaces the reference in *place with a new one to `holder`. Both may be NULL. */
-void job_holder_assign(struct job_holder **place, struct job_holder *holder);
+/* Replaces the reference in *place with a new one to `worker`. Both may be NULL. */
+void job_worker_assign(struct job_worker **place, struct job_worker *worker);
 
 #endif

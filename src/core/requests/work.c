@@ -35,7 +35,7 @@ struct work_wait {
     uint64_t token, started_ms, deadline_ms;
     uint64_t until_ms, last_ms;   /* it waits for new records, and for a fetch, until then */
     uint64_t commit_seq, end_seq; /* of the log at its arrival */
-    struct job_holder *holder;    /* NULL: the worker has no name */
+    struct job_worker *worker;    /* NULL: the worker has no name */
     enum order_target target;
     bool has_delay, has_reason;
     const char *obstacle; /* why it cannot be applied yet; NULL: it can */
@@ -75,7 +75,7 @@ static struct job *find_leased(const struct job_queue *q, const struct job_recor
 static void end_wait(struct core *c, struct work_wait *w) {
     c->work.reply_bytes -= w->reply_bytes;
     c->work.n_waits--;
-    job_holder_assign(&w->holder, NULL);
+    job_worker_assign(&w->worker, NULL);
     free(w);
 }
 
@@ -207,7 +207,7 @@ void work_request(struct core *c, const struct core_event *event, struct core_ef
         decide(c, w, 0, fx);
         return;
     }
-    w->holder = job_holders_get(c->jobs.holders, event->owner, slice_of_text(r->worker));
+    w->worker = job_workers_get(c->jobs.workers, event->owner, slice_of_text(r->worker));
     *q->last_wait = w;
     q->last_wait = &w->next;
     job_queues_wake(c, q);
@@ -228,7 +228,7 @@ static bool prepare(struct core *c, struct job_queue *q, struct work_wait *w,
                             w->has_delay ? "the first delay of a job"
                                          : "the first skip of a waiting job",
                             w->token, &wait, fx);
-    } else if ((w->holder || w->has_reason) && upgrade_invite(c, LEVEL_JOBS)) {
+    } else if ((w->worker || w->has_reason) && upgrade_invite(c, LEVEL_JOBS)) {
         if (!c->work.invited_ms) c->work.invited_ms = c->now_ms;
         if (w->has_reason && c->now_ms < min_u64(c->work.invited_ms + LEVEL_MS, w->last_ms))
             gate = GATE_WAIT;
@@ -244,7 +244,7 @@ static void apply(struct core *c, struct job_queue *q, struct work_wait *w,
     replog_error err;
     for (uint32_t i = 0; i < r->n_leases; i++) {
         job_queues_limit_changes(c, q, fx);
-        job_lease_use(&q->window, &r->leases[i], w->holder, now);
+        job_lease_use(&q->window, &r->leases[i], w->worker, now);
     }
     if (r->kind != WORK_LEASES && job_orders_apply(c, q, r, w->target, fx, &err) != REPLOG_OK)
         set_error(w, &err);
@@ -302,7 +302,7 @@ static void take(struct core *c, struct job_queue *q, struct work_wait *w,
     struct job_record **at = &r->jobs, *job;
     const struct job_time now = job_queues_now(c);
     job_queues_limit_changes(c, q, fx);
-    struct job_taker taker = {.holder = w->holder,
+    struct job_taker taker = {.worker = w->worker,
                               .token = tail_end(&c->log.tail).seq + 1,
                               .answer_ms = w->deadline_ms,
                               .is_unconfirmed = r->n_leases || now.ms >= w->started_ms + STALE_MS};
@@ -321,7 +321,7 @@ static void take(struct core *c, struct job_queue *q, struct work_wait *w,
  * lease suggests a frozen process, whose other calls would get the job next. And with one attempt,
  * a job that is leased ahead would be parked if the program never came for it. */
 static bool must_ask_again(const struct job_queue *q, const struct work_wait *w) {
-    if (!w->holder) return false;
+    if (!w->worker) return false;
     return w->request->n_leases ? q->window.consumer.attempts == 1
                                 : w->started_ms + w->request->lease_ms / 2 < q->passed_ms;
 }
@@ -336,7 +336,7 @@ static bool offer(struct core *c, struct job_queue *q, struct work_wait *w, bool
     q->taken_ms = c->now_ms;
     if (may_get) take(c, q, w, fx);
     if (r->jobs) return true;
-    if (job_choice_bars(&q->window, w->holder, c->now_ms))
+    if (job_choice_bars(&q->window, w->worker, c->now_ms))
         return is_over || c->now_ms >= w->until_ms;
     q->is_starved = true;
     /* An empty reply would mean that there are no jobs. */
@@ -468,7 +468,7 @@ void work_free(struct core *c) {
 enum lease_verdict work_check_lease(struct core *c, struct block_job job) {
     const struct job_queue *q = job_queues_find(c, job.log, job.consumer);
     if (q && !q->is_loaded) return LEASE_IS_UNKNOWN;
-    return find_job(q, job.seq, job.token) ? LEASE_HOLDS : LEASE_IS_LOST;
+    return find_job(q, job.seq, job.token) ? LEASE_IS_VALID : LEASE_IS_LOST;
 }
 
 void work_lacks_space(struct core *c, struct block_job job) {

@@ -20,7 +20,7 @@ void work_free(struct core *c);
 
 /* ---- For an append with BLOCK_JOB, on a leader that is ready */
 
-enum lease_verdict { LEASE_HOLDS, LEASE_IS_LOST, LEASE_IS_UNKNOWN /* not loaded yet */ };
+enum lease_verdict { LEASE_IS_VALID, LEASE_IS_LOST, LEASE_IS_UNKNOWN /* not loaded yet */ };
 enum lease_verdict work_check_lease(struct core *c, struct block_job job);
 /* Notes that full disks or queues have refused the append. */
 void work_lacks_space(struct core *c, struct block_job job);
