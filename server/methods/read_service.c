@@ -367,7 +367,7 @@ static bool start(struct read *r) {
 }
 
 /* The work of one run. */
-struct run {
+struct read_pass {
     size_t share_bytes; /* size of a reply */
     size_t searched_bytes;
     bool is_full;    /* the client has to receive a reply that ended at a gap */
@@ -376,13 +376,13 @@ struct run {
 
 /* With markers, the C client of 0.3 accepts a gap in the default log only if a position has
  * announced it. So the reply ends here. */
-static void announce_gap(struct read *r, struct run *run) {
+static void announce_gap(struct read *r, struct read_pass *pass) {
     struct read_outlet *o = &r->live.out;
     bool is_needed =
         r->has_gap && o->ask.markers && !r->source.log.id && (o->sent_seq || r->chunk.size_bytes);
     r->has_gap = false;
     if (is_needed && o->sent_seq != o->next_seq)
-        run->is_full = !read_outlet_send(o, NULL, &r->chunk, run->share_bytes);
+        pass->is_full = !read_outlet_send(o, NULL, &r->chunk, pass->share_bytes);
 }
 
 /* Moves the position over seqs that belong to other logs. */
@@ -400,7 +400,7 @@ static void warn_of_truncation(struct read *r, uint64_t first_us) {
     r->may_lack_time = false;
 }
 
-static void add_block(struct read *r, const struct source_block *b, struct run *run) {
+static void add_block(struct read *r, const struct source_block *b, struct read_pass *pass) {
     struct read_outlet *o = &r->live.out;
     const struct block_header *h = &b->header;
     warn_of_truncation(r, h->timestamp_us);
@@ -412,8 +412,8 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
     o->ask.since_us = 0; /* found: in logs of version 0.1, later timestamps may be lower */
     pass_gap(r, h->first_seq - 1);
     if (o->next_seq > o->to_seq) return;
-    announce_gap(r, run);
-    if (run->is_full) { /* a parked read may lose its chunk, so it reads this block again */
+    announce_gap(r, pass);
+    if (pass->is_full) { /* a parked read may lose its chunk, so it reads this block again */
         read_source_close(&r->source);
         return;
     }
@@ -424,31 +424,31 @@ static void add_block(struct read *r, const struct source_block *b, struct run *
 
 /* Adds whole blocks up to `readable` to r->chunk, or skips some that have nothing for the client.
  * Sets *is_end after the last one. */
-static replog_status gather(struct read *r, uint64_t readable, struct run *run, bool *is_end,
+static replog_status gather(struct read *r, uint64_t readable, struct read_pass *pass, bool *is_end,
                             replog_error *err) {
     struct read_outlet *o = &r->live.out;
     replog_status st = REPLOG_OK;
-    size_t before_bytes = run->searched_bytes;
+    size_t before_bytes = pass->searched_bytes;
     struct source_block b = {0};
-    while (!b.is_end && !run->is_full && o->next_seq <= o->to_seq &&
-           r->chunk.size_bytes < run->share_bytes && run->searched_bytes < SEARCHED_BYTES) {
+    while (!b.is_end && !pass->is_full && o->next_seq <= o->to_seq &&
+           r->chunk.size_bytes < pass->share_bytes && pass->searched_bytes < SEARCHED_BYTES) {
         st = read_source_next(&r->source, o->next_seq, readable, &b, err);
-        run->is_pending = b.is_pending;
+        pass->is_pending = b.is_pending;
         if (st != REPLOG_OK || b.is_pending) break;
-        run->searched_bytes += b.header.length;
+        pass->searched_bytes += b.header.length;
         o->known_seq = r->source.stored_seq;
         if ((b.bytes ? b.header.first_seq : b.last_seq) > readable) { /* the store has no limit */
             b = (struct source_block){.last_seq = readable, .is_end = true};
             read_source_pause(&r->source);
         }
         if (b.bytes)
-            add_block(r, &b, run);
+            add_block(r, &b, pass);
         else
             pass_gap(r, b.last_seq);
     }
     *is_end = b.is_end;
     r->moved_ms = clock_mono_ms();
-    stats_add(&o->s->stats.read_searched_bytes, run->searched_bytes - before_bytes);
+    stats_add(&o->s->stats.read_searched_bytes, pass->searched_bytes - before_bytes);
     return st;
 }
 
@@ -525,15 +525,15 @@ static uint64_t own_last_seq(const struct read *r) {
 
 static enum run_result send_more(struct read *r, size_t share_bytes) {
     const struct read_outlet *o = &r->live.out;
-    struct run run = {.share_bytes = share_bytes};
-    while (run.searched_bytes < SEARCHED_BYTES) {
+    struct read_pass pass = {.share_bytes = share_bytes};
+    while (pass.searched_bytes < SEARCHED_BYTES) {
         uint64_t readable = own_last_seq(r);
         replog_status st = REPLOG_OK;
         replog_error err = {.text = ""};
         bool is_end = true;
         if (o->next_seq <= o->to_seq && o->next_seq <= readable)
-            st = gather(r, readable, &run, &is_end, &err);
-        if (run.is_full) return RUN_PARK;
+            st = gather(r, readable, &pass, &is_end, &err);
+        if (pass.is_full) return RUN_PARK;
         bool at_end = is_end || o->next_seq > o->to_seq;
         if (at_end && r->may_lack_time) warn_of_truncation(r, clock_wall_us());
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
@@ -543,7 +543,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
         if (o->next_seq > o->to_seq) return finish(r, REPLOG_OK, CAUSE(NONE), NULL);
         if (is_end) return caught_up(r);
         if (st != REPLOG_OK) return failed(r, st, &err);
-        if (run.is_pending) return RUN_PARK;
+        if (pass.is_pending) return RUN_PARK;
     }
     return RUN_AGAIN;
 }

@@ -15,7 +15,7 @@
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 
-struct run {
+struct restorer {
     struct restore *r;
     struct backup_reader *reader;
     struct wal *wal;
@@ -31,12 +31,12 @@ struct run {
 
 /* ---- Ages. A backup has only timestamps. The time since its last block does not count. */
 
-static void note_stored(struct run *x, uint64_t log_id, uint64_t seq, uint64_t us) {
+static void note_stored(struct restorer *x, uint64_t log_id, uint64_t seq, uint64_t us) {
     if (log_id == 0) us = x->carried_us = max_u64(x->carried_us, us);
     ages_note_stamp(&x->ages, seq, us);
 }
 
-static void note_entry(struct run *x, const struct store_op *entry) {
+static void note_entry(struct restorer *x, const struct store_op *entry) {
     struct history_block b;
     struct archived_piece p;
     replog_error ignored;
@@ -57,7 +57,7 @@ static replog_status remove_ages(const struct restore *r, replog_error *err) {
 
 /* Replaces the ages of an earlier cluster. At the first level, a missing file selects the retention
  * rule of version 0.1 (server/retention.c), and the member derives the ages from its WAL. */
-static replog_status save_ages(struct run *x, replog_error *err) {
+static replog_status save_ages(struct restorer *x, replog_error *err) {
     const struct restore *r = x->r;
     struct buffer content = {0};
     bool renamed;
@@ -74,7 +74,7 @@ static replog_status save_ages(struct run *x, replog_error *err) {
 
 /* ---- Log */
 
-static replog_status flush_blocks(struct run *x, replog_error *err) {
+static replog_status flush_blocks(struct restorer *x, replog_error *err) {
     if (x->blocks.failed) return error_no_memory(err, "the log");
     if (!x->blocks.size_bytes) return REPLOG_OK;
     struct slice piece = {x->blocks.data, x->blocks.size_bytes};
@@ -83,7 +83,7 @@ static replog_status flush_blocks(struct run *x, replog_error *err) {
     return status;
 }
 
-static replog_status begin_log(struct run *x, replog_error *err) {
+static replog_status begin_log(struct restorer *x, replog_error *err) {
     const struct restore *r = x->r;
     uint32_t level = backup_reader_summary(x->reader)->level;
     if (level > level_newest())
@@ -120,7 +120,8 @@ static replog_status check_config(const struct backup_item *item, replog_error *
     return REPLOG_OK;
 }
 
-static replog_status add_block(struct run *x, const struct backup_item *item, replog_error *err) {
+static replog_status add_block(struct restorer *x, const struct backup_item *item,
+                               replog_error *err) {
     x->r->last =
         (struct wal_pos){block_last_seq(&item->header), item->header.term, item->header.hash};
     x->r->last_us = item->header.timestamp_us;
@@ -132,7 +133,7 @@ static replog_status add_block(struct run *x, const struct backup_item *item, re
 
 /* ---- Store */
 
-static replog_status add_entries(struct run *x, struct slice bytes, replog_error *err) {
+static replog_status add_entries(struct restorer *x, struct slice bytes, replog_error *err) {
     const struct restore *r = x->r;
     struct store_op op;
     struct seed_sum ignored = {0};
@@ -149,7 +150,7 @@ static replog_status add_entries(struct run *x, struct slice bytes, replog_error
 }
 
 /* Sets the applied seq. An incomplete store is emptied: the member replays its whole log. */
-static replog_status end_store(struct run *x, replog_error *err) {
+static replog_status end_store(struct restorer *x, replog_error *err) {
     uint64_t seq = x->is_store_whole ? backup_reader_summary(x->reader)->store.seq : 0, durable_seq;
     struct store_op clear = {.type = STORE_CLEAR};
     if (!x->store) return REPLOG_OK;
@@ -160,7 +161,8 @@ static replog_status end_store(struct run *x, replog_error *err) {
 
 /* ---- All of it */
 
-static replog_status take_item(struct run *x, const struct backup_item *item, replog_error *err) {
+static replog_status take_item(struct restorer *x, const struct backup_item *item,
+                               replog_error *err) {
     switch (item->type) {
     case BACKUP_BEGIN:
         return begin_log(x, err);
@@ -178,7 +180,7 @@ static replog_status take_item(struct run *x, const struct backup_item *item, re
 }
 
 /* Returns OUT_OF_RANGE if the items so far are not the state that was asked for. */
-static replog_status check_range(const struct run *x, replog_error *err) {
+static replog_status check_range(const struct restorer *x, replog_error *err) {
     const struct restore *r = x->r;
     const struct backup_summary *s = backup_reader_summary(x->reader);
     bool is_sufficient = s->base.seq == 0 || x->is_store_whole;
@@ -192,7 +194,7 @@ static replog_status check_range(const struct run *x, replog_error *err) {
                      "early: 'replog backup verify' prints what it can restore");
 }
 
-static replog_status copy(struct run *x, replog_error *err) {
+static replog_status copy(struct restorer *x, replog_error *err) {
     struct backup_item item;
     replog_status status;
     if (x->r->accepts_gaps) backup_reader_accept_gaps(x->reader, &x->r->gap);
@@ -215,7 +217,7 @@ static replog_status copy(struct run *x, replog_error *err) {
 }
 
 /* Deletes the files of a restore that was interrupted or has failed. */
-static void remove_remains(const struct run *x) {
+static void remove_remains(const struct restorer *x) {
     replog_error ignored;
     const struct disk *disk = x->r->disk;
     hidden_log_remove_files(disk, x->log_dir);
@@ -224,7 +226,7 @@ static void remove_remains(const struct run *x) {
     (void)disk->sync_dir(disk->ctx, x->r->dir, &ignored);
 }
 
-static replog_status make_dirs(struct run *x, replog_error *err) {
+static replog_status make_dirs(struct restorer *x, replog_error *err) {
     const struct disk *disk = x->r->disk;
     struct disk_file *file = NULL;
     replog_error ignored;
@@ -247,7 +249,7 @@ static replog_status make_dirs(struct run *x, replog_error *err) {
 }
 
 /* Makes the result valid. */
-static replog_status finish(struct run *x, replog_error *err) {
+static replog_status finish(struct restorer *x, replog_error *err) {
     const struct restore *r = x->r;
     struct config config = {.n_members = 1,
                             .level = backup_reader_summary(x->reader)->level,
@@ -257,13 +259,13 @@ static replog_status finish(struct run *x, replog_error *err) {
     return status == REPLOG_OK ? r->disk->sync_dir(r->disk->ctx, r->dir, err) : status;
 }
 
-static void close_store(struct run *x) {
+static void close_store(struct restorer *x) {
     if (x->store) x->r->close_store(x->r->ctx, x->store);
     x->store = NULL;
 }
 
 replog_status restore_run(struct restore *r, replog_error *err) {
-    struct run *x = calloc(1, sizeof *x);
+    struct restorer *x = calloc(1, sizeof *x);
     if (!x) return error_no_memory(err, "the restore");
     x->r = r;
     x->reader = backup_reader_new(r->read, r->user);

@@ -7,7 +7,7 @@
 enum { FIRST_SLOTS = 16 };
 
 /* The blob has a power of two of these. Its size_bytes counts those with a key. */
-struct slot {
+struct end_slot {
     uint8_t key_bytes, value_bytes;
     uint8_t bytes[1 + REPLOG_MAX_NAME_BYTES + HISTORY_MAX_STATE_BYTES];
 };
@@ -15,31 +15,31 @@ struct slot {
 _Static_assert(HISTORY_MAX_STATE_BYTES <= UINT8_MAX, "for value_bytes");
 
 static size_t count_slots(const struct blob *ends) {
-    return ends ? ends->capacity / sizeof(struct slot) : 0;
+    return ends ? ends->capacity / sizeof(struct end_slot) : 0;
 }
 
-static struct slot *slot_at(const struct blob *ends, size_t i) {
-    return (struct slot *)ends->data + (i & (count_slots(ends) - 1));
+static struct end_slot *slot_at(const struct blob *ends, size_t i) {
+    return (struct end_slot *)ends->data + (i & (count_slots(ends) - 1));
 }
 
-static struct slice key_of(const struct slot *slot) {
+static struct slice key_of(const struct end_slot *slot) {
     return (struct slice){slot->bytes, slot->key_bytes};
 }
 
-static struct slice value_of(const struct slot *slot) {
+static struct slice value_of(const struct end_slot *slot) {
     return (struct slice){slot->bytes + slot->key_bytes, slot->value_bytes};
 }
 
 /* Returns the slot with that key, or the free one for it. */
-static struct slot *find(const struct blob *ends, struct slice key) {
+static struct end_slot *find(const struct blob *ends, struct slice key) {
     for (size_t i = hash64(key.data, key.size_bytes);; i++) {
-        struct slot *slot = slot_at(ends, i);
+        struct end_slot *slot = slot_at(ends, i);
         if (slot->key_bytes == 0 || slice_compare(key_of(slot), key) == 0) return slot;
     }
 }
 
 static void put(struct blob *ends, struct slice key, struct slice value) {
-    struct slot *slot = find(ends, key);
+    struct end_slot *slot = find(ends, key);
     CHECK(key.size_bytes + value.size_bytes <= sizeof slot->bytes);
     if (slot->key_bytes == 0) ends->size_bytes += sizeof *slot;
     slot->key_bytes = (uint8_t)key.size_bytes;
@@ -50,7 +50,7 @@ static void put(struct blob *ends, struct slice key, struct slice value) {
 
 static void rebuild(struct blob **ends, size_t n_slots) {
     struct blob *old = *ends;
-    *ends = blob_new(n_slots * sizeof(struct slot));
+    *ends = blob_new(n_slots * sizeof(struct end_slot));
     CHECK_MEMORY(*ends);
     memset((*ends)->data, 0, (*ends)->capacity);
     (*ends)->size_bytes = 0;
@@ -75,7 +75,7 @@ void run_ends_set(struct blob **ends, struct slice key, struct slice value) {
 }
 
 bool run_ends_get(const struct blob *ends, struct slice key, struct slice *value) {
-    const struct slot *slot = ends && run_ends_is_key(key) ? find(ends, key) : NULL;
+    const struct end_slot *slot = ends && run_ends_is_key(key) ? find(ends, key) : NULL;
     if (!slot || slot->value_bytes == 0) return false;
     *value = value_of(slot);
     return true;
@@ -83,7 +83,7 @@ bool run_ends_get(const struct blob *ends, struct slice key, struct slice *value
 
 void run_ends_put_all(const struct blob *ends, struct store_batch *batch) {
     for (size_t i = 0; i < count_slots(ends); i++) {
-        const struct slot *slot = slot_at(ends, i);
+        const struct end_slot *slot = slot_at(ends, i);
         if (slot->value_bytes)
             store_batch_add(batch, STORE_LOG_PUT, 0, key_of(slot), value_of(slot));
     }

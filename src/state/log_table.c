@@ -8,14 +8,14 @@
 #include "base/error.h"
 #include "base/hash.h"
 
-struct slot {
+struct log_slot {
     uint64_t hash;
     struct named_log *log;
 };
 
 struct log_table {
     struct named_log default_log;
-    struct slot *by_name, *by_hash;
+    struct log_slot *by_name, *by_hash;
     size_t n, names_capacity, hashes_capacity;
     size_t n_consumers; /* of all named logs */
     struct archive_state archive;
@@ -216,7 +216,7 @@ static struct named_log *insert(struct log_table *t, const struct log_state *sta
     *log = (struct named_log){.state = *state, .consumers = consumers};
     log->samples[0].records = log->samples[1].records = state->end.records; /* not appended now */
     bound_consumers(log);
-    struct slot slot = {log_name_hash(slice_of_text(state->name)), log};
+    struct log_slot slot = {log_name_hash(slice_of_text(state->name)), log};
     memmove(&t->by_name[name_at + 1], &t->by_name[name_at], (t->n - name_at) * sizeof slot);
     memmove(&t->by_hash[hash_at + 1], &t->by_hash[hash_at], (t->n - hash_at) * sizeof slot);
     t->by_name[name_at] = t->by_hash[hash_at] = slot;
@@ -231,7 +231,7 @@ struct named_log *log_table_load(struct log_table *t, const struct log_state *st
 }
 
 static int compare_hashes(const void *a, const void *b) {
-    uint64_t x = ((const struct slot *)a)->hash, y = ((const struct slot *)b)->hash;
+    uint64_t x = ((const struct log_slot *)a)->hash, y = ((const struct log_slot *)b)->hash;
     return (x > y) - (x < y);
 }
 

@@ -9,13 +9,13 @@
 
 enum { KIND = 'p', KEY_BYTES = 5, BUCKETS = PRODUCER_SLOTS / 4 };
 
-struct slot {
+struct producer_entry {
     struct known_producer known;
     uint32_t next_in_bucket, older, newer;
 };
 
 struct producer_table {
-    struct slot *slots;
+    struct producer_entry *slots;
     size_t n, capacity;
     uint64_t seed;
     uint32_t oldest, newest;
@@ -39,7 +39,7 @@ static size_t bucket_of(const struct producer_table *t, uint64_t id, uint64_t lo
 }
 
 static void link_slot(struct producer_table *t, uint32_t link) {
-    struct slot *s = &t->slots[link - 1];
+    struct producer_entry *s = &t->slots[link - 1];
     uint32_t *first = &t->buckets[bucket_of(t, s->known.state.id, s->known.state.log_id)];
     s->next_in_bucket = *first;
     *first = link;
@@ -50,7 +50,7 @@ static void link_slot(struct producer_table *t, uint32_t link) {
 }
 
 static void unlink_slot(struct producer_table *t, uint32_t link) {
-    const struct slot *s = &t->slots[link - 1];
+    const struct producer_entry *s = &t->slots[link - 1];
     uint32_t *at = &t->buckets[bucket_of(t, s->known.state.id, s->known.state.log_id)];
     while (*at != link) at = &t->slots[*at - 1].next_in_bucket;
     *at = s->next_in_bucket;
@@ -70,7 +70,7 @@ size_t producer_table_count(const struct producer_table *t) {
 const struct known_producer *producer_table_find(const struct producer_table *t, uint64_t id,
                                                  uint64_t log_id) {
     for (uint32_t link = t->buckets[bucket_of(t, id, log_id)]; link;) {
-        const struct slot *s = &t->slots[link - 1];
+        const struct producer_entry *s = &t->slots[link - 1];
         if (s->known.state.id == id && s->known.state.log_id == log_id) return &s->known;
         link = s->next_in_bucket;
     }

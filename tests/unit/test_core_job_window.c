@@ -15,7 +15,7 @@ enum { N_JOBS = 60, MAX_PROCESSES = 6, MAX_SLOTS = 12, TICK_MS = 50 };
 struct process {
     struct job_worker *worker;
     size_t n;
-    struct run {
+    struct attempt {
         struct queue *q;
         struct work_lease lease;
     } runs[MAX_SLOTS];
@@ -26,7 +26,7 @@ struct poison {
     size_t n_slots, n_done, n_deaths;
 };
 
-static bool is_poison(const struct poison *p, const struct run *r) {
+static bool is_poison(const struct poison *p, const struct attempt *r) {
     return r->lease.seq == p->seqs[r->q - stage.queues];
 }
 
@@ -35,7 +35,7 @@ static void ask(const struct poison *p, struct process *me) {
     struct job_taker taker = new_taker(me->worker);
     taker.is_unconfirmed = below(2);
     while (me->n < p->n_slots) {
-        struct run r = {q, take_next(q, &taker)};
+        struct attempt r = {q, take_next(q, &taker)};
         if (!r.lease.seq) return;
         if (!is_poison(p, &r))
             assert_int_equal(job_window_find(&q->w, r.lease.seq)->state.attempts, 1);
@@ -45,7 +45,7 @@ static void ask(const struct poison *p, struct process *me) {
 
 static void work(struct poison *p, struct process *me) {
     for (size_t i = me->n; i-- > 0;) {
-        struct run *r = &me->runs[i];
+        struct attempt *r = &me->runs[i];
         bool ends = below(4) == 0;
         if (ends && is_poison(p, r)) {
             job_worker_assign(&me->worker, NULL);

@@ -329,7 +329,7 @@ struct pending_queue { /* sorted by last_seq */
     size_t head, n, capacity;
 };
 
-struct admission {
+struct append_admission {
     struct pending_queue waiting[3]; /* indexed by enum ack_level */
     uint64_t busy_ms;                /* time of the last append */
     bool is_disk_behind;             /* the others commit more than this leader's disk can write */
@@ -719,7 +719,7 @@ struct core {
     struct bootstrap bootstrap;
     struct local_log log;
     struct catalog catalog;
-    struct admission admission;
+    struct append_admission admission;
     struct conditions conditions;
     struct job_queues jobs;
     struct work work;

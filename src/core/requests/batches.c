@@ -67,14 +67,14 @@ void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx) {
 
 /* ---- Appends */
 
-struct candidate {
+struct batch_candidate {
     const struct core_event *event;
     struct part part;
     struct named_log *log;
     struct known_producer producer; /* before the batch; only if the part has one */
 };
 
-static void refuse_sequence(struct core *c, const struct candidate *k, replog_cause cause,
+static void refuse_sequence(struct core *c, const struct batch_candidate *k, replog_cause cause,
                             struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
     const struct refusal why = {.verdict = SESSION_OF_PRODUCER,
@@ -86,7 +86,7 @@ static void refuse_sequence(struct core *c, const struct candidate *k, replog_ca
 }
 
 /* Chooses the slot of an unknown producer. Returns false if it has refused the batch. */
-static bool find_slot(struct core *c, struct candidate *k, struct core_effects *fx) {
+static bool find_slot(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
     const struct producer_table *table = c->batches.load.table;
     k->producer.state = (struct producer){.id = numbers->producer_id,
@@ -111,7 +111,7 @@ static bool find_slot(struct core *c, struct candidate *k, struct core_effects *
 }
 
 /* Returns true if the batch continues the sequence of its producer. Otherwise answers it. */
-static bool is_next(struct core *c, struct candidate *k, struct pending *p,
+static bool is_next(struct core *c, struct batch_candidate *k, struct pending *p,
                     struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
     const struct known_producer *known =
@@ -129,7 +129,7 @@ static bool is_next(struct core *c, struct candidate *k, struct pending *p,
 }
 
 /* Returns false if out of memory. */
-static bool append(struct core *c, struct candidate *k, struct pending *p,
+static bool append(struct core *c, struct batch_candidate *k, struct pending *p,
                    struct core_effects *fx) {
     const struct core_append *a = &k->event->append;
     p->first_seq = tail_end(&c->log.tail).seq + 1;
@@ -153,7 +153,7 @@ static bool append(struct core *c, struct candidate *k, struct pending *p,
 static bool decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
     const struct core_append *a = &event->append;
     const struct block_header h = core_append_header(a);
-    struct candidate k = {.event = event};
+    struct batch_candidate k = {.event = event};
     struct pending p = {
         .token = event->token, .term = raft_term(c->raft), .deadline_ms = event->deadline_ms};
     CHECK(parts_next(a->block->data, &h, &(struct part_walk){0}, &k.part));

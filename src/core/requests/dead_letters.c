@@ -10,21 +10,21 @@
 
 #define PREFIX "replog-dead-"
 
-struct headers {
+struct letter_headers {
     struct buffer bytes;
     size_t n;
     bool is_full;
 };
 
-static void add(struct headers *h, const struct record_header *header) {
+static void add(struct letter_headers *h, const struct record_header *header) {
     h->is_full |= extras_add_header(&h->bytes, h->n++, header, NULL) != REPLOG_OK;
 }
 
-static void add_text(struct headers *h, const char *name, struct slice value) {
+static void add_text(struct letter_headers *h, const char *name, struct slice value) {
     add(h, &(struct record_header){.name = slice_of_text(name), .value = value});
 }
 
-static void add_number(struct headers *h, const char *name, uint64_t number) {
+static void add_number(struct letter_headers *h, const char *name, uint64_t number) {
     char text[24];
     (void)snprintf(text, sizeof text, "%" PRIu64, number);
     add_text(h, name, slice_of_text(text));
@@ -32,9 +32,9 @@ static void add_number(struct headers *h, const char *name, uint64_t number) {
 
 /* Replaces the origin of an earlier move, so that a job that is sent back again does not grow. Its
  * first id stays, as its idempotency key. */
-static struct headers headers_of(const struct job_queue *q, const struct job *job) {
+static struct letter_headers headers_of(const struct job_queue *q, const struct job *job) {
     const struct job_record *r = job->record;
-    struct headers h = {0};
+    struct letter_headers h = {0};
     struct record_header old;
     char id[48];
     (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, job->state.seq, r->time_us);
@@ -87,7 +87,7 @@ void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects 
     struct named_log *log = job_queues_dead_letter_log(c, q);
     job_queues_write(c, q, fx); /* a later state of a job would bring it back */
     for (struct job *job; (job = job_table_first(&w->table, SET_READY + LANE_DEAD));) {
-        struct headers h = headers_of(q, job);
+        struct letter_headers h = headers_of(q, job);
         struct job_record *record = job_window_take_record(w, job);
         job->is_unmovable = h.is_full;
         if (log && !h.is_full) {

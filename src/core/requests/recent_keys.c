@@ -9,14 +9,14 @@
 
 enum { FIRST_SLOTS = 1024 };
 
-struct slot {
+struct key_slot {
     struct hash128 key;
     uint64_t seq; /* 0: free */
     bool is_deleted;
 };
 
 struct table {
-    struct slot *slots;
+    struct key_slot *slots;
     size_t n, n_slots; /* n_slots is a power of two, or 0 */
     size_t n_records;
 };
@@ -28,7 +28,7 @@ struct recent_keys {
     uint64_t young_seq; /* the young table has the keys of all records after this one */
 };
 
-static struct slot *find(const struct table *t, struct hash128 key) {
+static struct key_slot *find(const struct table *t, struct hash128 key) {
     size_t at = (size_t)key.low & (t->n_slots - 1);
     while (t->slots[at].seq &&
            (t->slots[at].key.low != key.low || t->slots[at].key.high != key.high))
@@ -78,10 +78,10 @@ bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *r
     if (t->n_records + r->old.n_records >= RECENT_KEYS_TABLES * r->table_records) return false;
     if (2 * (t->n + 1) > t->n_slots && !grow(t)) return false;
     struct hash128 key = hash128(record->key, record->key_bytes, r->seed ^ log);
-    struct slot *slot = find(t, key);
+    struct key_slot *slot = find(t, key);
     if (!slot->seq) t->n++;
     t->n_records++;
-    *slot = (struct slot){key, record->seq, record->op == REPLOG_OP_DELETE};
+    *slot = (struct key_slot){key, record->seq, record->op == REPLOG_OP_DELETE};
     return true;
 }
 
@@ -93,7 +93,7 @@ bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice ke
     const struct table *tables[] = {&r->young, &r->old};
     struct hash128 hash = hash128(key.data, key.size_bytes, r->seed ^ log);
     for (int i = 0; i < 2; i++) {
-        const struct slot *slot = tables[i]->n_slots ? find(tables[i], hash) : NULL;
+        const struct key_slot *slot = tables[i]->n_slots ? find(tables[i], hash) : NULL;
         if (!slot || !slot->seq) continue;
         *seq = slot->is_deleted ? 0 : slot->seq;
         return true;
