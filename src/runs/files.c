@@ -193,8 +193,8 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer
     if (status == REPLOG_NOT_FOUND) return damaged(dir, run, "is missing with its file", err);
     if (status != REPLOG_OK) return status;
     if (dir->disk->read_cached)
-        run->was_cold = !dir->disk->read_cached(file, stored, got, run->offset);
-    if (!dir->disk->read_cached || run->was_cold)
+        run->missed_cache = !dir->disk->read_cached(file, stored, got, run->offset);
+    if (!dir->disk->read_cached || run->missed_cache)
         status = dir->disk->read(file, stored, run->stored_bytes, run->offset, &got, err);
     dir->disk->close(file);
     if (status == REPLOG_DATA_LOSS) return damaged(dir, run, "cannot be read from the disk", err);

@@ -74,7 +74,7 @@ struct run {
     uint64_t stored_bytes; /* if these are fewer, they are one LZ4 block */
     uint64_t hash;         /* of the stored bytes */
     struct slice bytes;
-    bool was_cold; /* not stored: run_read has missed the page cache */
+    bool missed_cache; /* not stored: run_read has missed the page cache */
 };
 void run_put(struct store_batch *b, struct run_place last, const struct run *run);
 /* Decodes an entry with RUN_ENTRY_SEQ. run->bytes points into it. */

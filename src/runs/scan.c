@@ -189,7 +189,7 @@ static replog_status look_ahead(struct runs_scan *s, replog_error *err) {
 static void read_ahead(struct runs_scan *s, struct run_place last, const struct run *run) {
     if (s->n_covered > 0)
         s->n_covered--;
-    else if (run->was_cold && s->key.size_bytes > 0)
+    else if (run->missed_cache && s->key.size_bytes > 0)
         s->n_covered = runs_read_ahead(s->runs, last) / 2;
 }
 
