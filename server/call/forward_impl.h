@@ -1,9 +1,9 @@
 /* forward_impl.h: internal declarations of entry.c, forward.c, forward_check.c, detour.c and
  * relay.c.
  *
- * Each call of a client has a `struct call_context`, which is freed with the call. forwards.lock guards
- * the contexts that may be forwarded. The lock is also held around calls of rpc.h, but never while
- * a handler of this member runs. */
+ * Each call of a client has a `struct call_context`, which is freed with the call. forwards.lock
+ * guards the contexts that may be forwarded. The lock is also held around calls of rpc.h, but never
+ * while a handler of this member runs. */
 #ifndef SERVER_CALL_FORWARD_IMPL_H
 #define SERVER_CALL_FORWARD_IMPL_H
 

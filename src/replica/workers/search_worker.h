@@ -1,6 +1,6 @@
-/* search_worker.h: does the reads of state/trim_points.h, state/timer_search.h and state/producer_table.h
- * for the core. Runs on the read workers. The core has at most one job of each kind at a time. Only
- * for the thread that runs the loop. */
+/* search_worker.h: does the reads of trim_points.h, carry_gather.h, timer_search.h and
+ * producer_table.h in src/state for the core. Runs on the read workers. The core has at most one
+ * request of each kind at a time. Only for the thread that runs the loop. */
 #ifndef REPLICA_WORKERS_SEARCH_WORKER_H
 #define REPLICA_WORKERS_SEARCH_WORKER_H
 
@@ -27,8 +27,8 @@ struct search_worker {
     struct producer_load *producers;
 };
 
-/* Starts a FIND_TRIM_POINTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its event,
- * and borrows `k` until then. */
+/* Starts a FIND_TRIM_POINTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its
+ * event, and borrows `k` until then. */
 void search_worker_start(struct search_worker *k, const struct core_effect *fx);
 
 #endif
