@@ -9,13 +9,14 @@ from certificates import Certificates
 from documents import ROOT, text_of
 from harness import check, equal, wait
 from http_port import fetch, scrape
+from kafka_clusters import kafka_cluster
 from prometheus import alert_rules, load, program
 from stock_grpc import Stub, tls_channel
 
 
 def test_pages_follow_the_conventions_and_only_the_leader_reports_peers(t):
     keys = Certificates(t).for_cluster()
-    c = t.cluster(3, http=True, calm=True, tls=keys)
+    c = kafka_cluster(t, 3, http=True, calm=True, tls=keys)
     leader = c.leader()
     for node in c.nodes:
         page = fetch(node, "/metrics", keys)
