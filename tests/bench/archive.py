@@ -123,6 +123,7 @@ def read_checksum(c: Any, log: tuple[str, ...]) -> int:
 
 
 def archive_history(o: argparse.Namespace) -> Figures:
+    """Appends random values, which `replog read` must return with the same checksum."""
     size_bytes = max(20 * o.scale, 2) * LOCAL_MIB * MIB
     for name, log in LOGS.items():
         disk: list[int] = []
@@ -155,6 +156,8 @@ def archive_history(o: argparse.Namespace) -> Figures:
 
 
 def archive_appends(o: argparse.Namespace) -> Figures:
+    """MinIO has the lowest priority, and its data in memory, because a real service shares neither
+    processor nor disk with the members."""
     what = "appends at half of the top rate, with the archive against without"
     with cluster_of(o, NODES) as c:
         rate = round(c.load("", 10 * o.scale)["records_per_s"] / 2)
@@ -183,6 +186,8 @@ def curl_mib_per_s(c: Any) -> float:
 
 
 def archive_reads(o: argparse.Namespace) -> Figures:
+    """Times the moves of records that are appended at full speed, and then reads them. All requests
+    pass a relay, which adds the delay."""
     with archiving(o, (1,), relayed=True) as c:
         enable(c)
         began = time.monotonic()

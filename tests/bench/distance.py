@@ -31,6 +31,7 @@ def apart(o: argparse.Namespace, kind: type[System]) -> Figures:
 
 
 def links(o: argparse.Namespace) -> Figures:
+    """Only the packets between the members are delayed, which takes a part of the processors."""
     for kind in (Replog, Etcd):
         with concurrent.futures.ThreadPoolExecutor(1) as thread:
             yield from thread.submit(list, apart(o, kind)).result()

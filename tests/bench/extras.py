@@ -39,6 +39,7 @@ def counts(c: Cluster, log: str) -> tuple[int, int]:
 
 
 def waiting_timers(o: argparse.Namespace) -> Figures:
+    """Compares two clusters: memory after two restarts, failovers, and appends."""
     n = max(round(10_000_000 * o.scale), 1000)
     what = f"{n:,} waiting timers against none"
     with cluster_of(o, NODES) as empty, cluster_of(o, NODES) as full:
@@ -63,6 +64,8 @@ def waiting_timers(o: argparse.Namespace) -> Figures:
 
 
 def due_timers(o: argparse.Namespace) -> Figures:
+    """Measures from the due time until `log list` shows no timer. A fifth as many timers of another
+    log keep waiting: they were the trial that has set the due time."""
     for view in (True, False):
         yield from fire_all(o, view)
 

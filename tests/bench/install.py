@@ -131,7 +131,7 @@ def node_load(bin_dir: str, directory: str) -> list[str]:
 def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
     """Builds all that these groups need, so that a missing tool ends the run at its start."""
     needs = {("kafka", "jetstream", "etcd", "links", "libraries"): lambda: go_program("load"),
-             ("replog", "kafka"): lambda: "python" in loads and python_load(),
+             ("replog", "kafka"): lambda: {"python", "python-small"} & {*loads} and python_load(),
              ("libraries",): lambda: (python_load(), node_client.installed(Test(bin_dir, ""))),
              ("archive",): lambda: s3_servers.program("minio"),
              ("bare",): lambda: (c_program("floor"), c_program("libraft")),

@@ -38,7 +38,7 @@ QUARTERS = tuple(f"{what} in quarter {i}" for what in ("memory", "disk") for i i
 
 
 class Kafka(systems.Kafka):
-    name, first_warmup_s = f"{GROUP} kafka", 25
+    name = f"{GROUP} kafka"
     lacks = ("crowd", "many-groups", "compacted")  # its memory shows the size of its heap
 
 
@@ -285,6 +285,8 @@ def crowd(s: systems.Peer) -> Iterator[float]:
 
 
 def group_backlog(s: systems.Peer) -> Iterator[float]:
+    """Eight members commit synchronously after each poll. The time begins when their group is
+    stable."""
     shape = new_topic(s, 100)
     s.members.group.output("fill", kcat(s, letters(1024), times=math.ceil(60 * s.o.scale)), 300)
     os.sync()
@@ -293,6 +295,7 @@ def group_backlog(s: systems.Peer) -> Iterator[float]:
 
 
 def commits(s: systems.Peer) -> Iterator[float]:
+    """Each of eight members commits one partition, and waits for the answer. They do not fetch."""
     yield s.run(8 * s.o.scale, "--members", 8, "--warmup", math.ceil(s.warmup_s * s.o.scale),
                 *new_topic(s, 8))["records_per_s"]
 
@@ -312,6 +315,7 @@ def quarters(m: Cluster, load: Load) -> Iterator[tuple[str, float]]:
 
 
 def many_groups(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Each member commits about once a second."""
     shape = new_topic(s, 5)
     load = s.members.begin("groups", s.command(
         "--groups", math.ceil(1000 * s.o.scale), "--members", 5, "--every", "1s",

@@ -29,10 +29,8 @@ REPLAY, PAUSE = "one reader replays a log from the {}", "pause after the leader 
 WAIT, MEMORY = "{} of 1,000 appends a second", "memory of a member"
 KEYED, VIEW = "batches of 100 with keys", "batches of 100 with keys and a key-value view"
 PYTHON = "one producer in Python, with keys"
-HEADLINES = [*(("appends", APPENDS[name][4]) for name in ("one", "256", "batches", "100-logs")),
-             *(("appends", row) for row in (KEYED, VIEW, PYTHON)),
-             *(("readers", REPLAY.format(source)) for source in ("page cache", "disk")),
-             ("waits", WAIT.format("p99")), ("waits", PAUSE), ("costs", MEMORY)]
+APPEND_S = 10  # three rounds of the headline loads must fit into 40 minutes
+FASTEST: dict[tuple[str, tuple], Settings] = {}  # by system and load, for the later rounds
 BATCHES = ("--inflight", 16, "--batch", 100)
 FASTEST_JOBS_PER_S = 20_000  # a backlog must last for a whole run
 
@@ -46,13 +44,14 @@ def usage(members: Members) -> tuple[float, float]:
 
 
 def fastest(s: System, load: tuple, choices: list[Settings]) -> Settings:
-    rates = dict.fromkeys(choices, 0)
-    if len(rates) > 1:
-        for settings in rates:
-            rates[settings] = s.run(5 * s.o.scale, *load, *settings)["records_per_s"]
+    if len(choices) > 1 and (s.name, load) not in FASTEST:
+        rates = {}
+        for settings in choices:
+            rates[settings] = s.run(3 * s.o.scale, *load, *settings)["records_per_s"]
             s.begin()
         say(f"{s.name}: the settings reach {rates}")
-    return max(rates, key=rates.get)
+        FASTEST[s.name, load] = max(rates, key=rates.get)
+    return FASTEST.get((s.name, load), choices[0])
 
 
 def appends(name: str, s: System) -> Figures:
@@ -62,7 +61,7 @@ def appends(name: str, s: System) -> Figures:
     settings = fastest(s, load, s.settings(n_logs, inflight, batch))
     os.sync()
     before = usage(s.members)
-    report = s.run(60 * s.o.scale, *load, "--warmup", 0, *settings)
+    report = s.run(APPEND_S * s.o.scale, *load, "--warmup", 0, *settings)
     yield Figure("appends", row, report["records_per_s"], "/s")
     if name == "256":
         seconds, written = (now - then for now, then in zip(usage(s.members), before))
@@ -78,21 +77,24 @@ def keyed(s: System) -> Figures:
     settings = fastest(s, load, [x for x in s.settings(1, 16, 100) if OWN_TOOL not in x])
     s.drop_view()
     os.sync()
-    report = s.run(20 * s.o.scale, *load, "--warmup", 0, *settings)
+    report = s.run(APPEND_S * s.o.scale, *load, "--warmup", 0, *settings)
     yield Figure("appends", KEYED, report["records_per_s"], "/s")
 
 
 def keyed_view(s: System) -> Figures:
-    report = s.run(60 * s.o.scale, *BATCHES, "--keyed", "--warmup", 0)
+    report = s.run(2 * APPEND_S * s.o.scale, *BATCHES, "--keyed", "--warmup", 0)
     yield Figure("appends", VIEW, report["records_per_s"], "/s")
 
 
-def python(s: System) -> Figures:
+def python(s: System, size: int = 1024, row: str = PYTHON) -> Figures:
     s.drop_view()
-    for size, row in ((100, f"{PYTHON}, records of 100 bytes"), (1024, PYTHON)):
-        os.sync()
-        report = s.run_library(install.python_load(), *s.producer, size, 8 * s.o.scale)
-        yield Figure("appends", row, report["records_per_s"], "/s")
+    os.sync()
+    report = s.run_library(install.python_load(), *s.producer, size, 5 * s.o.scale)
+    yield Figure("appends", row, report["records_per_s"], "/s")
+
+
+def python_small(s: System) -> Figures:
+    return python(s, 100, f"{PYTHON}, records of 100 bytes")
 
 
 def clients(s: System) -> Figures:
@@ -102,21 +104,21 @@ def clients(s: System) -> Figures:
 
 
 def fixed_rate(s: System) -> Figures:
-    report = s.run(20 * s.o.scale, "--rate", 1000, "--warmup", s.warmup_s)
+    """A latency counts from the time when its append was due."""
+    report = s.run(8 * s.o.scale, "--rate", 1000, "--warmup", s.warmup_s)
     for percentile in ("p50", "p99"):
         yield Figure("waits", WAIT.format(percentile), report[f"{percentile}_us"] / 1000, " ms")
 
 
 def failover(s: System) -> Figures:
-    for _ in range(math.ceil(3 * s.o.scale)):
-        leader = s.leader()
-        load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, *s.failover))
-        s.wait_for_appends()
-        time.sleep(3)
-        s.members.group.check()
-        s.members.kill(leader)
-        yield Figure("waits", PAUSE, load.finish(200)["max_us"] / 1000, " ms")
-        s.members.start_node(leader)
+    leader = s.leader()
+    load = s.members.begin("pause", s.command("--inflight", 1, "--warmup", 0, *s.failover))
+    s.wait_for_appends()
+    time.sleep(3)
+    s.members.group.check()
+    s.members.kill(leader)
+    yield Figure("waits", PAUSE, load.finish(200)["max_us"] / 1000, " ms")
+    s.stop()  # a further load needs all three members
 
 
 def replay_rate(s: System, n: int, is_cold: bool) -> float:
@@ -138,13 +140,15 @@ def replay_rate(s: System, n: int, is_cold: bool) -> float:
 
 
 def replay(s: System) -> Figures:
-    n = 100 * s.run(10 * s.o.scale, *BATCHES, "--warmup", 0)["count"]
+    """Reads what batches have written. A host may still cache the virtual disk of a cold read."""
+    n = 100 * s.run(4 * s.o.scale, *BATCHES, "--warmup", 0)["count"]
     os.sync()
-    for source in ["page cache"] * 3 + ["disk"] * 3:
+    for source in ("page cache", "disk"):
         yield Figure("readers", REPLAY.format(source), replay_rate(s, n, source == "disk"), "/s")
 
 
 def followers(s: System) -> Figures:
+    """Measures from the time when an append was due until a reader has it."""
     report = s.run(5 * s.o.scale, "--readers", 100, "--rate", 1000, "--size", 256,
                    "--warmup", s.warmup_s)
     yield Figure("readers", "100 readers follow 1,000 appends a second: p99",
@@ -152,6 +156,8 @@ def followers(s: System) -> Figures:
 
 
 def workers(s: System) -> Figures:
+    """Each worker takes one job at a time, and waits until its end is confirmed. Kafka has a share
+    group, and JetStream a pull consumer."""
     seconds = math.ceil(10 * s.o.scale)
     report = s.work(16, FASTEST_JOBS_PER_S * (seconds + 2), seconds)
     yield Figure("readers", "16 workers finish empty jobs", report["records_per_s"], "/s")
@@ -159,8 +165,8 @@ def workers(s: System) -> Figures:
 
 LOADS = {name: functools.partial(appends, name) for name in APPENDS} | {
     load.__name__.replace("_", "-"): load
-    for load in (clients, keyed, keyed_view, python, fixed_rate, replay, followers, workers,
-                 failover)}
+    for load in (clients, keyed, keyed_view, python, python_small, fixed_rate, replay, followers,
+                 workers, failover)}
 
 
 def run_all(s: System, results: Results, loads: dict[str, Callable[..., Figures]]) -> None:

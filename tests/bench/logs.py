@@ -15,6 +15,7 @@ from processes import Failed
 
 
 def idle(o: argparse.Namespace) -> Figures:
+    """Takes the medians of 45 kills and restarts of the leader."""
     n = max(round(10_000 * o.scale), 2)
     what = f"{n:,} idle logs against 2"
     with cluster_of(o, NODES) as c:
@@ -38,6 +39,9 @@ def idle(o: argparse.Namespace) -> Figures:
 
 
 def writes(o: argparse.Namespace) -> Figures:
+    """Fills 100 logs with 8 MiB each, which is also their retention. Then divides the member's
+    `wchar` by the bytes of the values. The light load has records of 16 KiB, because the WAL pads
+    each write to 4 KiB."""
     kept = max(round(8 * MIB * o.scale), 65536)
     limit = ("--retain-bytes", kept)
     for what, settings, size, load in (
@@ -60,6 +64,7 @@ def writes(o: argparse.Namespace) -> Figures:
 
 
 def latency(o: argparse.Namespace) -> Figures:
+    """Finds the highest rate of each kind of log, and then appends at half of that rate."""
     limit = ("--retain-bytes", str(round(256 * MIB * o.scale)))
     for log, column in (("", AGAINST), ("named", MEASURED)):
         with cluster_of(o, NODES, *limit) as c:
@@ -72,6 +77,7 @@ def latency(o: argparse.Namespace) -> Figures:
 
 
 def named_batches(o: argparse.Namespace) -> Figures:
+    """Compares a named log with the default log, in alternating rounds on new clusters."""
     shapes = {"": ("letters",), " with JSON": ("json",), " with keys": ("letters", "--keyed")}
     for shape in [*shapes] * math.ceil(3 * o.scale):
         what = f"batches of 100{shape}, a named log against the default log"
@@ -83,6 +89,7 @@ def named_batches(o: argparse.Namespace) -> Figures:
 
 
 def view(o: argparse.Namespace) -> Figures:
+    """Counts the processor time for scattered keys, until the compactions have ended."""
     n = max(round(200_000 * o.scale), 10_000)
     for column, settings in ((AGAINST, ("--no-kv",)), (MEASURED, ())):
         with cluster_of(o, (1,)) as c:
@@ -110,6 +117,8 @@ def many_keys(o: argparse.Namespace) -> Figures:
 
 
 def readers(o: argparse.Namespace) -> Figures:
+    """Compares many readers of one log and of a log each. All logs together get 1,000 appends a
+    second."""
     def p99_ms(*logs: object) -> float:
         with cluster_of(o, NODES) as c:
             return c.load("", 5 * o.scale, *logs, "--readers", n, "--rate", 1000,
@@ -152,6 +161,8 @@ def fill_small(c: Cluster, n: int) -> None:
 
 
 def large_batches(o: argparse.Namespace) -> Figures:
+    """Times reads of a small log before and after three large batches. Each of 3,000 other logs has
+    a consumer."""
     n = max(round(3000 * o.scale), 2)
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "files", "--no-kv")
@@ -171,6 +182,7 @@ def large_batches(o: argparse.Namespace) -> Figures:
 
 
 def neighbour(o: argparse.Namespace) -> Figures:
+    """Times reads of a small log, which is written in ten parts while a large one grows."""
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "small")
         fill_small(c, 1000)
@@ -194,6 +206,8 @@ def neighbour(o: argparse.Namespace) -> Figures:
 
 
 def retention(o: argparse.Namespace) -> Figures:
+    """Samples `du` each second. A small log with a stuck consumer and one record of the default log
+    must survive."""
     with cluster_of(o, (1,)) as c:
         c.run("append", "old", "record")
         c.run("log", "create", "small")
@@ -210,6 +224,7 @@ def retention(o: argparse.Namespace) -> Figures:
 
 
 def large(o: argparse.Namespace) -> Figures:
+    """Compares a short history with a long one, in 100 logs and one with 100,000 keys."""
     what = f"a history of {20 * o.scale:g} GiB against one of {2 * o.scale:g}"
     with cluster_of(o, (1,)) as c:
         c.run("log", "create", "keys")

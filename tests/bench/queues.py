@@ -41,6 +41,7 @@ def workers(c: Cluster, log: str, n: int, job_ms: object, seconds: float,
 
 
 def many_workers(o: argparse.Namespace) -> Figures:
+    """The workers sleep during each job."""
     seconds = max(10 * o.scale, 1)
     with cluster_of(o, NODES) as c:
         prepare(c, "jobs", round(65 * 50 * (seconds + WARMUP_S + 1)))
@@ -72,6 +73,7 @@ def empty_rate(o: argparse.Namespace, is_release: bool, batch: int, ordered: boo
 
 
 def empty_jobs(o: argparse.Namespace) -> Figures:
+    """Compares this build with the last release, in alternating rounds on new clusters."""
     kinds = [("singly", 0, False), ("64 in a call", 64, False), ("in order", 0, True)]
     for i, (what, batch, ordered) in enumerate(kinds * math.ceil(4 * o.scale)):
         turns = (i % 2 == 0, i % 2 == 1)  # each version goes first in half of the rounds
@@ -110,6 +112,7 @@ def after_stuck(o: argparse.Namespace, n_jobs: int, ordered: bool) -> tuple[floa
 
 
 def stuck_jobs(o: argparse.Namespace) -> Figures:
+    """Measures after two restarts. Each failed job has a reason of 45 bytes."""
     if not grpc:
         raise Failed("the group stuck-jobs needs grpcio: install python3-grpcio")
     n = min(max(round(100_000 * o.scale), 2000), 250_000)
@@ -121,6 +124,8 @@ def stuck_jobs(o: argparse.Namespace) -> Figures:
 
 
 def idle_workers(o: argparse.Namespace) -> Figures:
+    """Compares the end of the log before and after a time in which each worker's call ends
+    twice."""
     seconds = max(45 * o.scale, 1)
     with cluster_of(o, NODES) as c:
         prepare(c, "jobs", 0)
@@ -143,6 +148,7 @@ def memory_with(o: argparse.Namespace, log: str, n_jobs: int) -> float:
 
 
 def backlog(o: argparse.Namespace) -> Figures:
+    """Takes the largest `RssAnon` after two restarts and some finished jobs."""
     n = max(round(10_000_000 * o.scale), 1000)
     for log, what in (("jobs", "a named log"), ("", "the default log")):
         few, many = (memory_with(o, log, n_jobs) for n_jobs in (1000, n))

@@ -1,4 +1,5 @@
-"""Measures the figures of docs/performance.md. The exit status is 1 if a load has failed."""
+"""Measures replog and its peers, also for docs/performance.md. The exit status is 1 if a load
+has failed."""
 
 import argparse
 import fcntl
@@ -20,6 +21,7 @@ import kafka_port
 import libraries
 import loads
 import logs
+import pages
 import queues
 import upkeep
 import wal
@@ -28,7 +30,7 @@ from harness import Failure, Skip
 from machine import describe, file_system, say
 from processes import Failed
 from systems import SYSTEMS, System
-from tables import render, write_pages
+from tables import render
 
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: kafka_port.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
@@ -40,7 +42,8 @@ def parse() -> argparse.Namespace:
     p = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
     p.add_argument("groups", nargs="*", metavar="GROUP", default=list(GROUPS),
                    help=f"of {', '.join(GROUPS)} (default: all); "
-                   "the group `none` only shows the saved results")
+                   "`headlines` and `kafka-clients` run what these published tables need, "
+                   "and `none` only shows the saved results")
     p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
                    metavar="LOAD,...",
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
@@ -59,9 +62,15 @@ def parse() -> argparse.Namespace:
     p.add_argument("--out", type=pathlib.Path, default=install.ROOT / "build-bench",
                    help="for the results")
     p.add_argument("--no-install", action="store_true", help="installs no packages of Debian")
-    p.add_argument("--write", action="store_true", help="puts the figures into the documents")
+    p.add_argument("--write", action="store_true",
+                   help="publishes each table that the results have in full")
     o = p.parse_intermixed_args()
     o.groups = [name for name in o.groups if name != "none"]
+    for table in pages.TABLES:
+        if table.name in o.groups:
+            if len(o.groups) > 1:
+                p.error(f"{table.name} chooses its own groups and loads: run it alone")
+            vars(o).update(table.options, rounds=max(o.rounds, table.rounds))
     for name in {*o.groups} - {*GROUPS}:
         p.error(f"{name} is a load: name loads as in `replog --loads one,256`"
                 if name in loads.LOADS else f"there is no group {name}: --help lists them")
@@ -114,7 +123,7 @@ def main() -> int:
     for path in pathlib.Path(o.dir).glob("replog-bench.*"):
         say(f"warning: {path} has data of another run: delete it if that run has ended")
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
-    if o.groups and not o.no_install:
+    if (o.groups or o.write) and not o.no_install:
         install.step("bash", "deploy/packages.sh", "--bench")
     if o.groups:
         o.bin = os.path.abspath(o.bin or install.replog())
@@ -132,14 +141,13 @@ def main() -> int:
                 run_system(kind, o, results, {row: kafka_port.ROWS[row].measure for row in o.rows})
         else:
             results.add(name, functools.partial(run_group, name, o))
-    parts = {"machine": machine, **render(results.tables)}
-    print(*(f"## {name}\n\n{text}" for name, text in parts.items()),
+    print(machine, *(f"## {name}\n\n{text}" for name, text in render(results.tables).items()),
           f"These are all figures of this machine in {results.path}, also from earlier runs.",
           sep="\n\n")
     if results.failures:
         raise Failed("\nFAILED ".join(results.failures))
     if o.write:
-        write_pages([install.ROOT / "docs/performance.md", install.ROOT / "README.md"], parts)
+        pages.write(install.ROOT, results.tables, machine)
     return 0
 
 

@@ -111,7 +111,7 @@ class Replog(System):
 
 class DefaultLog(Replog):
     name, title, log = "default-log", "replog, default log", ""
-    lacks = ("100-logs", "100-logs-batches", "1000-logs", "keyed", "python")
+    lacks = ("100-logs", "100-logs-batches", "1000-logs", "keyed", "python", "python-small")
 
 
 class Peer(System):
@@ -167,7 +167,7 @@ class Kafka(Peer):
     more: tuple[str, ...] = ()
     lacks = ("keyed-view",)
     producer = ("kafka", "produce-with-few-polls")
-    warmup_s, tool_warmup_s, first_warmup_s = 8, 10, 50
+    warmup_s, tool_warmup_s, first_warmup_s = 8, 7, 25
 
     @staticmethod
     def java(*args: object) -> list[str]:
@@ -225,7 +225,7 @@ class KafkaFsync(Kafka):
 
 class JetStream(Peer):
     name, title, kind = "jetstream", "JetStream, no fsync", "nats"
-    lacks = ("keyed", "keyed-view", "python")
+    lacks = ("keyed", "keyed-view", "python", "python-small")
     more = ""
 
     def server(self, i: int) -> list[str]:

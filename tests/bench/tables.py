@@ -1,28 +1,26 @@
-"""Turns results into Markdown, and puts that between the markers of documents."""
+"""Turns results into tables in Markdown."""
 
-import pathlib
-import re
-import textwrap
 from statistics import median
 
 import kafka_port
-from figures import AGAINST, MEASURED, Cells, Table, replace_files
-from loads import HEADLINES
-from machine import say
-from processes import Failed
-from systems import SYSTEMS, DefaultLog, Replog
+from figures import AGAINST, MEASURED, Cells, Table
+from systems import SYSTEMS, Replog
 
 NOISE = 0.1  # a smaller difference is in parentheses
 SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
 COLUMNS = [kind.title for kind in SYSTEMS] + [
     MEASURED, AGAINST, *(f"against {peer}" for peer in kafka_port.PEERS)]
-VERSIONS = re.compile(r"(?<=replog )[\d.]+(?: or [\d.]+)*")
 Texts = dict[str, dict[str, str]]  # row: column: the text of a cell that is not empty
-PART = re.compile(r"<!-- figures: (\w+) -->(.*?)<!-- end -->", re.DOTALL)
 
 
-def number(value: float) -> str:
-    return f"{float(f'{value:.3g}'):,.0f}" if value >= 10 else f"{value:.2g}"
+def number(value: float, digits: int = 2) -> str:
+    return f"{float(f'{value:.{digits}g}'):,.0f}" if value >= 10 else f"{value:.2g}"
+
+
+def with_range(values: list[float], digits: int = 2, unit: str = "") -> str:
+    """Returns the median, and the lowest and highest value if they differ in these digits."""
+    low, middle, high = (number(pick(values), digits) for pick in (min, median, max))
+    return middle + unit + (f" ({low}–{high})" if low != high else "")
 
 
 def difference(values: list[float], bases: list[float], unit: str = "") -> str:
@@ -50,7 +48,7 @@ def against_goals(cells: Cells, goals: tuple[kafka_port.Goal, ...]) -> dict[str,
 
 
 def texts_of(table: Table) -> Texts:
-    texts = {row: {column: number(median(cell["values"])) + cell["unit"]
+    texts = {row: {column: with_range(cell["values"], 3, cell["unit"])
                    for column, cell in cells.items()} for row, cells in table.items() if cells}
     for row, cells in table.items():
         if {MEASURED, AGAINST} <= set(cells):
@@ -69,53 +67,5 @@ def markdown(texts: Texts) -> str:
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)
 
 
-def parse(table: str) -> Texts:
-    """Reverses `markdown`."""
-    lines = [[cell.strip() for cell in line.split("|")[1:-1]] for line in table.splitlines()]
-    if any(not line or len(line) != len(lines[0]) for line in lines):
-        raise Failed(f"the lines of this table have different numbers of cells: repair it\n{table}")
-    return {row: {column: cell for column, cell in zip(lines[0][1:], cells) if cell}
-            for row, *cells in lines[2:]}
-
-
 def render(tables: dict[str, Table]) -> dict[str, str]:
     return {name: markdown(texts) for name, table in tables.items() if (texts := texts_of(table))}
-
-
-def shared_machine(old: str, new: str, kept: list[str]) -> str:
-    """Returns the description for figures of both runs. Only the version of replog may differ."""
-    old, new = " ".join(old.split()), " ".join(new.split())
-    if VERSIONS.sub("", old) != VERSIONS.sub("", new):
-        raise Failed("the documents have figures of another machine or other peers, and the results"
-                     f" lack some cells of these tables: {', '.join(kept)}. Run all groups, and "
-                     "delete the rows that no group measures")
-    say(f"these tables keep earlier figures: {', '.join(kept)}")
-    versions = dict.fromkeys(" or ".join(VERSIONS.findall(f"{old} {new}")).split(" or "))
-    return textwrap.fill(VERSIONS.sub(" or ".join(versions), new), 100)
-
-
-def write_pages(paths: list[pathlib.Path], parts: dict[str, str]) -> None:
-    """Replaces the cells that `parts` have, and keeps the others. The headlines are copies."""
-    def replace(found: re.Match[str]) -> str:
-        name = found[1]
-        return (f"<!-- figures: {name} -->\n\n{new[name]}\n\n<!-- end -->" if name in new
-                else found[0])
-
-    pages = {path: path.read_text() for path in paths}
-    old = {name: text.strip() for page in pages.values() for name, text in PART.findall(page)}
-    tables = {name: parse(old[name]) for name in old if name not in ("machine", "headlines")}
-    new, kept = {"machine": parts["machine"]}, []
-    for name, table in tables.items():
-        measured = parse(parts.get(name, ""))
-        if any(cells.keys() - measured.get(row, {}) for row, cells in table.items()):
-            kept.append(name)
-        for row, cells in measured.items():
-            table.setdefault(row, {}).update(cells)
-        if measured:
-            new[name] = markdown(table)
-    if kept:
-        new["machine"] = shared_machine(old["machine"], parts["machine"], kept)
-    new["headlines"] = markdown({
-        row: {column: cell for column, cell in cells.items() if column != DefaultLog.title}
-        for name, row in HEADLINES if (cells := tables.get(name, {}).get(row))})
-    replace_files({path: PART.sub(replace, page) for path, page in pages.items()})

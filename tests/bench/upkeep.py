@@ -24,6 +24,8 @@ def secure(c: Cluster) -> None:
 
 
 def options(o: argparse.Namespace) -> Figures:
+    """Records with keys count once each member has stored them. Their values are alike, so the
+    store compresses them well."""
     def rate(c: Cluster, *load: object) -> float:
         return c.load("", 3 * o.scale, *load)["records_per_s"]
 
@@ -43,6 +45,7 @@ def options(o: argparse.Namespace) -> Figures:
 
 
 def keys(o: argparse.Namespace) -> Figures:
+    """The keys are scattered, and the gets begin when the compactions have ended."""
     few, many = 1000, max(round(3_000_000 * o.scale), 2000)
     gets = f"32 threads get from {many:,} keys against {few:,}"
     with cluster_of(o, (1,)) as c:
@@ -65,6 +68,7 @@ def appends_during(c: Cluster, leader: int, task) -> tuple[float, float]:
 
 
 def recovery(o: argparse.Namespace) -> Figures:
+    """A follower has caught up when its disk has all records that were committed 50 ms earlier."""
     def has_caught_up() -> bool:
         committed = c.metrics(leader)["commit_seq"]
         time.sleep(0.05)

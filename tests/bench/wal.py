@@ -30,6 +30,8 @@ def rate(o: argparse.Namespace, threads: str, program: str, *sync: str) -> float
 
 
 def wal(o: argparse.Namespace) -> Figures:
+    """Each append, put or INSERT is a call of its own. RocksDB also inserts into its table in
+    memory."""
     for column in ("1 thread", "16 threads", "64 threads") * math.ceil(3 * o.scale):
         for row, log in LOGS.items():
             yield Figure("wal", row, rate(o, column.split()[0], *log), "/s", column)

@@ -2,10 +2,13 @@
 
 import fcntl
 import functools
+import importlib.util
 import os
 import pathlib
 import resource
+import shutil
 import sys
+from xml.etree import ElementTree
 
 import pytest
 from documents import ROOT
@@ -69,6 +72,7 @@ def test_bad_input_is_explained(t):
     (results := pathlib.Path(t.dir, "results-1.json")).write_text('{"cut')
     refuses("is damaged")
     refuses("256 is a load", "--loads", "one", "256")
+    refuses("run it alone", "--loads", "one", "headlines", "etcd")
     refuses("numbers above 0", "--scale", "nan")
     refuses("has no replogd", "--bin", t.dir)
     refuses("is not a directory", "--dir", results)
@@ -96,57 +100,56 @@ def test_a_difference_within_the_noise_is_marked(t):
           ["(+20 %)", "(+20 %)", "+20 %"], "those of single rounds")
 
 
-def publish(t, file, machine, **rows):
-    """Adds figures to a file of results, and returns the page after --write."""
-    figures, tables = bench_modules()
-    page = pathlib.Path(t.dir, "page.md")
-    if not page.exists():
-        page.write_text("<!-- figures: machine --><!-- end --> <!-- figures: t --><!-- end -->")
-    results = figures.Results(pathlib.Path(t.dir, file), machine)
-    results.add("load", lambda: [figures.Figure("t", row, n, "/s") for row, n in rows.items()])
-    tables.write_pages([page], {"machine": machine, **tables.render(results.tables)})
-    return page.read_text()
+def publish(t, machine, table, values, lacking=0):
+    """Publishes these rounds for all cells of a table but the first few. Returns the documents."""
+    figures, _ = bench_modules()
+    import pages
+    root = pathlib.Path(t.dir)
+    if not (root / "docs").exists():
+        (root / "docs").mkdir()
+        for page in pages.PAGES:
+            shutil.copy(f"{ROOT}/{page}", root / page)
+    [table] = [found for found in pages.TABLES if found.name == table]
+    cells = [(row, s) for row in table.rows for s in table.systems if row.load not in s.lacks]
+    results = figures.Results(root / "results.json", machine)
+    results.add("load", lambda: [figures.Figure(row.table, row.title, value, column=s.title)
+                                 for row, s in cells[lacking:] for value in values])
+    pages.write(root, results.tables, machine)
+    return [(root / page).read_text() for page in pages.PAGES]
 
 
-def test_a_partial_run_loses_no_figure(t):
-    publish(t, "one", "slow", a=1, b=2)
-    page = publish(t, "one", "slow", a=12345)
-    check("| a | 12,300/s |\n| b | 2/s |" in page, page)
-    page = publish(t, "other", "slow", c=3, a=7)
-    check("| a | 7/s |\n| b | 2/s |\n| c | 3/s |" in page, page)
+def test_a_table_shows_two_digits_the_range_and_its_own_machine(t):
+    page, readme = publish(t, "a slow one", "kafka-clients", [12345, 9.96, 45678])
+    check("| librdkafka, 1 KiB | 12,000 (10–46,000) |" in page, page)
+    check("`tests/bench/run.sh kafka-clients` on a slow one\n" in page, page)
+    before = pathlib.Path(ROOT, "docs/performance.md").read_text()
+    marker = "<!-- figures: kafka-clients -->"
+    equal(page.partition(marker)[0], before.partition(marker)[0], "the other table")
+    equal(readme, pathlib.Path(ROOT, "README.md").read_text(), "the README")
 
 
-def test_the_page_names_each_version_that_it_has_figures_of(t):
-    publish(t, "one", "slow, replog 0.5.0, Kafka 4", a=1, b=2)
-    for _ in range(2):
-        page = publish(t, "one", "slow, replog 0.6.0, Kafka 4", a=7)
-        check("replog 0.5.0 or 0.6.0, Kafka" in page, page)
-    page = publish(t, "one", "slow, replog 0.6.0, Kafka 4", b=8)
-    check("replog 0.6.0, Kafka" in page, page)
+def test_a_table_mixes_no_machines_and_needs_all_rounds(t):
+    first, _ = publish(t, "slow", "kafka-clients", [1, 2, 3])
+    for values, lacking in (([7, 8, 9], 1), ([7, 8], 0)):
+        with pytest.raises(bench_modules()[0].Failed, match="no table in full"):
+            publish(t, "fast", "kafka-clients", values, lacking)
+        equal(pathlib.Path(t.dir, "docs/performance.md").read_text(), first, "the page")
+    page, _ = publish(t, "slow", "kafka-clients", [5, 5, 5], lacking=1)
+    check("1 KiB | 2 (1–3) | 5 | 5 |" in page, f"a cell of an earlier run stays: {page}")
+    pathlib.Path(t.dir, "docs/performance.md").write_text("no markers")
+    with pytest.raises(bench_modules()[0].Failed, match="no document has the marker"):
+        publish(t, "slow", "kafka-clients", [1, 2, 3])
 
 
-def test_figures_of_two_machines_are_not_mixed(t):
-    first = publish(t, "one", "slow", a=1, b=2)
-    with pytest.raises(bench_modules()[0].Failed, match="another machine"):
-        publish(t, "one", "fast", a=7)
-    equal(pathlib.Path(t.dir, "page.md").read_text(), first, "the page")
-    page = publish(t, "one", "fast", b=8)
-    check("fast" in page and "| a | 7/s |\n| b | 8/s |" in page, page)
-
-
-def test_the_headlines_change_only_with_their_tables(t):
-    _, tables = bench_modules()
-    row = "one append at a time"
-    table = tables.markdown({row: {"replog": "1/s", "etcd": "2/s"}})
-    old = {"machine": "m", "headlines": table, "appends": table}
-    text = "".join(f"<!-- figures: {k} -->\n\n{v}\n\n<!-- end -->" for k, v in old.items())
-    (page := pathlib.Path(t.dir, "page.md")).write_text(text)
-    for parts, cell in (({}, "1/s"), ({"appends": tables.markdown({row: {"replog": "7"}})}, "7")):
-        tables.write_pages([page], {"machine": "m", **parts})
-        equal(page.read_text(), text.replace("1/s", cell), "the page")
-    page.write_text(text.replace("| 1/s ", ""))
-    with pytest.raises(tables.Failed, match="numbers of cells"):
-        tables.write_pages([page], {"machine": "m"})
+def test_the_headlines_reach_the_readme_and_the_plots(t):
+    needs(importlib.util.find_spec("matplotlib"), "Matplotlib is missing")
+    page, readme = publish(t, "slow", "headlines", [4321, 5432, 9876])
+    check("| one append at a time | 5,400 (4,300–9,900) |" in page, page)
+    check("| one append at a time | 5,400 | 5,400 |" in readme, readme)
+    for name in ("rates", "waits"):
+        plot = ElementTree.parse(f"{t.dir}/docs/{name}.svg")
+        texts = [element.text for element in plot.iterfind(".//{*}text")]
+        equal((texts.count("5,400"), texts.count("etcd")), (3 * 6, 1), f"the labels of {name}")
 
 
 def test_a_failed_write_changes_no_page(t):
