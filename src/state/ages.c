@@ -1,4 +1,6 @@
-/* The file: magic "RLA1" (4 bytes), number of points (4), for each point its seq (8) and its age in
+/* Keeps the points of struct ages, and converts them to their file and back.
+ *
+ * The file: magic "RLA1" (4 bytes), number of points (4), for each point its seq (8) and its age in
  * milliseconds (8), and the hash of everything before it (8). Integers are little-endian.
  * A point with the seq 0 has the incarnation instead of an age. Versions before 0.5 ignore it. */
 #include "state/ages.h"
@@ -22,7 +24,8 @@ static void thin_out(struct ages *a) {
     a->n = n;
 }
 
-/* Returns true if the point adds something to the others. Stores the index at which it belongs. */
+/* Returns true unless an existing point implies the new one. Sets *first to the index at which the
+ * new point belongs. */
 static bool find_place(const struct ages *a, uint64_t seq, int64_t since_ms, unsigned *first) {
     unsigned i = 0;
     while (i < a->n && a->points[i].since_ms < since_ms) i++;
@@ -66,7 +69,7 @@ void ages_note(struct ages *a, uint64_t seq, uint64_t horizon_ms, uint64_t now_m
 
 static void thin_finely(struct ages *a, int64_t now_ms) {
     a->is_fine = true;
-    /* Without point i, its records count as young as those of the next one. */
+    /* Without point i, its records get the age of point i + 1, which is lower. */
     for (unsigned i = a->n; i-- > 1;) {
         if (i + 1 == a->n) continue;
         int64_t next_ms = a->points[i + 1].since_ms;

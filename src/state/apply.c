@@ -1,4 +1,7 @@
-/* The state follows from the log alone. Rules that differ between versions therefore follow the
+/* Turns committed blocks into atomic writes of the store. Handles the default log, sessions and
+ * consumers itself, and passes the blocks of named logs to apply_logs.c.
+ *
+ * The state follows from the log alone. Rules that differ between versions therefore follow the
  * feature level of the last CONFIG (record/levels.h).
  *
  * The meta entries of the store:
@@ -40,8 +43,9 @@ struct applier {
     struct checkpoint_record checkpoint;
     struct apply_config config;
     uint64_t applied, applied_bytes, read_bytes;
-    uint64_t cost;                        /* see apply_cost */
-    uint64_t n_records, n_stored_records; /* of the default log (job_store.h); in the store */
+    uint64_t cost; /* see apply_cost */
+    /* The count of the default log's records (job_store.h), and the value that the store has. */
+    uint64_t n_records, n_stored_records;
     struct wal_reader *reader;
     uint64_t reader_seq;                      /* the next seq that the reader returns */
     struct blob_slice given[APPLY_MAX_GIVEN]; /* a ring; the first element may already be applied */
@@ -166,6 +170,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
 
 /* ---- One block */
 
+/* Remembers that write_batch has to store this session. Returns false if out of memory. */
 static bool touch(struct applier *a, uint64_t session) {
     for (size_t i = a->n_touched; i-- > 0;)
         if (a->touched[i] == session) return true;
@@ -193,7 +198,7 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
     return REPLOG_OK;
 }
 
-/* Writes a consumer to the batch, or deletes it. */
+/* Adds the entry of a consumer of the default log to the batch, or its deletion. */
 static void push_consumer(struct applier *a, const struct consumer *c, bool is_deleted) {
     struct buffer *key =
         store_batch_key(&a->batch, is_deleted ? STORE_META_DELETE : STORE_META_PUT, 0);
@@ -364,7 +369,7 @@ static replog_status write_batch(struct applier *a, uint64_t applied, replog_err
         config_encode(&a->config.config, value);
     }
     if (a->n_records != a->n_stored_records) job_store_put_count(&a->batch, a->n_records);
-    a->n_stored_records = a->n_records; /* after an error, both are loaded again */
+    a->n_stored_records = a->n_records; /* load_meta resets both after an error */
     apply_logs_finish(&a->logs);
     replog_status status = store_batch_write(&a->batch, a->store, applied, err);
     a->store_failed = status != REPLOG_OK;
@@ -395,7 +400,7 @@ void apply_give(struct applier *a, struct blob_slice blocks) {
         a->given[(a->given_head + a->n_given++) % APPLY_MAX_GIVEN] = blocks;
 }
 
-/* Finds the block that begins at seq among the blocks in memory. Skips earlier ones. */
+/* Finds the block that begins at seq among the blocks in memory. Skips earlier blocks. */
 static bool next_given(struct applier *a, uint64_t seq, struct block_header *h,
                        const uint8_t **bytes) {
     while (a->n_given > 0) {

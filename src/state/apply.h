@@ -15,8 +15,8 @@
 
 struct applier;
 
-/* Limit of the runs of blocks in memory: those that the core passes before they are applied, and
- * the run that was applied last, which is released later. */
+/* Limit of the slices of blocks that the applier keeps in memory: the window of the core
+ * (window.h), and the slice that was applied last, which is released later. */
 enum { APPLY_MAX_GIVEN = WINDOW_MAX_SLICES + 1 };
 
 /* Loads sessions, checkpoint and CONFIG from the store. Borrows wal and store. max_sessions: see
@@ -36,7 +36,7 @@ void apply_give(struct applier *a, struct blob_slice blocks);
 replog_status apply_step(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,
                          replog_error *err);
 /* Calls fn(user, seq) each time when the applied seq is that of a CHECKPOINT record. Every member
- * ends a step there, and its store is then equal to that of the others. */
+ * ends a step there, so that the stores of all members are equal during the call. */
 void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq), void *user);
 /* Calls fn(user, id) after each write that has changed or deleted the log with that id; 0 is the
  * carried part of the default log. */
@@ -56,8 +56,8 @@ uint64_t apply_seq(const struct applier *a);
 uint64_t apply_durable_seq(const struct applier *a);
 /* Returns the bytes of log applied since apply_open. */
 uint64_t apply_bytes(const struct applier *a);
-/* Estimates the work of the store for a block, in the unit of one byte of a value. It is 0 for one
- * of the default log without keys. */
+/* Estimates the work of the store for a block, in the unit of one byte of a value. The result is 0
+ * for a block of the default log without keys. */
 static inline uint64_t apply_cost_of(uint16_t flags, uint32_t n_records, uint64_t size_bytes) {
     uint64_t for_keys = flags & BLOCK_KEYED ? 256 * (uint64_t)n_records + size_bytes : 0;
     if ((flags & (BLOCK_PARTS | BLOCK_TTL)) && !(flags & BLOCK_PRODUCER))
@@ -73,14 +73,15 @@ uint64_t apply_read_bytes(const struct applier *a);
 const struct session_table *apply_sessions(const struct applier *a);
 const struct log_table *apply_logs(const struct applier *a);
 struct checkpoint_record apply_checkpoint(const struct applier *a);
-/* The last CONFIG that was applied, and its seq. n_members is 0 if there was none, or if a version
- * up to 0.2 applied it, which did not keep it. */
+/* The last CONFIG that was applied, and its seq. n_members is 0 if no CONFIG was applied, or only
+ * by a version up to 0.2, which did not store it. */
 struct apply_config {
     uint64_t seq;
     struct config config;
 };
 const struct apply_config *apply_config(const struct applier *a);
-/* Finds it in a store that has no applier. n_members is 0 also if it cannot be read. */
+/* Reads the last CONFIG from a store that has no applier. n_members is 0 also if the CONFIG cannot
+ * be read. */
 void apply_find_config(struct store *store, struct apply_config *config);
 
 /* Loads the state again, after the store was filled. */

@@ -1,3 +1,6 @@
+/* Applies the blocks of named logs, and the LOG, CARRY and ARCHIVE records. log_table.c decides
+ * what a record does to the state of its log. This file adds the matching changes of the store to
+ * the batch: for a TRIM, the deletion of a range of blocks. */
 #include "state/apply_logs.h"
 
 #include "base/array.h"
@@ -11,6 +14,7 @@
 #include "state/time_leads.h"
 #include "state/timer_store.h"
 
+/* Remembers that apply_logs_finish has to store the state of the log. */
 static void note(struct log_applier *a, struct named_log *log) {
     if (log->is_touched) return;
     if (!ARRAY_GROW(a->touched, a->n_touched, a->capacity)) {
@@ -21,6 +25,7 @@ static void note(struct log_applier *a, struct named_log *log) {
     log->is_touched = true;
 }
 
+/* Like `note`, for a change other than a new block. The store must not defer such a state. */
 static void touch(struct log_applier *a, struct named_log *log) {
     a->has_change = true;
     note(a, log);
@@ -84,7 +89,7 @@ static void add_part(struct log_applier *a, struct named_log *log, const struct 
         struct timer_change change = timer_change_of(h, part);
         timer_change_apply(&log->state.timers, &change);
         timer_store_apply(a->batch, log->state.id, h, part);
-        touch(a, log); /* runs/recover.c restores only the effect of blocks on a state */
+        touch(a, log); /* not `note`: runs/recover.c would not restore the count of the timers */
     }
     if (!part_enters_log(part)) return;
     struct block_header own = part_header(h, part);
@@ -105,8 +110,9 @@ static void add_parts(struct log_applier *a, const struct block_header *h, const
     }
 }
 
-/* Deletes the blocks from the beginning of the local part in `before` up to a new one. So no two
- * ranges overlap. */
+/* Deletes the blocks of a log below first_seq from the store. `before` is the log's state before
+ * the change, and dropped_bytes is the log's byte count at first_seq. The range begins at the first
+ * block that the store still had, so no two deleted ranges overlap. The log's keys stay. */
 static void delete_blocks(struct store_batch *b, const struct log_state *before, uint64_t first_seq,
                           uint64_t dropped_bytes) {
     uint64_t local_seq = log_state_local_seq(before);
@@ -177,7 +183,8 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     return REPLOG_OK;
 }
 
-/* The leader has judged from a store that may not have known the log yet. */
+/* Turns an object into garbage, unless its log still has blocks in it. The leader has listed the
+ * object according to a store that may not have known the log yet. */
 static void retire(struct log_applier *a, uint64_t seq, const struct archive_range *range) {
     const struct named_log *log = log_table_find_id(a->table, range->log_id);
     if (log && log->state.first_seq <= range->last_seq) return;
@@ -185,7 +192,8 @@ static void retire(struct log_applier *a, uint64_t seq, const struct archive_ran
     archived_put_garbage(a->batch, range->object, seq);
 }
 
-/* The new pieces overwrite the entries of the old ones that are not dropped. */
+/* Replaces an object with its rewritten copy. The new pieces overwrite the entries of the old
+ * pieces that the log still has; the other old pieces are deleted. */
 static void rewrite(struct log_applier *a, uint64_t seq, const struct archive_record *r) {
     const struct archive_range dropped = {r->add.replaced.object, r->add.log_id,
                                           r->add.replaced.first_seq, r->add.after_seq};

@@ -15,8 +15,10 @@ struct log_applier {
         struct named_log *log; /* NULL: it was deleted */
     } * touched;
     size_t n_touched, capacity;
-    bool has_change;          /* a control record or a timer has touched one of them */
-    struct buffer part_block; /* the block of a part; freed by apply_logs_clear */
+    /* A control record or a timer has changed a log in `touched`; false: these logs have only
+     * grown. */
+    bool has_change;
+    struct buffer part_block; /* the last result of part_cut; freed by apply_logs_clear */
 };
 
 /* Applies a block with BLOCK_LOG, except for its effect on sessions and consumers. After an error,

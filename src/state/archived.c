@@ -1,3 +1,4 @@
+/* Encodes and reads the entries of the store that describe the archive. */
 #include "state/archived.h"
 
 #include "base/error.h"
@@ -167,7 +168,7 @@ replog_status archived_find_retired(struct store *store, uint64_t from_id, uint6
     while (!status && (status = store->ops->scan_next(c.scan, &entry, err)) == REPLOG_OK) {
         status = decode_garbage(&entry, object, err);
         if (entry.seq > after_seq && entry.seq != object->id)
-            break; /* the id is that of its PLAN */
+            break; /* a seq equal to the id is that of the PLAN */
     }
     archived_close(&c);
     return status;
@@ -185,8 +186,8 @@ replog_status archived_get_garbage(struct store *store, uint64_t id, replog_erro
     return status;
 }
 
-/* The state is read first. An object whose PLAN is not the last one by then cannot be added any
- * more, and the scan shows whether it was. */
+/* Reads the state of the archive before the scan. Only the object of the last PLAN can still be
+ * added. For any earlier object, the later scan shows reliably whether it was added. */
 replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint64_t upto_seq,
                                     struct archive_record *forget, replog_error *err) {
     struct archived_cursor c = {0};

@@ -1,3 +1,4 @@
+/* Copies the default log's blocks from a range of the WAL into a CARRY record. */
 #include "state/carry_gather.h"
 
 #include "base/error.h"

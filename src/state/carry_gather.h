@@ -8,14 +8,15 @@
 #include "wal/wal.h"
 
 struct carry_gather {
-    /* The blocks after after_seq are wanted, up to at most upto_seq, and of about max_bytes. If
-     * after_seq lies inside of a block, that one is included. */
+    /* Asks for about max_bytes of the default log's blocks after after_seq, up to at most upto_seq.
+     * A block that contains after_seq + 1 is included as a whole. */
     uint64_t after_seq, upto_seq;
     size_t max_bytes;
     /* Results */
-    replog_error error;  /* status OK: the next ones are set. NOT_FOUND: no block is in the range */
-    struct buffer value; /* of the CARRY record; the owner of the job frees it */
-    uint64_t passed_bytes; /* about the size of all blocks that it covers, of any log */
+    /* The other results are valid only with OK. NOT_FOUND: no block is in the range. */
+    replog_error error;
+    struct buffer value;   /* of the CARRY record; the owner of the struct frees it */
+    uint64_t passed_bytes; /* about the size of the WAL that the record covers, with all logs */
 };
 /* Sets the results. Reads a limited amount of the log. */
 void carry_gather_blocks(struct wal *wal, struct carry_gather *gather);

@@ -1,8 +1,9 @@
+/* Stores the kept records of compacted logs, and decides which records stay. */
 #include "state/compaction.h"
 
 #include "base/error.h"
 
-enum { KIND = 'i', LOOKUP_BYTES = 64 /* that the lookup of a key counts as */ };
+enum { KIND = 'i', LOOKUP_BYTES = 64 /* the cost of a key's lookup in the budget */ };
 
 struct kept_key {
     uint8_t bytes[HISTORY_PREFIX_BYTES + 8];
@@ -82,8 +83,8 @@ static void list(const struct kept_record *record, struct compaction_budget *bud
     spend(&budget->kept_bytes, KEPT_HEAD_BYTES + record->bytes.size_bytes);
 }
 
-/* Finds whether no later record of the log replaces this one. A DELETE that is followed by another
- * one counts, too, which does no harm. */
+/* Sets *is_last if no later record of the log replaces this record. A DELETE that is followed by
+ * another DELETE also counts as last, which does no harm. */
 static replog_status find_is_last(struct store *store, const struct log_state *log,
                                   const struct kept_record *kept, bool *is_last,
                                   replog_error *err) {
@@ -142,8 +143,10 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     return kept->failed ? error_no_memory(err, "the records of a compacted log") : status;
 }
 
-/* A reader may have got a PUT just before a pass has removed it. So the time of a DELETE begins
- * with the first pass, which keeps it again with the seq 0. */
+/* Decides about one kept record, and lists it if its entry changes. A reader may have got a PUT
+ * just before a pass removed that PUT, and still needs the DELETE. So the lifetime of a DELETE
+ * begins only with the first pass that meets it. That pass keeps the DELETE again, with the
+ * record's seq set to 0. */
 static void decide(const struct log_state *log, struct compaction_pass *pass,
                    struct kept_record record, uint64_t keep_seq, bool stays,
                    struct compaction_budget *budget, struct buffer *kept) {

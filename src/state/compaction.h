@@ -1,14 +1,15 @@
 /* compaction.h: the records of a compacted log that outlast their blocks, for Kafka's clients.
  *
  * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record
- * of each key. Later it passes over the kept records, and removes those whose key was written
- * again, and old DELETEs. The last record of a log always stays, so that a reader arrives at the
- * end.
+ * of each key. Later the leader passes over the kept records, and removes the records whose key was
+ * written again, and old DELETEs. The last record of a log always stays, so that a reader arrives
+ * at the end.
  *
  *   'i' ID OFFSET   a kept record from its seq on (struct kept_record), with the seq of the KEEP
  *   'i' ID 2^64-1   no value. Its seq is that of the last record with EXTRA_EMPTY_KEY
  *
- * Only the entries below the log's first block count. Thread-safe. */
+ * An entry is valid only if its offset lies below the log's first block: the TRIM may not have
+ * followed its KEEP. Thread-safe. */
 #ifndef STATE_COMPACTION_H
 #define STATE_COMPACTION_H
 
@@ -28,7 +29,7 @@ void compaction_forget(struct store_batch *b, uint64_t log_id);
 /* Begins to read the kept records from an offset up to end_offset, which is excluded. */
 replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t offset,
                               uint64_t end_offset, struct store_scan **scan, replog_error *err);
-/* Returns the next one, and the seq of its KEEP. NOT_FOUND: there is none. */
+/* Returns the next kept record, and the seq of its KEEP. NOT_FOUND: no record is left. */
 replog_status compaction_next(struct store *store, struct store_scan *scan,
                               struct kept_record *record, uint64_t *keep_seq, replog_error *err);
 
@@ -36,20 +37,22 @@ replog_status compaction_next(struct store *store, struct store_scan *scan,
 struct compaction_budget {
     uint64_t read_bytes, kept_bytes;
 };
-/* Lists the records that stay if `log` begins at *place. Moves that back if the budget ends. */
+/* Appends to `kept` the records before *place that must outlast a trim of `log` to *place. If the
+ * budget ends earlier, moves *place back to the first block that was not examined. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               struct history_place *place, struct compaction_budget *budget,
                               struct buffer *kept, replog_error *err);
 
-/* One pass over the kept records of a log. It ends where the log began when the pass began. So it
- * meets a DELETE only if it has removed the earlier PUTs of that key. */
+/* One pass over the kept records of a log. end_offset is the offset of the log's first block when
+ * the pass began. The pass goes in the order of the offsets, so it reaches a DELETE only after it
+ * has removed the earlier PUTs of that key. */
 struct compaction_pass {
     uint64_t offset, end_offset;
-    uint64_t old_seq;    /* a DELETE goes if an earlier pass has marked it up to this seq */
+    uint64_t old_seq; /* a DELETE is removed if a pass has kept it again in a KEEP up to this seq */
     uint64_t size_bytes; /* of the records that have stayed so far */
-    bool has_deletes;    /* among these */
+    bool has_deletes;    /* a DELETE is among the records that have stayed */
 };
-/* Continues a pass within the budget, and lists its changes. */
+/* Continues a pass within the budget, and appends its changes to `kept`. */
 replog_status compaction_continue(struct store *store, const struct log_state *log,
                                   struct compaction_pass *pass, struct compaction_budget *budget,
                                   struct buffer *kept, replog_error *err);

@@ -1,4 +1,4 @@
-/* The consumers are in an array sorted by name. */
+/* Applies records to the consumers of one log, which are in an array sorted by name. */
 #include "state/consumer_table.h"
 
 #include <stdlib.h>
@@ -12,7 +12,7 @@ enum { DEFAULT_LEASE_MS = 30000, DEFAULT_ATTEMPTS = 5 }; /* part of the format *
 struct consumer_table {
     struct consumer *items;
     size_t n, capacity;
-    struct checkpoint_record checkpoint; /* the last one */
+    struct checkpoint_record checkpoint; /* the last CHECKPOINT */
     uint64_t dropped_seq;
 };
 
@@ -55,8 +55,9 @@ uint64_t consumer_table_limit(const struct consumer_table *t) {
     return limit;
 }
 
-/* A later hold always begins above dropped_seq. So the result also follows from the present state
- * alone, and need not be saved. */
+/* Raises dropped_seq as far as the last CHECKPOINT and the holds permit. A new hold always begins
+ * above dropped_seq. So dropped_seq follows from the present consumers and CHECKPOINT alone, and
+ * need not be stored. */
 static void drop(struct consumer_table *t) {
     uint64_t seq = t->checkpoint.safe_seq, limit = consumer_table_limit(t);
     if (t->checkpoint.drop_upto < seq) seq = t->checkpoint.drop_upto;

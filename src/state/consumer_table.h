@@ -2,9 +2,11 @@
  * them. Only CONSUMER, WORK and CHECKPOINT records change the table. So it is the same
  * on every member after the same record.
  *
- * The log may be dropped up to the lowest of three positions: the safe seq, the requested end of
- * truncation, and the last record before the first one that a consumer holds. A member trims its
- * log only up to there. So a leader that does not know a new consumer yet cannot drop its records.
+ * The default log may be dropped up to the lowest of three positions: the safe seq, the requested
+ * end of truncation, and the last record before the first one that a consumer holds. A member trims
+ * its log only up to there. So a leader that does not know a new consumer yet cannot drop that
+ * consumer's records. For a named log, log_table.c passes the beginning of the log as the first two
+ * positions.
  *
  * A replica has two tables, as for sessions (session.h): one as of the last committed record, and
  * one as of the last applied record, which is saved in the store.
@@ -22,7 +24,7 @@
 
 /* Returns true if a CREATE of `wanted` accepts this existing consumer. */
 bool consumer_is_shared_as(const struct consumer *c, const struct consumer *wanted);
-/* Applies the consumer of a SET record to a shared one. */
+/* Changes the settings of the shared consumer `c` to those that a SET record names in `wanted`. */
 void consumer_change_settings(struct consumer *c, const struct consumer *wanted);
 
 struct consumer_table;
@@ -38,14 +40,14 @@ enum consumer_verdict {
     CONSUMER_IS_DROPPED, /* the log no longer has next_seq */
     CONSUMER_TOO_MANY,   /* there are REPLOG_MAX_NAMES */
     CONSUMER_LOGS_FULL,  /* the named logs have REPLOG_MAX_LOG_CONSUMERS; only from log_table.h */
-    CONSUMER_NO_LOG,     /* its named log does not exist; likewise */
+    CONSUMER_NO_LOG,     /* its named log does not exist; only from log_table.h */
     CONSUMER_DIFFERS,    /* CREATE: it exists, and is shared in another way or not at all */
     CONSUMER_IS_SHARED,  /* MOVE: only its jobs move it */
     CONSUMER_NOT_SHARED, /* SET */
     CONSUMER_NO_MEMORY   /* the table is unchanged, and differs from that of other members */
 };
-/* Applies a CONSUMER record. Sets *result to the consumer after it; after DELETE, to the deleted
- * one. */
+/* Applies a CONSUMER record. Sets *result to the changed consumer; after DELETE, to the deleted
+ * consumer. */
 enum consumer_verdict consumer_table_apply(struct consumer_table *t,
                                            const struct consumer_record *record,
                                            struct consumer *result);
@@ -72,12 +74,13 @@ static inline uint64_t consumer_lag(const struct consumer *c, uint64_t last_data
 }
 /* Returns the last seq up to which the log may be dropped. It never falls. */
 uint64_t consumer_table_dropped_seq(const struct consumer_table *t);
-/* Returns the last seq that no consumer holds; UINT64_MAX: there is no hold. */
+/* Returns the seq before the lowest position of the consumers that hold the log; UINT64_MAX: no
+ * consumer holds it. */
 uint64_t consumer_table_limit(const struct consumer_table *t);
 
 size_t consumer_table_count(const struct consumer_table *t);
-/* Returns the consumer with that number, in the order of the names, or that name; NULL: there is
- * none. The pointer is valid until the next change. */
+/* Return the consumer with that index in the order of the names, or with that name; NULL: it does
+ * not exist. The pointer is valid until the next change. */
 const struct consumer *consumer_table_at(const struct consumer_table *t, size_t i);
 const struct consumer *consumer_table_find(const struct consumer_table *t, const char *name);
 

@@ -1,3 +1,4 @@
+/* Finds missing blocks by following the marks of each log, in a scan of everything or in a walk. */
 #include "state/continuity.h"
 
 #include <inttypes.h>
@@ -14,7 +15,7 @@ struct continuity_log {
     uint64_t id; /* must be the first field */
     uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
     uint64_t next_offset, end_offset;
-    uint64_t n_timers; /* that have not come yet */
+    uint64_t n_timers; /* timers of the log's state that the scan has not reached yet */
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
 
@@ -68,7 +69,8 @@ bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *stor
     return (was_local ? log_state_local_mark(&now) : now.dropped).bytes >= gap->end_bytes;
 }
 
-/* A piece may begin or end before the log does. */
+/* Checks that a block or piece continues the log, and moves the log's position past it. A piece may
+ * begin or end before the log does, because trimmed pieces stay until they are retired. */
 static replog_status advance(struct continuity *c, struct continuity_log *log,
                              struct log_mark before, struct log_mark part, uint64_t first_seq,
                              uint64_t last_seq, replog_error *err) {
@@ -102,7 +104,7 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
     replog_status status = history_decode_block(entry, &b, err);
     if (status != REPLOG_OK) return status;
     struct continuity_log *log = find_log(c, b.log_id);
-    /* A copy may have no state of the log, or an older one than its blocks. */
+    /* A copy may have no state of the log, or a state that is older than the log's blocks. */
     if (!log || (b.header.first_seq >= log->next_seq &&
                  (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes))) {
         if (log) note_gap(c, log, 0);

@@ -1,3 +1,5 @@
+/* Encodes the entries of named logs, and reads their states, keys and blocks from the store. Each
+ * read of blocks checks that no block is missing. */
 #include "state/history.h"
 
 #include <inttypes.h>
@@ -143,7 +145,7 @@ static replog_status open_scan(struct store *store, struct buffer bounds[2],
 
 /* ---- Logs and keys */
 
-/* Loads a log, or a consumer of *last, which is the log before it. */
+/* Loads one entry of HISTORY_CATALOG: a log, which becomes *last, or a consumer of *last. */
 static replog_status load_entry(struct log_table *table, const struct store_op *entry,
                                 struct named_log **last, replog_error *err) {
     struct slice name = {entry->key.data + 1, entry->key.size_bytes - 1};
@@ -328,7 +330,8 @@ static replog_status skipped(replog_error *err) {
     return error_set(err, REPLOG_UNAVAILABLE, "a scan of the store has skipped blocks");
 }
 
-/* Checks with a careful scan that the store has no block from next_seq to last_seq. */
+/* Checks, with a scan that does not skip damage, that the store has no block from next_seq to
+ * last_seq. */
 static replog_status check_absent(const struct history_cursor *c, uint64_t last_seq,
                                   replog_error *err) {
     struct history_cursor careful = {.store = c->store, .log = c->log, .next_seq = c->next_seq};
@@ -344,8 +347,9 @@ static replog_status missing(const struct history_cursor *c, uint64_t last_seq, 
     return status ? status : history_gap(c->log.name, c->next_seq, last_seq, err);
 }
 
-/* Checks that the scan has skipped no markers up to last_seq, which data_seq cannot show. In a
- * named log, the only one is the COMMIT right after it. */
+/* Checks that the scan has skipped no control records from next_seq to last_seq. A mark's data_seq
+ * cannot show that, because it counts only PUT and DELETE. In a named log, the only such record is
+ * the COMMIT right after data_seq. */
 static replog_status check_control_blocks(const struct history_cursor *c, uint64_t data_seq,
                                           uint64_t last_seq, replog_error *err) {
     struct buffer key = {0};
@@ -358,7 +362,8 @@ static replog_status check_control_blocks(const struct history_cursor *c, uint64
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status ? status : skipped(err);
 }
 
-/* Checks that no record lies between next_seq and the first block, unless it has left the store. */
+/* Checks that the log has no record between next_seq and the scan's first block, except records
+ * that were trimmed or archived. */
 static replog_status check_beginning(const struct history_cursor *c, replog_error *err) {
     struct log_mark before = c->is_empty ? c->log.end : c->first.before;
     uint64_t last_seq = c->is_empty ? c->log.last_seq : c->first.header.first_seq - 1;
@@ -406,16 +411,17 @@ void history_close(struct history_cursor *c) {
     c->scan = NULL;
 }
 
-/* A block without its bytes, a piece in the archive, or a gap. */
+/* The step of a search: a block without its bytes, a piece in the archive, or a gap. */
 struct unit {
     struct log_mark before;
     struct archive_piece piece; /* without a hash */
-    bool is_gap; /* only its end is known: it has no bytes, and the time of the next unit */
+    /* Only the end of a gap is known: it counts no bytes, and has the next unit's time. */
+    bool is_gap;
 };
 
-/* Finds the first block or piece that ends at `seq` or later, even after a gap. If there is none,
- * sets *unit to the end of the log. The pieces are read last, because blocks may move there at any
- * time. */
+/* Finds the first block or piece that ends at `seq` or later, even after a gap. If no unit is left,
+ * sets *unit to the end of the log. The pieces are read last, because blocks may move to the
+ * archive at any time. */
 static replog_status find_next(struct store *store, const struct log_state *state, uint64_t seq,
                                struct unit *unit, replog_error *err) {
     struct history_cursor c;
@@ -439,7 +445,7 @@ static replog_status find_next(struct store *store, const struct log_state *stat
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
-/* Finds the first unit that ends at `seq` or later. NOT_FOUND: there is none up to the end in
+/* Finds the first unit that ends at `seq` or later. NOT_FOUND: no unit is left up to the end in
  * `state`. */
 static replog_status probe(struct store *store, const struct log_state *state, uint64_t seq,
                            struct unit *unit, replog_error *err) {
@@ -499,7 +505,8 @@ static replog_status bisect(struct store *store, const struct log_state *state,
     return REPLOG_OK;
 }
 
-/* A search by seq looks only forward, so it needs a second one for the beginning of a gap. */
+/* A search by seq looks only forward, so a second search, by bytes, finds the beginning of a
+ * gap. */
 static replog_status find_unit(struct store *store, const struct log_state *state,
                                enum history_measure by, uint64_t limit, struct unit *found,
                                replog_error *err) {
@@ -513,7 +520,7 @@ replog_status history_find(struct store *store, const struct log_state *state,
                            replog_error *err) {
     struct unit u;
     replog_status status = find_unit(store, state, by, limit, &u, err);
-    bool is_trimmed = u.before.bytes < state->dropped.bytes; /* a TRIM has preceded the ADD */
+    bool is_trimmed = u.before.bytes < state->dropped.bytes; /* the log begins within a piece */
     *place = is_trimmed ? (struct history_place){state->first_seq, state->dropped}
                         : (struct history_place){u.piece.first_seq, u.before};
     return status;

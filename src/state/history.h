@@ -1,15 +1,16 @@
 /* history.h: the named logs in the store: the form of their entries, and reads of them. The carried
  * part of the default log has the id 0 and an empty name (log_table.h). apply_logs.h writes the
- * entries. Numbers in keys are big-endian, and all have 8 bytes.
+ * entries. All numbers have 8 bytes, and those in keys are big-endian.
  *
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
  *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
- *                        archived, timers, and the settings in `topic`, as far as any of these is
- *                        not zero
+ *                        archived, timers, and the settings in `topic`, up to the last of these
+ *                        that is not zero
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
- *                        records), and the block (part_cut). Named logs keep only those with data
+ *                        records), and the block (part_cut). Named logs store only blocks
+ *                        with PUT or DELETE records
  *
  * README.md lists all other entries.
  *
@@ -48,14 +49,15 @@ replog_status history_load(struct store *store, struct log_table *table, replog_
 /* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
                                replog_error *err);
-/* Finds the log with the next higher name; the first one if `name` is NULL. NOT_FOUND: there is
- * none, without an error text. */
+/* Finds the log whose name follows `name`; the first log if `name` is NULL. NOT_FOUND: no log is
+ * left, without an error text. */
 replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
                                replog_error *err);
-/* Decodes an entry of HISTORY_CATALOG. NOT_FOUND: it is a consumer, without an error text. */
+/* Decodes an entry of HISTORY_CATALOG. NOT_FOUND: the entry is that of a consumer, without an error
+ * text. */
 replog_status history_decode_log(const struct store_op *entry, struct log_state *state,
                                  replog_error *err);
-/* Finds the present state of a log again. NOT_FOUND: it was deleted. */
+/* Replaces *state with the state that the store has now. NOT_FOUND: the log was deleted. */
 replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err);
 /* Reads a key of a log, like `get` of store.h. */
 replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
@@ -79,7 +81,7 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 /* Returns DATA_LOSS with CAUSE_STORE_GAP. */
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err);
-/* Does the same for a named log whose count of records before `seq` does not match its blocks. */
+/* Returns the same error for a named log whose offset at `seq` does not match its blocks. */
 replog_status history_miscount(const char *log, uint64_t seq, replog_error *err);
 
 struct history_block {
@@ -91,29 +93,32 @@ struct history_block {
 /* Decodes an entry of HISTORY_BLOCKS. */
 replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
                                    replog_error *err);
-/* Returns the last PUT or DELETE in the value of such an entry; 0: it has none. */
+/* Returns the seq of the last PUT or DELETE in a value of HISTORY_BLOCKS; 0: the block has no such
+ * record. */
 uint64_t history_data_seq(struct slice value);
 
 struct history_cursor {
     struct store *store;
     struct store_scan *scan;       /* NULL: it is closed */
-    uint64_t applied_seq;          /* it sees the store as of this seq */
-    struct log_state log;          /* shortly before that */
+    uint64_t applied_seq;          /* the cursor sees the store as of this seq */
+    struct log_state log;          /* the log's state, read just before the scan was opened */
     uint64_t next_seq, next_bytes; /* where the next block has to continue the log */
-    uint64_t next_offset;          /* likewise */
-    struct history_block first;    /* if it has bytes, history_next has not returned it yet */
+    uint64_t next_offset;          /* the offset that the next block must have */
+    /* While its `bytes` are set, history_next has not returned this block. */
+    struct history_block first;
     bool is_empty;
 };
 /* Opens a cursor at the first block that ends at `seq` or later. Uses the name and the id of `log`.
- * The cursor fails at a gap. Blocks that were dropped or archived are none: call history_refresh
- * afterwards, and compare the beginning of the log and of its local part. Close the cursor also
- * after an error. NOT_FOUND: the store does not have that log. */
+ * The cursor fails at a gap, which is a block that the store should have and lacks. Blocks that
+ * were trimmed or archived are no gap: the cursor silently begins after them. To detect that, call
+ * history_refresh afterwards, and compare `seq` with first_seq and log_state_local_seq. Close the
+ * cursor also after an error. NOT_FOUND: the store does not have that log. */
 replog_status history_open(struct history_cursor *c, struct store *store,
                            const struct log_state *log, uint64_t seq, replog_error *err);
-/* Returns the next block. NOT_FOUND: there is none, without an error text. */
+/* Returns the next block. NOT_FOUND: no block is left, without an error text. */
 replog_status history_next(struct history_cursor *c, struct history_block *block,
                            replog_error *err);
-void history_close(struct history_cursor *c); /* ignores a closed one */
+void history_close(struct history_cursor *c); /* ignores a closed cursor */
 
 /* The beginning of a block, or the end of a log. */
 struct history_place {
@@ -127,13 +132,13 @@ enum history_measure {
     HISTORY_BY_COUNT  /* the offset after its last record */
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
- * log in `state`, and returns that end if there is none. A piece in the archive counts as one
- * block. So does a gap. */
+ * log in `state`, and returns that end if no block is above the limit. A piece in the archive
+ * counts as one block, and so does a gap. */
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
                            replog_error *err);
-/* Moves *seq past the next block or piece in the archive. Fails at a gap. NOT_FOUND: there is none
- * up to the end in `state`. */
+/* Moves *seq past the next block or piece in the archive. Fails at a gap. NOT_FOUND: no block is
+ * left up to the end in `state`. */
 replog_status history_pass(struct store *store, const struct log_state *state, uint64_t *seq,
                            replog_error *err);
 /* Counts the PUT and DELETE records of a named log from `seq` on, up to the end in `state`. Within

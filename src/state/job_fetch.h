@@ -12,10 +12,10 @@
 struct job_record {
     struct job_record *next;
     replog_record record; /* points to `bytes` */
-    struct extras extras; /* likewise */
+    struct extras extras; /* points to `bytes`, too */
     uint64_t offset;      /* in a named log */
     uint64_t time_us;
-    uint64_t token; /* of its lease, once it has one; likewise the next field */
+    uint64_t token; /* token and attempt are set when the job is leased */
     uint32_t attempt;
     uint8_t bytes[];
 };
@@ -36,7 +36,7 @@ enum job_fetch_kind {
     FETCH_STATE, /* the tally, and the jobs from from_seq on */
     FETCH_COUNT, /* the number of records from from_seq on, up to at most upto_seq */
     FETCH_FIND, /* whether from_seq is a record: n_new is 1 or 0; next_seq stays if it is unknown */
-    FETCH_RECORDS /* those in `seqs`, and then up to max_new records in that range */
+    FETCH_RECORDS /* the records in `seqs`, then up to max_new from from_seq to upto_seq */
 };
 
 struct job_fetch {
@@ -48,12 +48,14 @@ struct job_fetch {
     unsigned n_seqs;
     size_t max_new;
     /* Results. A fetch reads a limited amount, and may therefore have only the first records. The
-     * owner frees them, also after an error. */
+     * owner of the struct frees `jobs` and `records`, also after an error. */
     replog_error error;
     struct job_tally tally;
     struct buffer jobs;         /* for job_state_next */
     struct job_record *records; /* ascending */
-    uint64_t unreadable_seq;  /* where the error about `seqs` ends; stays while they are pending */
+    /* After an error about `seqs`, the last unreadable seq; unchanged while those records are
+     * pending. */
+    uint64_t unreadable_seq;
     uint64_t n_new, next_seq; /* there are n_new records from from_seq on, and before next_seq */
 };
 

@@ -1,3 +1,4 @@
+/* Writes and reads the tallies and the jobs of shared consumers in the store. */
 #include "state/job_store.h"
 
 #include "base/error.h"

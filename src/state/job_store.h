@@ -16,7 +16,7 @@
 
 /* ---- For the applier. The functions ignore consumers that are NULL or not shared. */
 
-/* Adds the entry of a consumer that was just created or moved by a seek. `n_records` is the count
+/* Adds the tally of a consumer that was just created or moved by a seek. `n_records` is the count
  * of the default log; NULL for a named log. */
 void job_store_place(struct store_batch *b, const struct consumer *c, const uint64_t *n_records);
 /* Deletes all entries of a consumer. */

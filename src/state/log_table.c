@@ -1,4 +1,7 @@
-/* Two sorted arrays point to the logs: one by name, and one by the hash of the name. */
+/* Applies LOG, CARRY and ARCHIVE records to the table of logs, without any I/O. The core and the
+ * applier both call these functions, so they reach the same verdicts.
+ *
+ * Two sorted arrays point to the logs: one by name, and one by the hash of the name. */
 #include "state/log_table.h"
 
 #include <stddef.h>
@@ -144,7 +147,7 @@ struct named_log *log_table_at(const struct log_table *t, size_t i) {
     return i < t->n ? t->by_name[i].log : NULL;
 }
 
-/* Finds the largest group within another one, by the next part of the names. */
+/* Finds the largest group within `outer`, by the next part of the names. */
 static struct log_group largest_within(const struct log_table *t, const struct log_group *outer) {
     struct log_group best = {0};
     size_t skip = strlen(outer->prefix),
@@ -197,7 +200,7 @@ replog_status log_table_find_shared(const struct log_table *t, const char *log, 
 
 /* ---- Adding and removing logs */
 
-/* Lets the consumers refuse positions before the log's beginning. */
+/* Makes the log's consumer table refuse positions before the log's beginning. */
 static void bound_consumers(struct named_log *log) {
     uint64_t lost_seq = log_state_bounds(&log->state).lost_seq;
     consumer_table_checkpoint(log->consumers, &(struct checkpoint_record){lost_seq, lost_seq});
@@ -214,7 +217,8 @@ static struct named_log *insert(struct log_table *t, const struct log_state *sta
         return NULL;
     }
     *log = (struct named_log){.state = *state, .consumers = consumers};
-    log->samples[0].records = log->samples[1].records = state->end.records; /* not appended now */
+    /* Not counted in the rate. */
+    log->samples[0].records = log->samples[1].records = state->end.records;
     bound_consumers(log);
     struct log_slot slot = {log_name_hash(slice_of_text(state->name)), log};
     memmove(&t->by_name[name_at + 1], &t->by_name[name_at], (t->n - name_at) * sizeof slot);
@@ -311,8 +315,11 @@ bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_recor
     return true;
 }
 
-/* A consumer may have been created since the leader has decided. The TRIM of the default log
- * follows a CHECKPOINT, which has respected the consumers. */
+/* Applies a TRIM: the log begins at r->seq from now on.
+ *
+ * Checks the holds of a named log again, because a consumer may have been created or moved back
+ * since the leader decided. The TRIM then changes nothing on any member. The TRIM of the default
+ * log needs no check: it follows a CHECKPOINT, which has respected the consumers. */
 static enum log_verdict trim(struct named_log *log, const struct log_record *r) {
     struct log_state *s = &log->state;
     bool is_held = s->id && consumer_table_limit(log->consumers) < r->mark.data_seq;
@@ -410,8 +417,9 @@ static enum log_verdict enable(struct log_table *t, const struct archive_record 
     return LOG_DONE;
 }
 
-/* The object must have the first block that is still local. Blocks before that may have been
- * trimmed since the upload began. */
+/* Applies an ADD, and returns false if it is outdated. The object must have the log's first block
+ * that is still local. Earlier blocks of the object may have been trimmed since the upload
+ * began. */
 static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
                        const struct archive_record *r, struct log_mark *before) {
     struct carry_record carry = {
@@ -436,8 +444,9 @@ static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
     return true;
 }
 
-/* The new object must have the first block of the log. If all its blocks were trimmed meanwhile,
- * the replaced one may be retired already. */
+/* Applies a REWRITE, and returns false if it is outdated. The new object must have the first block
+ * of the log. If all its blocks were trimmed meanwhile, the replaced object may be retired
+ * already. */
 static bool rewrite_object(struct named_log *log, uint64_t seq, const struct archive_record *r,
                            struct log_mark *before) {
     const struct log_state *s = &log->state;

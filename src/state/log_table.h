@@ -3,8 +3,8 @@
  * the store (history.h).
  *
  * The default log has the id 0 and an empty name. Its state describes only the part that CARRY
- * records have moved into the store. CHECKPOINT records bound its consumers, and TRIM records those
- * of a named log.
+ * records have moved into the store. CHECKPOINT records set the lowest position that a consumer of
+ * the default log may have; TRIM records do that for a named log.
  *
  * The oldest blocks of each log may be in the archive instead (archived.h).
  *
@@ -31,24 +31,28 @@ struct log_state {
     bool no_kv;
     uint64_t id;                      /* the seq of its CREATE */
     uint64_t retain_ms, retain_bytes; /* 0: no limit */
-    uint64_t drop_upto;               /* the highest seq of a TRUNCATE */
-    /* The store or the archive has all its blocks in this range. Of a named log, last_seq is the
-     * end of its last block, or its id. Of the default log, it is the end of the last CARRY or ADD
-     * from the WAL, or 0. */
+    uint64_t drop_upto; /* the highest seq that a client has asked to truncate; TRIM follows */
+    /* The store or the archive has all blocks of the log from first_seq to last_seq. Of a named
+     * log, last_seq is the end of its last block, or its id before the first append. Of the default
+     * log, it is the end of the last CARRY or ADD from the WAL, or 0. The log is empty if first_seq
+     * is above last_seq. */
     uint64_t first_seq, last_seq;
-    struct log_mark dropped, end; /* the places before first_seq, and after last_seq */
-    uint64_t carried_at;          /* the default log only: the seq of that record */
-    uint64_t archived_seq;        /* the blocks up to here have left the store; 0: none has */
-    struct log_mark archived;     /* the place after them */
+    /* The marks before first_seq and after last_seq. A mark counts all that the log has ever had,
+     * so their difference is the log's present size. */
+    struct log_mark dropped, end;
+    uint64_t carried_at;   /* the default log only: the seq of the CARRY or ADD that set last_seq */
+    uint64_t archived_seq; /* the blocks up to here have moved to the archive; 0: no block has */
+    struct log_mark archived; /* the mark after archived_seq */
     struct log_timers timers;
     uint64_t topic[TOPIC_SETTINGS];
 };
 
-/* Returns true if the block at `seq`, or the next one, has to be read from the archive. */
+/* Returns true if the block at `seq`, or the log's next block, has to be read from the archive. */
 static inline bool log_state_is_archived(const struct log_state *s, uint64_t seq) {
     return max_u64(seq, s->first_seq) <= s->archived_seq;
 }
-/* Returns the first seq of the part that is in the store, and the place before it. */
+/* Return the first seq of the local part, which is in the store and not in the archive, and the
+ * mark before that seq. */
 static inline uint64_t log_state_local_seq(const struct log_state *s) {
     return max_u64(s->first_seq, s->archived_seq + 1);
 }
@@ -77,12 +81,13 @@ static inline bool log_state_may_have_keys(const struct log_state *s) {
 
 enum { ARCHIVE_MAX_INHERITED = 15 };
 struct archive_state {
-    /* The cluster that has enabled the archive, and whose folder has the objects; 0: none has. A
-     * restore or a recovery makes another cluster, which only reads them until it enables it. */
+    /* The cluster that has enabled the archive, and whose folder has the objects; 0: the archive
+     * was never enabled. A restore or a recovery makes another cluster, which only reads the
+     * objects until it enables the archive itself. */
     uint64_t cluster_id;
     uint64_t marker, keep_ms;
     uint64_t planned_id;            /* the object that may still be added; 0: none */
-    uint64_t checked_seq, n_faults; /* of the last CHECKED; 0: there was none */
+    uint64_t checked_seq, n_faults; /* of the last CHECKED record; 0: no check yet */
     /* Earlier clusters, the latest first, in whose folders some objects may still lie. */
     uint64_t inherited[ARCHIVE_MAX_INHERITED];
     unsigned n_inherited;
@@ -93,7 +98,8 @@ static inline struct log_bounds log_state_bounds(const struct log_state *s) {
     return (struct log_bounds){s->first_seq,
                                s->dropped.data_seq > s->id ? s->dropped.data_seq : s->id};
 }
-/* Returns a position in a named log. It translates seq 1, which means "from its creation". */
+/* Returns the position that a client means by `seq`. In a named log that has dropped nothing, seq 1
+ * means "from the log's creation". */
 static inline uint64_t log_state_position(const struct log_state *s, uint64_t seq) {
     return seq == 1 && s->dropped.data_seq == 0 ? s->id + 1 : seq;
 }
@@ -103,7 +109,8 @@ static inline bool log_has_lost(const struct log_state *s, const struct consumer
     return consumer->is_given_up || consumer->next_seq <= log_state_bounds(s).lost_seq;
 }
 /* Returns where the default log begins, from the bounds of the WAL and of the carried part, which
- * ends at carried_seq. The caller must get those of the WAL first. */
+ * ends at carried_seq. The caller must read the bounds of the WAL first, because blocks move from
+ * the WAL to the carried part. */
 static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct log_bounds carried,
                                                 uint64_t carried_seq) {
     return carried_seq + 1 >= wal.first_seq && carried.first_seq < wal.first_seq ? carried : wal;
@@ -112,40 +119,47 @@ static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct lo
 struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
-    /* The rest is zero in a new log, and in a copy. Only the named file writes a part. */
+    /* The other fields are not replicated, and are zero in a new log and in a copy of the table.
+     * Each comment names the only file that writes the field. */
     bool is_touched; /* apply_logs.c, or runs/recover.c in its own table: the state has changed */
-    uint16_t stored_leads;  /* time_leads.c: a bit for each entry that this process has written */
+    uint16_t stored_leads;  /* time_leads.c: a bit for each rank that this process has stored */
     uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
         uint64_t term, data_seq, changed_seq;
-        uint64_t end_offset; /* only valid with a data_seq */
-        uint64_t wake_us;    /* no timer is due earlier, except those that this leader is ending */
+        uint64_t end_offset; /* the offset after data_seq; only valid if data_seq is set */
+        uint64_t wake_us;    /* no timer is due earlier, except timers of the running round */
         bool is_deleted;
     } proposed;
     struct log_sample {
         uint64_t ms, bytes, records;
-    } samples[2]; /* catalog.c: of `end`, for the rates; the older one first */
-    /* trimmer.c, in `term`: the last question that had no record as its result, the seq up to which
-     * that could have dropped the log, and the seq up to which it should be dropped. */
+    } samples[2]; /* catalog.c: of state.end, for the rates; the older sample first */
+    /* trimmer.c: the results of the last searches for this log's trim point, by the leader of
+     * `term`.
+     * - settled_hash identifies the inputs of the last search that found nothing to trim. The
+     *   trimmer repeats no search with these inputs.
+     * - settled_seq is the seq up to which that search was permitted to drop records. So no further
+     *   block up to it can go.
+     * - wanted_seq is the seq up to which records should go, regardless of holds. */
     struct log_trimming {
         uint64_t term, settled_hash, settled_seq, wanted_seq;
         uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
     } trimming;
-    /* compactor.c, in `term`: the results of the last pass over the kept records, which has ended
-     * at end_offset, and the size of those that were added since. */
+    /* compactor.c: the results of the last pass over the kept records by the leader of `term`. The
+     * pass has ended at end_offset, and has left size_bytes. KEEP records have added added_bytes
+     * since. */
     struct log_passes {
         uint64_t term, ended_ms, end_offset, size_bytes, added_bytes;
         bool has_deletes;
     } passes;
     struct drop_lines {
         uint64_t settings_hash, since_ms;
-        unsigned reasons; /* a bit for each one that was logged since then */
+        unsigned reasons; /* a bit for each retention_reason that was logged since since_ms */
     } drop_lines;         /* drops.c */
     uint64_t key_bytes;   /* the last estimate for the page and the metrics; 0 in a copy */
 };
 
-/* Returns the position of its slowest consumer that is not lost; UINT64_MAX: there is none. */
+/* Returns the lowest position of the log's consumers that are not lost, or else UINT64_MAX. */
 uint64_t log_slowest_seq(const struct named_log *log);
 
 /* Describes a log, except for its lag, which needs the store (history_count_from). */
@@ -158,7 +172,7 @@ struct log_table *log_table_new(void);
 struct log_table *log_table_copy(const struct log_table *t);
 void log_table_free(struct log_table *t);
 
-/* ---- Finding logs. A log stays at its address until it is deleted. NULL: there is none. */
+/* ---- Finding logs. A log stays at its address until it is deleted. NULL: no such log. */
 
 /* Returns a hash that identifies a name among the logs of a table; 0 for an empty name. */
 uint64_t log_name_hash(struct slice name);
@@ -175,9 +189,9 @@ struct named_log *log_table_find_any(const struct log_table *t, struct slice nam
 struct named_log *log_table_find_id(const struct log_table *t, uint64_t id);
 struct archive_state *log_table_archive(const struct log_table *t);
 size_t log_table_count(const struct log_table *t);
-/* Returns the named log with that number, in the order of the names. */
+/* Returns the named log with that index in the order of the names; NULL beyond the last log. */
 struct named_log *log_table_at(const struct log_table *t, size_t i);
-/* Returns the number of the first log whose name is not lower. */
+/* Returns the index of the first log whose name is not lower. */
 size_t log_table_lower_bound(const struct log_table *t, struct slice name);
 
 /* The logs whose names begin with a prefix, usually those of one tenant. */
@@ -185,15 +199,15 @@ struct log_group {
     char prefix[REPLOG_MAX_NAME_BYTES + 1]; /* ends with punctuation; empty: there is no group */
     size_t n;
 };
-/* Finds the largest group by the first part of the names. Narrows it by further parts while it
- * keeps most of its logs. Reads all names. */
+/* Finds the largest group by the first part of the names. Narrows the group by further parts while
+ * it keeps most of its logs. Reads all names. */
 struct log_group log_table_largest_group(const struct log_table *t);
 
 /* Finds a consumer of a log. An empty name means the default log. */
 const struct consumer *log_table_find_consumer(const struct log_table *t, struct slice log,
                                                const char *name);
-/* Does the same for a shared one. NOT_FOUND: the log or the consumer does not exist.
- * FAILED_PRECONDITION: it is not shared. */
+/* Finds a shared consumer. NOT_FOUND: the log or the consumer does not exist. FAILED_PRECONDITION:
+ * it is not shared. */
 replog_status log_table_find_shared(const struct log_table *t, const char *log, const char *name,
                                     const struct consumer **consumer, replog_error *err);
 
@@ -212,7 +226,7 @@ bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_recor
 
 enum log_verdict {
     LOG_DONE,
-    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM: it is outdated, or held back */
+    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM: it is outdated, or held */
     LOG_UNKNOWN,   /* there is no log with this name and id */
     LOG_DIFFERS,   /* CREATE: it exists with other settings */
     LOG_COLLIDES,  /* CREATE: another name has the same hash */
@@ -222,13 +236,13 @@ enum log_verdict {
 /* Applies the LOG record at `seq`. */
 enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
                                  const struct log_record *record);
-/* Applies the ARCHIVE record at `seq`. LOG_UNCHANGED: an ADD or a REWRITE is outdated. If one is
- * done, sets *before to the place at which its pieces begin. LOG_TOO_MANY: an ENABLE would exceed
- * ARCHIVE_MAX_INHERITED. */
+/* Applies the ARCHIVE record at `seq`. LOG_UNCHANGED: an ADD or a REWRITE is outdated. If an ADD or
+ * a REWRITE is done, sets *before to the mark at which its pieces begin. LOG_TOO_MANY: an ENABLE
+ * would exceed ARCHIVE_MAX_INHERITED. */
 enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name, uint64_t seq,
                                          const struct archive_record *record,
                                          struct log_mark *before);
-/* Applies a CONSUMER record of a log, which may be NULL, like consumer_table_apply. */
+/* Applies a CONSUMER record like consumer_table_apply. `log` is NULL if it does not exist. */
 enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named_log *log,
                                                const struct consumer_record *record,
                                                struct consumer *result);

@@ -1,4 +1,6 @@
-/* The slots are an array. Their links are the number of a slot plus 1, and 0 ends a list. */
+/* Stores the producers, and finds them in memory by id and by last use.
+ *
+ * The slots are an array. A link is the number of a slot plus 1, and 0 ends a list. */
 #include "state/producer_table.h"
 
 #include <stdlib.h>

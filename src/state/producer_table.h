@@ -3,8 +3,8 @@
  *
  *   'p' SLOT (4, big-endian)   the last producer in that slot, with the last seq of its block
  *
- * A leader fills the slots in their order, and then reuses that of the longest unused producer. So
- * the entries are bounded, and an eviction needs no record.
+ * A leader fills the slots in their order, and then reuses the slot of the longest unused producer.
+ * So the entries are bounded, and an eviction needs no record.
  *
  * Not thread-safe. */
 #ifndef STATE_PRODUCER_TABLE_H
@@ -19,11 +19,11 @@ void producer_table_store(struct store_batch *b, const uint8_t producer[PRODUCER
 
 struct producer_table;
 
-/* The question of a new leader to its store. */
+/* The input and the results of a load, which a new leader asks of a read worker. */
 struct producer_load {
     uint64_t seed;                /* for the table's hash */
     replog_error error;           /* DATA_LOSS: an entry is malformed or missing */
-    struct producer_table *table; /* NULL after an error. The owner of the question frees it */
+    struct producer_table *table; /* NULL after an error; the owner of the struct frees it */
 };
 /* Sets the results. Waits for the disk. */
 void producer_table_load(struct store *store, struct producer_load *load);
@@ -40,7 +40,8 @@ const struct known_producer *producer_table_find(const struct producer_table *t,
                                                  uint64_t log_id);
 /* Returns the longest unused producer of a table that is not empty. */
 const struct known_producer *producer_table_oldest(const struct producer_table *t);
-/* Fills the slot of a producer, which is at most the count. Returns false if out of memory. */
+/* Stores a producer in its slot, whose number must be at most producer_table_count. Returns false
+ * if out of memory. */
 bool producer_table_put(struct producer_table *t, const struct known_producer *producer);
 
 #endif

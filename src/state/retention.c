@@ -1,8 +1,10 @@
+/* Decides from settings and measurements how far a log should be dropped, and how far it may be. */
 #include "state/retention.h"
 
 #include "base/bytes.h"
 
-/* Returns the last seq that is known to exceed a setting. */
+/* Returns the last seq that is known to exceed a setting; 0 if the setting is off, or if the
+ * measurement was made for a lower setting. */
 static uint64_t beyond(struct retention_measure measure, uint64_t setting) {
     bool applies = measure.limit >= setting;
     return setting && applies ? measure.seq : 0;

@@ -11,17 +11,18 @@ struct retention_settings {
     bool needs_both;                  /* if both are set, a record has to exceed both */
 };
 
-/* The records up to `seq` exceed `limit`. That stays true, but does not hold for a higher one. */
+/* A measurement: the records up to `seq` exceed `limit`. That stays true as the log grows and time
+ * passes. It proves nothing about a setting above `limit`. */
 struct retention_measure {
     uint64_t limit, seq;
 };
 
 struct retention_facts {
     uint64_t requested_seq;        /* a client has asked to truncate up to here */
-    struct retention_measure size; /* of the records that follow, in bytes */
-    struct retention_measure age;  /* in milliseconds */
-    uint64_t hold_seq;             /* consumers need the records after this one */
-    uint64_t limit_seq;            /* members, backups and scans need those after this one */
+    struct retention_measure size; /* its limit is in bytes, counted from the end of the log */
+    struct retention_measure age;  /* its limit is in milliseconds */
+    uint64_t hold_seq;             /* consumers need the records after this seq */
+    uint64_t limit_seq;            /* members, backups and scans need the records after this seq */
 };
 
 enum retention_reason {
@@ -33,11 +34,13 @@ enum retention_reason {
 };
 
 struct retention_verdict {
-    uint64_t wanted_seq;          /* the records up to here should go; 0: none */
-    uint64_t drop_seq;            /* those up to here may go now */
-    enum retention_reason reason; /* applies to all of them */
+    uint64_t wanted_seq;          /* the records up to here should go; 0: no record should */
+    uint64_t drop_seq;            /* the records up to here may go now; at most wanted_seq */
+    enum retention_reason reason; /* why the records up to wanted_seq should go */
 };
 
+/* Returns as wanted_seq the highest seq that the request, the size or the age demands, and as
+ * drop_seq the part of that which hold_seq and limit_seq permit. */
 struct retention_verdict retention_decide(struct retention_settings settings,
                                           struct retention_facts facts);
 

@@ -1,5 +1,7 @@
-/* The sessions are in an array sorted by id. New ones have the highest id, and are added at the
- * end. Lists order them for eviction. Each session has the results of consecutive numbers. */
+/* Keeps the table of sessions: checks appends, remembers their results, and evicts sessions. The
+ * sessions are in an array sorted by id. New sessions have the highest id, and are added at the
+ * end. Lists order the sessions for eviction. Each session has the results of consecutive
+ * numbers. */
 #include "state/session.h"
 
 #include <stdlib.h>
@@ -52,7 +54,8 @@ static int compare_changes(const void *a, const void *b) {
     return x == y ? compare_ids(a, b) : (x > y) - (x < y);
 }
 
-/* Builds all lists again. Sorts the array itself, and back, so that it cannot fail. */
+/* Builds all lists again. Sorts the array itself by the last change, and then by id again, because
+ * allocating a copy could fail. */
 static void sort_lists(struct session_table *t) {
     memset(t->lists, 0, sizeof t->lists);
     session_tenants_unlink_all(t);
@@ -279,8 +282,8 @@ static size_t count_unnamed(const struct session_table *t) {
     return t->lists[SESSIONS_EMPTY].n + t->lists[SESSIONS_WITH_RESULTS].n;
 }
 
-/* Returns the session without a name that is unused for the longest time: of a tenant, or of all if
- * that is NULL. One must exist. */
+/* Returns the session without a name that is unused for the longest time: of a tenant, or of all
+ * sessions if `tenant` is NULL. Such a session must exist. */
 static struct session *longest_unused(const struct session_table *t,
                                       const struct session_tenant *tenant) {
     struct session *empty = (tenant ? &tenant->empty : &t->lists[SESSIONS_EMPTY])->oldest;
@@ -370,8 +373,8 @@ static void forget_rejections(struct session *s) {
 }
 
 /* Drops the results of numbers below acked_below, which the client has received. Keeps uncommitted
- * ones: session_truncate needs them to find the last number that is still in the log. If the
- * session has a name, also keeps the last committed one, for the next owner of the name. */
+ * results: session_truncate needs them to find the last number that is still in the log. If the
+ * session has a name, also keeps the last committed result, for the next owner of the name. */
 static void forget(struct session *s, uint64_t acked_below, uint64_t commit_seq) {
     size_t drop = 0, n = session_kept(s);
     while (drop < n && s->first_kept + drop < acked_below &&
@@ -385,8 +388,8 @@ static void forget(struct session *s, uint64_t acked_below, uint64_t commit_seq)
     if (s->n_rejections > 0) forget_rejections(s);
 }
 
-/* Makes room for one more result, and shrinks memory that is mostly empty. Half of it is free after
- * each move, so that an append costs the same with any number of results. */
+/* Makes room for one more result, and shrinks memory that is mostly empty. Half of the memory is
+ * free after each move, so that an append costs the same with any number of results. */
 static bool make_room(struct session *s) {
     size_t n = session_kept(s), dropped = s->memory ? (size_t)(s->answers - s->memory) : 0;
     size_t capacity = 2 * n + 2;
@@ -412,8 +415,8 @@ static replog_status remember(struct session *s, const struct block_header *h,
     return REPLOG_OK;
 }
 
-/* Makes `s` the session that was used last, and evicts another one if its result needs space.
- * Returns false if out of memory. */
+/* Makes `s` the session that was used last, and evicts another session if the new result needs
+ * space. Returns false if out of memory. */
 static bool note_use(struct session_table *t, struct session *s, const struct block_header *h) {
     uint64_t seq = block_last_seq(h);
     if (seq > t->commit_seq) {
@@ -453,7 +456,8 @@ static uint64_t last_append_seq(const struct session *s) {
     return session_kept(s) ? s->answers[session_kept(s) - 1].last_seq : s->before_seq;
 }
 
-/* Lets a new session continue the numbers of the one that has its name. */
+/* Lets a new session continue the numbers of the old session with its name, and ends the old
+ * session. */
 static void take_over(struct session_table *t, struct session *fresh, struct session *old) {
     fresh->last = old->last;
     fresh->first_kept = old->last + 1;

@@ -1,23 +1,23 @@
 /* session.h: client sessions, for exactly-once appends. A SESSION record opens a session; its seq
- * is the id. The client numbers its appends 1, 2, 3, ... For each session, the table holds the last
+ * is the id. The client numbers its appends 1, 2, 3, ... For each session, the table keeps the last
  * number in the log, and the results that the client may still request by a retry.
  *
  * A session may have a name. Opening the same name again ends the old session, and the new one
- * continues its numbers. So of two processes with one name, only the later one can append. Sessions
- * with a name are never evicted.
+ * continues its numbers. So of two processes with one name, only the later process can append.
+ * Sessions with a name are never evicted.
  *
  * A session may have an owner (control_record.h). Each owner has names of its own, and so have the
  * sessions without one.
  *
  * Sessions without a name are limited, and so is the sum of their results. A record that exceeds a
- * limit evicts the session that is unused for the longest time; for a result, the first one that
- * has results. The victim follows from the log alone, and not from the commit seq.
+ * limit evicts the session that is unused for the longest time. To make room for a result, only
+ * sessions with results count. The victim follows from the log alone, and not from the commit seq.
  *
  * Each owner has a share of both limits. An owner that has its share evicts only its own sessions.
- * All other records evict from the owner that exceeds its share the most, if one does.
+ * All other records evict from the owner that exceeds its share the most, if any owner exceeds it.
  *
- * A replica has two tables. The first one covers the whole log: a leader checks new appends with
- * it, and truncating the tail also undoes its changes. The second one covers the log up to the
+ * A replica has two tables. The core's table covers the whole log: a leader checks new appends with
+ * it, and a truncation of the tail undoes its changes. The applier's table covers the log up to the
  * applied seq, and is saved in the store.
  *
  * Not thread-safe. */
@@ -34,9 +34,10 @@ enum { SESSION_WINDOW = REPLOG_MAX_INFLIGHT };
 enum { SESSION_SHARES = 8 }; /* an owner's share is a limit divided by this, and rounded up */
 
 struct session_table;
-/* The hash of an append's block, and the fields of its header that a retry does not bring. A retry
- * that is sealed with them has the same hash. For a rejected append, `hash` is the content in its
- * REJECTED record. Tables keep proofs from LEVEL_PROOFS on; hash 0: there is none. */
+/* The hash of an append's block, and the fields of its header that a retry does not bring. With
+ * these fields, block_seal gives a retry the same hash. For a rejected append, `hash` is the
+ * content in its REJECTED record. Tables keep proofs from LEVEL_PROOFS on; hash 0: there is no
+ * proof. */
 struct session_proof {
     uint64_t hash, prev_chain, timestamp_us, acked_below;
 };
@@ -64,31 +65,34 @@ struct session_limits {
 };
 struct session_limits session_table_limits(const struct session_table *t);
 /* Return true if the feature level spares sessions in use, and a new session without a name, or the
- * next append of `session`, would evict one that was opened or appended to after idle_seq. An
- * owner above its share is not spared for others. After session_decode, they are valid only for a
- * copy of the table. */
+ * next append of `session`, would evict a session that was opened or appended to after idle_seq. An
+ * owner above its share is not spared for others. After session_decode, call them only for a copy
+ * of the table, because copying sorts the lists. */
 bool session_open_must_wait(const struct session_table *t, struct session_owner owner,
                             uint64_t idle_seq);
 bool session_append_must_wait(const struct session_table *t, uint64_t session, uint64_t acked_below,
                               uint64_t idle_seq);
 /* Returns an idle_seq for a member that has just started, and does not know when sessions were
- * used: that of the oldest sixteenth of the limit. Valid like the functions above. */
+ * used: the oldest sessions count as idle, up to a sixteenth of the limit. Valid like the functions
+ * above. */
 uint64_t session_guess_idle_seq(const struct session_table *t);
 
 enum session_verdict {
-    SESSION_ADMIT,    /* the next number: append it */
-    SESSION_REPEAT,   /* an append with that number is in the log, and *answer is its result */
-    SESSION_TAKEN,    /* the same, but it has other content. The caller finds that out */
-    SESSION_FENCED,   /* it was closed, or another process has taken over its name, at *expected */
-    SESSION_UNKNOWN,  /* no such session. If *expected is not 0, it was evicted at that seq */
-    SESSION_GAP,      /* numbers are missing: the next one is *expected */
-    SESSION_GONE,     /* a retry whose result was dropped, because the client had acknowledged it */
-    SESSION_FULL,     /* the client has not acknowledged SESSION_WINDOW results */
-    SESSION_ABOVE,    /* not about a session: the position of a consumer is not committed here */
-    SESSION_NO_LOG,   /* likewise: the named log of a request does not exist here */
-    SESSION_NO_TIMER, /* likewise: the timer that a request cancels does not wait here */
-    SESSION_NO_LEASE, /* likewise: an append has a job, and there are no shared consumers */
-    SESSION_OF_PRODUCER /* likewise: the batch of a producer does not continue its sequence */
+    SESSION_ADMIT,   /* the next number: append it */
+    SESSION_REPEAT,  /* an append with that number is in the log, and *answer is its result */
+    SESSION_TAKEN,   /* the number is in the log with other content; only the caller can see that */
+    SESSION_FENCED,  /* the session was closed, or lost its name to another process, at *expected */
+    SESSION_UNKNOWN, /* no such session. If *expected is not 0, it was evicted at that seq */
+    SESSION_GAP,     /* numbers are missing: the next number is *expected */
+    SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
+    SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
+    /* session_check never returns the other values. The core uses them for refusals that also need
+     * a proof of leadership. */
+    SESSION_ABOVE,      /* the position of a consumer is not committed here */
+    SESSION_NO_LOG,     /* the named log of a request does not exist here */
+    SESSION_NO_TIMER,   /* the timer that a request cancels does not wait here */
+    SESSION_NO_LEASE,   /* an append has a job, and there are no shared consumers */
+    SESSION_OF_PRODUCER /* the batch of a producer does not continue its sequence */
 };
 /* Returns how to handle an append with that number. */
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,
@@ -101,7 +105,7 @@ bool session_is_foreign(const struct session_table *t, uint64_t session,
                         struct session_owner owner);
 
 /* Returns true if the append with that number, which is a SESSION_REPEAT, was rejected because of a
- * condition. *rejected then names it. */
+ * condition. *rejected then names the condition. */
 bool session_was_rejected(const struct session_table *t, uint64_t session, uint64_t number,
                           struct rejected_record *rejected);
 
@@ -123,15 +127,15 @@ void session_truncate(struct session_table *t, uint64_t keep_seq);
 void session_remove_ended(struct session_table *t, uint64_t commit_seq,
                           void (*fn)(uint64_t session, void *user), void *user);
 
-/* Removes all sessions without a name, because another cluster has opened them. Those with a name
- * stay, but have ended: whoever opens the name continues its numbers. Calls fn like
+/* Removes all sessions without a name, because another cluster has opened them. Sessions with a
+ * name stay, but have ended: the next session with that name continues its numbers. Calls fn like
  * session_remove_ended. */
 void session_clear(struct session_table *t, void (*fn)(uint64_t session, void *user), void *user);
 
 /* A session with a name. */
 struct session_info {
     uint64_t session, last_number,
-        last_seq;      /* last_seq: end of its last append; 0: there is none */
+        last_seq;      /* last_seq: end of its last append; 0: it has made no append */
     struct slice name; /* valid until the next change */
     struct session_owner owner;
 };
@@ -139,11 +143,11 @@ struct session_info {
 size_t session_count_names(const struct session_table *t);
 size_t session_count_names_of(const struct session_table *t, struct session_owner owner);
 /* Finds the next session with a name, from *at on, which is 0 at the first call. Considers only
- * SESSION records up to commit_seq. Returns false if there is none. */
+ * SESSION records up to commit_seq. Returns false if no such session is left. */
 bool session_next_name(const struct session_table *t, uint64_t commit_seq, size_t *at,
                        struct session_info *info);
 /* Finds a session by its id, also one without a name, or by its owner and name. Returns false if
- * there is none, or if it has ended. */
+ * the session does not exist, or has ended. */
 bool session_find(const struct session_table *t, uint64_t session, struct session_info *info);
 bool session_find_name(const struct session_table *t, struct session_owner owner, struct slice name,
                        struct session_info *info);

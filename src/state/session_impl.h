@@ -16,17 +16,17 @@ struct session {
     struct session_owner owner;
     struct session_tenant *tenant;               /* NULL: it has a name, or no owner */
     struct session *tenant_older, *tenant_newer; /* in a list of its tenant, until it ends */
-    uint64_t previous;   /* the session from which this one has taken over its name; 0: none */
+    uint64_t previous;   /* the session from which this session has taken over its name; 0: none */
     uint64_t before_seq; /* end of the last append of the previous sessions */
     uint64_t ended_seq;  /* the record that has ended it; 0: it has not ended */
-    bool is_evicted;     /* that record needed its space */
+    bool is_evicted;     /* the record at ended_seq has evicted it */
     bool is_detached;    /* another cluster has opened it: only its name and numbers are left */
     struct rejection *rejections; /* appends with a stored result that were rejected, in order */
     size_t n_rejections, rejections_capacity;
-    uint64_t last;                  /* the last number in the log */
-    uint64_t used_seq;              /* last seq of its newest block, for eviction */
-    size_t n_counted;               /* results that it keeps once all its blocks are committed */
-    uint64_t first_kept;            /* first number with a stored result; the last one is `last` */
+    uint64_t last;       /* the last number in the log */
+    uint64_t used_seq;   /* last seq of its newest block, for eviction */
+    size_t n_counted;    /* results that it keeps once all its blocks are committed */
+    uint64_t first_kept; /* first number with a stored result; all up to `last` have one */
     struct session_answer *answers; /* answers[0] belongs to first_kept */
     struct session_answer *memory;  /* contains `answers`, after results that were dropped */
     size_t capacity;                /* of `memory` */
@@ -56,7 +56,7 @@ struct session_tenant {
     struct session_list empty,
         with_results;    /* its parts of SESSIONS_EMPTY and SESSIONS_WITH_RESULTS */
     size_t n_results;    /* sum of n_counted in `holding` */
-    size_t n_references; /* its sessions, also those that have ended */
+    size_t n_references; /* its sessions, also after their end */
 };
 
 struct session_tenant_slot {
@@ -81,7 +81,7 @@ struct session_table {
     bool keeps_proofs, spares_used;
     bool has_had_owners; /* false: no session has an owner */
     uint64_t commit_seq;
-    struct session_undo *undo; /* those before first_undo are committed */
+    struct session_undo *undo; /* the entries before first_undo are committed */
     size_t first_undo, n_undo, undo_capacity;
     struct session_tenant_slot *tenants; /* sorted by owner */
     size_t n_tenants, tenants_capacity;
@@ -93,8 +93,8 @@ static inline size_t session_kept(const struct session *s) {
 
 /* Returns the session with that id, also if it has ended, or NULL. */
 struct session *session_by_id(const struct session_table *t, uint64_t id);
-/* Adds a copy of *from, which takes over its memory. If out of memory, frees that and returns
- * NULL. */
+/* Adds a copy of *from, which takes over its memory. If out of memory, frees that memory and
+ * returns NULL. */
 struct session *session_insert(struct session_table *t, const struct session *from);
 void session_free_parts(struct session *s);
 
@@ -114,8 +114,8 @@ void session_tenants_unlink_all(struct session_table *t);
 
 enum session_resource { RESOURCE_SESSIONS, RESOURCE_RESULTS };
 /* Returns the tenant that loses a session when `own` (NULL: no tenant) needs more of an exhausted
- * resource. That is `own` if it has its share, or else the largest one above its share, or else
- * NULL. Of equal ones, it returns the lowest owner. Visits each tenant once at most. */
+ * resource. That is `own` if it has used its share, or else the largest tenant above its share, or
+ * else NULL. Of equal tenants, it returns the lowest owner. Visits each tenant once at most. */
 const struct session_tenant *session_tenant_to_evict(const struct session_table *t,
                                                      const struct session_tenant *own,
                                                      enum session_resource resource);

@@ -1,4 +1,6 @@
-/* The form in the store: last, used_seq, first_kept; then for each number that is kept: first_seq,
+/* Converts a session to its entry in the store, and back.
+ *
+ * The form in the store: last, used_seq, first_kept; then for each number that is kept: first_seq,
  * last_seq, term. All have 8 bytes.
  *
  * If the session has a name, an owner, proofs or rejections, these follow: previous (8), before_seq

@@ -1,5 +1,7 @@
-/* A tenant is an owner with sessions that have no name. It has lists like those of the table, but
- * of its own sessions. They follow from the sessions alone, so nothing of them is stored. */
+/* Tracks each tenant's share of the sessions, so that one tenant cannot evict those of all others.
+ *
+ * A tenant is an owner with sessions that have no name. It has lists like those of the table, but
+ * of its own sessions. These lists follow from the sessions alone, so they are not stored. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,3 +1,4 @@
+/* Collects the operations of one atomic write. */
 #include "state/store_batch.h"
 
 #include <stdlib.h>

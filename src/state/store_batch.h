@@ -20,8 +20,8 @@ struct store_batch {
 
 /* Begins an operation. Returns the buffer to which the caller appends its key. */
 struct buffer *store_batch_key(struct store_batch *b, enum store_op_type type, uint64_t seq);
-/* Ends the key. Returns the buffer to which the caller appends the value. Not needed without
- * one. */
+/* Ends the key. Returns the buffer to which the caller appends the value. An operation without a
+ * value needs no call. */
 struct buffer *store_batch_value(struct store_batch *b);
 /* Adds a whole operation. */
 void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t seq, struct slice key,
@@ -29,9 +29,9 @@ void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t se
 /* Removes the last operation. */
 void store_batch_undo(struct store_batch *b);
 
-/* Fills `ops`. They are valid until the batch changes. */
+/* Fills `ops` from the drafts. The operations are valid until the batch changes. */
 replog_status store_batch_finish(struct store_batch *b, replog_error *err);
-/* Writes the batch with the applied seq, and keeps it. */
+/* Writes the batch with the applied seq. Does not empty the batch. */
 replog_status store_batch_write(struct store_batch *b, struct store *store, uint64_t applied_seq,
                                 replog_error *err);
 /* Empties the batch, and keeps its memory. */

@@ -1,3 +1,4 @@
+/* Stores, for each log, which ranks of leads its records have had. */
 #include "state/time_leads.h"
 
 #include "state/history.h"

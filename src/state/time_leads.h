@@ -17,7 +17,7 @@ void time_leads_note(struct store_batch *b, struct named_log *log, const struct 
                      const uint8_t *bytes);
 /* Deletes all entries of a log. */
 void time_leads_forget(struct store_batch *b, uint64_t log_id);
-/* Finds a lead that no record of the log exceeds. Passes on the errors of the store. */
+/* Finds an upper bound for the leads of the log's records. Passes on the errors of the store. */
 replog_status time_leads_find(struct store *store, uint64_t log_id, uint64_t *lead_ms,
                               replog_error *err);
 

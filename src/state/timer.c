@@ -1,3 +1,4 @@
+/* Computes the timers that a part sets or ends, and keeps their count and lower bound for a log. */
 #include "state/timer.h"
 
 struct timer_place timer_place_of(const struct block_header *h, const struct part *part) {
@@ -19,7 +20,7 @@ bool timer_next_expiry(const struct block_header *h, const struct part *part, st
     return false;
 }
 
-/* The added timers have higher seqs, so the times decide about the floor. */
+/* The added timers have higher seqs, so their times alone decide about the bound. */
 static void add(struct log_timers *timers, struct log_timers added) {
     if (timers->n == 0 || added.bound.due_us < timers->bound.due_us) timers->bound = added.bound;
     timers->n += added.n;

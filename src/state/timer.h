@@ -1,25 +1,26 @@
 /* timer.h: the timers of a named log, and how the parts of blocks change their count.
  *
- * A part for later sets one timer for all its records. A PUT with a TTL sets one when it enters its
- * log. A leader ends timers (core/requests/timers.c), so applying a block needs no clock. */
+ * A part for later sets one timer for all its records. A PUT with a TTL sets a timer when it enters
+ * its log. A leader ends timers (core/requests/timers.c), so applying a block needs no clock. */
 #ifndef STATE_TIMER_H
 #define STATE_TIMER_H
 
 #include "record/block_parts.h"
 
-/* Identifies a timer. Those of a log fire in the order of these two numbers. */
+/* Identifies a timer. The timers of a log fire in the order of these two numbers. */
 struct timer_place {
     uint64_t due_us; /* never before the timestamp of the block that has set it */
-    uint64_t seq;    /* the last one of its part; of an expiry, that of the PUT */
+    uint64_t seq;    /* the last seq of its part; of an expiry, the seq of the PUT */
 };
 
 /* All zero for a log without timers. */
 struct log_timers {
     uint64_t n, bytes;
-    struct timer_place bound; /* no timer precedes it. Scans thus avoid the deleted entries */
+    /* No timer precedes this place. Scans begin here, and so avoid deleted entries. */
+    struct timer_place bound;
 };
 
-/* Returns the size that a timer with these encoded records counts. */
+/* Returns what a timer with these encoded records adds to `bytes` of struct log_timers. */
 static inline uint32_t timer_bytes(size_t records_bytes) {
     return (uint32_t)records_bytes + 64;
 }
@@ -32,8 +33,8 @@ bool timer_next_expiry(const struct block_header *h, const struct part *part, st
 /* The effect of one part on the timers of its log. */
 struct timer_change {
     struct log_timers added;
-    uint32_t ended_bytes;      /* 0: it ends no timer */
-    struct timer_place passed; /* no timer precedes it. After a cancellation, its seq is 0 */
+    uint32_t ended_bytes;      /* of the timer that the part ends; 0: it ends no timer */
+    struct timer_place passed; /* a new `bound` for the log; its seq is 0 after a cancellation */
 };
 static inline bool timer_is_changed_by(const struct part *part) {
     return part_has_timer(part) || (part->flags & BLOCK_TTL);

@@ -1,10 +1,12 @@
+/* Reads the due timers of some logs, and the timers that clients cancel, from the store. */
 #include "state/timer_search.h"
 
 #include <stdlib.h>
 
 #include "base/error.h"
 
-/* A search looks only this far for the next timer, because it has to pass all cancelled ones. */
+/* A search looks only HORIZON_US ahead for the next timer, because it has to pass the deleted
+ * entries of all cancelled timers. */
 enum { HORIZON_US = 30 * 1000 * 1000 };
 
 static replog_status find_due(struct store *store, struct timer_search *s, struct due_log *log) {

@@ -9,8 +9,9 @@ enum { TIMER_SEARCH_LOGS = 256, TIMER_SEARCH_CANCELS = 256 };
 
 /* Begins as zeros. */
 struct timer_search {
-    uint64_t now_us;              /* timers up to this time are due */
-    size_t max_timers, max_bytes; /* the logs share these; a first timer may exceed its share */
+    uint64_t now_us; /* timers up to this time are due */
+    /* Limits of the search, shared by the logs; a log's first timer may exceed them. */
+    size_t max_timers, max_bytes;
     unsigned n_logs, n_cancels;
     struct due_log {
         uint64_t id, name_hash;
@@ -20,14 +21,14 @@ struct timer_search {
     } logs[TIMER_SEARCH_LOGS];
     struct timer_cancel {
         uint64_t log_id, seq;
-        uint64_t wake_us;  /* for the core: of the log, when the round began */
-        struct part timer; /* result; zeros: there is none */
+        uint64_t wake_us;  /* for the core: the log's wake_us when the round began */
+        struct part timer; /* result; zeros: no such timer waits */
         bool is_done;      /* for the core: it has appended the part */
     } cancels[TIMER_SEARCH_CANCELS];
 
-    /* Results. After an error, none of them is valid. */
+    /* Results. After an error, no result is valid. */
     struct buffer found;   /* the due timers of one log after the other, as struct part */
-    struct buffer records; /* into which these point */
+    struct buffer records; /* the records to which the parts in `found` point */
     bool is_cut_short;     /* further timers may be due */
     replog_error error;
 };

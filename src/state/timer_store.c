@@ -1,3 +1,4 @@
+/* Writes, deletes and reads the entries of timers in the store. */
 #include "state/timer_store.h"
 
 #include "base/error.h"

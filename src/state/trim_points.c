@@ -1,3 +1,5 @@
+/* Translates the retention policy into the block at which a log may begin, by searches in the
+ * store. */
 #include "state/trim_points.h"
 
 #include "base/error.h"
@@ -8,7 +10,8 @@ uint64_t trim_excess_bytes(const struct log_state *log) {
     return log->retain_bytes && bytes > log->retain_bytes ? bytes - log->retain_bytes : 0;
 }
 
-/* No seq exceeds the end of the log, so that the question about an idle log stays the same. */
+/* Limits each seq to the end of the log. The inputs for an idle log then stay the same while other
+ * logs grow, so the trimmer does not repeat the search. */
 void trim_point_prepare(const struct log_state *log, const struct consumer_table *consumers,
                         const struct ages *ages, uint64_t now_ms, struct trim_point *point) {
     uint64_t old_seq = log->retain_ms ? ages_find(ages, log->retain_ms, now_ms) : 0;
@@ -24,7 +27,8 @@ void trim_point_prepare(const struct log_state *log, const struct consumer_table
     point->upto_bytes = trim_excess_bytes(log) ? log->end.bytes - log->retain_bytes : 0;
 }
 
-/* `stored` is the state of the log in the store. */
+/* Sets facts.size.seq to the last seq of the blocks that exceed the size limit. `stored` is the
+ * state of the log in the store. */
 static replog_status find_size_seq(struct store *store, const struct log_state *stored,
                                    struct trim_point *point) {
     struct history_place place;
@@ -37,8 +41,9 @@ static replog_status find_size_seq(struct store *store, const struct log_state *
     return status;
 }
 
-/* Finds the bytes of the log that its consumers do not need. It is unknown how far they are within
- * a piece in the archive, so all of it counts: none is given up for records that it has read. */
+/* Finds the byte count up to which no consumer needs the log. The position of a consumer within a
+ * piece in the archive is unknown, so the whole piece counts as read. Thus no consumer is given up
+ * because of records that it has read. */
 static replog_status find_unheld_bytes(struct store *store, const struct log_state *stored,
                                        struct trim_point *point, uint64_t *bytes) {
     struct history_place held;
@@ -53,6 +58,7 @@ static replog_status find_unheld_bytes(struct store *store, const struct log_sta
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+/* Converts the seqs of the verdict into `place`, `wanted` and held_bytes. */
 static replog_status find_places(struct store *store, const struct log_state *stored,
                                  struct trim_point *point) {
     struct retention_verdict v = point->verdict;
@@ -77,7 +83,8 @@ void trim_point_find(struct store *store, struct trim_point *point) {
     if (status == REPLOG_OK) status = find_size_seq(store, &stored, point);
     point->verdict = retention_decide(point->settings, point->facts);
     if (status == REPLOG_OK) status = find_places(store, &stored, point);
-    /* Without more of the log, the answer is incomplete. */
+    /* The store lacks some of the blocks that exceed the size limit, so the verdict is too low.
+     * Report that the whole log may have to go; drop_seq and `place` stay as they are. */
     if (status == REPLOG_OK && stored.id && point->upto_bytes > stored.end.bytes &&
         point->verdict.wanted_seq <= stored.last_seq)
         point->verdict.wanted_seq = point->log.last_seq;
@@ -89,7 +96,7 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     replog_error *err = &point->error;
     point->is_short = false;
     if (point->pass.end_offset) {
-        struct compaction_budget own = *budget; /* a long pass must not hold up the trims */
+        struct compaction_budget own = *budget; /* a copy: a long pass must not starve the trims */
         err->status =
             compaction_continue(store, &point->log, &point->pass, &own, &point->kept, err);
         return;

@@ -1,6 +1,6 @@
 /* window.h: a window of unacknowledged blocks, for flow control: blocks sent to a follower, or
- * given to the store. Counts their bytes and holds no references. A zero-initialised window is
- * empty. */
+ * given to the store. Counts the bytes of each slice of blocks, and keeps no references. A
+ * zero-initialised window is empty. */
 #ifndef STATE_WINDOW_H
 #define STATE_WINDOW_H
 
