@@ -1,5 +1,6 @@
-/* Has the disk fetch the runs that a scan will need next. Only the index knows them: the following
- * bytes of a file may belong to other logs. Errors are left to the scan. */
+/* Prefetches the runs that a scan will need next. Their places come from the index, because the
+ * following bytes of a file may belong to other logs. Ignores errors: the scan reports them when it
+ * reads the runs. */
 #include "runs/runs_impl.h"
 
 enum { AHEAD_BYTES = 3 << 20, MAX_ENTRIES = 64 };

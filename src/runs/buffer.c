@@ -1,3 +1,4 @@
+/* Collects new blocks in memory, and lists them by log. */
 #include "runs/buffer.h"
 
 #include <stdlib.h>

@@ -1,10 +1,11 @@
-/* buffer.h: the newest blocks of named logs in memory, in the form that they have in a run. Their
- * bytes never move. Not thread-safe. */
+/* buffer.h: the newest blocks of named logs in memory, in the form that they have in a run. The
+ * bytes of a block never move, so scans may point to them. Not thread-safe. */
 #ifndef RUNS_BUFFER_H
 #define RUNS_BUFFER_H
 
 #include "runs/format.h"
 
+/* The blocks of one log in a buffer, in the order of their seqs. */
 struct run_list {
     uint64_t id;
     uint32_t *offsets; /* of its blocks in `bytes` */

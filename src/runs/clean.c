@@ -1,8 +1,12 @@
-/* Frees the runs below floors. A floor is ripe when it is durable, and no scan from before it is
- * open. Its runs first leave their files, and then the index, so a crash only repeats the work.
+/* Frees the disk space of trimmed blocks: the runs below the floors (struct floor).
  *
- * A floor may cut a run. If that lasts, the run is split: its later blocks are copied into the
- * index, and its old entry moves below the floor. A floor goes when nothing is left below it. */
+ * A floor is ripe when it is durable in the index, and no scan is open that began before the floor
+ * was raised. Only then may its runs go. They first leave their files, and then the index, so a
+ * crash only repeats the work.
+ *
+ * A floor may lie within a run. If it stays there for SPLIT_AFTER_MS, the run is split: the blocks
+ * from the floor on are copied into the index, and the run's old entry moves below the floor, where
+ * a later step frees it. A floor is deleted when no run is left below it. */
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -12,23 +16,25 @@
 #include "state/history.h"
 
 enum {
-    MAX_LOGS = 256, /* in one step, as the next three */
+    MAX_LOGS = 256, /* this and the next three limit one step */
     MAX_RUNS = 1024,
     MAX_FILES = 64,
     MAX_BATCH_BYTES = 1 << 20,
     SPLIT_AFTER_MS = 10 * 60 * 1000,
-    /* Each few flushes rewrite a part of the index, so a larger one is flushed less often. */
+    /* Every few flushes rewrite a part of the index, so a larger index is flushed less often. */
     LEAST_FLUSH_WAIT_MS = 1000,
     MOST_FLUSH_WAIT_MS = 30000,
     INDEX_BYTES_PER_MS = 4096
 };
 
+/* The work on one floor within a step. */
 struct floor_work {
     struct floor floor; /* a copy, in which from_seq and split_ms advance */
-    bool is_buffered;   /* a buffer may still get sealed with blocks below the goal */
+    bool is_buffered;   /* a buffer has blocks below the goal, which may still become runs */
     bool is_split;
 };
 
+/* One call of runs_clean. `dead` lists the runs that it frees, and `files` their files. */
 struct step {
     struct runs *runs;
     uint64_t now_ms, raw_bytes;
@@ -64,8 +70,8 @@ static bool is_buffered(const struct runs *r, struct run_place end) {
     return false;
 }
 
-/* Finds the next floor with work. Its goal stays until it is reached: the last state of a floor
- * that rises all the time is never ripe. */
+/* Finds the next floor with work. A floor's `goal` stays until the runs below the goal are freed,
+ * because `now` of a floor that rises all the time would never be ripe. */
 static bool choose(struct runs *r, uint64_t now_ms, struct floor_work *work) {
     for (size_t i = ARRAY_COUNT_BELOW(r->floors, r->n_floors, r->next_id); i < r->n_floors; i++) {
         struct floor *f = &r->floors[i];
@@ -91,6 +97,7 @@ static void add_dead(struct step *s, const struct store_op *entry, const struct 
     s->files[s->n_files++] = run->file;
 }
 
+/* Splits the run in which the floor's goal lies. `last` is the place of the run's entry. */
 static replog_status split(struct step *s, struct floor_work *work, struct run_place last,
                            struct run *run, replog_error *err) {
     struct floor *f = &work->floor;
@@ -109,6 +116,7 @@ static replog_status split(struct step *s, struct floor_work *work, struct run_p
     return REPLOG_OK;
 }
 
+/* Collects the runs that end below the floor's goal, and splits the next run if that is due. */
 static replog_status walk(struct step *s, struct floor_work *work, struct store_scan *scan,
                           replog_error *err) {
     struct floor *f = &work->floor;
@@ -159,6 +167,7 @@ static int by_place(const void *left, const void *right) {
     return (a->offset > b->offset) - (a->offset < b->offset);
 }
 
+/* Frees dead runs of one file, and adds the file's new count of runs to the batch. */
 static replog_status free_in_file(struct step *s, const struct run *runs, size_t n,
                                   replog_error *err) {
     struct store *index = s->runs->index;
@@ -202,6 +211,7 @@ static void update_floors(struct runs *r, const struct step *s) {
     r->n_floors = n;
 }
 
+/* Writes the batch to the index, and deletes the floors that have no runs left. */
 static replog_status commit(struct runs *r, struct step *s, replog_error *err) {
     mutex_lock(&r->order);
     struct runs_header header = r->header;
@@ -238,6 +248,7 @@ static replog_status clean_step(struct runs *r, struct step *s, replog_error *er
     return status || !found ? status : error_copy(err, &why);
 }
 
+/* Returns true if a floor waits to become durable, and the last flush was long enough ago. */
 static bool needs_flush(struct runs *r, uint64_t now_ms) {
     uint64_t wait_ms =
         min_u64(LEAST_FLUSH_WAIT_MS + r->index_room_bytes / INDEX_BYTES_PER_MS, MOST_FLUSH_WAIT_MS);

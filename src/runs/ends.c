@@ -1,3 +1,4 @@
+/* Keeps the ends in a hash table with open addressing. */
 #include "runs/ends.h"
 
 #include "base/check.h"
@@ -6,7 +7,8 @@
 
 enum { FIRST_SLOTS = 16 };
 
-/* The blob has a power of two of these. Its size_bytes counts those with a key. */
+/* The number of slots in the blob is a power of two. The blob's size_bytes is the size of the slots
+ * that have a key. */
 struct end_slot {
     uint8_t key_bytes, value_bytes;
     uint8_t bytes[1 + REPLOG_MAX_NAME_BYTES + HISTORY_MAX_STATE_BYTES];
@@ -30,7 +32,7 @@ static struct slice value_of(const struct end_slot *slot) {
     return (struct slice){slot->bytes + slot->key_bytes, slot->value_bytes};
 }
 
-/* Returns the slot with that key, or the free one for it. */
+/* Returns the slot with that key, or the free slot where the key belongs. */
 static struct end_slot *find(const struct blob *ends, struct slice key) {
     for (size_t i = hash64(key.data, key.size_bytes);; i++) {
         struct end_slot *slot = slot_at(ends, i);

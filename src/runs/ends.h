@@ -1,7 +1,10 @@
-/* ends.h: the states of the logs that have only grown since the index got theirs. They wait for the
- * next seal: with many logs, writing one for each append would cost more than the append.
+/* ends.h: the ends: the newest states (struct log_state) of the logs that have only grown since the
+ * index stored their state. The ends stay in memory until the next seal, because with many logs,
+ * writing a state for each append would cost more than the append. After a crash, recover.c
+ * computes them again from the WAL.
  *
- * The table is a blob, or NULL if it is empty. A further reference to it is a snapshot. */
+ * The table is a blob, or NULL if it is empty. A further reference to the blob is a snapshot:
+ * run_ends_set copies a shared blob before it changes it. */
 #ifndef RUNS_ENDS_H
 #define RUNS_ENDS_H
 
@@ -9,7 +12,7 @@
 
 /* Returns true if this is the key of a log's state. */
 bool run_ends_is_key(struct slice key);
-/* Sets a state. An empty one removes it. */
+/* Sets the state of a log. An empty value removes the state. */
 void run_ends_set(struct blob **ends, struct slice key, struct slice value);
 /* Replaces *value if the table has that key. */
 bool run_ends_get(const struct blob *ends, struct slice key, struct slice *value);

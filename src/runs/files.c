@@ -1,3 +1,5 @@
+/* Does all I/O on the files of runs: compresses and writes runs, reads and checks them, and punches
+ * holes. */
 #include "runs/files.h"
 
 #include <inttypes.h>
@@ -10,9 +12,10 @@
 #include "base/hash.h"
 #include "runs/runs.h"
 
-/* Each write delays those of the WAL, so they are small unless the writer is in a hurry. */
+/* Each write to a file of runs delays the writes of the WAL. So a chunk is written in parts of
+ * GENTLE_BYTES, unless the writer is hurried. */
 enum { CHUNK_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
-/* After a few runs that do not shrink, only some are tried. */
+/* After PACK_TRIES runs in a row that LZ4 does not shrink, only one run in PACK_EVERY is tried. */
 enum { PACK_TRIES = 4, PACK_EVERY = 16 };
 
 static const char *path_of(const struct run_dir *dir, uint64_t number, struct wal_path *path) {
@@ -34,7 +37,7 @@ static replog_status delete_file(const struct run_dir *dir, uint64_t number, rep
 
 static replog_status create_file(const struct run_dir *dir, uint64_t number,
                                  struct disk_file **file, replog_error *err) {
-    replog_status status = delete_file(dir, number, err); /* of a failed attempt */
+    replog_status status = delete_file(dir, number, err); /* left by a failed attempt */
     return status ? status : open_file(dir, number, DISK_CREATE, file, err);
 }
 
@@ -129,7 +132,7 @@ static replog_status write_padded(struct run_writer *w, struct slice rest, replo
     return status;
 }
 
-/* Returns `raw` itself, unless compressing saves an eighth. */
+/* Returns the compressed bytes, or `raw` itself if compressing saves less than an eighth. */
 static struct slice pack(struct buffer *packed, struct slice raw) {
     size_t most = raw.size_bytes / 8 * 7;
     buffer_clear(packed);

@@ -18,25 +18,27 @@ replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file
 /* Drops all files from the page cache. */
 void run_dir_uncache(const struct run_dir *dir);
 
-/* Set the first two members. The file is created with its first run. */
+/* Writes the runs of one file. The caller sets `dir` and `number`. The file is created with its
+ * first run. */
 struct run_writer {
     const struct run_dir *dir;
     uint64_t number;
     bool is_hurried, skips_packing; /* may change between runs */
     struct disk_file *file;
-    uint8_t *chunk; /* the bytes after the last whole piece */
+    uint8_t *chunk; /* collects the bytes of the next write */
     struct buffer packed;
     uint64_t size_bytes, raw_bytes, n_runs;
-    unsigned n_unpacked; /* the runs since the last compressed one */
+    unsigned n_unpacked; /* the number of runs since the last run that was compressed */
 };
-/* Writes run->bytes, and sets the numbers that find them again. */
+/* Writes run->bytes, and sets the run's file, offset, sizes and hash. */
 replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error *err);
 /* Makes the file and its name durable. */
 replog_status run_writer_finish(struct run_writer *w, replog_error *err);
 void run_writer_close(struct run_writer *w, bool keeps_file);
 
-/* Sets run->bytes, unless they were in the index. They are valid as long as `memory` is unchanged.
- * DATA_LOSS: the run is damaged or missing. */
+/* Reads a run from its file, and sets run->bytes. Does nothing for a run that is stored in the
+ * index. The bytes are valid as long as `memory` is unchanged. DATA_LOSS: the run is damaged or
+ * missing. */
 replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
                        replog_error *err);
 
@@ -47,8 +49,8 @@ struct run_span {
 /* Calls `prefetch` of the disk, which must have it. Ignores errors, and the file 0. */
 void run_prefetch(const struct run_dir *dir, struct run_span span);
 
-/* Frees runs of one file durably. They are in the order of their offsets, and may be free
- * already. */
+/* Frees runs of one file durably: punches holes, or deletes the file if they are its last runs. The
+ * runs must be in the order of their offsets, and may be free already. */
 replog_status run_free(const struct run_dir *dir, const struct run *runs, size_t n,
                        bool are_the_last, replog_error *err);
 

@@ -1,3 +1,5 @@
+/* Encodes and decodes the meta entries of the index, the entries of runs, and the blocks in a
+ * run. */
 #include "runs/format.h"
 
 #include "base/error.h"

@@ -1,20 +1,22 @@
 /* format.h: the entries that describe runs in the index, and the bytes of a run. All entries are of
- * the kind STORE_LOG_PUT. Numbers have 8 bytes unless stated; those in keys are big-endian.
+ * the kind STORE_LOG_PUT. The meta entries, whose keys begin with 'R', are hidden from users of the
+ * store. Numbers have 8 bytes unless stated; those in keys are big-endian.
  *
  *   'R' 'f' ID       a floor, as the entry's seq: the blocks of that log below it are deleted
  *   'R' 'h' 0        struct runs_header
  *   'R' 'l' FILE     the number of runs in that file, as the entry's seq
  *   'r' ID LAST_SEQ  with the seq RUN_ENTRY_SEQ: struct run, in the place of its last block
  *
- * A run has successive blocks of one log. For each: the seq in its key, the seq of its entry, the
- * size of its value (4), and that value. A file has nothing but runs, each padded to whole
- * pages. */
+ * A run has successive blocks of one log. For each block, it has the entry that state/history.h
+ * describes: the seq in the key, the seq of the entry, the size of the value (4), and the value. A
+ * file has nothing but runs, each padded to whole pages. */
 #ifndef RUNS_FORMAT_H
 #define RUNS_FORMAT_H
 
 #include "state/store_batch.h"
 #include "store/store.h"
 
+/* The seq that distinguishes the entry of a run from that of a plain block. */
 #define RUN_ENTRY_SEQ UINT64_MAX
 enum { RUN_PAGE_BYTES = 4096, RUN_ITEM_HEAD_BYTES = 20 };
 
@@ -32,10 +34,10 @@ enum index_meta { INDEX_META_FLOOR = 'f', INDEX_META_HEADER = 'h', INDEX_META_FI
 struct run_key index_meta_key(int kind, uint64_t number);
 bool index_meta_is_entry(const struct store_op *entry);
 uint64_t index_meta_number(const struct store_op *entry);
-/* Adds a note without a value to the batch. A `seq` of 0 deletes it. */
+/* Adds a meta entry without a value to the batch. A `seq` of 0 deletes the entry. */
 void index_meta_set(struct store_batch *b, enum index_meta kind, uint64_t number, uint64_t seq);
 
-/* A place among the blocks of all logs. */
+/* A place among the blocks of all logs: the id of a log, and the last seq of a block. */
 struct run_place {
     uint64_t id, seq;
 };
@@ -53,9 +55,11 @@ static inline bool run_place_is_named(struct run_place place) {
 /* ---- The header */
 
 struct runs_header {
-    uint64_t plain_seq; /* blocks up to here are plain entries of the index; UINT64_MAX: all are */
-    uint64_t whole_seq; /* later blocks are only in buffers and the WAL; UINT64_MAX: none is */
-    uint64_t last_file; /* later ones are left from a crash */
+    /* Blocks up to here are plain entries of the index; UINT64_MAX: all blocks are. */
+    uint64_t plain_seq;
+    /* Blocks after this seq are only in buffers and in the WAL; UINT64_MAX: no block is. */
+    uint64_t whole_seq;
+    uint64_t last_file; /* files with higher numbers are left from a crash */
     uint64_t raw_bytes; /* of the runs in files */
 };
 #define RUNS_NO_HEADER ((struct runs_header){UINT64_MAX, UINT64_MAX, 0, 0})
@@ -66,23 +70,24 @@ replog_status runs_header_get(struct store *index, struct runs_header *header, r
 /* ---- Runs */
 
 struct run {
-    uint64_t first_seq;    /* in the key of its first block */
+    uint64_t first_seq;    /* the seq in the key of its first block: that block's last seq */
     uint64_t data_seq;     /* of the last PUT or DELETE in its last block */
-    uint64_t file;         /* 0: `bytes` follow instead of the other numbers */
+    uint64_t file;         /* 0: the index has `bytes` instead of the next four numbers */
     uint64_t offset;       /* a multiple of RUN_PAGE_BYTES */
     uint64_t raw_bytes;    /* of its blocks with their heads */
-    uint64_t stored_bytes; /* if these are fewer, they are one LZ4 block */
+    uint64_t stored_bytes; /* if fewer than raw_bytes, the run is stored as one LZ4 block */
     uint64_t hash;         /* of the stored bytes */
     struct slice bytes;
     bool missed_cache; /* not stored: run_read has missed the page cache */
 };
 void run_put(struct store_batch *b, struct run_place last, const struct run *run);
-/* Decodes an entry with RUN_ENTRY_SEQ. run->bytes points into it. */
+/* Decodes an entry with RUN_ENTRY_SEQ. run->bytes points into the entry. */
 replog_status run_decode(const struct store_op *entry, struct run *run, replog_error *err);
 static inline uint64_t run_padded(uint64_t bytes) {
     return (bytes + RUN_PAGE_BYTES - 1) / RUN_PAGE_BYTES * RUN_PAGE_BYTES;
 }
 
+/* One block in a run or in a buffer. */
 struct run_item {
     uint64_t key_seq, entry_seq;
     struct slice value;
@@ -90,7 +95,7 @@ struct run_item {
 /* Writes RUN_ITEM_HEAD_BYTES and the value. */
 void run_item_write(uint8_t *to, const struct run_item *item);
 struct run_item run_item_at(const uint8_t *from);
-/* Takes the first block from the rest of a run. Returns false if no whole one is left. */
+/* Takes the first block from the rest of a run. Returns false if no whole block is left. */
 bool run_item_take(struct slice *rest, struct run_item *item);
 
 #endif

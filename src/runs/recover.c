@@ -1,8 +1,12 @@
-/* The index may flush itself at any time. After a crash it then has the effects of blocks that were
- * only in a buffer. The WAL still has these, because no checkpoint was reported for them.
+/* Restores the state in memory when the store is opened: header, floors, and the lost buffers.
  *
- * The state of each log in the index gives the marks of its blocks: a first pass goes back from its
- * end, and a second one fills a buffer. Nothing is written, so this works on a full disk. */
+ * The index may flush itself at any time. After a crash, it may therefore count blocks as applied
+ * that were only in a buffer. The WAL still has these blocks, because the store has reported no
+ * checkpoint for them.
+ *
+ * Each block needs its mark (struct log_mark), which follows from its log's state in the index. A
+ * first pass over the WAL moves `end` of each log back to before the lost blocks. A second pass
+ * goes forward and fills a buffer. Nothing is written, so this works on a full disk. */
 #include <inttypes.h>
 
 #include "base/error.h"
@@ -11,7 +15,8 @@
 
 struct refill {
     struct runs *runs;
-    struct log_table *table; /* `end` of each log moves; is_touched: except for its data_seq */
+    /* The passes move `end` of each log; is_touched: end.data_seq is not valid yet. */
+    struct log_table *table;
     size_t bytes;
     struct buffer value, part_block;
 };
@@ -20,7 +25,8 @@ typedef replog_status block_fn(struct refill *f, struct named_log *log,
                                const struct block_header *h, const uint8_t *bytes,
                                replog_error *err);
 
-/* Cuts a block of the WAL as the applier does. */
+/* Calls fn for each part of a block of the WAL, as the block that the applier stores for that
+ * part. */
 static replog_status each_part(struct refill *f, block_fn *fn, const struct block_header *h,
                                const uint8_t *bytes, replog_error *err) {
     replog_status status = REPLOG_OK;
@@ -58,6 +64,8 @@ static replog_status each_lost(struct refill *f, block_fn *fn, replog_error *err
                      seq + 1);
 }
 
+/* Does the first pass for one block: counts its size, and subtracts it from the end of its log if
+ * the state in the index includes the block. */
 static replog_status go_back(struct refill *f, struct named_log *log, const struct block_header *h,
                              const uint8_t *bytes, replog_error *err) {
     (void)bytes;
@@ -109,6 +117,8 @@ static replog_status advance(struct refill *f, struct log_state *s, const struct
     return REPLOG_OK;
 }
 
+/* Does the second pass for one block: adds it to the frozen buffer, and moves the end of its log
+ * past it. */
 static replog_status put_again(struct refill *f, struct named_log *log,
                                const struct block_header *h, const uint8_t *bytes,
                                replog_error *err) {
@@ -157,7 +167,7 @@ static replog_status load_floors(struct runs *r, replog_error *err) {
     while ((status = r->index->ops->scan_next(scan, &entry, err)) == REPLOG_OK) {
         if (!index_meta_is_entry(&entry)) continue;
         struct run_place from = {index_meta_number(&entry), 0};
-        runs_raise_floor(r, from, entry.seq)->split_ms = 1; /* its age is unknown */
+        runs_raise_floor(r, from, entry.seq)->split_ms = 1; /* due at once: its age is unknown */
     }
     r->index->ops->scan_close(scan);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
@@ -170,7 +180,7 @@ replog_status runs_recover(struct runs *r, replog_error *err) {
     if (status != REPLOG_OK) return status;
     r->durable_seq = min_u64(r->header.whole_seq, r->applied_seq);
     if (r->applied_seq > wal_tail(wal).seq) return REPLOG_OK; /* apply_open refuses it */
-    /* Its first flush was not completed, so it may be a part of a copy. */
+    /* The first flush of the index was not completed, so the index may be an incomplete copy. */
     if (r->durable_seq == 0 && runs_are_used(&r->header))
         return runs_write(&r->base, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
     status = run_dir_delete_after(&r->dir, r->header.last_file, err);

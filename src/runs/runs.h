@@ -1,8 +1,9 @@
 /* runs.h: a store that keeps the blocks of named logs in plain files, and all else in another
  * store, its index. Users of store.h see the same entries as without it. README.md has the design.
  *
- * It relies on the way in which blocks are used (state/history.h): they are put in the order of
- * their log, deleted only from its beginning, and scanned forward up to its end. */
+ * This store relies on the way in which blocks are used (state/history.h): they are put in the
+ * order of their log, deleted only from the log's beginning, and scanned forward up to the log's
+ * end. */
 #ifndef RUNS_RUNS_H
 #define RUNS_RUNS_H
 
@@ -17,22 +18,23 @@ struct runs_options {
     const struct disk *disk;
     const char *dir; /* of the index; the files are in its subdirectory "runs" */
     struct logger *log;
-    size_t buffer_bytes;      /* of one of two buffers; 0 means 16 MiB */
-    void (*wake)(void *user); /* runs_seal has work */
+    size_t buffer_bytes;      /* of each of the two buffers; 0 means 16 MiB */
+    void (*wake)(void *user); /* called when runs_seal has work */
     void *user;
 };
 
-/* Opens the store, and gets the blocks that a crash has taken from the WAL again. DATA_LOSS: the
- * index is damaged, or the WAL lacks those blocks. Close it with store_close. */
+/* Opens the store, and reads the blocks that a crash has lost from the buffers again from the WAL.
+ * DATA_LOSS: the index is damaged, or the WAL lacks those blocks. Close it with store_close. */
 replog_status runs_open(const struct runs_options *options, struct store **store,
                         replog_error *err);
 
-/* Writes a full buffer to a file, and does what poll_flush has asked for. After an error, the next
- * `write` or `flush` that needs this work does it, and reports the cause. Returns 0, or
- * the milliseconds of a pause, after which it must be called again. An earlier call is fine. */
+/* Seals the frozen buffer: writes it to a file as runs. Also does the flush that poll_flush has
+ * asked for. After an error, the next `write` or `flush` that needs this work repeats it, and
+ * reports the cause. Returns 0, or the milliseconds of a pause, after which the caller must call
+ * again. An earlier call is fine. */
 uint64_t runs_seal(struct store *store);
-/* Frees a bounded number of deleted runs. Call it about once a second, and at once if it sets
- * *has_more. It may be called again after an error. */
+/* Frees a bounded number of runs whose blocks were trimmed or deleted. Call it about once a second,
+ * and at once if it sets *has_more. It may be called again after an error. */
 replog_status runs_clean(struct store *store, bool *has_more, replog_error *err);
 
 #endif

@@ -1,4 +1,4 @@
-/* runs_impl.h: what the files of this folder share. */
+/* runs_impl.h: the state and the functions that the files of this folder share. */
 #ifndef RUNS_RUNS_IMPL_H
 #define RUNS_RUNS_IMPL_H
 
@@ -10,17 +10,21 @@
 #include "runs/files.h"
 #include "runs/runs.h"
 
-/* The blocks of a log below `seq` are deleted, but some of them are still on the disk. */
+/* The floor of a log: its blocks below now.seq are trimmed or deleted, but some are still on the
+ * disk. Scans hide these blocks at once, and clean.c frees them later. */
 struct floor {
     uint64_t id;
+    /* `now` is the present height of the floor, with the `version` of struct runs that set it.
+     * `goal` is an earlier or equal height, up to which clean.c frees runs next. */
     struct floor_step {
         uint64_t seq, version;
-    } now, goal;       /* the second one is an earlier state, for which clean.c waits */
-    uint64_t from_seq; /* no run ends below it */
-    uint64_t split_ms; /* when to split the run that `seq` cuts; 0: there is none */
+    } now, goal;
+    uint64_t from_seq; /* no run of the log ends below this seq any more */
+    uint64_t split_ms; /* when to split the run in which the floor lies; 0: no run needs that */
 };
 
-/* Keeps the runs that a scan may return. */
+/* Keeps clean.c from freeing the runs that an open scan may return: those of the logs from first_id
+ * to before end_id, below floors that were raised after `version`. */
 struct pin {
     struct pin *next, **link;
     uint64_t first_id, end_id, version;
@@ -28,61 +32,69 @@ struct pin {
 
 /* The progress of writing the frozen buffer. It lasts through pauses. */
 struct seal {
-    const struct run_buffer *buffer; /* NULL: it has not begun */
-    size_t list, at;                 /* the next block */
+    const struct run_buffer *buffer; /* NULL: no seal is in progress */
+    /* The next block to write: the index of its list, and its index in that list. */
+    size_t list, at;
     struct run_writer writer;
     struct store_batch batch;
     struct buffer gathered;
     uint64_t began_ms;
-    size_t active_bytes; /* of the active buffer, at the last look */
-    size_t raced_bytes;  /* those of them that arrived while runs were written */
+    size_t active_bytes; /* used bytes of the active buffer, at the last set_pace */
+    size_t raced_bytes;  /* the part of active_bytes that arrived while the seal was not paused */
     bool is_paused;
 };
 
+/* New blocks enter the active buffer. When that is full, or a flush needs it, it becomes the frozen
+ * buffer, which no longer changes and waits for its seal. */
 enum { FROZEN, ACTIVE, BUFFERS };
 
-/* The mutexes are locked in the order in which they stand here. */
+/* The mutexes are locked in the order of their declarations. */
 struct runs {
     struct store base;
     struct store_ops ops;
     struct runs_options options;
     struct store *index;
     struct run_dir dir;
-    atomic_bool is_short;              /* of disk space */
+    atomic_bool is_short;              /* the disk is short of space */
     _Atomic uint64_t index_room_bytes; /* as last measured */
     _Atomic uint64_t n_clears;
 
     /* For the thread that calls `write`. */
     struct store_op *passed; /* the operations for the index */
     size_t n_passed, passed_capacity;
-    struct store_batch added; /* those that it adds */
-    uint64_t plain_upto;      /* the last block that went to the index since it was opened */
+    struct store_batch added; /* operations of this store itself: floors, header, plain ranges */
+    uint64_t plain_upto;      /* the last seq of a plain block that this process has written */
     uint64_t prepare_ms;      /* when run_dir_prepare may be tried again */
-    bool has_cleared_files;   /* those from before a STORE_CLEAR still exist */
+    bool has_cleared_files;   /* files from before a STORE_CLEAR still exist */
 
     struct mutex cleaning;
-    uint64_t next_id; /* the floor with which the round continues */
-    bool has_rest;    /* the round has left work for the next one */
+    uint64_t next_id; /* the log with whose floor the round over all floors continues */
+    bool has_rest;    /* a step was full, so another round must follow at once */
 
-    struct mutex sealing; /* its holder may read the frozen buffer */
+    struct mutex sealing; /* the thread that has locked it may read the frozen buffer */
     struct seal seal;
 
-    struct mutex order; /* held for each write to the index, until the members below match it */
-    struct mutex lock;  /* never held during I/O */
-    /* Changed with both, read with either. */
+    /* Locked for each write to the index, until the fields below match the index. */
+    struct mutex order;
+    struct mutex lock; /* never locked during I/O */
+    /* Changed with both `order` and `lock`, and read with either of them. */
     struct runs_header header;
     struct run_buffer *buffers[BUFFERS]; /* each may be NULL */
     struct blob *ends;
     _Atomic uint64_t applied_seq;
-    uint64_t version;     /* odd during a write that changes runs or floors, or outdates ends */
+    /* Rises before and after each write that changes runs or floors, or outdates `ends`; so it is
+     * odd during such a write. */
+    uint64_t version;
     struct floor *floors; /* in the order of their ids; `goal` needs only `lock` */
     size_t n_floors, floors_capacity;
     /* With `lock`. */
     struct pin *pins;
     struct run_buffer *spare;
-    uint64_t floor_version; /* the highest one of any floor */
+    uint64_t floor_version; /* the highest now.version of any floor */
+    /* A flush up to wanted_seq was requested. The last flush of the index began at flushed_ms. The
+     * store is durable up to durable_seq, and so are the floors up to durable_version. */
     uint64_t wanted_seq, durable_seq, durable_version, flushed_ms;
-    bool has_failed; /* runs_seal has, and nothing has succeeded since */
+    bool has_failed; /* a seal or flush has failed, and none has succeeded since */
 };
 
 static inline struct runs *runs_of(const struct store *s) {
@@ -92,36 +104,41 @@ static inline bool runs_are_used(const struct runs_header *header) {
     return header->plain_seq != UINT64_MAX;
 }
 
-/* ---- state.c. Unless stated, the caller holds `lock`. */
+/* ---- state.c. Unless stated, the caller has locked `lock`. */
 
-struct floor *runs_find_floor(const struct runs *r, uint64_t id); /* NULL: there is none */
-/* Creates or raises a floor. The log has no blocks below from.seq that an earlier one left. */
+struct floor *runs_find_floor(const struct runs *r, uint64_t id); /* NULL: no floor */
+/* Creates or raises the floor of the log from.id to `seq`. from.seq is where the deleted range
+ * begins: if the log has no floor yet, it has no runs below that seq. */
 struct floor *runs_raise_floor(struct runs *r, struct run_place from, uint64_t seq);
 void runs_release_buffer(struct runs *r, struct run_buffer *b); /* NULL is ignored */
-/* Writes operations that change runs or floors. The caller holds only `order`, and afterwards also
- * `lock`, with which it completes the change. */
+/* Writes operations that change runs or floors to the index. The caller has locked only `order`.
+ * The function returns with `lock` locked, too, also after an error, so that the caller can update
+ * the state in memory before a scan opens. */
 replog_status runs_change(struct runs *r, const struct store_op *ops, size_t n,
                           uint64_t applied_seq, replog_error *err);
-/* Does the same for a batch, to which it adds a new header. */
+/* Like runs_change, for a batch, to which it adds a new header. */
 replog_status runs_change_header(struct runs *r, struct store_batch *batch,
                                  const struct runs_header *header, replog_error *err);
 /* Opens a scan of the index. Needs no mutex. */
 replog_status runs_scan_index(const struct runs *r, struct run_key from, struct run_key to,
                               bool is_reversed, struct store_scan **scan, replog_error *err);
-/* Implements `whole_seq` of store_ops. The caller does not hold `lock`. */
+/* Implements `whole_seq` of store_ops. The caller has not locked `lock`. */
 uint64_t runs_whole_seq(const struct store *store);
 
-/* ---- seal.c. The caller holds neither `order` nor `lock`. */
+/* ---- seal.c. The caller has locked neither `order` nor `lock`. */
 
-/* Ends the active buffer. First seals the frozen one, or waits for that. */
+/* Makes the active buffer the frozen buffer. If a frozen buffer exists, first seals that, or waits
+ * for its seal. */
 replog_status runs_freeze(struct runs *r, replog_error *err);
-/* Frees the state of a seal, if one has begun. The caller holds `sealing`, or is alone. */
+/* Frees the state of a seal, if one has begun. The caller has locked `sealing`, or is the only
+ * thread. */
 void runs_end_seal(struct runs *r, bool keeps_file);
 /* Flushes the index alone. */
 replog_status runs_flush_index(struct runs *r, replog_error *err);
 /* Makes runs_seal flush the store up to `seq`. */
 void runs_want_flush(struct runs *r, uint64_t seq);
-/* Implements the function of store_ops, as all further ones with such a name do. */
+/* Implements `flush` of store_ops. Each function below with the name of such an operation
+ * implements it, too. */
 replog_status runs_flush(struct store *s, uint64_t *durable_seq, replog_error *err);
 replog_status runs_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_seq,
                               replog_error *err);
@@ -144,7 +161,7 @@ replog_status runs_get_log(struct store *s, struct slice key, struct buffer *val
 
 /* ---- ahead.c */
 
-/* Prefetches the next runs of a log after the one that ends at `last`. Returns their number. */
+/* Prefetches the next runs of a log after the run that ends at `last`. Returns their number. */
 unsigned runs_read_ahead(const struct runs *r, struct run_place last);
 
 /* ---- recover.c */

@@ -1,5 +1,6 @@
-/* Merges a scan of the index with the buffers, expands its runs, and hides notes and what lies
- * below floors. Index, buffers, ends and floors are those of one moment. */
+/* Reads the store: merges a scan of the index with the buffers, and expands each run into its
+ * blocks. Hides the meta entries, and the blocks below floors. A scan sees index, buffers, ends and
+ * floors as they were at one moment. */
 #include <stdlib.h>
 
 #include "base/array.h"
@@ -12,7 +13,7 @@ struct runs_scan {
     struct runs *runs;
     struct store_scan *index;
     uint64_t applied_seq, n_clears;
-    struct pin pin; /* other scans change its links, under the lock */
+    struct pin pin; /* other scans change its links, with `lock` of struct runs */
     bool is_pinned; /* false if the range has neither blocks nor states of named logs */
     bool has_states;
     struct blob *ends;
@@ -20,13 +21,13 @@ struct runs_scan {
     struct run_place *floors;
     size_t n_floors;
 
-    struct run_place at;   /* of the next block, or before it */
+    struct run_place at;   /* the next block has this place or a later one */
     struct store_op ahead; /* the next entry of the index, if has_ahead */
     bool has_ahead, has_index_ended;
-    struct slice rest; /* of the present run, which belongs to the log at.id */
+    struct slice rest; /* the unread blocks of the present run, of the log at.id */
     struct buffer memory;
     struct run_key key; /* of the last returned block */
-    unsigned n_covered; /* the next runs, which need not read ahead again */
+    unsigned n_covered; /* the number of coming runs that a prefetch already covers */
 };
 
 static struct runs_scan *scan_of(struct store_scan *scan) {
@@ -35,6 +36,7 @@ static struct runs_scan *scan_of(struct store_scan *scan) {
 
 /* ---- Opening and closing */
 
+/* Takes the scan's snapshot of floors, buffers and ends, and pins its runs. Needs `lock`. */
 static replog_status capture(struct runs *r, struct runs_scan *s, replog_error *err) {
     size_t first = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.first_id);
     size_t n = ARRAY_COUNT_BELOW(r->floors, r->n_floors, s->pin.end_id) - first;
@@ -56,7 +58,8 @@ static replog_status capture(struct runs *r, struct runs_scan *s, replog_error *
     return REPLOG_OK;
 }
 
-/* Leaves the scan without a pin if a write has come between. */
+/* Opens the scan of the index, and captures the matching state in memory. Leaves the scan without a
+ * pin if a write has changed that state in between. */
 static replog_status try_open(struct runs *r, struct runs_scan *s, const struct store_range *range,
                               replog_error *err) {
     mutex_lock(&r->lock);
@@ -66,14 +69,16 @@ static replog_status try_open(struct runs *r, struct runs_scan *s, const struct 
     replog_status status =
         r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
     mutex_lock(&r->lock);
-    /* Later blocks can be left out, but later ends have replaced the earlier ones. */
+    /* A scan can skip buffered blocks after its applied_seq. But newer ends have replaced the older
+     * ends, so a scan of states needs the same applied seq. */
     bool fits = s->has_states ? s->applied_seq == r->applied_seq : s->applied_seq <= r->applied_seq;
     if (status == REPLOG_OK && version == r->version && fits) status = capture(r, s, err);
     mutex_unlock(&r->lock);
     return status;
 }
 
-/* The first attempt does not delay writes. */
+/* Tries first without `order`, so that writes are not delayed. If a write interferes, tries again
+ * with `order` locked, which keeps all writes out. */
 static replog_status open_pinned(struct runs *r, struct runs_scan *s,
                                  const struct store_range *range, replog_error *err) {
     replog_status status = try_open(r, s, range, err);
@@ -165,7 +170,8 @@ static bool find_buffered(const struct runs_scan *s, const struct run_buffer *b,
     return false;
 }
 
-/* Within a log, the buffers continue the index. */
+/* Finds a buffered block that precedes *before, the place of the index's next entry. Within one
+ * log, the buffered blocks follow all blocks of the index. */
 static bool next_buffered(struct runs_scan *s, struct run_place *before, struct run_item *item) {
     bool is_found = false;
     if (before->id == s->at.id) return false;
@@ -193,7 +199,8 @@ static void read_ahead(struct runs_scan *s, struct run_place last, const struct 
         s->n_covered = runs_read_ahead(s->runs, last) / 2;
 }
 
-/* Reads the run that is ahead, unless it is deleted. After an error it is still ahead. */
+/* Reads the run whose entry is in s->ahead, unless all its blocks lie below the floor or were
+ * returned. After an error the entry stays in s->ahead. */
 static replog_status enter_run(struct runs_scan *s, struct run_place last, replog_error *err) {
     struct run run = {0};
     replog_status status = REPLOG_OK;
@@ -261,7 +268,8 @@ replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *l
     return status;
 }
 
-/* Waits for a change, because the caller may have seen its other entries in the index. */
+/* Reads a log's state from the ends. Waits for a running change to complete, because the caller may
+ * already have seen other entries of that change in the index. */
 static bool get_end(struct runs *r, struct slice key, struct buffer *value) {
     struct slice found;
     mutex_lock(&r->lock);

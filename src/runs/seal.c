@@ -1,5 +1,5 @@
-/* Seals a buffer: writes its blocks to a new file as runs, and once that is durable, enters these
- * into the index. A flush seals both buffers, and then flushes the index. */
+/* Seals the frozen buffer: writes its blocks to a new file as runs, and once the file is durable,
+ * enters the runs into the index. A flush seals both buffers, and then flushes the index. */
 #include "base/clock.h"
 #include "base/error.h"
 #include "runs/runs_impl.h"
@@ -15,7 +15,7 @@ static size_t size_at(const struct run_buffer *b, const struct run_list *list, s
     return RUN_ITEM_HEAD_BYTES + run_buffer_item(b, list, i).value.size_bytes;
 }
 
-/* Returns the bytes of the run that begins at block *at, and moves that past it. */
+/* Returns the bytes of the run that begins at block *at, and moves *at past the run. */
 static struct slice gather(struct seal *s, const struct run_list *list, size_t *at) {
     const struct run_buffer *b = s->buffer;
     size_t first = *at, bytes = 0;
@@ -44,14 +44,16 @@ static void set_pace(struct runs *r, struct seal *s, bool may_pause) {
     uint64_t due_bytes = max_u64(active_bytes * 100 / SPREAD_PERCENT,
                                  (clock_mono_ms() - s->began_ms) * whole_bytes / SPREAD_MS);
     s->is_paused = may_pause && !is_awaited && !r->is_short && done_bytes > due_bytes;
-    /* The active buffer fills at over half the speed at which this one is written. */
+    /* The active buffer fills at over half the speed at which the frozen buffer is written. */
     bool is_behind = s->raced_bytes > whole_bytes / 16 + done_bytes / 2;
     s->writer.is_hurried = is_behind || active_bytes > whole_bytes / 16 + done_bytes;
     /* The copy for a new member arrives at full speed, and must not be larger than its source. */
     s->writer.skips_packing = is_behind && !is_copy && !r->is_short;
 }
 
-/* A log with less than a page stays in the index, whose compactions keep it together. */
+/* Writes the next run of a log, and adds its entry to the batch. If the log has less than a page in
+ * the buffer, the run goes into the entry instead of the file; the compactions of the index keep
+ * such runs together. */
 static replog_status seal_run(struct seal *s, const struct run_list *list, bool is_first,
                               replog_error *err) {
     struct run run = {.first_seq = run_buffer_item(s->buffer, list, s->at).key_seq};
@@ -60,7 +62,7 @@ static replog_status seal_run(struct seal *s, const struct run_list *list, bool 
     struct run_item last = run_buffer_item(s->buffer, list, s->at - 1);
     run.data_seq = history_data_seq(last.value);
     if (!is_first || s->at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
-        /* With large blocks, each small write would wait for a large one of the WAL. */
+        /* With large blocks, each small write would wait for a large write of the WAL. */
         s->writer.is_hurried |= last.value.size_bytes >= RUN_BYTES / 2;
         replog_status status = run_writer_add(&s->writer, &run, err);
         if (status != REPLOG_OK) return status;
@@ -69,6 +71,8 @@ static replog_status seal_run(struct seal *s, const struct run_list *list, bool 
     return REPLOG_OK;
 }
 
+/* Completes a seal: writes its runs, the ends and the header to the index, and releases the
+ * buffer. */
 static replog_status enter(struct runs *r, struct seal *s, replog_error *err) {
     mutex_lock(&r->order);
     struct runs_header header = r->header;
@@ -100,7 +104,7 @@ static uint64_t floor_of(struct runs *r, uint64_t id) {
     return seq;
 }
 
-/* Writes the next run, or passes a log whose blocks are all deleted. */
+/* Writes the next run. Leaves out the blocks that were trimmed while they were in the buffer. */
 static replog_status advance(struct runs *r, struct seal *s, replog_error *err) {
     const struct run_list *list = &s->buffer->lists[s->list];
     bool is_first = s->at == 0;
@@ -121,7 +125,7 @@ void runs_end_seal(struct runs *r, bool keeps_file) {
     r->seal = (struct seal){0};
 }
 
-/* Begins or continues to seal the frozen buffer, if there is one. The caller holds `sealing`. */
+/* Begins or continues to seal the frozen buffer, if it exists. The caller has locked `sealing`. */
 static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
     struct seal *s = &r->seal;
     mutex_lock(&r->lock);
@@ -144,7 +148,8 @@ static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
     return status;
 }
 
-/* Returns true if no buffer is active any more. */
+/* Freezes the active buffer unless a frozen buffer exists. Returns true if no buffer is active any
+ * more. */
 static bool try_freeze(struct runs *r) {
     mutex_lock(&r->order);
     mutex_lock(&r->lock);

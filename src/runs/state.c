@@ -1,4 +1,4 @@
-/* Keeps the state in memory in step with the index. */
+/* Keeps the floors, buffers and header in memory consistent with the index. */
 #include "base/array.h"
 #include "base/check.h"
 #include "runs/runs_impl.h"

@@ -1,6 +1,12 @@
-/* Divides a batch: blocks go to the active buffer, the states that they change to the ends, their
- * deletions become floors, and all else goes to the index. The index is written first, because only
- * that can fail. */
+/* Implements `write` of the store, by dividing its batch:
+ *
+ * - Blocks of named logs go to the active buffer.
+ * - The states of logs that have only grown go to the ends (ends.h).
+ * - The deletion of a range of blocks, which is how a trim arrives here, only raises the floor of
+ *   the log. clean.c frees the runs later.
+ * - All else goes to the index.
+ *
+ * The index is written first, because only that step can fail. */
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -14,11 +20,11 @@ struct write {
     size_t n;
     uint64_t applied_seq, plain_seq;
     size_t block_bytes;
-    bool is_change; /* see runs_change */
+    bool is_change; /* it raises a floor or outdates an end, and so needs runs_change */
 };
 
-/* Returns the place of a block of a named log, or of the last one that a range deletes; otherwise
- * {0, 0}. */
+/* Returns the place of the block of a named log that `op` puts, or the last place of the range of
+ * such blocks that it deletes; otherwise {0, 0}. */
 static struct run_place last_place(const struct store_op *op) {
     bool is_range = op->type == STORE_LOG_DELETE_RANGE;
     if (!is_range && op->type != STORE_LOG_PUT) return (struct run_place){0};
@@ -54,6 +60,8 @@ static void pass(struct runs *r, const struct store_op *op) {
         r->added.bytes.failed = true;
 }
 
+/* Selects the operations for the index, and adds an entry for each raised floor. The part of a
+ * deleted range up to plain_seq has plain entries, and is deleted in the index. */
 static void divide(struct runs *r, struct write *w) {
     r->n_passed = 0;
     store_batch_clear(&r->added);
@@ -84,6 +92,7 @@ static struct run_buffer *new_buffer(struct runs *r, size_t least_bytes) {
     return b ? b : run_buffer_new(r->options.buffer_bytes);
 }
 
+/* Applies the batch to ends, buffer and floors, after the index was written. Needs `lock`. */
 static void publish(struct runs *r, const struct write *w) {
     for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
         struct run_place last = last_place(op);
@@ -167,7 +176,8 @@ static void forget_all(struct runs *r) {
     r->n_clears++;
 }
 
-/* The files go once no crash can bring their index back. */
+/* Deletes the files of a cleared store. Flushes first, so that no crash can bring back an index
+ * that names them. */
 static replog_status delete_files(struct runs *r, replog_error *err) {
     replog_status status = runs_flush_index(r, err);
     if (status == REPLOG_OK) status = run_dir_delete_after(&r->dir, 0, err);
