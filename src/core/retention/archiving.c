@@ -1,6 +1,9 @@
-/* The workers of replica/archive upload the WAL, and move old blocks. They report how far the
- * backup reaches, and the leader holds the WAL after that place (holds_lowest). A new leader holds
- * all that its predecessors have, until it knows better.
+/* Holds the WAL until the archive has it, and chooses the log whose blocks move to the archive.
+ *
+ * The workers of replica/archive upload the WAL, and move old blocks. They report how far the
+ * backup reaches, and the leader holds the WAL after that seq (core_archive_hold_seq). Until the
+ * first report, a new leader holds the WAL after the safe seq, which no earlier leader has raised
+ * beyond its own hold.
  *
  * The hold ends while it would fill the disk. If the WAL is then trimmed, the backup has a gap. */
 #include "core/retention/archiving.h"
@@ -13,9 +16,9 @@
 enum {
     LOOK_MS = 200,
     WANTS_MS = 30000, /* a request for a move is repeated within this time */
-    STUCK_MS = 10000, /* a full disk waits so long for an upload */
+    STUCK_MS = 10000, /* on a full disk, the hold ends after this time without progress */
     OBJECT_BYTES = 16 << 20,
-    LEAST_MOVE_BYTES = 256 << 10 /* for a full disk, or each append would become an object */
+    LEAST_MOVE_BYTES = 256 << 10 /* on a full disk; otherwise each append would be an object */
 };
 
 void archiving_tick(struct core *c) {
@@ -63,7 +66,7 @@ void archiving_want(struct core *c, uint64_t seq) {
 }
 
 /* Adds a log to the sums, and chooses it if it has the largest local part so far. A compacted log
- * does not count, because the leader needs its blocks to trim it. Nor does that of Kafka's
+ * does not count, because the leader needs its blocks to trim it. Nor does the log of Kafka's
  * groups. */
 static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
                      struct archive_view *out) {
@@ -112,7 +115,8 @@ void archiving_view(const struct core *c, struct archive_view *out) {
              &most_bytes, out);
     for (size_t i = 0; (log = log_table_at(table, i)); i++)
         consider(&log->state, 0, &most_bytes, out);
-    /* Each disk keeps as much space free as the blocks take, for the appends while moves lag. */
+    /* Each disk must have as much free space as the local blocks take, for the appends that arrive
+     * while the moves lag. */
     out->must_move = out->local_bytes > c->options.local_bytes ||
                      (out->local_bytes > least_spare_bytes(c) && most_bytes >= LEAST_MOVE_BYTES);
 }

@@ -1,11 +1,14 @@
-/* Named logs need the WAL only until the stores have their blocks. The default log stays there, by
- * default for ever, and would keep all of it. So when the WAL is mostly full of other blocks, the
- * leader appends the oldest blocks of the default log again, in CARRY records. Every member stores
- * them like a named log, and later trims its WAL (checkpoint.c).
+/* Moves old blocks of the default log from the WAL into the store, so that the WAL can be trimmed.
  *
- * The leader does the same if the bases in the archive would otherwise keep dropped records.
+ * Named logs need the WAL only until the stores have their blocks. The default log stays in the
+ * WAL, by default for ever, and would keep all its segments. So when blocks of named logs fill most
+ * of the WAL, the leader appends the oldest blocks of the default log again, in CARRY records.
+ * Every member stores these blocks like those of a named log, and later trims its WAL
+ * (checkpoint.c).
  *
- * The next CARRY waits until the stores have applied the last one. */
+ * The leader also carries if the bases in the archive would otherwise keep dropped records.
+ *
+ * The next CARRY waits until the leader's store has applied the last one. */
 #include "core/retention/carry.h"
 
 #include "core/common/effects.h"
@@ -16,13 +19,16 @@
 #include "core/retention/space.h"
 
 enum {
-    SPARED_SEGMENTS = 2, /* the WAL may have so much that it no longer needs */
+    /* Unneeded blocks cause no carrying until they exceed this number of segments. */
+    SPARED_SEGMENTS = 2,
     CARRY_BYTES = 1 << 20,
     LOOK_MS = 200,
     LOW_SPACE_GAIN = 3 /* on a low disk, carrying must free this multiple of what it writes */
 };
 
-/* CARRY records are compared separately. Otherwise carrying would cause more of it. */
+/* Returns true if the WAL after after_seq has more bytes of named logs, or of old CARRY records,
+ * than of the default log. The two kinds are compared separately. Otherwise carrying would cause
+ * more carrying. */
 static bool is_worthwhile(const struct core *c, uint64_t after_seq) {
     struct wal_shares s = wal_shares(c->wal, after_seq, UINT64_MAX);
     uint64_t spared_bytes = SPARED_SEGMENTS * wal_segment_bytes(c->wal);
@@ -30,7 +36,7 @@ static bool is_worthwhile(const struct core *c, uint64_t after_seq) {
            s.carried_bytes > s.own_bytes + spared_bytes;
 }
 
-/* Chooses the next segment, if one should go. */
+/* Sets wanted_seq, and sets goal_seq to the end of the next segment if that should be carried. */
 static void look(struct core *c, uint64_t after_seq) {
     struct carry *k = &c->carry;
     uint64_t full_segments_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
@@ -66,15 +72,17 @@ void carry_tick(struct core *c, struct core_effects *fx) {
     fx_add(fx, CORE_FX_GATHER)->gather = &k->gather;
 }
 
-/* Dense blocks of the default log gain nothing by themselves, but the rest of their segment may. */
+/* Returns true if a CARRY is worth its space on a low disk. A range that is full of the default
+ * log's blocks gains nothing by itself, but the rest of its segment may. */
 static bool frees_enough(const struct core *c, const struct carry_gather *gather) {
     struct wal_shares s = wal_shares(c->wal, gather->after_seq, gather->upto_seq);
     return gather->passed_bytes >= LOW_SPACE_GAIN * gather->value.size_bytes ||
            s.own_bytes + s.named_bytes + s.carried_bytes >= LOW_SPACE_GAIN * s.own_bytes;
 }
 
-/* Returns true if later segments repay what the next ones cost, and the disks last until then. A
- * carried block takes space in the WAL and in the store, and a segment goes only as a whole. */
+/* Returns true if later segments repay the cost of carrying the next segments, and the disks last
+ * until then. A carried block takes space in the WAL and in the store, and a segment goes only as a
+ * whole. */
 static bool pays_off_later(struct core *c, uint64_t after_seq) {
     uint64_t end_seq = min_u64(c->carry.wanted_seq, checkpoint_unneeded_seq(c));
     uint64_t freed_seq =

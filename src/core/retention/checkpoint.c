@@ -1,12 +1,12 @@
-/* Decides when the store is flushed, when a CHECKPOINT record is written, and how far the log is
+/* Decides when the store is flushed, when a CHECKPOINT record is written, and how far the WAL is
  * trimmed. consumer_table.h combines CHECKPOINT records with the consumers.
  *
  * A member's checkpoint is the seq up to which its store is durable. Every message between members
  * contains the checkpoint of its sender. The lowest checkpoint of all members is the safe seq; for
  * an absent member, its last known checkpoint counts. The leader writes a CHECKPOINT record with
- * the safe seq, and with drop_upto, the seq up to which the log may be dropped. Once the record is
- * committed, every member trims its log up to the lower of the two, but not beyond what a consumer
- * holds. The record keeps this effect after a restart, and under a later leader.
+ * the safe seq, and with drop_upto, the seq up to which the default log should be dropped. Once the
+ * record is committed, every member trims its WAL up to the lower of the two, but not beyond what a
+ * consumer holds. The record keeps this effect after a restart, and under a later leader.
  *
  * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq
  * and its own checkpoint have reached these records. That never changes drop_upto. */
@@ -22,11 +22,12 @@
 
 enum {
     ADMIN_WAIT_MS = 5000,
-    /* Verify fetches the snapshots of its record before the next one replaces them. */
+    /* After a CORE_EV_CHECKPOINT_NOW, the leader writes no CHECKPOINT on its own for this time.
+     * Verify must fetch the snapshots of that record before the next CHECKPOINT replaces them. */
     QUIET_MS = 1000
 };
 
-/* Returns a member's checkpoint: the one that it has reported, or the safe_seq of the last
+/* Returns a member's checkpoint: the seq that it has reported, or the safe_seq of the last
  * committed record if that is higher. */
 static uint64_t checkpoint_of(struct core *c, const struct config_member *m, bool *is_online) {
     *is_online = true;
@@ -36,7 +37,7 @@ static uint64_t checkpoint_of(struct core *c, const struct config_member *m, boo
     return max_u64(p ? p->report.checkpoint_seq : 0, c->log.committed.safe_seq);
 }
 
-/* Returns true if no flush can be expected from the member. One whose stream is refused cannot
+/* Returns true if no flush can be expected from the member. A member whose stream is refused cannot
  * report a flush. It may stay online nevertheless, because each new stream begins with a hello. */
 static bool is_ailing(struct core *c, const struct config_member *m) {
     const struct core_peer *p = core_find_peer(c, m->incarnation);
@@ -131,12 +132,14 @@ void checkpoint_fill_holders(struct core *c, uint64_t upto, enum hold_scope scop
 
 /* ---- Carried records */
 
-/* Returns the end of the last whole segment up to `seq`; 0: none. */
+/* Returns the end of the last whole segment up to `seq`; 0: no segment ends there. */
 static uint64_t segments_upto(const struct core *c, uint64_t seq) {
     return seq ? wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = seq}) : 0;
 }
 
-/* Waits for one CARRY at a time: while there are ever new ones, the last one is never safe. */
+/* Raises free_upto over the segments whose blocks all stores have durably from CARRY records. Waits
+ * for one chosen CARRY (carried_at) at a time: while new CARRY records keep coming, the newest
+ * never becomes safe. */
 static void follow_carry(struct core *c) {
     struct checkpointing *k = &c->checkpoints;
     const struct log_state *carried = core_carried(c);
@@ -196,7 +199,7 @@ bool checkpoint_drop(struct core *c, uint64_t upto, struct core_effects *fx) {
 }
 
 /* Appends a CHECKPOINT record if it permits further trimming, or if a request to drop the log is
- * not stored in one yet. */
+ * not in a CHECKPOINT record yet. */
 static void maybe_write_record(struct core *c, struct core_effects *fx) {
     if (!may_write_record(c)) return;
     const struct checkpoint_record *old = &c->log.logged;
@@ -211,6 +214,8 @@ static void maybe_write_record(struct core *c, struct core_effects *fx) {
     if (asked || useful) write_record(c, fx);
 }
 
+/* Adds a TRIM_HEAD effect if the WAL may lose more: the dropped part of the default log, and the
+ * segments that were carried. Holds and members that are being filled limit both. */
 static void maybe_trim(struct core *c, struct core_effects *fx) {
     uint64_t own = consumer_table_dropped_seq(core_default_consumers(c));
     uint64_t announced =
@@ -243,14 +248,14 @@ static void maybe_flush(struct core *c, struct core_effects *fx) {
 
 /* ---- Client calls */
 
-/* Returns true if all records up to `upto` have gone, except for those that are held. */
+/* Returns true if all records up to `upto` have gone, except for records that are held. */
 static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
     if (log->state.id) upto = min_u64(upto, log->state.last_seq);
     if (online_checkpoint(c) < upto) return false;
     uint64_t possible = min_u64(upto, consumer_table_limit(log->consumers));
     if (log->state.id)
         return core_is_trimmed(c, log, min_u64(possible, checkpoint_logs_unneeded_seq(c)));
-    if (core_archive_hold_seq(c) - 1 < upto) return false; /* the upload follows at once */
+    if (core_archive_hold_seq(c) - 1 < upto) return false; /* the archive's hold ends soon */
     possible = min_u64(possible, checkpoint_unneeded_seq(c));
     return c->log.committed.safe_seq >= possible && c->checkpoints.trim_done >= possible &&
            (!core_has_logs(c) || core_is_trimmed(c, log, possible));

@@ -1,6 +1,8 @@
-/* One pass runs at a time. It is urgent if the kept records of its log have grown by half, which
- * bounds both their space and the work for each record. Other passes share a low rate. A new leader
- * passes over every compacted log. */
+/* Appends the KEEP records of compacted logs, and schedules the passes over their kept records.
+ *
+ * Only one pass is in progress at a time. A pass is urgent if the kept records of its log have
+ * grown by half, which bounds both their space and the work for each record. Other passes share a
+ * low rate. A new leader passes over every compacted log. */
 #include "core/retention/compactor.h"
 
 #include "core/log/catalog.h"
@@ -17,7 +19,8 @@ _Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPL
                    BLOCK_MAX_BYTES,
                "a KEEP has room for one more record with its headers");
 
-/* Returns the seq of the last record; 1 if there is none, and 0 if out of memory. */
+/* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
+ * 0 if out of memory. */
 static uint64_t append(struct core *c, const struct trim_point *point, struct core_effects *fx) {
     const struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
     uint8_t head[LOG_RECORD_MAX_BYTES];

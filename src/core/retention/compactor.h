@@ -5,13 +5,15 @@
 
 #include "core/common/state.h"
 
-/* Prepares a cut that continues or begins a pass. Returns false if none is due. */
+/* Prepares a trim point that only continues or begins a pass. Returns false if no pass is due. */
 bool compactor_choose(struct core *c, struct trim_point *point);
-/* Takes the result of such a cut, and returns a seq that the store needs for the next one. */
+/* Appends the KEEP records of such a step of a pass. Returns the seq that the store must have
+ * applied before the next round; 0 if the step has failed. */
 uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx);
 /* Returns true if the next round should follow soon. */
 bool compactor_is_busy(const struct core *c);
-/* Appends the KEEP records that must precede the TRIM of a cut. Returns false if it has not. */
+/* Appends the KEEP records that must precede the TRIM of a trim point. Returns false if it could
+ * not, or if the trim would free too little of a low disk. The TRIM must not follow then. */
 bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
                     struct core_effects *fx);
 

@@ -1,6 +1,9 @@
-/* The drop_upto of a CHECKPOINT record can never be taken back. So the leader writes only what may
- * go at once. What has to wait for a member or a consumer is decided again at each tick, by the
- * settings of that time. */
+/* Decides how much of the default log exceeds its retention, and has that dropped by CHECKPOINT
+ * records.
+ *
+ * The drop_upto of a CHECKPOINT record can never be taken back. So the leader writes only what may
+ * go at once. What has to wait for a member or a consumer is decided again at each tick, according
+ * to the settings of that time. */
 #include "core/retention/default_log.h"
 
 #include "core/common/queries.h"
@@ -11,19 +14,20 @@
 enum {
     MEASURE_MS = 1000,
     HOLDERS_MS = 50,
-    PART_MS = 1000, /* the leader waits so long for all that should go, before it drops a part */
+    PART_MS = 1000, /* before it drops only a part of what should go, the leader waits this long */
     AGE_STEPS = 10
 };
 
 /* Returns a seq up to which the records exceed retain_ms. Each step costs a flush and a record, so
- * it takes whole segments, and others only AGE_STEPS times within retain_ms. */
+ * the result advances by whole segments, and within a segment only AGE_STEPS times in retain_ms. */
 static uint64_t measure_age(struct core *c) {
     struct default_log *k = &c->default_log;
     uint64_t old_seq = c->options.retain_ms ? times_old_seq(c) : 0;
     if (old_seq == 0) return 0;
     uint64_t seq = min_u64(max_u64(k->age.seq, c->log.logged.drop_upto), old_seq);
-    /* Without data, each CHECKPOINT record would only make way for the next one. Those in the
-     * carried part go in steps of retain_ms, because their successors may be carried, too. */
+    /* If no PUT or DELETE is left, a drop would only replace the last CHECKPOINT record with a new
+     * one. Control records in the carried part go in steps of retain_ms, because the CHECKPOINT of
+     * that step may be carried, too. */
     bool has_data = c->log.last_data_seq > seq;
     uint64_t step_seq = has_data ? old_seq : min_u64(old_seq, core_carried(c)->last_seq);
     uint64_t step_ms = c->options.retain_ms / (has_data ? AGE_STEPS : 1);
@@ -34,8 +38,9 @@ static uint64_t measure_age(struct core *c) {
     return max_u64(seq, wal_retention_seq(c->wal, &(struct wal_retention){.upto_seq = old_seq}));
 }
 
-/* Named logs cause CHECKPOINT records while the default log is idle. So the segments after its last
- * data do not count, as long as it has any. */
+/* Returns the last seq that exceeds `bytes` in the WAL. Named logs cause CHECKPOINT records even
+ * while the default log is idle, and these must not push out its data. So the segments after its
+ * last PUT or DELETE do not count, as long as it still has such a record. */
 static uint64_t measure_wal(const struct core *c, uint64_t bytes) {
     uint64_t data_seq = c->log.last_data_seq, idle_bytes = 0;
     if (core_has_logs(c) && data_seq > c->log.logged.drop_upto)
@@ -77,7 +82,7 @@ void default_log_tick(struct core *c, struct core_effects *fx) {
         *k = (struct default_log){.term = raft_term(c->raft), .reported_seq = dropped_seq};
     if (dropped_seq > k->reported_seq) report(c, dropped_seq, RETENTION_BY_REQUEST);
     if (c->now_ms >= k->due_ms) measure(c);
-    /* Requests are left out, because CHECKPOINT records keep them. */
+    /* requested_seq stays 0, because CHECKPOINT records already keep the requests of clients. */
     struct retention_verdict v = retention_decide(
         settings_of(c),
         (struct retention_facts){.size = k->size,

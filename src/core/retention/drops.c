@@ -1,3 +1,4 @@
+/* Logs why records are dropped, and ends the holds of consumers that exceed their limit. */
 #include "core/retention/drops.h"
 
 #include "base/hash.h"
@@ -5,8 +6,8 @@
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
 
-/* A line is repeated after the sum of these times, so all logs together repeat at most one a second
- * for each reason. */
+/* A log line is repeated after REPEAT_MS, plus REPEAT_MS_PER_LOG for each log. So all logs together
+ * repeat at most one line a second for each reason. */
 enum { REPEAT_MS = 60000, REPEAT_MS_PER_LOG = 1000 };
 
 void drops_report(struct core *c, struct named_log *log, uint64_t upto,
@@ -48,7 +49,7 @@ static void give_up(struct core *c, const char *log, const struct consumer *cons
                                        log_u64("held_bytes", held_bytes),
                                        {0}};
     log_write(c->options.log, LOG_WARN, "consumer_given_up", log[0] ? fields : fields + 1);
-    /* If out of memory, the caller comes again. */
+    /* If out of memory, the caller tries again at a later tick. */
     (void)local_log_append_consumer(c, log, &(struct consumer_record){CONSUMER_GIVE_UP, *consumer},
                                     fx);
 }

@@ -9,9 +9,9 @@
  * and settings. */
 void drops_report(struct core *c, struct named_log *log, uint64_t upto,
                   enum retention_reason reason, struct retention_settings settings);
-/* Gives up each consumer that holds records up to `upto`, and more bytes than its limit. Returns
- * true if one exceeds its limit. Moves a consumer of the default log that holds only control
- * records past `upto`. */
+/* Gives up each consumer that holds records up to `upto`, if they have more bytes than its
+ * hold_limit_bytes. Returns true if any consumer exceeds its limit. Also moves a consumer of the
+ * default log past `upto` if it holds only control records. */
 bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
                           struct core_effects *fx);
 

@@ -1,9 +1,9 @@
-/* Holds: somebody reads this member's log, and needs it from some seq on. Backups and scans take
- * their hold before they read anything.
+/* Keeps the holds of backups and scans: each reads this member's log, and needs it from some seq
+ * on. Backups and scans take their hold before they read anything.
  *
- * A member never trims its own log beyond its holds. It also reports the lowest one to the leader
+ * A member never trims its own log beyond its holds. It also reports its lowest hold to the leader
  * with every message, and the leader lets no member drop these records. So a backup that loses its
- * member can continue at another one.
+ * member can continue at another member.
  *
  * A scan also holds the named logs, because a Read may follow it. A backup does not: it has a
  * snapshot of the store, and all later blocks and TRIM records from the WAL. */
@@ -57,7 +57,7 @@ void holds_request(struct core *c, const struct core_event *event, struct core_e
     fx_reply(fx, event->token)->hold.base = c->log.base;
 }
 
-/* Keeps a hold for HOLDS_LINGER_MS. Unites it with another one that ends at the same time, so that
+/* Keeps a hold for HOLDS_LINGER_MS. Merges it with another hold that ends at the same time, so that
  * any number of short scans leaves only a few holds. */
 static void linger(struct core *c, struct hold *hold) {
     struct holds *h = &c->holds;

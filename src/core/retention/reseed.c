@@ -1,6 +1,7 @@
-/* A member with a full disk cannot reach the records that would free it: they are at the end of the
- * log. So the leader reports how much space a new copy would need. If that fits, the member asks
- * to delete its store (replica/room_maker.h). The leader then:
+/* Decides whether a member with a full disk may delete its store, and be seeded again. Such a
+ * member cannot reach the records that would free it: they are at the end of the log. So the leader
+ * reports how much space a new copy would need. If that fits, the member asks to delete its store
+ * (replica/room_maker.h). The leader then:
  *
  * 1. reads its own store, to prove that it is whole;
  * 2. releases the member, if a majority has complete stores without it;
@@ -15,7 +16,7 @@
 
 enum {
     LOOK_MS = 200,
-    KEPT_SEGMENTS = 3 /* the open one, and those that carry.c spares */
+    KEPT_SEGMENTS = 3 /* the open segment, and those that carry.c spares */
 };
 
 void reseed_measured(struct core *c, const struct core_event *event) {
@@ -27,7 +28,8 @@ void reseed_measured(struct core *c, const struct core_event *event) {
 
 /* ---- Sizes after a release. A wrong estimate deletes nothing: grants come with measured sizes. */
 
-/* Assumes that the records are spread evenly over the seqs of the log. */
+/* Estimates the bytes of a log up to `seq`. Assumes that the records are spread evenly over the
+ * seqs of the log. */
 static double bytes_upto(const struct log_state *s, uint64_t seq) {
     if (seq < s->first_seq || s->first_seq > s->last_seq) return 0;
     return (double)(s->end.bytes - s->dropped.bytes) *
@@ -99,6 +101,8 @@ static bool needs_offer(const struct core *c, const struct core_peer *p) {
     return (p->report.full_ms || p->report.applied_seq == 0) && core_peer_online(c, p);
 }
 
+/* Returns what the leader sends a member that needs a copy: the sizes of the copy, and the step
+ * that the member may take. */
 static struct peer_room make_offer(struct core *c, const struct core_peer *p) {
     const struct config_at *current = &c->members.current;
     const struct config_member *m = config_find_directory(&current->config, p->incarnation);

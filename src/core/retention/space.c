@@ -1,7 +1,7 @@
 /* Reacts to full disks. Each member reports with every message whether it lacks disk space. A
- * leader that does transfers leadership to a member with space. If there is none, or if the members
- * with space are no majority, it refuses appends. Deletes free space, so they are accepted while
- * the members merely lack room for more data. */
+ * leader that lacks space transfers leadership to a member with space. If no such member exists, or
+ * if the members with space are no majority, it refuses appends. Deletes free space, so they are
+ * accepted while the members merely lack room for more data. */
 #include "core/retention/space.h"
 
 #include <stdio.h>
@@ -11,8 +11,8 @@
 #include "core/log/leadership.h"
 #include "core/retention/checkpoint.h"
 
-/* Finds the members that are online, which of them lack disk space, and which even for deletes
- * (members_list). */
+/* Finds three sets of members, as for members_list: those that are online, those of them that lack
+ * disk space, and those that lack it even for deletes. */
 static void look_at_disks(struct core *c, uint32_t *online, uint32_t *full, uint32_t *stuck) {
     const struct config *config = &c->members.current.config;
     *online = *full = *stuck = 0;

@@ -1,4 +1,4 @@
-/* space.h: full disks. */
+/* space.h: decides who leads and which appends are accepted while disks are full. */
 #ifndef CORE_RETENTION_SPACE_H
 #define CORE_RETENTION_SPACE_H
 
@@ -6,7 +6,8 @@
 
 void space_changed(struct core *c, const struct core_event *event, struct core_effects *fx);
 void space_tick(struct core *c, struct core_effects *fx);
-/* Returns true if this member and a majority can still write `bytes`, into their reserve_bytes. */
+/* Returns true if this member and a majority can still write `bytes`, if they use their
+ * reserve_bytes. */
 bool space_suffices(struct core *c, uint64_t bytes);
 
 #endif

@@ -1,13 +1,20 @@
-/* Trims the logs that are in the store: the named ones, and the carried part of the default log.
+/* Trims the logs that are in the store: the named logs, and the carried part of the default log. A
+ * named log loses records only in this way. The leader works in rounds, once a second:
  *
- * Once a second, the leader chooses some logs that should be shorter. A worker finds the blocks at
- * which they may begin (trim_points.h), and the leader appends a TRIM record for each. A named log
- * loses records only in this way. The default log is dropped by CHECKPOINT records, and TRIM
- * follows them.
+ * 1. trimmer_tick chooses logs whose retention, or a client's TRUNCATE, wants records to go
+ *    (state/retention.h). Records may go only up to the lowest of the consumers' holds, the scans'
+ *    holds, and the checkpoints of all members; so the tick also has the stores flushed.
+ * 2. A read worker finds the block at which each log may begin (state/trim_points.h).
+ * 3. trimmer_points_found appends a TRIM record for each log.
+ * 4. Every member applies the committed TRIM: to its table of logs (state/log_table.c), and to its
+ *    store (state/apply_logs.c). src/runs hides the blocks at once, and frees their space later.
  *
- * The rounds are limited, because each TRIM leaves a range deletion in the store. Further rounds
- * follow only while a client waits, while a sweep over all logs finds expired records, or while
- * compaction has work left. */
+ * For the default log, CHECKPOINT records decide what is dropped (checkpoint.c), and TRIM records
+ * only follow them for the carried part.
+ *
+ * The rounds are limited, because each TRIM leaves a range deletion in the store. Extra rounds
+ * follow only while a client waits, while a sweep has logs left, or while compaction has work left.
+ * A sweep visits all logs after a regular round that had no room for all of them. */
 #include "core/retention/trimmer.h"
 
 #include "base/hash.h"
@@ -25,11 +32,14 @@ enum {
     FLUSH_MS = 5000 /* between two flushes for retention: each one leaves a small file */
 };
 
-/* ---- Questions */
+/* ---- Choosing the logs of a round */
 
-/* The cut has no settings, because default_log.c decides. It measures the size for that: the store
- * has to keep the part of retain_bytes that is not in the WAL. Neither padding nor the open
- * segment count, or the CHECKPOINT of each drop would cause the next one. */
+/* Prepares the search for the carried part of the default log. point->settings stay zero, because
+ * default_log.c decides about the retention, and its result comes in as requested_seq.
+ *
+ * The search also measures the size for default_log.c: the store has to keep the part of
+ * retain_bytes that is not in the WAL. Neither padding nor the open segment count as part of the
+ * WAL. Otherwise the CHECKPOINT record of each drop would cause the next drop. */
 static void prepare_default(struct core *c, const struct log_state *s, struct trim_point *point) {
     uint64_t keep_bytes = c->options.retain_bytes;
     uint64_t full_segments_seq = wal_retention_seq(c->wal, &(struct wal_retention){0});
@@ -45,7 +55,9 @@ static void prepare_default(struct core *c, const struct log_state *s, struct tr
         .upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0};
 }
 
-/* Prepares a cut, with a verdict that ignores the size. Returns false if nothing has to go. */
+/* Prepares the search for a log's trim point. No member or scan needs the records up to
+ * unneeded_seq. The verdict still ignores the size, whose seq only the store knows. Returns false
+ * if no record has to go. */
 static bool prepare(struct core *c, struct named_log *log, uint64_t unneeded_seq,
                     struct trim_point *point) {
     const struct log_state *s = &log->state;
@@ -65,9 +77,13 @@ static struct log_trimming *trimming_of(const struct core *c, struct named_log *
     return &log->trimming;
 }
 
-enum selection { ANY_LOG, ONLY_RIPE /* records can go now, whatever the size is */ };
+enum selection {
+    ANY_LOG,
+    ONLY_RIPE /* the log has records that can go now, by age or by request */
+};
 
-/* Adds a log to the round if something may have to go, and the question is new. */
+/* Adds a log to the round if records may have to go. Leaves it out if a search with the same inputs
+ * has already found nothing to trim, or if the round has the log already. */
 static void consider(struct core *c, struct named_log *log, uint64_t unneeded_seq,
                      enum selection selection) {
     struct trimmer *k = &c->trimmer;
@@ -89,7 +105,8 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     k->input_hashes[k->n_points++] = input_hash;
 }
 
-/* Adds up what the named logs want to drop, and returns their excess. */
+/* Updates wanted_seq and logs_held_bytes of the trimmer from all named logs. Returns the sum of the
+ * bytes by which they exceed their retain_bytes. */
 static uint64_t survey(struct core *c) {
     struct trimmer *k = &c->trimmer;
     struct named_log *log;
@@ -109,6 +126,8 @@ static uint64_t survey(struct core *c) {
     return excess_bytes;
 }
 
+/* Chooses the carried part of the default log, and the logs that a client has asked to truncate.
+ * They get at most a quarter of the round. */
 static void choose_requested(struct core *c, uint64_t unneeded_seq) {
     struct named_log *log = log_table_default(c->catalog.table);
     uint64_t dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
@@ -119,8 +138,8 @@ static void choose_requested(struct core *c, uint64_t unneeded_seq) {
         if (log->state.drop_upto >= log->state.first_seq) consider(c, log, unneeded_seq, ANY_LOG);
 }
 
-/* The logs with a large part of all excess come first. The others take turns, so that none waits
- * for ever. A sweep begins if the round has no room for all. */
+/* Chooses logs for their retention. The logs with a large share of all excess bytes come first. The
+ * other logs take turns, so that no log waits for ever. A sweep begins if the round is full. */
 static void choose_regular(struct core *c, uint64_t unneeded_seq) {
     struct trimmer *k = &c->trimmer;
     const struct log_table *table = c->catalog.table;
@@ -138,6 +157,7 @@ static void choose_regular(struct core *c, uint64_t unneeded_seq) {
     if (k->n_points == TRIMMER_MAX_POINTS && k->n_unswept == 0) k->n_unswept = n;
 }
 
+/* Fills the round with the next logs of the running sweep. */
 static void sweep(struct core *c, uint64_t unneeded_seq) {
     struct trimmer *k = &c->trimmer;
     while (k->n_unswept > 0 && k->n_points < TRIMMER_MAX_POINTS) {
@@ -181,9 +201,10 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
         (struct compaction_budget){c->options.pending_bytes, c->options.pending_bytes / 8};
 }
 
-/* ---- Answers */
+/* ---- Appending the TRIM records */
 
-/* Returns the log of a cut, or NULL if its settings have changed since the question, or will. */
+/* Returns the log that was searched. NULL: the log was deleted, or its retention has changed since
+ * the search began, or an uncommitted SET will change it. */
 static struct named_log *find_unchanged(struct core *c, const struct log_state *asked) {
     if (asked->id == 0) return log_table_default(c->catalog.table);
     struct named_log *log = catalog_find(c, slice_of_text(asked->name));
@@ -192,6 +213,8 @@ static struct named_log *find_unchanged(struct core *c, const struct log_state *
     return is_same && log->proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
 }
 
+/* Appends the TRIM record for a trim point, unless a scan or a new member has meanwhile come to
+ * need its records. Remembers input_hash if the search has found nothing to trim. */
 static void take_point(struct core *c, const struct trim_point *point, uint64_t input_hash,
                        struct core_effects *fx) {
     struct trimmer *k = &c->trimmer;
@@ -207,9 +230,9 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
     if (trim.id) {
         trimming->wanted_seq = point->verdict.wanted_seq;
         trimming->held_bytes = point->held_bytes;
-        /* The cut has measured only the slowest consumers. */
+        /* held_bytes is known only for the slowest consumers, so only they are examined. */
         is_settled &= !drops_settle_holders(c, log, point->facts.hold_seq + 1, fx);
-    } else { /* the seqs after limit_seq are not dropped, even if they have no block of this log */
+    } else { /* The seqs after limit_seq must stay, even if this log has no block among them. */
         trim.seq = min_u64(trim.seq, point->facts.limit_seq + 1);
         k->carried_size = point->facts.size;
         k->held_seq = point->facts.hold_seq;

@@ -1,10 +1,13 @@
-/* trimmer.h: trims the logs that are in the store. */
+/* trimmer.h: the leader's part in trimming the logs that are in the store. It appends their TRIM
+ * records. */
 #ifndef CORE_RETENTION_TRIMMER_H
 #define CORE_RETENTION_TRIMMER_H
 
 #include "core/common/state.h"
 
+/* Begins a round if one is due: chooses logs, and adds a FIND_TRIM_POINTS effect for them. */
 void trimmer_tick(struct core *c, struct core_effects *fx);
+/* Ends the round: appends a TRIM record for each log whose trim point lies after its beginning. */
 void trimmer_points_found(struct core *c, struct core_effects *fx);
 /* Lets requested truncations go on at the next tick, because a client waits. */
 void trimmer_hurry(struct core *c);
