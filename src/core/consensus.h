@@ -1,4 +1,4 @@
-/* consensus.h: events and effects of src/raft. */
+/* consensus.h: connects the raft core of src/raft to the other parts of the core. */
 #ifndef CORE_CONSENSUS_H
 #define CORE_CONSENSUS_H
 

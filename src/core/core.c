@@ -1,3 +1,5 @@
+/* Opens and closes the core, hands each event to the part that handles it, and builds the view for
+ * other threads. */
 #include "core/core.h"
 
 #include <inttypes.h>
@@ -409,7 +411,7 @@ struct store_lags core_store_lags(const struct core *c) {
     return (struct store_lags){true, c->replay.lag_ms, replay_follower_lag_ms(c)};
 }
 
-/* ---- Snapshot */
+/* ---- View */
 
 static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
     const struct peer_report *report = &p->report;
@@ -543,7 +545,7 @@ static void view_vitals(const struct core *c, struct replica_view *out) {
                        !config_find_directory(config, c->bootstrap.incarnation));
 }
 
-/* Lists the absent members for which named logs wait. The others flush their stores soon. */
+/* Lists the absent members for which named logs wait. The other members flush their stores soon. */
 static void view_absent_holders(struct core *c, struct replica_view *out) {
     unsigned n;
     checkpoint_fill_holders(c, checkpoint_logs_wanted_seq(c), HOLD_WAL, out->held_by, &n);

@@ -1,6 +1,6 @@
 /* core.h: the protocol core of a replica. It makes all decisions, but has no side effects of its
  * own: it takes events and returns effects, which the run loop carries out. It has no threads and
- * no clock, and waits only for the reads below. See README.md.
+ * no clock, and waits only for the reads of the log that are described below. See README.md.
  *
  * Not thread-safe: the run loop calls it with a lock held. The core never writes to the log; the
  * write worker does that when it carries out effects. The core reads the log in core_open. Later it
@@ -35,7 +35,7 @@ bool core_wants_pump(const struct core *core);
 struct store_lags {
     bool leads;
     uint64_t own_ms;
-    uint64_t follower_ms; /* the largest one of the followers that are online and have disk space */
+    uint64_t follower_ms; /* the largest lag of the followers that are online and have disk space */
 };
 struct store_lags core_store_lags(const struct core *core);
 /* Returns the bytes that the links to a majority can have in flight; UINT64_MAX: no limit. */
@@ -49,10 +49,10 @@ struct replica_member {
     uint64_t silence_ms;      /* time since its last message; UINT64_MAX: none received */
     bool online;              /* a message arrived within the last two election timeouts */
     bool is_stalled;          /* according to its last message */
-    bool is_full;             /* likewise: it has no disk space, even for deletes */
-    enum wholeness wholeness; /* likewise; unknown for this member itself */
+    bool is_full;             /* according to its last message: no disk space, even for deletes */
+    enum wholeness wholeness; /* from its last message; unknown for this member itself */
     uint64_t lag_bytes;
-    uint64_t stream; /* the number of its stream to this member; 0: there is none */
+    uint64_t stream; /* the number of its stream to this member; 0: no stream */
 };
 
 /* The part of the view that each request to the Kafka port needs. */
@@ -66,7 +66,7 @@ struct topics_view {
 /* A copy of the core's state, for other threads. */
 struct replica_view {
     uint64_t self, term, leader, cluster_id;
-    uint64_t successor_id;       /* the cluster that has replaced this one; 0: none */
+    uint64_t successor_id;       /* the cluster that has replaced this cluster; 0: none */
     uint64_t leader_incarnation; /* of its directory; 0: no leader is known */
     /* Another member that leads understands requests up to this feature level; 0: unknown. */
     uint32_t leader_level;
@@ -82,7 +82,7 @@ struct replica_view {
     bool lacks_links;  /* it is not connected to all running voters, in both directions */
     bool is_settled;   /* it is a member that neither joins nor leaves */
     bool is_removed;
-    bool is_current; /* it is such a leader, or has caught up with one (raft_is_current) */
+    bool is_current; /* it is a ready leader, or has caught up with a leader (raft_is_current) */
     uint64_t first_seq, last_seq, durable_seq, commit_seq, applied_seq, checkpoint_seq;
     /* The part of the default log that is in the store, and its end. first_seq is that of the
      * WAL. */
@@ -113,14 +113,15 @@ struct replica_view {
                           newer records */
     bool lacks_majority; /* it is cut off, and reaches no majority */
     unsigned n_waiting;  /* number of directories that wait to be taken in (core_waiting) */
-    char refused[240];   /* why another member rejects this one; empty: none does */
+    char refused[240];   /* why another member rejects this member; empty: no member does */
     bool leader_refuses; /* it is the leader that rejects this member */
     bool has_diverged;   /* a leader lacks records that this member keeps */
 };
 void core_view(const struct core *core, struct replica_view *out);
 /* Returns the logs as of the commit seq, valid until the next event. */
 const struct log_table *core_logs(const struct core *c);
-/* Takes time in proportion to the number of logs, on a leader with an archive. */
+/* Fills the view for the workers of the archive. Takes time in proportion to the number of logs, on
+ * a leader with an archive. */
 void core_archive_view(const struct core *c, struct archive_view *out);
 /* Returns the cluster's time, in microseconds since 1970. */
 uint64_t core_time_us(const struct core *c);
@@ -142,7 +143,7 @@ struct replica_holding {
     uint64_t next_seq; /* the first record that it needs */
 };
 enum { REPLICA_MAX_HOLDING = 16 };
-/* Lists such consumers, and returns their number. */
+/* Lists the consumers for which truncation has to wait, and returns their number. */
 unsigned core_holding(const struct core *core, struct replica_holding out[REPLICA_MAX_HOLDING]);
 
 /* The consumers with the largest lags (consumer_lag), the largest first. */
@@ -159,10 +160,10 @@ void core_consumer_lags(const struct core *core, struct replica_lags *out);
 /* The addresses at which clients reach a member. */
 struct replica_client_address {
     uint64_t incarnation;
-    char address[CONFIG_MAX_ADDRESS + 1];       /* empty: that of the members */
+    char address[CONFIG_MAX_ADDRESS + 1];       /* empty: the address for members */
     char kafka_address[CONFIG_MAX_ADDRESS + 1]; /* empty: it has no Kafka port */
 };
-/* Stores those that the known members have announced. */
+/* Stores the client addresses that the known members have announced. */
 void core_client_addresses(const struct core *core,
                            struct replica_client_address out[CORE_MAX_PEERS]);
 

@@ -150,7 +150,7 @@ static bool take_raft_message(struct core *c, const struct core_peer *p, const s
 }
 
 /* Returns true for an append of the leader whose position is in this log. Otherwise its checkpoint
- * may be that of another history, and must not trim this one. */
+ * may belong to another history, and must not trim this log. */
 static bool is_from_leader(const struct core *c, const struct core_peer *p,
                            const struct peer_msg *msg) {
     const struct raft_msg *m = &msg->raft;
@@ -159,7 +159,8 @@ static bool is_from_leader(const struct core *c, const struct core_peer *p,
            (m->seq <= c->log.base.seq || raft_term_at(c->raft, m->seq) == m->seq_term);
 }
 
-/* A member that has gained some space stays full until it has room for the cluster's data. */
+/* Notes the disk space that a peer reports. A member that has gained some space counts as full
+ * until it has room for the cluster's data. */
 static void note_room(struct core *c, struct peer_report *report, const struct peer_msg *msg) {
     if (memcmp(&report->room, &msg->room, sizeof msg->room) != 0) c->publish = true;
     report->room = msg->room;

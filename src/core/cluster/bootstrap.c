@@ -1,4 +1,4 @@
-/* Turns empty directories into a cluster, or lets one join an existing cluster.
+/* Turns empty directories into a cluster, or lets a directory join an existing cluster.
  *
  * A person creates a cluster, once (INIT). It unites all members that --cluster names. The HELLO of
  * each member contains the incarnation of its directory, and its bootstrap state:
@@ -20,12 +20,12 @@
  *
  * A BOOTSTRAPPED member receives ADMIT, too, if the cluster has dropped records that it lacks. Its
  * log then begins again where the leader's log begins. This happens to members that were released,
- * and rarely to new ones.
+ * and rarely to new members.
  *
- * An AGREED member accepts another map only while no other is known to be BOOTSTRAPPED. If a
+ * An AGREED member accepts another map only while no other member is known to be BOOTSTRAPPED. If a
  * directory is replaced during the bootstrap, that knowledge can be too old: the member may agree
- * on a new map although the others have become a cluster with the old one. It then asks in its log
- * for an empty directory, and the operator for `member replace`. This is safe, because it has
+ * on a new map although the others have become a cluster with the old map. The member then logs
+ * that the operator must empty its directory and use `member replace`. This is safe, because it has
  * neither records nor a vote. */
 #include "core/cluster/bootstrap.h"
 
@@ -188,8 +188,8 @@ static bool has_position(const struct core *c, const struct wal_pos *pos) {
 }
 
 /* Begins the log again after `base` if this member's log lacks that position: the leader has
- * dropped the records up to it. They include all committed records that this member has
- * acknowledged, so it keeps its identity and its vote. */
+ * dropped the records up to it. The dropped records include all committed records that this member
+ * has acknowledged, so it keeps its identity and its vote. */
 static void begin_again(struct core *c, const struct core_peer *leader, const struct wal_pos *base,
                         uint64_t data_seq, struct core_effects *fx) {
     if (c->bootstrap.save_pending || c->leader != leader->incarnation || has_position(c, base) ||
@@ -283,8 +283,8 @@ static void expired(struct core *c, const struct wait *w, struct core_effects *f
     buffer_free(&missing);
 }
 
-/* Answers an INIT. A cluster that exists, here or around this empty directory, is never
- * replaced by a new one. */
+/* Answers an INIT. A cluster that exists, here or around this empty directory, is never replaced by
+ * a new cluster. */
 static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
     struct bootstrap *b = &c->bootstrap;
     const struct core_peer *other = find_in_state(c, WAL_BOOTSTRAPPED, 0);

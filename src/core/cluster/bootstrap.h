@@ -1,4 +1,4 @@
-/* bootstrap.h: how empty directories become a cluster, or join one. */
+/* bootstrap.h: how empty directories become a cluster, or join an existing cluster. */
 #ifndef CORE_CLUSTER_BOOTSTRAP_H
 #define CORE_CLUSTER_BOOTSTRAP_H
 

@@ -2,14 +2,15 @@
  *
  * A new directory first becomes a learner. It receives the whole log, and truncation waits for it
  * (needed_seq). Once it has caught up, it becomes a voter in one joint change of the voters
- * (src/raft/README.md). If it has the number of another member, that one leaves in the same change.
+ * (src/raft/README.md). If it has the number of another member, the other member leaves in the same
+ * change.
  *
  *   CONFIG 1 2 3, 3' joining           a command: replace 3
  *   CONFIG 1 2, 3 outgoing, 3' incoming   when 3' has caught up
  *   CONFIG 1 2 3'                      when that is committed
  *
- * One change follows the other: a CONFIG is appended only after the previous one is committed. The
- * next steps follow from the newest CONFIG alone, so that another leader continues them. */
+ * One change follows the other: a CONFIG is appended only after the previous CONFIG is committed.
+ * The next steps follow from the newest CONFIG alone, so that another leader continues them. */
 #include "core/cluster/changes.h"
 
 #include <inttypes.h>
@@ -33,7 +34,8 @@ enum {
     CAUGHT_UP_LOG_BYTES = 1 << 20, /* a member has caught up if it lacks at most this much log, */
     CAUGHT_UP_STORE_BYTES = 16 << 20, /* and if its store lacks at most this much more than the
                                          leader's, which may lag under load */
-    PAIR_WAIT_MS = 10000, /* the second voter waits so long for a third one that was not taken in */
+    /* A second voter waits this long for a third directory that was not taken in yet. */
+    PAIR_WAIT_MS = 10000,
     ADMIT_EVERY_MS = 100,
     MOVED_MS = 2000,   /* an address that changes again within this time is not written */
     LOOK_EVERY_MS = 50 /* interval between two checks whether a change is due */
@@ -113,8 +115,9 @@ static unsigned promote(struct core *c, struct config *next, bool *is_leader_rep
     return n_incoming ? n_voters : 0;
 }
 
-/* Returns true if the second voter should wait, so that a third one can join with it. That one is
- * about to become a voter, or it is a directory that a person may take in within some seconds. */
+/* Returns true if the second voter should wait, so that a third voter can join with it. The third
+ * is either about to become a voter, or a directory that a person may take in within some
+ * seconds. */
 static bool awaits_another(struct core *c, const struct config *config) {
     if (c->changes.pair_ms == 0) c->changes.pair_ms = c->now_ms;
     bool is_early = c->now_ms - c->changes.pair_ms < PAIR_WAIT_MS;
@@ -128,8 +131,8 @@ static bool awaits_another(struct core *c, const struct config *config) {
     return false;
 }
 
-/* Marks members whose roles do not change as complete: new learners, and members that were released
- * and are back. */
+/* Clears needed_seq of the members that have caught up and keep their roles: new learners, and
+ * members that were released and are back. */
 static bool settle_complete(struct core *c, struct config *next) {
     bool any = false;
     for (uint32_t i = 0; i < next->n_members; i++) {
@@ -143,8 +146,8 @@ static bool settle_complete(struct core *c, struct config *next) {
 
 /* ---- Released members */
 
-/* Releases an absent member that holds back more log than --absent-limit, or a full one that
- * asks for it. */
+/* Releases an absent member that holds back more log than --absent-limit, or a member with a full
+ * disk that asks for its release. */
 static bool release_absent(struct core *c, struct config *next, struct core_effects *fx) {
     uint64_t limit_bytes = c->options.absent_limit_bytes;
     for (uint32_t i = 0; i < next->n_members; i++) {
@@ -164,7 +167,7 @@ static bool release_absent(struct core *c, struct config *next, struct core_effe
     return false;
 }
 
-/* Lets an empty directory take the place of one whose log is damaged. */
+/* Lets an empty directory take the place of a directory whose log is damaged. */
 static bool replace_damaged(struct core *c, struct config *next, struct core_effects *fx) {
     for (unsigned i = 0; i < c->n_peers; i++) {
         const struct core_peer *p = &c->peers[i];
@@ -238,7 +241,7 @@ static bool has_moved(struct core *c) {
     return moved_ms && c->now_ms - moved_ms >= MOVED_MS && !upgrade_find_old(c);
 }
 
-/* Appends the next CONFIG that follows from the current one, if it is time for it. */
+/* Appends the next CONFIG that follows from the current CONFIG, if it is time for it. */
 static void advance(struct core *c, struct core_effects *fx) {
     const struct config_at *current = &c->members.current;
     struct config next = current->config;
@@ -304,8 +307,8 @@ static bool may_change(struct core *c, const struct core_event *event, struct co
     return false;
 }
 
-/* Returns true if the change was made before: the command is repeated. This is only certain if it
- * names the directory. */
+/* Returns true if the change was made before: the command is repeated. This is only certain if the
+ * command names the directory. */
 static bool is_done_already(const struct core *c, const struct core_change *change) {
     const struct config_member *m =
         config_find_directory(&c->members.current.config, change->incarnation);
@@ -362,9 +365,9 @@ void changes_leader_lost(struct core *c, struct core_effects *fx) {
     c->changes.end_due = false;
 }
 
-/* Returns true if the peer is new, or if its log is not known to match. It decides itself whether
- * it lacks dropped records. A complete member whose directory is empty was set back to an old
- * state, and has to be replaced. */
+/* Returns true if the peer needs an ADMIT: it is new, or its log is not known to match. The peer
+ * decides itself whether it lacks dropped records. A complete member whose directory is empty was
+ * set back to an old state, and has to be replaced. */
 static bool is_admitted(struct core *c, const struct core_peer *p) {
     bool is_new = p->link.hello.bootstrap == WAL_EMPTY;
     const struct config_at *at = is_new ? members_committed(c) : &c->members.current;

@@ -13,7 +13,7 @@
 #include "core/retention/checkpoint.h"
 
 /* Returns the member that the command names, by its directory or else by its number. Fails the
- * request if there is none. */
+ * request if that member does not exist. */
 static struct config_member *find_named(struct core *c, const struct core_event *event,
                                         struct config *next, struct core_effects *fx) {
     const struct core_change *change = &event->change_member;
@@ -26,7 +26,7 @@ static struct config_member *find_named(struct core *c, const struct core_event 
 }
 
 /* Returns the directory that is connected as this member and belongs to no cluster. Fails the
- * request if there is none, or if there are several. */
+ * request unless exactly one such directory exists. */
 static const struct core_peer *find_waiting(struct core *c, const struct core_event *event,
                                             struct core_effects *fx) {
     const struct core_change *change = &event->change_member;
@@ -134,7 +134,7 @@ static bool replace(struct core *c, const struct core_event *event, struct confi
     }
     struct core_event joining = *event;
     joining.change_member.is_learner = old->role == MEMBER_LEARNER;
-    /* A directory that does not vote yet is given up for the new one. */
+    /* A directory that does not vote yet is given up for the new directory. */
     for (uint32_t i = 0; i < next->n_members;) {
         const struct config_member *m = &next->members[i];
         if (m->id == id && !config_votes(m))
@@ -146,7 +146,7 @@ static bool replace(struct core *c, const struct core_event *event, struct confi
 }
 
 /* Returns true if a majority of the voters has all records. Otherwise the loss of a minority could
- * lose some. */
+ * lose records. */
 static bool is_majority_complete(const struct config *config) {
     unsigned n_voters = 0, n_complete = 0;
     for (uint32_t i = 0; i < config->n_members; i++) {
@@ -158,8 +158,8 @@ static bool is_majority_complete(const struct config *config) {
     return n_complete > n_voters / 2;
 }
 
-/* Returns true if the other voters can go on without this one: a majority of them is connected, and
- * knows the members. */
+/* Returns true if the other voters can go on without `removed`: a majority of them is connected,
+ * and knows the members. */
 static bool can_go_on_without(struct core *c, const struct config *config,
                               const struct config_member *removed) {
     unsigned n = 0, n_ready = 0;

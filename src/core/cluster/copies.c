@@ -1,14 +1,15 @@
-/* Detects directories that are copies: one that two processes use at the same time, and one that
- * was set back to an older state. VOTE shows most copies when they are opened (wal/vote.h), but not
- * those of whole disks or virtual machines.
+/* Detects directories that are copies: a directory that two processes use at the same time, and a
+ * directory that was set back to an older state. VOTE shows most copies when they are opened
+ * (wal/vote.h), but not copies of whole disks or virtual machines.
  *
  * Two processes with one directory replace each other's streams again and again. A process that was
  * only restarted never returns. A leader also notices if a member lacks records that it has
  * acknowledged to this leader. Another leader does not know that: after a disk was set back, the
  * member must be replaced.
  *
- * If such a member helps to elect a leader, that one may lack committed records. A member that
- * has them keeps them, refuses the leader's blocks, and reports that the logs have diverged. */
+ * If such a member helps to elect a leader, that leader may lack committed records. A member that
+ * has these records keeps them, refuses the leader's blocks, and reports that the logs have
+ * diverged. */
 #include "core/cluster/copies.h"
 
 #include <inttypes.h>
@@ -23,7 +24,7 @@ enum { CLONE_RETURNS = 8 };
 
 /* Updates the processes that use the peer's directory. Returns true if this process must be
  * refused: two processes have replaced each other CLONE_RETURNS times, and this is the younger
- * one. */
+ * process. */
 static bool is_clone(struct copy_watch *w, uint64_t process, bool is_online) {
     if (process == 0 || process == w->process) return false;
     if (process == w->refused_process && is_online) return true;

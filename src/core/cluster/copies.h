@@ -20,7 +20,8 @@ void copies_lost(struct core *c, uint64_t peer, uint64_t had_seq, uint64_t has_s
 void copies_load(struct core *c);
 /* Notes a contradiction with the log of the member `id`, which leads. */
 void copies_diverge(struct core *c, uint64_t id, const char *text);
-/* Returns true from then on, also after a restart, until this member commits further records. */
+/* Returns true after copies_diverge, also after a restart, until this member commits further
+ * records. */
 bool copies_has_diverged(const struct core *c);
 
 #endif

@@ -3,10 +3,10 @@
  * accepted.
  *
  * An incarnation identifies a directory. This member finds the incarnations of others in the
- * CONFIG. For those that are not there, it calls Peer.Introduce at the addresses of --cluster and
- * --join: the two members then send each other their incarnations. Addresses are only hints. The
- * one in the CONFIG may be old, so this member also looks for a missing one at the configured
- * addresses.
+ * CONFIG. To find directories that the CONFIG lacks, it calls Peer.Introduce at the addresses of
+ * --cluster and --join: the two members then send each other their incarnations. Addresses are only
+ * hints. The address in the CONFIG may be old, so this member also looks for a missing member at
+ * the configured addresses.
  *
  * Each member opens a stream to each peer. Every stream begins with a HELLO: who sends it, for
  * which directory it is meant, and the state of the sender's bootstrap. */
@@ -127,8 +127,8 @@ static void set_announced(struct core *c, struct core_peer *p, const char *addre
     members_set_address(c, p->incarnation, address);
 }
 
-/* The configured address and that in the CONFIG may both be old, if members have moved one after
- * the other. Tries them in turn. */
+/* Tries the configured address and the address in the CONFIG in turn. Either may be old, if members
+ * have moved one after the other. */
 static void try_other_address(struct core *c, struct core_peer *p, const struct config_member *m,
                               struct core_effects *fx) {
     if (p->link.up || c->now_ms - p->dialled_ms < OTHER_ADDRESS_MS) return;
@@ -200,7 +200,7 @@ void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx) {
     send_hello(c, p, fx);
 }
 
-/* Remembers why another member rejects this one. */
+/* Remembers why another member rejects this member. */
 static void note_refusal(struct core *c, uint64_t incarnation, uint64_t id, replog_cause cause,
                          const char *text) {
     char *refused = c->contacts.refused;
@@ -336,9 +336,9 @@ static bool is_misdirected(const struct core *c, const struct peer_hello *h, cha
     return true;
 }
 
-/* Returns true, and the reason in `text`, if the sender was removed from the cluster. A member that
- * this one does not know, but that knows newer changes, belongs to the cluster. So does a new one,
- * which knows none yet (config_seq 0). */
+/* Returns true, and the reason in `text`, if the sender was removed from the cluster. A sender that
+ * is unknown here, but that knows a newer CONFIG, belongs to the cluster. So does a new member,
+ * which knows no CONFIG yet (config_seq 0). */
 static bool is_removed(const struct core *c, const struct peer_hello *h, struct cause *cause,
                        char *text, size_t size) {
     const struct config_at *committed = members_committed(c);
@@ -352,7 +352,8 @@ static bool is_removed(const struct core *c, const struct peer_hello *h, struct 
     return true;
 }
 
-/* Returns true if the sender is a member, or takes the place of one without a command. */
+/* Returns true if the sender is a member, or takes the place of a damaged member without a
+ * command. */
 static bool is_listed(const struct core *c, const struct peer_hello *h) {
     return is_member(c, h->incarnation) || h->replaces;
 }
@@ -406,7 +407,7 @@ static struct core_peer *welcome(struct core *c, const struct peer_hello *h, uin
     set_client_addresses(c, p, h);
     if (p->link.in_stream != stream) {
         p->link.in_stream = stream;
-        send_hello(c, p, fx); /* again: the peer may have forgotten the last one with its stream */
+        send_hello(c, p, fx); /* again: the peer may have lost the last hello with its stream */
         struct core_effect *e = fx_add(fx, CORE_FX_WELCOME);
         e->welcome.stream = stream;
         e->welcome.peer = p->incarnation;
@@ -418,8 +419,9 @@ static struct core_peer *welcome(struct core *c, const struct peer_hello *h, uin
     return p;
 }
 
-/* This member agreed on other directories than those that became the cluster: one was replaced just
- * then. It can neither join nor return to the old list. It has no records and no vote. */
+/* Reports that this member has agreed on other directories than those that became the cluster,
+ * because a directory was replaced during the bootstrap. This member can neither join nor return to
+ * the old list. It has no records and no vote. */
 static void notice_other_cluster(struct core *c, const struct peer_hello *h) {
     const struct bootstrap *b = &c->bootstrap;
     if (b->state != WAL_AGREED || h->bootstrap != WAL_BOOTSTRAPPED || h->cluster_id == b->map_id)
@@ -433,7 +435,8 @@ static void notice_other_cluster(struct core *c, const struct peer_hello *h) {
     note_refusal(c, h->incarnation, h->from, REPLOG_CAUSE_NONE, text);
 }
 
-/* A clone is dialled if its first hello arrives while the original is not connected. */
+/* Connects to the original again if this member has dialled a clone. That happens if the clone's
+ * first hello arrives while the original is not connected. */
 static void return_to_original(struct core *c, struct core_peer *p, const struct peer_hello *h,
                                struct core_effects *fx) {
     const char *address = copies_original_address(p, h);

@@ -7,13 +7,13 @@
 void peers_load(struct core *c);
 /* Keeps streams open to all current members. */
 void peers_follow_members(struct core *c, struct core_effects *fx);
-/* Returns the peer with that directory. Adds it if it is unknown; returns NULL if there are too
- * many. `address` may be NULL: unchanged. */
+/* Returns the peer with that directory. Adds the peer if it is unknown; returns NULL if there are
+ * too many peers. `address` may be NULL: unchanged. */
 struct core_peer *peers_add(struct core *c, uint64_t incarnation, uint64_t id, const char *address,
                             struct core_effects *fx);
 void peers_introduced(struct core *c, const struct peer_hello *hello, const char *address,
                       struct core_effects *fx);
-/* Forgets why another member has rejected this one. */
+/* Forgets why another member has rejected this member. */
 void peers_forget_refusal(struct core *c);
 void peers_up(struct core *c, struct core_peer *p, struct core_effects *fx);
 /* Records the end of this member's stream to a peer. `text` is the reason that the peer has sent,

@@ -1,3 +1,4 @@
+/* Notices that this cluster was replaced, and refuses members of replaced clusters. */
 #include "core/cluster/succession.h"
 
 #include <inttypes.h>

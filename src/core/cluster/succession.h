@@ -1,8 +1,9 @@
 /* succession.h: stops a cluster that `replog recover` has replaced.
  *
- * A member believes that only if it has connected to a directory of its own cluster, at the address
- * that it knows, and that directory refuses it with this reason. So a copy of the data elsewhere
- * cannot stop it. It then refuses the others with the same reason, which stops them, too. */
+ * A member accepts that its cluster was replaced only if it has connected to a directory of its own
+ * cluster, at the address that it knows, and that directory refuses it with this reason. So a copy
+ * of the data elsewhere cannot stop the cluster. The member then refuses the other members with the
+ * same reason, which stops them, too. */
 #ifndef CORE_CLUSTER_SUCCESSION_H
 #define CORE_CLUSTER_SUCCESSION_H
 

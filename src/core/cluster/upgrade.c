@@ -12,8 +12,8 @@
  * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
  * LEVEL_LOGS, or as soon after it as all members support it.
  *
- * A new cluster begins with the highest other level of all its members. They store it before they
- * create the cluster. */
+ * A new cluster begins with the highest level that is not on demand, and that all its members
+ * support. They store that level before they create the cluster. */
 #include "core/cluster/upgrade.h"
 
 #include <inttypes.h>
@@ -181,7 +181,8 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     }
     bool is_absent;
     uint64_t id = find_lacking(c, level, &is_absent);
-    /* Appends need the cause: without one, FAILED_PRECONDITION means that its session is lost. */
+    /* Appends need the cause: without a cause, FAILED_PRECONDITION means that the session is
+     * lost. */
     const struct cause cause = level >= LEVEL_JOBS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
     if (!id) {
         demand(c, level);
@@ -226,14 +227,15 @@ bool upgrade_raise(struct core *c, struct config *next) {
 #ifdef REPLOG_TEST_LEVEL
 enum { TEST_EVERY_MS = 200 };
 
-/* Writes a record of the new type now and then, while others are written. */
+/* Writes a record of the new type now and then, while other records are written. */
 static void write_test_record(struct core *c, struct core_effects *fx) {
     struct upgrade *u = &c->upgrade;
     uint8_t value[8];
     if (!core_may_propose(c) || !upgrade_has_level(c, LEVEL_TEST) || c->space.is_low ||
         c->now_ms - u->test_ms < TEST_EVERY_MS || tail_end(&c->log.tail).seq == u->test_seq)
         return;
-    /* With the records of the archive, they could fill the simulator's small segments for ever. */
+    /* With the records of the archive, test records could fill the simulator's small segments for
+     * ever. */
     if (core_archives(c) && c->log.last_data_seq < u->test_seq) return;
     put_u64(value, c->now_ms);
     u->test_ms = c->now_ms;

@@ -13,19 +13,19 @@ void upgrade_load(struct core *c);
 /* Saves the level that the leader needs, and sends hellos after changes. */
 void upgrade_tick(struct core *c, struct core_effects *fx);
 void upgrade_saved(struct core *c, uint32_t level, struct core_effects *fx);
-/* Permits records up to that level in this directory, unless it does already. */
+/* Permits records up to that level in this directory, unless they are permitted already. */
 void upgrade_save(struct core *c, uint32_t level, struct core_effects *fx);
 /* Permits records up to the highest level that all these members support. Called before they create
  * a cluster. */
 void upgrade_save_common(struct core *c, const struct config *members, struct core_effects *fx);
-/* Returns the feature level for the first CONFIG of a new cluster: that which all of them
- * permit. */
+/* Returns the feature level for the first CONFIG of a new cluster: the highest level that all
+ * `members` permit. */
 uint32_t upgrade_first_level(const struct core *c, const struct config *members);
 /* Returns a connected member whose version knows no changes of the members, or NULL. */
 const struct core_peer *upgrade_find_old(struct core *c);
 
-/* Has a level on demand raised if all members are present and support it. Returns true while that
- * is under way. For a feature that can do without the level. */
+/* Starts raising the cluster to a level that is on demand, if all members are present and support
+ * it. Returns true while that is under way. Use it for a feature that can do without the level. */
 bool upgrade_invite(struct core *c, uint32_t level);
 
 enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
@@ -33,9 +33,9 @@ enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
  * GATE_REFUSED: it has failed the request. `feature` names the need in that error: "conditions", or
  * "the first named log" for a level on demand.
  *
- * A request with a wait `w` gets GATE_WAIT while the members prepare, and for some seconds while
- * one is absent: ask again at the next tick. If `w` is NULL, the request fails with UNAVAILABLE in
- * these cases, and its client retries. */
+ * A request with a wait `w` gets GATE_WAIT while the members prepare, and for some seconds while a
+ * member is absent: ask again at the next tick. If `w` is NULL, the request fails with UNAVAILABLE
+ * in these cases, and its client retries. */
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx);
 

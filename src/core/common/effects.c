@@ -1,3 +1,4 @@
+/* Builds effects, and fills in the fields that every reply or message has. */
 #include "core/common/effects.h"
 
 #include <inttypes.h>

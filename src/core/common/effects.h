@@ -1,4 +1,5 @@
-/* effects.h: the list of effects, replies. */
+/* effects.h: adds effects to the list of a step, including replies to clients and messages to
+ * members. */
 #ifndef CORE_COMMON_EFFECTS_H
 #define CORE_COMMON_EFFECTS_H
 
@@ -17,10 +18,11 @@ void fx_fatal(struct core *c, struct core_effects *fx, const char *format, ...)
 /* Adds a reply with an error to a client's request. Does nothing if token is 0. */
 void fx_fail(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
              const char *format, ...) __attribute__((format(printf, 5, 6)));
-/* Does the same for an append of which this member has logged nothing. */
+/* Like fx_fail, for a request of which this member has logged nothing. The reply reports that
+ * outcome. */
 void fx_refuse(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
                const char *format, ...) __attribute__((format(printf, 5, 6)));
-/* Both do the same for an error that has a cause. */
+/* Both do the same as the functions above, for an error that has a cause. */
 void fx_fail_caused(struct core *c, struct core_effects *fx, uint64_t token, replog_status status,
                     struct cause cause, const char *format, ...)
     __attribute__((format(printf, 6, 7)));

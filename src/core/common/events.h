@@ -30,8 +30,8 @@ struct core_options {
     struct config cluster;
     struct config join;                   /* further addresses to try; only the addresses are set */
     char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
-    char client_address[CONFIG_MAX_ADDRESS + 1]; /* the same for clients; empty: no other one */
-    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: it has no port */
+    char client_address[CONFIG_MAX_ADDRESS + 1]; /* for clients; empty: the same as `address` */
+    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: no such port */
     /* Interval between two heartbeats. Default: 100. */
     uint32_t heartbeat_ms;
     /* The shortest election timeout; the longest is twice this. Default: 500. */
@@ -44,8 +44,8 @@ struct core_options {
     uint32_t max_open_jobs;
     /* Limit of the timers of a log. Default: REPLOG_MAX_TIMERS. */
     uint32_t max_timers;
-    /* Limit of the producers, and the time after a batch in which one is not evicted. Defaults:
-     * PRODUCER_SLOTS and 300000. */
+    /* Limit of the producers, and the time after a batch in which a producer is not evicted.
+     * Defaults: PRODUCER_SLOTS and 300000. */
     uint32_t max_producers, producer_use_ms;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
@@ -53,10 +53,10 @@ struct core_options {
     /* Limit of blocks kept in memory for followers. Only blocks that are committed and durable are
      * dropped. Default: 8 MiB. */
     uint64_t tail_bytes;
-    /* Limit of blocks that are passed to the store in memory. It reads further ones from the log.
-     * Default: 8 MiB. */
+    /* Limit of blocks that are passed to the store in memory. The store reads further blocks from
+     * the log. Default: 8 MiB. */
     uint64_t apply_given_bytes;
-    /* Limit of uncommitted appends. Further ones fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
+    /* Limit of uncommitted appends; more fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
     uint64_t pending_bytes;
     /* The store is flushed after this size of log. Default: 64 MiB. */
     uint64_t checkpoint_bytes;
@@ -74,13 +74,14 @@ struct core_options {
     bool was_store_discarded; /* set by replica_load: a store built from the log would not fit */
     const struct ages *ages;  /* of the records, from the last process; NULL: unknown. Only used by
                                 core_open */
-    /* The wall clock at core_open, in microseconds since 1970. Without `ages`, they follow from the
-     * timestamps in the log, of which the last one may be in the future. 0: unknown. */
+    /* The wall clock at core_open, in microseconds since 1970. Without `ages`, the ages of the
+     * records follow from this clock and the timestamps in the log, of which the last may be in the
+     * future. 0: unknown. */
     uint64_t wall_us;
     struct lineage lineage; /* of the cluster, when the process starts; replica_load sets it */
     bool acks_are_durable;  /* false with --sync none: replies have no durable_on */
     /* The highest feature level that this member supports (record/levels.h). It takes part in a
-     * cluster like a program that knows no higher one. Default: all levels of this program;
+     * cluster like a program that knows no higher level. Default: all levels of this program;
      * replica_open sets it. */
     uint32_t max_level;
     struct logger *log; /* for log lines, whose term the core sets; borrowed; may be NULL */
@@ -102,7 +103,7 @@ void core_set_limits(struct core_options *options, const struct core_limits *lim
 /* The kinds of work that have made no progress for stall_ms. */
 struct core_stalls {
     bool log, store, reads;
-    bool has_relief; /* one of them is set, and another member reports no stall */
+    bool has_relief; /* this member is stalled, and another member is not */
 };
 static inline bool core_is_stalled(struct core_stalls s) {
     return s.log || s.store || s.reads;
@@ -112,7 +113,7 @@ static inline bool core_is_stalled(struct core_stalls s) {
 struct archive_view {
     uint64_t cluster_id;
     uint64_t commit_seq;
-    struct archive_state state; /* as of that seq */
+    struct archive_state state; /* as of commit_seq */
     uint64_t term;              /* in which this member leads and is ready; 0: it does not */
     int64_t clock_us;           /* the cluster's time, minus this member's monotonic clock */
     size_t object_bytes;        /* the size at which an object is complete */
@@ -120,10 +121,10 @@ struct archive_view {
     uint64_t dropping_seq;                /* the default log should be dropped up to here */
     bool is_released;                     /* the WAL is not held for the backup */
     bool lacks_space;                     /* on the disk of this member */
-    uint64_t old_seq;                     /* the last one that is older than keep_ms */
+    uint64_t old_seq;                     /* the last seq that is older than keep_ms */
     uint64_t local_bytes, archived_bytes; /* of all logs */
-    bool must_move;                       /* they exceed the option local_bytes, or a disk */
-    struct log_state log;                 /* the one with the largest local part */
+    bool must_move;       /* local_bytes exceeds the option, or the free space of a disk */
+    struct log_state log; /* the log with the largest local part */
     uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
     uint32_t level;                       /* the feature level */
 };
@@ -137,7 +138,7 @@ enum core_event_type {
     CORE_EV_PEER_UP,       /* this member has opened a new stream to another member */
     CORE_EV_PEER_DOWN,     /* that stream has ended */
     CORE_EV_PEER_MESSAGE,  /* a message arrived on the stream of another member */
-    CORE_EV_PEER_ARRIVING, /* a long one is still arriving; uses `peer_message` without `msg` */
+    CORE_EV_PEER_ARRIVING, /* a long message is arriving; uses `peer_message` without `msg` */
     CORE_EV_INTRODUCED,    /* another member has sent its hello and its address */
 
     /* from the write worker */
@@ -155,7 +156,7 @@ enum core_event_type {
     CORE_EV_FLUSHED,   /* the store is durable up to seq */
     CORE_EV_SEEDED,    /* the store was filled with that of another member, or this has failed */
     CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
-    /* from the trimmer's worker */
+    /* from the search worker */
     CORE_EV_TRIM_POINTS_FOUND,
     CORE_EV_GATHERED,
     CORE_EV_TIMERS_FOUND,
@@ -163,12 +164,12 @@ enum core_event_type {
     CORE_EV_FETCHED, /* from the reader of jobs */
     /* from the feed worker */
     CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
-    CORE_EV_UPLOADED,  /* from the uploader: the backup reaches up to seq; 0: there is none */
+    CORE_EV_UPLOADED,  /* from the uploader: the backup reaches up to seq; 0: no backup */
     CORE_EV_STALE_WAL, /* from the sweeper: the WAL has dropped records up to stale_seq */
     /* from the watchdog */
     CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
-    CORE_EV_RESEED,     /* the request of this member for room, or the size of its store */
-    CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: none is any more */
+    CORE_EV_RESEED,     /* this member's request to reseed, or its sizes, have changed */
+    CORE_EV_READS_WAIT, /* for how long a read worker has been blocked; 0: no longer */
 
     /* client requests: each one gets exactly one REPLY effect with its token */
     CORE_EV_APPEND,
@@ -216,7 +217,7 @@ enum space_kind {
 struct core_batch {
     uint64_t log_id;
     struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
-    uint64_t term; /* not 0: it has Kafka's groups, and is refused in any other term */
+    uint64_t term; /* not 0: the append is for Kafka's groups, and valid only in this term */
 };
 
 struct core_append {
@@ -233,12 +234,12 @@ struct core_append {
     /* Not with ACK_LEADER. The array, its keys and its names must exist until the reply. */
     struct core_condition *conditions;
     uint32_t n_conditions;
-    /* Shared by the appends of one stream, and used by the core only; NULL: a single append. It is
-     * set when a number turns out to be taken. The later appends of the stream are then refused,
-     * although the session expects their numbers. A refused `batch` sets it if it may be sent
-     * again. */
+    /* Shared by the appends of one stream, and used by the core only; NULL: a single append. The
+     * core sets *is_aborted when a number turns out to be used by another append. The later appends
+     * of the stream are then refused, although the session expects their numbers. A refused `batch`
+     * also sets the flag if the client may send that batch again. */
     bool *is_aborted;
-    const struct core_batch *batch; /* must exist until the reply; NULL: it is no such append */
+    const struct core_batch *batch; /* must exist until the reply; NULL: not from Kafka */
 };
 
 /* Returns the name of the log of an append that has BLOCK_LOG. */
@@ -260,7 +261,7 @@ static inline struct block_job core_append_job(const struct core_append *a) {
 enum work_kind { WORK_LEASES, WORK_RETRY, WORK_SKIP };
 
 /* A request about the jobs of a shared consumer. It must exist until the reply, and the core writes
- * the results into it. They are zero first. */
+ * the results into it. The results must be zero at first. */
 struct work_request {
     enum work_kind kind;
     const char *log; /* empty: the default log */
@@ -291,7 +292,7 @@ enum member_change {
 struct core_change {
     enum member_change change;
     uint64_t id;          /* number of the member */
-    uint64_t incarnation; /* its directory; 0: the only one that is possible */
+    uint64_t incarnation; /* its directory; 0: the only possible directory */
     uint64_t config_seq;  /* refuse if the members have changed since this CONFIG; 0: never */
     bool is_learner;      /* MEMBER_ADD: keep it as a learner */
 };
@@ -300,13 +301,12 @@ struct core_change {
  * the member. Its number is for people, and may pass to another directory.
  *
  * All pointers are borrowed during the call, unless a comment describes it otherwise. The core
- * takes its own
- * references. */
+ * takes its own references. */
 struct core_event {
     enum core_event_type type;
-    uint64_t now_ms, wall_us; /* current times, for every type of event; 0: as in the last one */
+    uint64_t now_ms, wall_us; /* current times, for every type of event; 0: unchanged */
     /* Only for client requests, which fail with DEADLINE_EXCEEDED after deadline_ms. 0: no deadline
-     * for appends and new sessions, a default one for all other requests. */
+     * for appends and new sessions, a default deadline for all other requests. */
     uint64_t token, deadline_ms;
     /* For APPEND, OPEN_SESSION and CLOSE_SESSION: other sessions do not exist for the request. */
     struct session_owner owner;
@@ -392,7 +392,7 @@ struct core_event {
         struct core_append append;
         struct slice open_session; /* its name; empty: none */
         struct {
-            uint64_t session; /* 0: the one with the name */
+            uint64_t session; /* 0: the session with `name` */
             struct slice name;
         } close_session;
         struct {
@@ -400,7 +400,7 @@ struct core_event {
             bool keeps_holds;   /* fail if the consumer holds back truncation */
             uint64_t as_of_seq; /* fail if a later record has placed the consumer; 0: no check */
             const char *log;    /* the name of its log; NULL or empty: the default log */
-            bool prepares;      /* SEEK and DELETE: these two are as in CommitPositionRequest */
+            bool prepares; /* SEEK and DELETE: with prepared_seq, as in CommitPositionRequest */
             uint64_t prepared_seq;
         } consumer;
         struct {
@@ -443,7 +443,7 @@ struct core_event {
 
 enum core_effect_type {
     /* for the write worker, which carries them out in the order in which the core adds them. While
-     * one of them waits for disk space, later SAVE_VOTE and TRIM_HEAD effects overtake it */
+     * such an effect waits for disk space, later SAVE_VOTE and TRIM_HEAD effects overtake it */
     CORE_FX_WRITE,         /* append blocks to the log and sync them, then PERSISTED */
     CORE_FX_SYNC,          /* with --sync none: sync all written blocks, then SYNCED */
     CORE_FX_SAVE_VOTE,     /* wal_save_vote, then VOTE_SAVED */
@@ -463,12 +463,12 @@ enum core_effect_type {
     CORE_FX_FEED, /* read blocks from seq to limit_seq, about max_bytes, then post FED */
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
-    /* for the trimmer's worker. It borrows the job until it posts the event */
-    CORE_FX_FIND_TRIM_POINTS, /* trim_point_find for each one, then TRIM_POINTS_FOUND */
+    /* for the search worker, which borrows the struct of the effect until it posts the event */
+    CORE_FX_FIND_TRIM_POINTS, /* trim_point_find_for_leader, then TRIM_POINTS_FOUND */
     CORE_FX_GATHER,           /* carry_gather_blocks, then GATHERED */
     CORE_FX_FIND_TIMERS,      /* timer_search_find, then TIMERS_FOUND */
     CORE_FX_LOAD_PRODUCERS,   /* producer_table_load, then PRODUCERS_LOADED */
-    /* for the reader of jobs, likewise */
+    /* for the reader of jobs, which borrows the fetch in the same way */
     CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
     CORE_FX_APPLY, /* apply all records up to seq, and post APPLIED after each step */
@@ -495,14 +495,14 @@ struct replica_reply {
             char text[240];
             struct cause cause;
             uint64_t leader; /* 0: unknown */
-            /* Of this request only: an earlier one with the same session and number may have been
-             * appended. Requests other than APPEND do not set it reliably. */
+            /* Of this request only: an earlier request with the same session and number may have
+             * been appended. Requests other than APPEND do not set it reliably. */
             replog_outcome outcome;
         } error;
         struct {
             uint64_t first_seq, last_seq, term, number;
-            /* Only for a `batch`: its first offset, and its timestamp, which is 0 for a repeated
-             * one. Then the seqs are both the end of the producer's newest batch. */
+            /* Only for a `batch`: its first offset and its timestamp. For a repeated batch, the
+             * timestamp is 0, and both seqs are the end of the producer's newest batch. */
             uint64_t offset, time_us;
             uint64_t durable_on[RAFT_MAX_MEMBERS];
             unsigned n_durable_on;
@@ -511,7 +511,7 @@ struct replica_reply {
         } append;
         struct {
             uint64_t session;               /* the seq of its record */
-            uint64_t last_number, last_seq; /* of the name's last append; 0: there is none */
+            uint64_t last_number, last_seq; /* of the name's last append; 0: it had no append */
         } open_session;
         struct {
             struct consumer consumer; /* after the change; in a named log, given up if it is lost */
@@ -530,7 +530,7 @@ struct replica_reply {
             /* The sessions at the end of the log, valid during the callback. */
             const struct session_table *sessions;
             const struct log_table *logs; /* at commit_seq, valid during the callback */
-            const struct ages *ages;      /* likewise */
+            const struct ages *ages;      /* valid during the callback */
             uint64_t logs_version;        /* as in struct topics_view (core.h) */
             uint64_t term;                /* of this member, now */
             uint64_t now_ms;              /* for log_describe */
@@ -595,7 +595,7 @@ struct core_effect {
         struct {
             uint64_t upto;
             const struct config *config; /* as above */
-            bool lacks_space;            /* this member does, also if only for its store */
+            bool lacks_space;            /* this member lacks disk space, if only for its store */
         } trim_head;
         struct {
             uint64_t peer;
@@ -603,7 +603,7 @@ struct core_effect {
         } send;
         struct {
             uint64_t stream;
-            /* FAILED_PRECONDITION: the member is refused. NOT_FOUND: it looks for another one */
+            /* FAILED_PRECONDITION: the sender is refused. NOT_FOUND: it wants another member */
             replog_status status;
             struct cause cause;
             char text[240];
@@ -638,14 +638,14 @@ struct core_effect {
         struct {
             struct trim_point *points;
             unsigned n;
-            struct compaction_budget budget; /* for all together */
+            struct compaction_budget budget; /* for all points together */
         } find_trim_points;
         struct carry_gather *gather;
         struct timer_search *find_timers;
         struct producer_load *load_producers;
         struct {
             struct job_fetch *job;
-            unsigned slot; /* below JOB_FETCHES; each has one fetch at a time */
+            unsigned slot; /* below JOB_FETCHES; a slot has one fetch at a time */
         } fetch;
         struct {
             uint64_t peer, min_seq;
@@ -676,8 +676,8 @@ unsigned core_effect_pass(const struct core_effect *fx);
 struct reseed_view {
     bool is_stuck;          /* the log or the store cannot go on for lack of space */
     bool is_overtaken;      /* the leader has dropped records that this log lacks */
-    bool needs_size;        /* on a leader: a member has to know the size of its store */
-    bool needs_proof;       /* on a leader: a member waits for the proof that its store is whole */
+    bool needs_size;        /* on a leader: a member needs the size of the leader's store */
+    bool needs_proof;       /* on a leader: a member waits for the proof that this store is whole */
     struct peer_room offer; /* of the leader; zeros: none */
 };
 

@@ -1,3 +1,4 @@
+/* Adapts the limit of the bytes in flight to the times of a follower's answers. */
 #include "core/common/link_flow.h"
 
 enum {
@@ -36,7 +37,7 @@ static uint64_t scaled(const struct link_flow *f, uint64_t bytes, uint64_t took_
 }
 
 static uint64_t after_round(struct link_flow *f, uint64_t took_ms) {
-    /* At the least limit, the delay is not caused by this leader: the way has become longer. */
+    /* At the least limit, the delay is not caused by this leader: the route has become slower. */
     if (f->ahead_bytes == 0 || took_ms < f->empty_ms || f->limit_bytes == LEAST_BYTES)
         f->empty_ms = took_ms;
     if (took_ms > allowed_ms(f)) {

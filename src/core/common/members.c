@@ -1,5 +1,5 @@
 /* The members of the cluster, as the CONFIG records in the log list them. The newest CONFIG is in
- * force, committed or not. Truncating it restores the one before. */
+ * force, committed or not. Truncating it restores the previous CONFIG. */
 #include "core/common/members.h"
 
 #include <inttypes.h>
@@ -54,7 +54,7 @@ void members_added(struct core *c, uint64_t seq, const struct config *config) {
     if (seq > 0 && seq <= m->current.seq) return; /* known already */
     m->previous = m->current;
     m->current = (struct config_at){.seq = seq, .config = *config};
-    m->current.config.is_adoption = false; /* it is true of that record only */
+    m->current.config.is_adoption = false; /* applies only to the record itself */
     m->is_filling = needed_limit(&m->current.config) != UINT64_MAX ||
                     needed_limit(&m->previous.config) != UINT64_MAX;
     members_to_raft(config, &m->raft);
@@ -112,7 +112,8 @@ bool members_counts(const struct config_member *member) {
     return member->needed_seq == 0 && !member->is_released;
 }
 
-/* Until the newest CONFIG is committed, a truncation may restore the previous one: obeys both. */
+/* Until the newest CONFIG is committed, a truncation may restore the previous CONFIG. So the limits
+ * of both apply. */
 uint64_t members_needed_limit(const struct core *c) {
     if (!c->members.is_filling) return UINT64_MAX;
     const struct config_at *committed = members_committed(c);

@@ -29,7 +29,7 @@ static void look_at(struct core *c, struct core_peer *p) {
         return;
     }
     if (p->away_since_ms || c->now_ms - leads_since_ms < AWAY_MS) return;
-    /* Members send hardly anything to those that do not lead. */
+    /* Members send hardly anything to members that do not lead. */
     p->away_since_ms = p->report.heard_ms > leads_since_ms ? p->report.heard_ms : leads_since_ms;
     log_event(c->options.log, LOG_WARN, "member_away", log_u64("peer", p->id),
               log_text("address", p->address));

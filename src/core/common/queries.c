@@ -1,3 +1,4 @@
+/* Answers questions about the state of the core. Changes nothing. */
 #include "core/common/queries.h"
 
 #include "core/common/members.h"
@@ -47,7 +48,9 @@ bool core_archives(const struct core *c) {
            log_table_archive(c->catalog.table)->cluster_id == c->bootstrap.cluster_id;
 }
 
-/* No member has trimmed beyond the safe seq, and no leader has raised that beyond its hold. */
+/* While the end of the backup is unknown, the hold begins after the safe seq. That is enough: no
+ * member has trimmed beyond the safe seq, and no leader has raised the safe seq beyond its own
+ * hold. */
 uint64_t core_archive_hold_seq(const struct core *c) {
     const struct archiving *a = &c->archiving;
     if (!core_archives(c)) return 0;
@@ -74,7 +77,7 @@ uint64_t holds_of(const struct core *c, uint64_t incarnation, enum hold_scope sc
 }
 
 uint64_t holds_limit(const struct core *c, enum hold_scope scope) {
-    uint64_t limit = holds_lowest(c, scope) - 1; /* UINT64_MAX if there is none */
+    uint64_t limit = holds_lowest(c, scope) - 1; /* UINT64_MAX without a hold */
     /* Only the leader receives messages from all others all the time. */
     for (unsigned i = 0; i < c->n_peers && core_is_leader(c); i++) {
         uint64_t before_seq = holds_of(c, c->peers[i].incarnation, scope) - 1;

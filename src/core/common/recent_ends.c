@@ -1,3 +1,4 @@
+/* Samples the end of the log, to find the blocks that are older than a given age. */
 #include "core/common/recent_ends.h"
 
 #include <string.h>

@@ -19,7 +19,7 @@ enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
 
 enum { CONSENSUS_QUEUE = 8 };
 
-/* The blocks of a received message. Each is valid and continues the previous one. */
+/* The blocks of a received message. Each is valid and continues the previous block. */
 struct incoming {
     struct blob *blob; /* borrowed */
     struct raft_entry *entries;
@@ -46,15 +46,15 @@ struct config_at {
     struct config config;
 };
 
-/* A leader appends a CONFIG only after the previous one is committed. So `previous` is always
+/* A leader appends a CONFIG only after the previous CONFIG is committed. So `previous` is always
  * committed, and a truncation can only undo `current`. */
 struct members {
-    struct config_at current; /* the newest CONFIG in the log; n_members 0: none is known */
+    struct config_at current; /* the newest CONFIG in the log; n_members 0: unknown */
     struct config_at previous;
     struct raft_members raft; /* the same as `current`, for the raft core */
-    bool is_filling;          /* a member in one of the two has needed_seq */
-    uint64_t moved_ms; /* since then `current` has an address that differs from the log; 0: it
-                                 has none */
+    bool is_filling;          /* a member in `current` or `previous` has needed_seq */
+    /* Since then an address in `current` differs from the log; 0: no address does. */
+    uint64_t moved_ms;
 };
 
 /* ---- waits.c */
@@ -72,9 +72,9 @@ enum wait_kind {
 
 struct wait {
     uint64_t token, started_ms, deadline_ms;
-    uint64_t seq;      /* of its record; 0: none is appended */
+    uint64_t seq;      /* of the request's record; 0: not appended */
     uint64_t context;  /* the read index that confirms an answer without a record; 0: none */
-    bool is_committed; /* its verdict and its result are valid */
+    bool is_committed; /* the verdict and the result are valid */
     char name[REPLOG_MAX_NAME_BYTES + 1]; /* of its log; empty: the default log */
     union {
         struct {
@@ -88,7 +88,7 @@ struct wait {
             uint64_t id; /* of the log after the record; 0: it does not exist */
         } log;
         struct {
-            const struct archive_record *record; /* of the request, like the name */
+            const struct archive_record *record; /* belongs to the request, and so does `log` */
             bool plans_rewrite;
             const char *log;
             enum log_verdict verdict;
@@ -115,7 +115,7 @@ struct waits {
 struct changes {
     bool end_due;       /* the raft core has requested the CONFIG that ends a change */
     uint64_t looked_ms; /* time of the last check whether a member has caught up */
-    uint64_t pair_ms;   /* since then, the second of two voters waits for a third one; 0: none */
+    uint64_t pair_ms;   /* since then, the second of two voters waits for a third; 0: it does not */
 };
 
 /* ---- upgrade.c */
@@ -138,7 +138,7 @@ struct peer_link {
     bool up;            /* this member's stream to the peer is open */
     uint64_t in_stream; /* the peer's stream to this member, if its hello was accepted; 0: none */
     bool greeted;       /* the peer has sent `hello` since this member's stream to it is open */
-    struct peer_hello hello; /* the last one; without the addresses */
+    struct peer_hello hello; /* the last hello, without the addresses */
 };
 
 struct core_contact {
@@ -151,22 +151,22 @@ struct peers {
     struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
     unsigned n_contacts;
     uint64_t n_address_changes; /* of the peers' client_address and kafka_address */
-    char refused[240];          /* why another member rejects this one; empty: none does */
+    char refused[240];          /* why another member rejects this member; empty: no member does */
     bool is_refused_as_removed; /* the cause of `refused` */
     uint64_t refused_ms;        /* time of the last rejection */
     uint64_t refused_by;        /* the member that sent it */
-    bool is_removed;            /* a member has reported that; until a leader accepts this one */
-    uint64_t looked_ms;         /* time of the last check of all peers */
-    uint64_t told_seq;          /* the committed CONFIG in the last hello to all */
+    bool is_removed;    /* a member has reported this member's removal; until a leader accepts it */
+    uint64_t looked_ms; /* time of the last check of all peers */
+    uint64_t told_seq;  /* the committed CONFIG in the last hello to all */
 };
 
 /* ---- copies.c */
 
 /* The processes that use the directory of a peer, and the records that it has lost. */
 struct copy_watch {
-    uint64_t process, other_process; /* the last two processes that used it; 0: unknown */
-    uint64_t first_process;          /* the older one of them */
-    uint64_t refused_process;        /* uses a copy; 0: none */
+    uint64_t process, other_process; /* the last two users of the directory; 0: unknown */
+    uint64_t first_process;          /* the older of these two */
+    uint64_t refused_process;        /* this process uses a copy; 0: no process does */
     unsigned n_returns;              /* how often the two have replaced each other */
     uint64_t had_seq, has_seq;       /* had_seq 0: no acknowledged record is missing */
     /* Announced by `process` and by first_process; empty: none. */
@@ -185,11 +185,11 @@ struct bootstrap {
     enum wal_bootstrap state;
     bool save_pending;
     uint64_t incarnation, cluster_id;
-    uint64_t replaces;   /* the damaged directory whose place this empty one takes; 0: none */
+    uint64_t replaces;   /* the damaged directory that this empty directory replaces; 0: none */
     uint64_t map_id;     /* of the map {id -> incarnation} in `map`; 0: not agreed */
     struct config map;   /* the members that --cluster names; with incarnations once agreed */
     struct wal_pos base; /* while the member joins a cluster: where its log will begin */
-    uint64_t data_seq;   /* with it: the last PUT or DELETE before; base.seq if it is unknown */
+    uint64_t data_seq;   /* the last PUT or DELETE up to `base`; base.seq if it is unknown */
 };
 
 /* ---- inbound.c */
@@ -199,13 +199,13 @@ struct peer_report {
     uint64_t heard_ms; /* time of its last message; 0: none */
     uint64_t checkpoint_seq, applied_seq, store_lag_ms;
     bool space_low;    /* it lacks disk space */
-    uint32_t priority; /* as in struct peer_msg, and so is the next one */
+    uint32_t priority; /* this and seeks_lead: as in struct peer_msg */
     bool seeks_lead;
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
-    uint32_t wholeness, n_logs;                      /* likewise */
-    uint64_t free_bytes, spare_bytes;                /* likewise */
-    struct peer_room room;                           /* likewise */
+    uint32_t wholeness, n_logs;                      /* as in struct peer_msg */
+    uint64_t free_bytes, spare_bytes;                /* as in struct peer_msg */
+    struct peer_room room;                           /* as in struct peer_msg */
     uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
     uint32_t n_online;
     uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
@@ -219,7 +219,7 @@ struct log_change_record {
     char name[REPLOG_MAX_NAME_BYTES + 1];
     struct log_record log;
     struct carry_record carry;       /* without its blocks */
-    struct archive_record archive[]; /* one for an ARCHIVE record, otherwise none */
+    struct archive_record archive[]; /* one element for an ARCHIVE record, otherwise empty */
 };
 /* A CHECKPOINT, SESSION, CONSUMER, LOG, CARRY, WORK or ARCHIVE record that is not committed
  * yet. */
@@ -227,9 +227,9 @@ struct pending_record {
     uint64_t seq, block_end_seq;
     replog_op op;
     struct checkpoint_record checkpoint;
-    struct consumer_record *consumer; /* owned; also the move of a WORK; NULL for the others */
-    char *consumer_log;               /* likewise: the name of its log, which may not exist */
-    struct log_change_record *change; /* likewise */
+    struct consumer_record *consumer; /* owned; of a CONSUMER or WORK record, or NULL */
+    char *consumer_log;               /* owned; the log of `consumer`, which may not exist */
+    struct log_change_record *change; /* owned; of a LOG, CARRY or ARCHIVE record, or NULL */
     uint64_t log_hash;                /* log_name_hash of the log that it concerns */
 };
 
@@ -241,7 +241,7 @@ struct local_log {
                                 complete */
     bool began_idle;         /* nothing was written before the present write */
     uint64_t slow_ms;        /* total time of recent writes that a voter has overtaken */
-    uint64_t slow_end_ms;    /* end of the last one */
+    uint64_t slow_end_ms;    /* end of the last such write */
     uint64_t logged_ms;      /* write_since_ms of the last write that was logged as slow */
     uint64_t synced_seq;     /* with --sync none: durable up to here */
     uint64_t sync_requested_seq;
@@ -249,13 +249,14 @@ struct local_log {
     uint64_t pending_bytes;         /* size of the uncommitted blocks */
     struct session_table *sessions; /* the sessions as of the end of the log */
     struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
-    uint64_t last_data_seq;         /* of the default log's last PUT or DELETE; 0: there is none */
-    uint64_t unread_seq;  /* the search for it has failed from this seq backwards; 0: it has not */
+    uint64_t last_data_seq; /* of the default log's last PUT or DELETE; 0: it has had none */
+    /* The search for last_data_seq has failed from this seq backwards; 0: it has not failed. */
+    uint64_t unread_seq;
     uint64_t searched_ms; /* the time of that search */
     struct pending_record *records;
     size_t n_records, records_capacity;
     struct checkpoint_record committed; /* the last committed CHECKPOINT */
-    struct checkpoint_record logged;    /* the last one in the log, perhaps uncommitted */
+    struct checkpoint_record logged;    /* the last CHECKPOINT in the log, perhaps uncommitted */
     uint64_t appends, appended_bytes;   /* counters of this member's appends as leader */
 };
 
@@ -269,10 +270,10 @@ struct named_block {
 };
 struct catalog {
     struct log_table *table;    /* as of the last committed record */
-    struct named_block *blocks; /* those before `first` are committed */
+    struct named_block *blocks; /* the blocks before `first` are committed */
     size_t first, n, capacity;
     uint64_t changed_seq; /* the last committed record that has changed a named log */
-    uint64_t timers_seq;  /* the last one that has set a timer */
+    uint64_t timers_seq;  /* the last committed record that has set a timer */
     uint64_t version;     /* rises when a log is created, set or deleted */
     uint64_t sampled_ms;  /* of the last samples for the rates */
 };
@@ -290,13 +291,13 @@ struct replication {
     uint64_t sent_ms;       /* time at which the last message with blocks was sent */
     bool gathering;         /* blocks are delayed, to send more of them together */
     bool read_pending;      /* a FEED effect has no result yet */
-    uint64_t ticket;        /* identifies the newest FEED; results of earlier ones are ignored */
+    uint64_t ticket;        /* identifies the newest FEED; earlier results are ignored */
     bool heartbeat_delayed; /* `heartbeat` is delayed, because the next blocks may replace it */
     struct raft_msg heartbeat;
     uint64_t delayed_since_ms;
     uint64_t sent_round; /* the newest round that was sent */
     /* The follower's writes that ended during the leader's present write, which began at
-     * overtakes_ms, and when the first of them ended. */
+     * overtakes_ms, and when the first of those writes ended. */
     uint64_t acked_seq, overtakes_ms, overtook_ms;
     unsigned n_overtakes;
     /* for a new member while clients append: the current cycle of time slices, the bytes sent in
@@ -343,11 +344,12 @@ struct recent_keys;
 enum { CONDITIONS_BUCKETS = 2039 }; /* a prime, because ids of sessions may have any stride */
 
 struct conditions {
-    struct delayed *first, **last; /* appends whose conditions are being checked, and later ones of
-                                      their sessions; `last` is valid if there are any */
-    unsigned n, n_waiting;         /* n_waiting: for the store or for a feature level */
-    uint64_t size_bytes;           /* of all of them */
-    struct recent_keys *recent;    /* NULL: not needed */
+    /* Appends whose conditions are being checked, and later appends of their sessions; `last` is
+     * valid if `first` is set. */
+    struct delayed *first, **last;
+    unsigned n, n_waiting;      /* n_waiting: for the store or for a feature level */
+    uint64_t size_bytes;        /* of all delayed appends */
+    struct recent_keys *recent; /* NULL: not needed */
     uint64_t used_ms;
     uint64_t last_ticket;
     uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
@@ -360,7 +362,7 @@ struct job_queue;
 
 struct job_slot {
     struct job_fetch fetch;
-    struct job_queue *queue; /* NULL: it no longer needs the results */
+    struct job_queue *queue; /* NULL: the queue no longer needs the results */
     bool is_used;            /* a FETCH effect has no result yet */
 };
 
@@ -368,8 +370,8 @@ struct job_slot {
 struct job_queues {
     struct job_queue **items;
     size_t n, capacity;
-    bool has_begun;        /* they were created in this term */
-    struct job_queue *due; /* a list of those that have to be served */
+    bool has_begun;        /* the queues of this term were created */
+    struct job_queue *due; /* a list of the queues that have to be served */
     struct job_slot slots[JOB_FETCHES];
     size_t next_look;
     uint64_t looked_ms;
@@ -384,23 +386,23 @@ struct work_wait;
 
 struct work {
     struct work_wait *decided; /* requests that wait for a commit or a read index */
-    size_t n_waits;            /* with those in the queues */
-    size_t reply_bytes;        /* of the jobs that they have got */
-    uint64_t invited_ms; /* when a request of this term first invited LEVEL_JOBS; 0: none has */
+    size_t n_waits;            /* all waiting requests, also in the queues */
+    size_t reply_bytes;        /* of the jobs in the replies that are not sent yet */
+    uint64_t invited_ms;       /* when a request of this term first invited LEVEL_JOBS; 0: never */
 };
 
 /* ---- timers.c */
 
 struct timers {
-    struct timer_search *round; /* NULL: none is running */
+    struct timer_search *round; /* NULL: no round is running */
     bool is_searching;          /* its FIND_TIMERS effect has no result yet */
-    uint64_t wanted_seq;        /* the end of the log when it began; 0 without a round */
-    uint64_t term;              /* of the round, and of the next two */
-    uint64_t wake_us, seen_seq; /* no timer up to that timers_seq of the catalog is due earlier */
+    uint64_t wanted_seq;        /* the end of the log when the round began; 0 without a round */
+    uint64_t term;              /* of the round, wake_us and seen_seq */
+    uint64_t wake_us, seen_seq; /* no timer that was set up to seen_seq is due before wake_us */
     uint64_t rest_ms;           /* no timer fires before this time */
     size_t next_log;            /* the number of the log whose turn it is */
-    /* The end of the log, and its appended_bytes, after the last round. backlog_seq 0: that has
-     * left no due timers. */
+    /* The end of the log, and its appended_bytes, after the last round. backlog_seq 0: that round
+     * has left no due timers. */
     uint64_t backlog_seq, backlog_bytes;
 };
 
@@ -410,8 +412,8 @@ struct batches {
     uint64_t term;             /* in which this member leads, and uses `load`; 0: it does not */
     struct producer_load load; /* has the producers as of the end of the log */
     bool is_loading;           /* a LOAD_PRODUCERS effect has no result yet */
-    uint64_t wanted_seq;       /* the load waits until the store has applied it; 0: it does not */
-    uint64_t retry_ms;         /* no load begins before this time */
+    uint64_t wanted_seq; /* the load waits until the store has applied this seq; 0: no load waits */
+    uint64_t retry_ms;   /* no load begins before this time */
 };
 
 /* ---- reads.c */
@@ -429,16 +431,17 @@ struct read_indexes {
     struct read_queue queues[READ_STAGES];
     size_t n;              /* in all queues */
     bool is_due;           /* reads_pump has to request an index */
-    uint64_t last_context; /* of the last request; each one has the next number */
+    uint64_t last_context; /* of the last request for an index; each request has the next number */
     uint64_t asked_ms;     /* time of the last request */
-    uint64_t asked;        /* the member that received it; 0: none, or this member's raft core */
+    /* The member that received the last request; 0: none, or this member's raft core. */
+    uint64_t asked;
 };
 
 /* ---- replay.c */
 
 enum { REPLAY_SAMPLES = 128 };
 
-/* The records after the previous mark, up to `seq`, were passed to the store at `ms` or later. */
+/* The records after the previous sample, up to `seq`, were passed to the store at `ms` or later. */
 struct replay_sample {
     uint64_t seq, ms;
 };
@@ -453,7 +456,7 @@ struct replay {
     struct replay_sample
         samples[REPLAY_SAMPLES]; /* a ring, for the records that are not applied yet */
     unsigned first_sample, n_samples;
-    uint64_t lag_ms;    /* age of the first mark at the last tick or step of the store; 0: none */
+    uint64_t lag_ms;    /* age of the first sample at the last tick or step of the store; 0: none */
     bool has_followers; /* as in the last tick */
     bool is_lagging;    /* this was logged, and the store has not caught up since */
 };
@@ -462,7 +465,7 @@ struct replay {
 
 /* Whether this member asks for leadership, if it has a higher priority than the leader. */
 struct claim {
-    uint64_t from_ms;  /* it does from this time on, if it stays fit */
+    uint64_t from_ms;  /* it asks from this time on, if it stays fit */
     uint64_t rest_ms;  /* the pause after it has last given way for a fault */
     uint64_t retry_ms; /* on a leader: no handover for a claim before this time */
     bool is_made;
@@ -487,14 +490,14 @@ struct vitals {
     /* The leader had committed owed_seq at owed_ms; owed_seq 0: this member has all of that. */
     uint64_t owed_seq, owed_ms, behind_until_ms;
     /* A message that the leader of `term` had sent at sent_ms was received at received_ms. It had
-     * waited for queued_ms longer than the quickest ones. */
+     * waited for queued_ms longer than the quickest messages. */
     struct {
         uint64_t term, sent_ms, received_ms, queued_ms;
     } transit;
     uint64_t fed_seq, fed_ms; /* the end of the log, and when it last grew or lacked nothing */
-    bool is_starved;          /* none of the records that it lacks arrive */
+    bool is_starved;          /* this member lacks records, and they do not arrive */
     bool is_behind;    /* its log or its store lacks records for longer than a client waits */
-    bool is_unheard;   /* that has lasted for some time */
+    bool is_unheard;   /* unheard_since_ms was long enough ago */
     bool lacks_links;  /* a running voter and this member could not elect each other */
     uint32_t n_online; /* on a leader: the voters that answer it, and itself */
 };
@@ -509,8 +512,8 @@ enum {
 
 /* What a hold can keep. */
 enum hold_scope {
-    HOLD_WAL, /* the WAL and the default log: all holds do */
-    HOLD_LOGS /* the named logs in the store: only those of scans do */
+    HOLD_WAL, /* the WAL and the default log: every hold keeps them */
+    HOLD_LOGS /* the named logs in the store: only the holds of scans keep them */
 };
 
 struct hold {
@@ -530,10 +533,10 @@ struct holds {
 
 struct space {
     bool lacks[SPACE_KINDS];
-    bool is_low;         /* one of them: this member lacks disk space */
-    bool takes_deletes;  /* only SPACE_OF_ROOM or SPACE_OF_LOG */
+    bool is_low;         /* any of `lacks` is set */
+    bool takes_deletes;  /* is_low, but only for SPACE_OF_ROOM or SPACE_OF_LOG */
     bool blocks_appends; /* a leader refuses appends */
-    bool blocks_deletes; /* also those that only delete */
+    bool blocks_deletes; /* it also refuses appends that only delete */
     uint64_t successor;  /* number of the member that should lead instead; 0: none */
     char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
 };
@@ -554,15 +557,17 @@ struct checkpointing {
     uint64_t bytes_since_flush, last_flush_ms;
     uint64_t flush_target;                /* flush until durable_seq reaches this */
     struct checkpoint_record from_leader; /* the committed CHECKPOINT that the leader announced */
-    uint64_t leader_wanted_seq;           /* likewise, its wanted_seq of struct default_log */
+    uint64_t leader_wanted_seq;           /* the leader's wanted_seq of struct default_log */
     /* On the leader: clients have requested to drop the log up to here. The CHECKPOINT record that
      * stores the request may not be written yet. */
     uint64_t drop_requested;
-    uint64_t trim_ordered, trim_done; /* seq of the last TRIM_HEAD effect, and of the last completed
-                                         one */
-    uint64_t quiet_until_ms;          /* until then, only requests cause a CHECKPOINT record */
-    /* The log up to carried_seq is no longer needed once all stores have the CARRY at carried_at.
-     * They have for freed_seq, and this member may trim its log up to free_upto. */
+    /* `upto` of the last TRIM_HEAD effect, and of the last effect that was completed. */
+    uint64_t trim_ordered, trim_done;
+    uint64_t quiet_until_ms; /* until then, only requests cause a CHECKPOINT record */
+    /* The default log up to carried_seq is no longer needed in the WAL once all stores have the
+     * CARRY record at carried_at durably. That is already true of the log up to freed_seq.
+     * free_upto is the end of the last whole segment up to freed_seq: this member may trim its WAL
+     * up to there. */
     uint64_t carried_seq, carried_at, freed_seq, free_upto;
 };
 
@@ -584,19 +589,22 @@ struct default_log {
 enum { TRIMMER_MAX_POINTS = 32 };
 struct trimmer {
     struct trim_point points[TRIMMER_MAX_POINTS]; /* of the running round */
-    uint64_t input_hashes[TRIMMER_MAX_POINTS];    /* hashes of what they ask */
+    uint64_t input_hashes[TRIMMER_MAX_POINTS];    /* of the inputs of each search */
     unsigned n_points;                            /* 0: no round is running */
-    uint64_t term;                                /* in which it began */
-    uint64_t round_ms, extra_ms; /* of the last regular round, and of the last of any kind */
-    bool is_hurried;             /* a client waits for a truncation */
-    size_t next_log;             /* the number of the log whose turn it is */
-    size_t n_unswept;            /* the logs below this number may have expired records */
-    uint64_t record_seq;         /* of the last record that it has appended in `term` */
-    uint64_t flushed_ms;         /* of its last request for a flush */
-    uint64_t wanted_seq;         /* the last seq that any named log should drop */
-    uint64_t logs_held_bytes;    /* what the consumers of all named logs hold back */
-    /* Of the carried part of the default log. The consumers that need the seq after held_seq hold
-     * back held_bytes of it. */
+    uint64_t term;                                /* in which the round began */
+    /* Times of the last regular round, and of the last round of any kind. */
+    uint64_t round_ms, extra_ms;
+    bool is_hurried;  /* a client waits for a truncation */
+    size_t next_log;  /* the number of the log whose turn it is */
+    size_t n_unswept; /* the sweep has not visited the logs below this index yet */
+    /* Of the trimmer's last record in `term`; the next round waits until the store has applied
+     * it. */
+    uint64_t record_seq;
+    uint64_t flushed_ms;      /* time of the trimmer's last request for a flush */
+    uint64_t wanted_seq;      /* the last seq that any named log should drop */
+    uint64_t logs_held_bytes; /* what the consumers of all named logs hold back */
+    /* The last search's results for the carried part of the default log: its size, for
+     * default_log.c, and the bytes that its slowest consumers hold after held_seq, for drops.c. */
     struct retention_measure carried_size;
     uint64_t held_seq, held_bytes;
 };
@@ -604,11 +612,11 @@ struct trimmer {
 /* ---- compactor.c */
 
 struct compactor {
-    uint64_t term, log_id; /* of the running pass; log_id 0: there is none */
+    uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
     struct compaction_pass pass;
-    size_t next_log;  /* the number of the log that had the last one */
-    uint64_t calm_ms; /* until then, only urgent ones begin */
-    bool is_urgent;   /* the running pass */
+    size_t next_log;  /* the index of the log that had the last pass */
+    uint64_t calm_ms; /* until then, only urgent passes begin */
+    bool is_urgent;   /* the running pass is urgent */
     bool is_busy;     /* the last round has made progress */
 };
 
@@ -617,10 +625,10 @@ struct compactor {
 struct carry {
     struct carry_gather gather;
     bool is_running;     /* a GATHER effect has no result yet */
-    uint64_t term;       /* in which the job began, and the next two were set */
+    uint64_t term;       /* in which `gather` began, and goal_seq and record_seq were set */
     uint64_t goal_seq;   /* the end of the segment that is being carried */
     uint64_t record_seq; /* of the last CARRY */
-    uint64_t wanted_seq; /* the last seq that should leave the log; 0: none */
+    uint64_t wanted_seq; /* the last seq that should leave the WAL; 0: no seq should */
     uint64_t due_ms;     /* of the next look */
 };
 
@@ -629,7 +637,7 @@ struct carry {
 /* All zero unless this member leads, and the cluster has enabled the archive. */
 struct archiving {
     uint64_t term, looked_ms;
-    uint64_t began_seq;             /* the commit seq since which uploaded_seq is unknown */
+    uint64_t began_seq;             /* stands in for uploaded_seq while that is unknown */
     uint64_t moved_ms;              /* the last time at which the backup grew or lacked nothing */
     uint64_t uploaded_seq;          /* the backup reaches up to here; 0: unknown */
     bool is_released;               /* the WAL is not held for the backup */
@@ -649,8 +657,9 @@ struct presence {
 
 struct peer_clock {
     bool is_known;     /* offset_us is known */
-    int64_t offset_us; /* its wall clock minus this member's monotonic one */
-    /* Since low_ms, all messages have shown a lower offset, at most low_us; low_ms 0: no. */
+    int64_t offset_us; /* its wall clock minus this member's monotonic clock */
+    /* Since low_ms, all messages have shown a lower offset, at most low_us. low_ms 0: the last
+     * message has not. */
     uint64_t low_ms;
     int64_t low_us;
     uint64_t sent_ms; /* time of the last message with this member's clock */
@@ -674,14 +683,14 @@ struct seeding {
 
 /* ---- The whole */
 
-/* Another directory: of a member, or of one that wants to become a member. */
+/* Another directory: of a member, or of a process that wants to become a member. */
 struct core_peer {
     uint64_t incarnation, id;
     char address[CONFIG_MAX_ADDRESS + 1];
     bool is_announced;                           /* `address` comes from the member itself */
     uint64_t dialled_ms;                         /* since then this member connects to `address` */
-    char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: no other one */
-    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* likewise; empty: it has no Kafka port */
+    char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: `address` */
+    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* from that hello; empty: no Kafka port */
     uint64_t away_since_ms;   /* it is silent, and the leader has logged that; 0: it is not */
     uint64_t seen_ms;         /* last time at which it was a member, or connected */
     uint64_t vanished_ms;     /* when its connection last broke while it was the leader; 0: never */
@@ -704,8 +713,8 @@ struct core {
     struct core_peer peers[CORE_MAX_PEERS];
     unsigned n_peers;
 
-    struct raft *raft;   /* only changed by consensus.c, like the next two. NULL before the
-                            bootstrap */
+    /* Only changed by consensus.c, like `role` and `leader`. NULL before the bootstrap. */
+    struct raft *raft;
     enum raft_role role; /* the role that the raft core has announced last */
     uint64_t leader;     /* its incarnation; 0: unknown */
     struct consensus consensus;
@@ -715,7 +724,7 @@ struct core {
     struct upgrade upgrade;
     struct peers contacts;
     struct divergence divergence;
-    uint64_t successor; /* the cluster that has replaced this one (succession.c); 0: none */
+    uint64_t successor; /* the cluster that has replaced this cluster (succession.c); 0: none */
     struct bootstrap bootstrap;
     struct local_log log;
     struct catalog catalog;

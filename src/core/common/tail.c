@@ -1,3 +1,4 @@
+/* Keeps the newest blocks in a ring, and finds them by seq. */
 #include "core/common/tail.h"
 
 #include <stdlib.h>

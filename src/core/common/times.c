@@ -1,9 +1,9 @@
-/* Clocks: the timestamps of new blocks, and the ages of old ones.
+/* Keeps the cluster's time, for the timestamps of new blocks, and the ages of old blocks.
  *
  * The wall clock of a machine may be wrong by years, and may jump. Members therefore send each
- * other their wall clocks, and a leader takes the median of the voters' ones. No timestamp is lower
- * than the one before. If a majority was in the future for a while, the timestamps stand still
- * until the clocks reach them again.
+ * other their wall clocks, and a leader takes the median of the voters' clocks. No timestamp is
+ * lower than the previous timestamp. If a majority was in the future for a while, the timestamps
+ * stand still until the clocks reach them again.
  *
  * The retention by time does not use timestamps (ages.h). */
 #include "core/common/times.h"
@@ -20,7 +20,7 @@ enum {
     FIRST_AGES = 32       /* number of ages that are derived from the timestamps in the log */
 };
 
-/* Ages that matter if there is no retention by time: somebody may set one later. */
+/* Ages that matter if there is no retention by time: an operator may set such a retention later. */
 static const uint64_t default_horizon_ms = UINT64_C(30) * 24 * 3600 * 1000;
 
 /* Ignores clocks above this, so that adding the time that passes never overflows. */
@@ -41,9 +41,9 @@ static int compare_clocks(const void *a, const void *b) {
     return (x > y) - (x < y);
 }
 
-/* Of an even number of clocks, takes the lower one in the middle: a clock in the past only stops
- * the timestamps until it is right, and one in the future stops them for the time that it is
- * ahead. */
+/* Returns the median of the voters' clocks. Of an even number, takes the lower clock in the middle.
+ * A clock in the past freezes the timestamps only until it is corrected. A clock in the future
+ * would freeze them, after its correction, for the whole time that it was ahead. */
 static int64_t median_clock(struct core *c) {
     int64_t clocks[RAFT_MAX_MEMBERS];
     const struct config *config = &c->members.current.config;
@@ -98,8 +98,9 @@ void times_send_soon(struct core_peer *p) {
     p->clock.sent_ms = 0;
 }
 
-/* A late message shows a clock that is behind. Delays that began by that clock would end early. So
- * a small step back counts only if it lasts. */
+/* Updates the offset of a peer's clock. A delayed message looks like a clock that is behind, and a
+ * delay that began at such a time would end early. So a small step back counts only if it lasts for
+ * LATE_MS. */
 static void follow_clock(struct peer_clock *clock, int64_t offset_us, uint64_t now_ms) {
     int64_t behind_us = clock->is_known ? clock->offset_us - offset_us : 0;
     if (behind_us > 0 && behind_us < (int64_t)LATE_MS * 1000) {
@@ -122,8 +123,9 @@ void times_received(struct core *c, struct core_peer *p, const struct peer_msg *
 
 /* ---- Ages */
 
-/* Without a file, the timestamps are all that is known. Compares them with the newest one in the
- * log or with the clock, whichever is earlier: either may be far in the future. */
+/* Derives the ages from the timestamps in the WAL, if no file has them. Counts back from the newest
+ * timestamp or from the wall clock, whichever is earlier, because either may be far in the
+ * future. */
 static void derive_ages(struct core *c) {
     uint64_t newest_us = c->times.last_us, wall_us = c->options.wall_us;
     if (wall_us && wall_us < newest_us) newest_us = wall_us;
@@ -154,7 +156,7 @@ void times_load(struct core *c) {
     else
         derive_ages(c);
     /* This log may lack records that the old process had heard of, or that an operator deleted. New
-     * records will have their numbers. */
+     * records will get the same seqs, and must not inherit these ages. */
     ages_limit(&c->times.ages, wal_tail(c->wal).seq);
 }
 

@@ -1,5 +1,5 @@
-/* upcalls.h: the only two functions of consensus.c that lower layers call. To defer them would
- * change the order of events. */
+/* upcalls.h: the only two functions of consensus.c that lower layers call. Deferring these calls
+ * would change the order of events. */
 #ifndef CORE_COMMON_UPCALLS_H
 #define CORE_COMMON_UPCALLS_H
 

@@ -1,3 +1,5 @@
+/* Keeps a bounded list of waiting requests for each kind, and fails them at a deadline or when the
+ * leader steps down. */
 #include "core/common/waits.h"
 
 #include <stdlib.h>

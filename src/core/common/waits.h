@@ -1,4 +1,5 @@
-/* waits.h: requests that wait for a control record. The part that adds one also answers it. */
+/* waits.h: requests that wait for a control record. The part of the core that adds a wait also
+ * answers it. */
 #ifndef CORE_COMMON_WAITS_H
 #define CORE_COMMON_WAITS_H
 
@@ -9,9 +10,10 @@ struct wait wait_of(const struct core *c, const struct core_event *event);
 /* Makes room for one waits_add. Returns false at the limit of the kind, or if out of memory. */
 bool waits_reserve(struct core *c, enum wait_kind kind);
 void waits_add(struct core *c, enum wait_kind kind, const struct wait *w);
-/* Marks the request with the record at `seq` as committed, and returns it; NULL: none. */
+/* Sets is_committed of the request whose record is at `seq`, and returns it; NULL: no such
+ * request. */
 struct wait *waits_commit(struct core *c, enum wait_kind kind, uint64_t seq);
-/* Marks the requests as committed that wait for a read index up to `context`. */
+/* Sets is_committed of the requests that wait for a read index up to `context`. */
 void waits_confirm(struct core *c, enum wait_kind kind, uint64_t context);
 /* Fails all requests, because this member no longer leads. */
 void waits_leader_lost(struct core *c, enum wait_kind kind, struct core_effects *fx);
@@ -21,7 +23,7 @@ void waits_free(struct core *c);
 typedef bool wait_step(struct core *c, struct wait *w, struct core_effects *fx);
 /* Fails a request whose deadline has passed, and returns true then. */
 bool wait_expire(struct core *c, const struct wait *w, struct core_effects *fx);
-/* Calls `step` for each request, and removes the answered ones. Inline: appends pass here. */
+/* Calls `step` for each request, and removes the answered requests. Inline: appends pass here. */
 static inline void waits_advance(struct core *c, enum wait_kind kind, wait_step *step,
                                  struct core_effects *fx) {
     struct waits *k = &c->waits[kind];

@@ -1,3 +1,5 @@
+/* Keeps the core's table of logs. Applies blocks and control records to it when they are committed,
+ * and tracks the effect of this leader's uncommitted records. */
 #include "core/log/catalog.h"
 
 #include <stdlib.h>

@@ -12,11 +12,12 @@ void catalog_free(struct core *c);
  * memory. */
 bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h);
 void catalog_truncate(struct core *c, uint64_t keep_seq);
-/* Commits such blocks up to seq. */
+/* Adds the blocks from catalog_add up to seq to the states of their logs. */
 void catalog_commit_blocks(struct core *c, uint64_t seq);
 /* Commits a LOG, CARRY or ARCHIVE record. The blocks before it must be committed. */
 enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r);
-/* Commits a CONSUMER record. In a named log, marks the result as given up if it is lost. */
+/* Commits a CONSUMER record. In a named log, sets is_given_up in the result if the consumer is
+ * lost. */
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
                                               struct consumer *result);
 /* Takes the samples for the rates. */
@@ -24,7 +25,7 @@ void catalog_tick(struct core *c);
 
 /* ---- For a leader that is ready. All records of earlier terms are committed then. */
 
-/* Returns the log that an append with this name enters. NULL: there is none, or it is being
+/* Returns the log that an append with this name enters. NULL: the log does not exist, or is being
  * deleted. A log counts once its CREATE is committed. */
 struct named_log *catalog_find(struct core *c, struct slice name);
 /* Returns the seq of a log's last PUT or DELETE, committed or not. */
@@ -35,16 +36,16 @@ const struct log_proposed *catalog_proposed(struct core *c, struct named_log *lo
 static inline uint64_t catalog_next_offset(const struct named_log *log) {
     return log->proposed.data_seq ? log->proposed.end_offset : log->state.end.records;
 }
-/* Notes such records for a log from catalog_find: a LOG record, or n PUT and DELETE records that
- * end at `seq`. */
+/* Notes an uncommitted record of this leader for a log from catalog_find: a LOG record, or n PUT
+ * and DELETE records that end at `seq`. */
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq);
 static inline void catalog_propose_data(struct named_log *log, uint64_t seq, uint32_t n) {
     log->proposed.end_offset = catalog_next_offset(log) + n;
     log->proposed.data_seq = seq;
 }
-/* Does the same for each part of an append that ends at last_seq. */
+/* Calls catalog_propose_data for each part of an append that ends at last_seq. */
 void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t last_seq);
-/* Notes that a round takes care of all timers that a log from catalog_find has now. */
+/* Notes that a round of timers.c takes care of all timers that a log from catalog_find has now. */
 static inline void catalog_sleep(struct named_log *log) {
     log->proposed.wake_us = UINT64_MAX;
 }

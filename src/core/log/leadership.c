@@ -11,8 +11,10 @@
 #include "core/log/local_log.h"
 
 enum {
-    FIT_MS = 3000,   /* a member claims leadership after it was fit for this time */
-    REST_MS = 60000, /* but not for this time after it has given way; it doubles each time */
+    FIT_MS = 3000, /* a member claims leadership after it was fit for this time */
+    /* It makes no claim for this time after it has given way; the time doubles with each
+     * repetition. */
+    REST_MS = 60000,
     REST_MAX_MS = 3600000,
     RETRY_MS = 10000,
     RELAPSE_MS = 600000, /* a leader that vanishes again within this time is barred for as long */
@@ -82,10 +84,10 @@ void leadership_request(struct core *c, uint64_t id, struct core_effects *fx) {
 }
 
 /* ---- On request. The leader waits until the member has almost all records, then refuses appends
- * until the others are answered, and then transfers leadership. The call fails with UNAVAILABLE,
- * and is repeated at the next leader. */
+ * until the earlier appends are answered, and then transfers leadership. The call fails with
+ * UNAVAILABLE, and is repeated at the next leader. */
 
-/* Returns why a member cannot lead, or NULL. Sets *p to it. */
+/* Returns why a member cannot lead, or NULL. Sets *p to its peer. */
 static const char *obstacle(struct core *c, uint64_t id, const struct core_peer **p) {
     const struct config_member *m = config_find(&c->members.current.config, id);
     *p = m ? core_find_peer(c, m->incarnation) : NULL;
@@ -144,7 +146,7 @@ void leadership_peer_down(struct core *c, struct core_peer *p) {
     p->vanished_ms = c->now_ms;
 }
 
-/* Begins a handover to the member with the highest priority above this one's. */
+/* Begins a handover to the member with the highest priority above this leader's. */
 static void grant_claim(struct core *c) {
     const struct core_peer *best = NULL;
     if (!core_can_serve(c) || raft_transferring(c->raft) || c->now_ms < c->handover_claim.retry_ms)

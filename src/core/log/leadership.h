@@ -7,16 +7,17 @@
 /* Returns true if the member could lead: it works, is a voter that stays one, and its store has
  * all records that were dropped from the log. */
 bool leadership_is_possible(const struct core *c, const struct core_peer *p);
-/* Returns true if such a member has the disk space and the records to take over at once. */
+/* Returns true if a member that could lead has the disk space and the records to take over at
+ * once. */
 bool leadership_can_succeed(const struct core *c, const struct core_peer *p);
-/* Returns the member with the most complete store of those that can lead, or NULL. `at_once`: only
- * of those that have disk space and almost the whole log. */
+/* Returns the member with the most complete store among the members that can lead, or NULL. With
+ * `at_once`, considers only members that have disk space and almost the whole log. */
 const struct core_peer *leadership_find_successor(const struct core *c, bool at_once);
 /* Asks a member to lead, because its disk is better, and logs the reason as a warning. Does nothing
  * while a transfer is in progress. */
 void leadership_transfer(struct core *c, const struct core_peer *to, const char *reason,
                          struct core_effects *fx);
-/* Does the same with the best successor, for reasons that need no attention. */
+/* Asks the best successor to lead, for reasons that need no attention. */
 void leadership_give_up(struct core *c, const char *reason, struct core_effects *fx);
 /* Carries out CORE_EV_TRANSFER, even if another transfer is in progress. */
 void leadership_request(struct core *c, uint64_t id, struct core_effects *fx);

@@ -143,7 +143,8 @@ static void drop_records(struct local_log *l, size_t n) {
     while (l->n_records > n) free_record(&l->records[--l->n_records]);
 }
 
-/* The log of a restored cluster does not know the last PUT or DELETE before its base. */
+/* Corrects the seq of the last PUT or DELETE if it lies in the carried part. The WAL of a restored
+ * cluster does not know the last such record before its base. */
 static uint64_t ask_carried(const struct core *c, uint64_t data_seq) {
     const struct log_state *carried = core_carried(c);
     return data_seq <= carried->last_seq ? carried->end.data_seq : data_seq;

@@ -7,27 +7,27 @@
 /* Loads sessions, consumers and control records from `applier`, and from the blocks after its
  * applied seq. */
 replog_status local_log_load(struct core *c, const struct applier *applier, replog_error *err);
-/* Replaces them by those of a store that was filled, and of the blocks after it. Takes over the
- * sessions, the consumers and the logs. */
+/* Replaces what local_log_load has loaded with the state of a store that was filled, and of the
+ * blocks after its applied seq. Takes over the sessions, the consumers and the logs. */
 replog_status local_log_reload(struct core *c, struct apply_state *state, replog_error *err);
 void local_log_free(struct core *c);
 /* Begins an empty log after `base`, when this member joins a cluster. */
 void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq);
 /* Returns false while last_data_seq is only an upper limit, because the log cannot be read. */
 bool local_log_knows_last_data(const struct core *c);
-/* Seals `block` and appends it to this leader's log. `number` is the number of the append in its
- * session. Returns the last seq of the block, 0 if out of memory. */
+/* Writes the header of `block`, and appends the block to this leader's log. `number` is the number
+ * of the append in its session. Returns the last seq of the block, 0 if out of memory. */
 uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records, uint16_t flags,
                           uint64_t session, uint64_t number, uint64_t acked_below,
                           struct core_effects *fx);
 /* Appends a block with a single control record. Returns its seq, 0 if out of memory. */
 uint64_t local_log_append_control(struct core *c, replog_op op, struct slice value,
                                   struct core_effects *fx);
-/* Does the same in a block with BLOCK_LOG, for the log with that name, or for none if it is
- * empty. */
+/* Appends a control record in a block with BLOCK_LOG, for the log with that name. With an empty
+ * name, the block belongs to no log. */
 uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, struct slice value,
                                 struct core_effects *fx);
-/* Appends a LOG record like that. */
+/* Appends a LOG record with local_log_append_named. */
 uint64_t local_log_append_change(struct core *c, const char *log, const struct log_record *record,
                                  struct core_effects *fx);
 /* Appends a CONSUMER record. An empty name means the default log. */
@@ -54,12 +54,12 @@ struct commit_listeners {
  * size of the committed blocks. `listeners` may be NULL. */
 bool local_log_commit(struct core *c, uint64_t seq, const struct commit_listeners *listeners,
                       uint64_t *bytes);
-/* Adds WRITE effects for all blocks that have none. */
+/* Adds WRITE effects for all blocks that have no such effect yet. */
 void local_log_write(struct core *c, struct core_effects *fx);
 /* Updates write_since_ms after the raft core has processed PERSISTED. */
 void local_log_persisted(struct core *c);
 void local_log_synced(struct core *c, uint64_t seq, uint64_t epoch);
-/* Adds a SYNC effect, unless one was already requested up to seq. Needed with --sync none. */
+/* Adds a SYNC effect, unless a sync was already requested up to seq. Needed with --sync none. */
 void local_log_request_sync(struct core *c, uint64_t seq, struct core_effects *fx);
 /* Drops old blocks from memory beyond the configured size. */
 void local_log_evict(struct core *c, uint64_t durable_seq);

@@ -1,6 +1,6 @@
 /* Passes committed blocks to the store. The store applies them in steps: every STEP_MS, every
- * STEP_BYTES, or at once if a read waits. Steps are combined because each one costs about as much
- * as an append, and no acknowledgement waits for them. */
+ * STEP_BYTES, or at once if a read waits. Steps are combined because each step costs about as much
+ * as an append, and no acknowledgement waits for the store. */
 #include "core/log/replay.h"
 
 #include "core/common/effects.h"
@@ -17,8 +17,8 @@ static struct replay_sample *sample_at(struct replay *r, unsigned i) {
     return &r->samples[(r->first_sample + i) % REPLAY_SAMPLES];
 }
 
-/* Notes when the records up to `seq` were passed to the store. The distance of the marks grows with
- * the lag, so that the ring covers minutes. */
+/* Notes when the records up to `seq` were passed to the store. The distance of the samples grows
+ * with the lag, so that the ring covers minutes. */
 static void add_sample(struct replay *r, uint64_t seq, uint64_t now_ms) {
     struct replay_sample *last = r->n_samples ? sample_at(r, r->n_samples - 1) : NULL;
     if (last && (r->n_samples == REPLAY_SAMPLES || now_ms - last->ms < SAMPLE_MS + r->lag_ms / 16))

@@ -1,4 +1,4 @@
-/* replay.h: committed blocks for the store. */
+/* replay.h: passes committed blocks to the store, and measures the store's lag. */
 #ifndef CORE_LOG_REPLAY_H
 #define CORE_LOG_REPLAY_H
 

@@ -20,10 +20,12 @@ enum {
     GATHER_BYTES = 64 << 10, /* gathered blocks are sent at once when they reach this total size */
     GATHER_MS = 2,           /* maximum delay, counted from the last message */
     BUSY_MS = 200,           /* time after an append in which a new member must not take all time */
-    COPY_SLICE_MS = 50,      /* it then receives blocks from files in one of COPY_SLICES slices */
+    /* The new member then gets blocks from files in one of COPY_SLICES slices of this length. */
+    COPY_SLICE_MS = 50,
     COPY_SLICES = 3,
-    MUCH_FASTER = 3, /* a follower has a much faster disk if it completes three writes during one of
-                        the leader, or the same write in a third of the time */
+    /* A follower has a much faster disk if it completes three writes during one write of the
+     * leader, or the same write in a third of the time. */
+    MUCH_FASTER = 3,
     LAST_STALLS = 5, /* after 5 times stall_ms one write is sufficient: there may be no others */
     HEARTBEAT_DELAY_MS = 2 /* delay of a message that only carries a commit seq, because the next
                                 blocks carry it as well */
@@ -129,7 +131,8 @@ static void restart(struct core *c, const struct core_peer *p, struct core_effec
 /* ---- Heartbeats */
 
 /* Returns the chain value for a probe, or 0. Equal terms prove equal logs only if no vote was lost,
- * so the follower compares the chain, too. The blocks of a stream contain it. */
+ * so the follower compares the chain, too. The blocks of a stream contain the chain value
+ * themselves. */
 static uint64_t probe_chain(const struct core *c, struct replication *r, const struct raft_msg *m) {
     struct wal_pos pos;
     if (r->probed.seq == m->seq && r->probed.term == m->seq_term) return r->probed.chain;
@@ -200,16 +203,17 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
 }
 
 /* Returns true if blocks should wait for more. Each message costs a follower a write, a sync and
- * some thread switches, so a few large messages are cheaper. Two messages are sent without a delay:
- * one can be transferred while the other is written. After GATHER_MS, blocks are sent in any case,
- * because acknowledgements over a long distance take much longer. */
+ * some thread switches, so a few large messages are cheaper. Two messages are sent without a delay,
+ * so that one can be transferred while the other is written. After GATHER_MS, blocks are sent in
+ * any case, because acknowledgements over a long distance take much longer. */
 static bool should_gather(const struct core *c, const struct replication *r) {
     return r->inflight.n >= GATHER_MESSAGES && c->now_ms - r->sent_ms < GATHER_MS &&
            !tail_has_bytes_above(&c->log.tail, r->next_seq - 1, GATHER_BYTES);
 }
 
-/* Returns the last seq that may be sent. A learner receives only committed blocks: with others, its
- * log could be newer than that of every voter, and they could not elect a leader without it. */
+/* Returns the last seq that may be sent. A learner receives only committed blocks: with uncommitted
+ * blocks, its log could be newer than that of every voter, and the voters could not elect a leader
+ * without the learner. */
 static uint64_t last_allowed(const struct core *c, const struct replication *r) {
     return r->committed_only ? raft_commit(c->raft) : UINT64_MAX;
 }
@@ -233,7 +237,8 @@ static void request_read(struct core *c, struct core_peer *p, struct core_effect
 }
 
 /* Returns true if a new member has to wait while clients append: copying a whole log would take
- * most of the leader's time. It still receives more than the clients append, and catches up. */
+ * most of the leader's time. The member still receives more than the clients append, and catches
+ * up. */
 static bool must_rest(const struct core *c, struct replication *r) {
     uint64_t slice = c->now_ms / COPY_SLICE_MS, cycle = slice / COPY_SLICES;
     if (!r->committed_only || c->now_ms - c->admission.busy_ms >= BUSY_MS) return false;
@@ -297,7 +302,7 @@ bool replication_has_delayed(const struct core *c) {
 
 /* ---- Blocks from files */
 
-/* Returns the last seq of blocks that begin at first_seq, 0 if there are none. */
+/* Returns the last seq of blocks that begin at first_seq, 0 if no block begins there. */
 static uint64_t last_seq_of(const struct blob_slice *blocks, uint64_t first_seq) {
     struct block_header h;
     uint64_t last_seq = 0;

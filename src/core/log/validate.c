@@ -263,7 +263,7 @@ static bool check_overlap(const struct core *c, const struct incoming *in,
         if (!same) return check_continues(c, h, violation);
         struct wal_pos pos;
         bool here = end_seq <= last_seq && raft_term_at(c->raft, end_seq) == h->term;
-        /* A chain covers all blocks before it, so only the last one is read from the disk. */
+        /* A chain covers all blocks before it, so only the last block is read from the disk. */
         bool known, is_compared = here && (end_seq > c->log.tail.base.seq || i + 1 == in->n);
         bool differs =
             is_compared && (find_own_end(c, end_seq, &pos, &known) ? pos.chain != h->hash : known);

@@ -1,3 +1,5 @@
+/* Detects stalls of this member's disk and store, its lag behind the leader, and missing links.
+ * Transfers leadership away from a leader whose store hangs or has a gap. */
 #include "core/log/vitals.h"
 
 #include "core/common/queries.h"
@@ -63,7 +65,8 @@ void vitals_set_wholeness(struct core *c, enum wholeness wholeness) {
     c->vitals.wholeness = wholeness;
 }
 
-/* A copy that has lost all entries of a log shows no gap. */
+/* A store that has lost all entries of a log shows no gap. So the proof of a member that knows
+ * fewer logs than this member does not count. */
 enum wholeness vitals_wholeness_of(const struct core *c, const struct core_peer *p) {
     if (p->report.wholeness == WHOLENESS_GAP) return WHOLENESS_GAP;
     if (p->report.wholeness != WHOLENESS_PROVEN) return WHOLENESS_UNKNOWN;
@@ -71,7 +74,8 @@ enum wholeness vitals_wholeness_of(const struct core *c, const struct core_peer 
     return lacks_logs ? WHOLENESS_UNKNOWN : WHOLENESS_PROVEN;
 }
 
-/* Only the leader fills other stores. */
+/* Transfers leadership if this leader's store has a gap. Only a leader fills other stores, so this
+ * store can be repaired only on a follower. */
 static void give_way_to_whole(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c) || c->vitals.wholeness != WHOLENESS_GAP) return;
     for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
@@ -82,7 +86,8 @@ static void give_way_to_whole(struct core *c, struct core_effects *fx) {
 
 /* ---- The network */
 
-/* If a link becomes slow, the commit seq waits in its queue, too. Only the delay shows the lag. */
+/* Estimates how long the leader's messages wait in queues. On a slow link, the commit seq waits in
+ * the same queue, so only this delay shows the lag. */
 static void measure_transit(struct core *c, uint64_t sent_ms) {
     struct vitals *v = &c->vitals;
     uint64_t term = raft_term(c->raft), here_ms = c->now_ms - v->transit.received_ms;
@@ -101,7 +106,8 @@ void vitals_leader_sends(struct core *c, uint64_t for_ms) {
     if (for_ms >= BEHIND_MS) c->vitals.behind_until_ms = c->now_ms + BEHIND_MS;
 }
 
-/* Stays true for some time, because each step of a catch-up begins the measurement again. */
+/* Returns true if this member lags behind the leader. The result stays true for some time, because
+ * each step of a catch-up begins the measurement again. */
 static bool is_behind(struct core *c, const struct core_peer *leader) {
     struct vitals *v = &c->vitals;
     if (!leader || !c->raft) return false;
@@ -134,7 +140,9 @@ void vitals_leader_appends(struct core *c, const struct peer_msg *msg) {
     v->owed_ms = c->now_ms;
 }
 
-/* A link that loses only large packets lets heartbeats through after each new connection. */
+/* Returns true if this member lacks records and has received none for STARVED_MS. Heartbeats prove
+ * nothing: a link that loses only large packets lets heartbeats through after each new
+ * connection. */
 static bool is_starved(struct core *c) {
     struct vitals *v = &c->vitals;
     uint64_t last_seq = c->raft ? raft_last(c->raft) : 0;

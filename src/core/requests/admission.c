@@ -21,8 +21,8 @@
 
 enum {
     MAX_PENDING = 65536,
-    /* Limits of the sessions with a name: of one owner, and of all owners together. Those without
-     * an owner have REPLOG_MAX_NAMES to themselves. */
+    /* Limits of the sessions with a name: of one owner, and of all owners together. Sessions
+     * without an owner have REPLOG_MAX_NAMES to themselves. */
     MAX_NAMES_OF_OWNER = 256,
     MAX_OWNED_NAMES = 4096,
     UNWRITTEN_TIMES = 4 /* limit of the log that is not written yet, in pending_bytes */
@@ -213,9 +213,9 @@ bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx) {
     return true;
 }
 
-/* Must be called after the check of the session. A retry is already in the log and needs no space.
- * If it were rejected, the session would still accept the client's next number. The client,
- * however, assumes that no later append is accepted after a rejection. */
+/* Must be called after the check of the session, because a retry is already in the log and needs no
+ * space. If a retry were rejected, the session would still accept the client's next number. The
+ * client, however, assumes that no later append is accepted after a rejection. */
 bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bool adds_data,
                          struct core_effects *fx) {
     if (c->space.successor) {
@@ -327,7 +327,7 @@ static bool wait_for(struct core *c, enum ack_level ack, const struct pending *p
                      struct core_effects *fx) {
     /* That nothing was appended is final as soon as it is committed. */
     if (p->rejected.condition) ack = ACK_QUORUM;
-    /* has_space does not limit retries, so this is a second limit */
+    /* admission_has_space does not limit retries, so this is a second limit */
     if (n_pending(c) < (size_t)2 * MAX_PENDING && pending_insert(&c->admission.waiting[ack], p))
         return true;
     fx_fail(c, fx, p->token, REPLOG_UNAVAILABLE,
@@ -348,7 +348,8 @@ void admission_await_batch(struct core *c, const struct pending *p, struct core_
         admission_settle(c, fx);
 }
 
-/* Refuses a tenant, which may have to wait although other callers have idle sessions. */
+/* Refuses a tenant at a limit of the sessions. A tenant may have to wait although other callers
+ * have idle sessions. */
 static void refuse_tenant(struct core *c, const struct core_event *event, size_t limit,
                           const char *what, struct core_effects *fx) {
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
@@ -376,7 +377,8 @@ static bool lacks_result_space(struct core *c, const struct core_event *event,
     return true;
 }
 
-/* A cluster that was restored or recovered gives the numbers of lost sessions to new ones. */
+/* Fails an append for another cluster, and returns true then. A restored or recovered cluster gives
+ * the ids of lost sessions to new sessions, so the id alone could match the wrong session. */
 static bool is_for_another(struct core *c, const struct core_event *event,
                            struct core_effects *fx) {
     uint64_t cluster_id = event->append.cluster_id, own_id = c->bootstrap.cluster_id;
@@ -388,8 +390,8 @@ static bool is_for_another(struct core *c, const struct core_event *event,
     return true;
 }
 
-/* Returns true if an append may enter its log, and sets *log to that. NULL: it has parts, or is
- * for the default log. */
+/* Returns true if an append may enter its log, and sets *log to that log. NULL: the append has
+ * parts, or is for the default log. */
 static bool is_accepted(struct core *c, const struct core_append *a, struct named_log **log,
                         struct rejected_record *rejected) {
     *log = a->flags & BLOCK_LOG ? catalog_find(c, core_append_log(a)) : NULL;
@@ -404,9 +406,9 @@ static bool is_accepted(struct core *c, const struct core_append *a, struct name
     return false;
 }
 
-/* Appends the batch, or a REJECTED record if its log is missing, or its lease or a condition does
- * not hold. So a retry gets the same answer, even if the log exists by then. Sets p->last_seq to 0
- * if out of memory. */
+/* Appends the batch, or a REJECTED record if its log is missing, its lease is lost, or a condition
+ * is not met. So a retry gets the same answer, even if the log exists by then. Sets p->last_seq to
+ * 0 if out of memory. */
 static void append(struct core *c, const struct core_append *a, struct pending *p,
                    struct core_effects *fx) {
     struct named_log *log;
@@ -426,8 +428,8 @@ static void append(struct core *c, const struct core_append *a, struct pending *
     p->last_seq = local_log_append_rejected(c, a, &p->rejected, fx);
 }
 
-/* Answers an append whose number is in the log with the result of the first one, if both have the
- * same content. */
+/* Answers an append whose number is in the log with the result of the first append, if both have
+ * the same content. */
 static void repeat(struct core *c, const struct core_event *event,
                    const struct session_answer *before, struct pending *p,
                    struct core_effects *fx) {
@@ -536,9 +538,10 @@ void admission_resume(struct core *c, const struct core_event *event, struct cor
 
 /* ---- Sessions */
 
-/* Appends a SESSION record, and answers once it is committed. One with an empty name belongs to no
- * log, and no read returns it. That hides tenants, and keeps the clients of other logs from using
- * up the retain_bytes of the default log. */
+/* Appends a SESSION record, and answers once it is committed. For a tenant, or if retain_bytes is
+ * set, the record's block has an empty log name: it belongs to no log, and no read returns it. That
+ * hides tenants, and keeps the clients of other logs from using up the retain_bytes of the default
+ * log. */
 static void change_session(struct core *c, const struct core_event *event,
                            const struct session_record *record, struct core_effects *fx) {
     struct buffer value = {0};
@@ -584,7 +587,7 @@ static bool lacks_name_space(struct core *c, const struct core_event *event,
     return true;
 }
 
-/* Refuses a session without a name that would evict one in use. Returns true if it did. */
+/* Refuses a session without a name that would evict a session in use. Returns true if it did. */
 static bool lacks_session_space(struct core *c, const struct core_event *event,
                                 struct core_effects *fx) {
     if (!session_open_must_wait(c->log.sessions, event->owner, c->log.ends.old_seq)) return false;

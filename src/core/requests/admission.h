@@ -6,7 +6,8 @@
 
 void admission_free(struct core *c);
 void admission_append(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Does the same for an append whose conditions can be decided now (conditions_are_met). */
+/* Continues admission_append for an append whose conditions can be decided now
+ * (conditions_are_met). */
 void admission_resume(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Returns true if this member leads and accepts requests. Otherwise fails the request. */
 bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx);
@@ -20,7 +21,7 @@ void admission_close_session(struct core *c, const struct core_event *event,
                              struct core_effects *fx);
 /* Answers a request once the record at `seq` is committed, like an append. */
 void admission_await(struct core *c, const struct wait *w, uint64_t seq, struct core_effects *fx);
-/* Does the same for an append of batches.h. */
+/* Answers an append of batches.h once it is committed. */
 void admission_await_batch(struct core *c, const struct pending *p, struct core_effects *fx);
 /* Sends the error for an append whose number is rejected. */
 void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,

@@ -1,6 +1,9 @@
-/* The leader appends the record, and answers when it is committed (log_table.h). Requests wait
- * before that: each one until its feature level is in force, and a PLAN until the stores of all
- * members hold its blocks durably. The records work on a full disk, because they free it. */
+/* Appends the ARCHIVE records that the workers of the archive request, and answers when a record is
+ * committed (log_table.h).
+ *
+ * Each request first waits until its feature level is in force. A PLAN also waits until the stores
+ * of all members have its blocks durably. The records are appended on a full disk, too, because
+ * they free space. */
 #include "core/requests/archive.h"
 
 #include "core/cluster/upgrade.h"

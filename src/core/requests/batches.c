@@ -1,6 +1,8 @@
-/* A new leader loads the producers once its store has all records of earlier terms. From then on,
- * it checks a batch, appends it and updates the table in one step. So the table is always that of
- * the end of its log. The block carries the new state of its producer to the stores. */
+/* Checks the sequence of each batch from a Kafka client, and appends the batch.
+ *
+ * A new leader loads the producers once its store has all records of earlier terms. From then on,
+ * it checks a batch, appends it and updates the table in one step. So the table always matches the
+ * end of the leader's log. The block carries the new state of its producer to the stores. */
 #include "core/requests/batches.h"
 
 #include "base/check.h"
@@ -71,7 +73,7 @@ struct batch_candidate {
     const struct core_event *event;
     struct part part;
     struct named_log *log;
-    struct known_producer producer; /* before the batch; only if the part has one */
+    struct known_producer producer; /* before the batch; only if the part has a producer */
 };
 
 static void refuse_sequence(struct core *c, const struct batch_candidate *k, replog_cause cause,
@@ -93,7 +95,7 @@ static bool find_slot(struct core *c, struct batch_candidate *k, struct core_eff
                                           .log_id = k->log->state.id,
                                           .slot = (uint32_t)producer_table_count(table)};
     if (k->producer.state.slot < c->options.max_producers) {
-        /* None was ever evicted, so an earlier batch is missing. */
+        /* No producer was ever evicted, so a first sequence above 0 means a missing batch. */
         if (numbers->first_sequence != 0) refuse_sequence(c, k, CAUSE_PRODUCER_UNKNOWN, fx);
         return numbers->first_sequence == 0;
     }

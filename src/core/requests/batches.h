@@ -1,4 +1,5 @@
-/* batches.h: appends that are answered with their offset, and the producers that number them. */
+/* batches.h: appends through the Kafka port, which are answered with their offset, and the
+ * idempotent producers that number them. */
 #ifndef CORE_REQUESTS_BATCHES_H
 #define CORE_REQUESTS_BATCHES_H
 
@@ -14,8 +15,8 @@ bool batches_are_taken(const struct core *c);
 void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx);
 /* Decides about an append that has a `batch`. */
 void batches_append(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Loads the producers on a new leader, and drops them on another member. Follows each tick and each
- * step of the store. */
+/* Loads the producers on a new leader, and drops them on another member. Call it after each tick
+ * and each step of the store. */
 void batches_advance(struct core *c, struct core_effects *fx);
 void batches_loaded(struct core *c);
 

@@ -1,9 +1,9 @@
-/* Appends with conditions, such as "this key was last written at seq 7".
+/* Checks appends with conditions, such as "this key was last written at seq 7".
  *
  * The state of a key at the end of the log is known from two places: an index of the newest
- * records, and the store for all older ones. Reading the store takes time, so the read workers do
- * it. Meanwhile the append is delayed, and so are later appends of its session, whose numbers must
- * enter the log in order. Appends of others go on.
+ * records, and the store for all older records. Reading the store takes time, so the read workers
+ * do it. Meanwhile the append is delayed, and so are later appends of its session, whose numbers
+ * must enter the log in order. Appends of other sessions go on.
  *
  * 1. The leader notes up to where the store is applied, and asks for the keys (LOOKUP).
  * 2. With the answer (LOOKED_UP), it asks the index for all records since that position, and
@@ -12,11 +12,11 @@
  * A read can hang. So an append is refused at its deadline, or when the leader steps down, without
  * waiting for its lookup. The read workers therefore use a copy of the conditions.
  *
- * Both steps know the keys of named logs, the store by the id of the log, and the index by its
- * name. A seq below the id belongs to an earlier log with that name, so the key does not exist.
+ * The store finds the keys of a named log by the log's id, and the index finds them by its name. A
+ * seq below the id belongs to an earlier log with that name, so the key does not exist.
  *
- * The index begins with the first such append, and ends some time after the last one. Without them,
- * appends cost nothing more.
+ * The index begins with the first such append, and ends some time after the last. While no append
+ * has conditions, the index costs nothing.
  *
  * The first appends that need LEVEL_EXTRAS are delayed in the same way, until it is in force. */
 #include "core/requests/conditions.h"
@@ -38,10 +38,10 @@
 
 enum {
     MAX_DELAYED = 32768,
-    RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for so long */
+    RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for this time */
     INDEX_SLICE_BYTES = 1 << 20,
     /* Sizes of the index. They follow from the size of the log in memory, so that tests with a
-     * small one also reach the limits of the index. */
+     * small tail also reach the limits of the index. */
     BYTES_PER_RECORD = 128,
     MIN_TABLE_RECORDS = 16,
     MAX_TABLE_RECORDS = 1 << 16
@@ -51,13 +51,13 @@ enum delayed_state {
     DELAYED_WAITS, /* for its level, or until the store has applied the records before the index */
     DELAYED_LOOKS, /* the read workers use `copies` */
     DELAYED_READY,
-    DELAYED_REFUSED /* during its lookup; it counts towards the limits until that ends */
+    DELAYED_REFUSED /* during its lookup; it counts towards the limits until the lookup ends */
 };
 
 struct delayed {
-    struct delayed *next, **at;      /* in the list of all; *at points to this one */
+    struct delayed *next, **at;      /* in the list of all; *at points to this entry */
     struct delayed *earlier, *later; /* delayed appends of its session */
-    struct delayed *next_in_bucket;  /* only for the newest one of a session */
+    struct delayed *next_in_bucket;  /* only for the newest append of a session */
     struct core_event event;         /* the append, with a reference to its block */
     enum delayed_state state;
     uint64_t started_ms;
@@ -69,7 +69,8 @@ struct delayed {
 
 /* ---- The list */
 
-/* Returns the link to the newest delayed append of a session. It is NULL if none exists. */
+/* Returns the link to the newest delayed append of a session. The link is NULL if the session has
+ * no delayed append. */
 static struct delayed **newest_of(struct conditions *k, uint64_t session) {
     struct delayed **at = &k->buckets[session % CONDITIONS_BUCKETS];
     while (*at && (*at)->event.append.session != session) at = &(*at)->next_in_bucket;
@@ -160,7 +161,7 @@ static void drop_index(struct core *c) {
     c->conditions.recent = NULL;
 }
 
-/* Begins an index of the records after begin_seq. Out of memory, there is none. */
+/* Begins an index of the records after begin_seq. If out of memory, no index exists afterwards. */
 static void begin_index(struct core *c, uint64_t begin_seq) {
     uint64_t n = c->options.tail_bytes / BYTES_PER_RECORD;
     if (n < MIN_TABLE_RECORDS) n = MIN_TABLE_RECORDS;
@@ -182,7 +183,7 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
     return true;
 }
 
-/* Adds the records of a run of blocks. Returns false if the index cannot take them. */
+/* Adds the records of a slice of blocks. Returns false if the index cannot take them. */
 static bool index_blocks(struct recent_keys *recent, const struct blob_slice *blocks) {
     struct block_header h;
     for (size_t at = 0; at < blocks->size_bytes; at += h.length) {
@@ -229,7 +230,8 @@ void conditions_index(struct core *c) {
 }
 
 /* Returns true if the index exists, and the store has applied all records before it. A new index
- * begins at the state of the store: the log in memory may have more records than it can take. */
+ * begins at the state of the store: the log in memory may have more records than the index can
+ * take. */
 static bool has_index(struct core *c) {
     struct conditions *k = &c->conditions;
     uint64_t applied_seq = c->replay.applied_seq, base_seq = c->log.tail.base.seq;
@@ -254,8 +256,8 @@ static uint64_t log_id_of(const struct core *c, const struct core_append *a, str
     return log ? log->state.id : UINT64_MAX;
 }
 
-/* Returns true if an append waits for LEVEL_EXTRAS. One of a stream without a session is refused
- * instead, because later ones would overtake it. */
+/* Returns true if an append waits for LEVEL_EXTRAS. An append of a stream without a session is
+ * refused instead, because later appends would overtake it. */
 static bool awaits_level(struct core *c, const struct core_append *a) {
     return targets_apply_to(a) && (a->session || !a->is_aborted) && targets_lack_level(c, a);
 }
@@ -359,7 +361,7 @@ uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
     return log && seq < log->state.id ? 0 : seq;
 }
 
-/* Returns the log of a condition, which is `own` unless it names one. */
+/* Returns the log of a condition, which is `own` unless the condition names a log. */
 static struct named_log *log_of(struct core *c, const struct core_condition *condition,
                                 struct named_log *own) {
     return condition->log.size_bytes ? catalog_find(c, condition->log) : own;
@@ -387,7 +389,7 @@ static bool is_late(const struct core *c, const struct delayed *d) {
     return d->event.deadline_ms && d->event.deadline_ms <= c->now_ms;
 }
 
-/* Removes an append from the list, and returns the next one of its session, or NULL. */
+/* Removes an append from the list, and returns the next append of its session, or NULL. */
 static struct delayed *take(struct core *c, struct delayed *d) {
     unlink_delayed(c, d);
     return d->later;
@@ -400,7 +402,7 @@ static void refuse_late(struct core *c, const struct delayed *d, struct core_eff
                   : "the members were not prepared for this append in time: retry");
 }
 
-/* Passes an append on, and later ones of its session, as far as they are ready. */
+/* Passes an append on, and later appends of its session, as far as they are ready. */
 static void advance(struct core *c, struct delayed *d, struct core_effects *fx) {
     while (d && !d->earlier && d->state == DELAYED_READY) {
         bool is_refused = is_late(c, d);
@@ -476,7 +478,8 @@ static void demand_level(struct core *c, struct core_effects *fx) {
     }
 }
 
-/* Passes on appends that were behind one that has ended. */
+/* Passes on the appends that have waited for an earlier append of their session, which has
+ * ended. */
 static void advance_all(struct core *c, struct core_effects *fx) {
     struct delayed *d = c->conditions.first;
     while (d) {

@@ -8,19 +8,20 @@ void conditions_free(struct core *c);
 /* Takes over an append that has conditions, waits for its level, or follows such an append of its
  * session. Returns false if it can be appended at once. */
 bool conditions_delay(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Returns true if all conditions hold at the end of the log. Otherwise sets *rejected. Only for
+/* Returns true if all conditions are met at the end of the log. Otherwise sets *rejected. Only for
  * admission_resume. `log` is that of the append; NULL: the default log, or it has parts. */
 bool conditions_are_met(struct core *c, const struct core_append *a, struct named_log *log,
                         struct rejected_record *rejected);
-/* Returns true if the index has all records after `seq`. Otherwise it will, for a later seq. */
+/* Returns true if the index of recent keys has all records after `seq`. Begins an index if none
+ * exists, so that a later call can succeed. */
 bool conditions_cover(struct core *c, uint64_t seq);
-/* Returns the seq that a condition needs at the end of the log. The index must cover the records
- * that the store lacked when it gave found_seq. */
+/* Returns the seq of a condition's key at the end of the log. The index must cover the records that
+ * the store lacked when found_seq was read. */
 uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
                                const struct core_condition *condition);
 /* Processes the result of a LOOKUP effect. */
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Adds new blocks to the index, if there is one. Called before blocks are dropped from memory. */
+/* Adds new blocks to the index, if it exists. Called before blocks are dropped from memory. */
 void conditions_index(struct core *c);
 void conditions_applied(struct core *c, struct core_effects *fx);
 void conditions_tick(struct core *c, struct core_effects *fx);

@@ -1,8 +1,9 @@
-/* Changes of the consumers. The leader appends a CONSUMER record for each, and every member applies
- * it to its table when it is committed (consumer_table.h). The answer is the state after that.
+/* Handles requests that change a consumer. The leader appends a CONSUMER record for each request,
+ * and every member applies the record to its table when it is committed (consumer_table.h). The
+ * answer is the consumer's state after that record.
  *
  * A request that would move a consumer only over control records changes nothing: each move writes
- * a control record, and there would be no end. */
+ * a control record, which would cause the next move. */
 #include "core/requests/consumers.h"
 
 #include <inttypes.h>
@@ -27,7 +28,7 @@ struct scope {
     uint64_t hash;
     const struct consumer *present; /* the consumer of the request; NULL: it does not exist */
     uint64_t last_data_seq;
-    bool is_lost; /* `present`, in a named log */
+    bool is_lost; /* `present` is in a named log, and has lost records */
 };
 
 static struct scope scope_of(struct core *c, const struct core_event *event) {
@@ -116,7 +117,7 @@ static bool is_idle_move(const struct scope *s, const struct consumer_record *re
 }
 
 /* Returns true if a CREATE is answered without a record, because the consumer exists and the disks
- * are full. The program that can free them may create its consumer at each start. */
+ * are full. The program that can free the disks may create its consumer at each start. */
 static bool is_idle_create(const struct core *c, const struct scope *s,
                            const struct consumer_record *record) {
     return record->change == CONSUMER_CREATE && s->present && c->space.blocks_appends;
@@ -150,8 +151,9 @@ static bool is_overtaken(const struct core_event *event, const struct scope *s) 
     return seq && s->present && s->present->placed_seq > seq;
 }
 
-/* Returns true if a call of a change in two calls can go on. Otherwise fails the request. Both are
- * decided by the committed state: an uncommitted record may still be truncated. */
+/* Checks a SEEK or DELETE that a client makes in two calls, so that a retry has no second effect.
+ * Returns true if this call can go on, and otherwise fails the request. Both calls are decided from
+ * the committed state: an uncommitted record may still be truncated. */
 static bool may_change_once(struct core *c, const struct core_event *event, const struct scope *s,
                             struct core_effects *fx) {
     const char *name = event->consumer.record->consumer.name;
@@ -255,7 +257,7 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
             record->consumer.name);
         return false;
     }
-    if (next_seq > commit_seq + 1) { /* or another member leads, and has committed more */
+    if (next_seq > commit_seq + 1) { /* perhaps a newer leader has committed more */
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_ABOVE, .number = next_seq}, fx);
         return false;
     }

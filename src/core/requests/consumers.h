@@ -1,4 +1,4 @@
-/* consumers.h: changes of the consumers. */
+/* consumers.h: requests that create, move, change or delete a consumer. */
 #ifndef CORE_REQUESTS_CONSUMERS_H
 #define CORE_REQUESTS_CONSUMERS_H
 

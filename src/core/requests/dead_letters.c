@@ -1,3 +1,5 @@
+/* Copies the records of parked jobs to a dead-letter log, with headers that describe their
+ * origin. */
 #include "core/requests/dead_letters.h"
 
 #include <inttypes.h>
@@ -30,8 +32,8 @@ static void add_number(struct letter_headers *h, const char *name, uint64_t numb
     add_text(h, name, slice_of_text(text));
 }
 
-/* Replaces the origin of an earlier move, so that a job that is sent back again does not grow. Its
- * first id stays, as its idempotency key. */
+/* Returns the headers of a dead letter. They replace the headers of an earlier move, so that a job
+ * that is sent back and fails again does not grow. Its first id stays, as its idempotency key. */
 static struct letter_headers headers_of(const struct job_queue *q, const struct job *job) {
     const struct job_record *r = job->record;
     struct letter_headers h = {0};
@@ -85,7 +87,7 @@ void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects 
     struct job_window *w = &q->window;
     if (!job_window_count(w, SET_READY + LANE_DEAD)) return;
     struct named_log *log = job_queues_dead_letter_log(c, q);
-    job_queues_write(c, q, fx); /* a later state of a job would bring it back */
+    job_queues_write(c, q, fx); /* now: a WORK record after the move would revive the job */
     for (struct job *job; (job = job_table_first(&w->table, SET_READY + LANE_DEAD));) {
         struct letter_headers h = headers_of(q, job);
         struct job_record *record = job_window_take_record(w, job);

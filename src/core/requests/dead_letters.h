@@ -1,6 +1,6 @@
-/* dead_letters.h: moves parked jobs to the dead-letter log of their consumer. One block has the
- * copy and the end of the job: it has BLOCK_JOB, with the token 0. Until then, the job is
- * parked. */
+/* dead_letters.h: moves parked jobs to the dead-letter log of their consumer. A single block
+ * appends the copy and ends the job: the block has BLOCK_JOB, with the token 0. Until that block is
+ * appended, the job stays parked. */
 #ifndef CORE_REQUESTS_DEAD_LETTERS_H
 #define CORE_REQUESTS_DEAD_LETTERS_H
 

@@ -1,3 +1,4 @@
+/* Chooses the next job for a worker from the lanes of a window. */
 #include "core/requests/job_choice.h"
 
 enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its worker's other jobs */
@@ -34,7 +35,9 @@ static struct job *first_of(struct job_window *w, enum job_lane lane,
     return job && taker->n_taken && is_single(w, job, taker) ? NULL : job;
 }
 
-/* A busy worker is never without jobs by itself, so one of them gets no further ones. */
+/* Returns a job of LANE_LONE if the taker's worker has no other job. A busy worker never becomes
+ * idle by itself, so one worker is drained: it gets no further jobs until its present jobs have
+ * ended. */
 static struct job *choose_lone(struct job_window *w, const struct job_taker *taker,
                                uint64_t now_ms) {
     struct job_worker *worker = taker->worker;

@@ -1,9 +1,10 @@
+/* Begins, renews and ends leases, and decides whether a job is retried or parked. */
 #include "core/requests/job_leases.h"
 
 #include "base/hash.h"
 
 enum {
-    FIRST_DELAY_MS = 1000, /* or the lease, if that is shorter; it doubles with each attempt */
+    FIRST_DELAY_MS = 1000, /* or the lease, if that is shorter; doubles with each attempt */
     MAX_DELAY_MS = 300000,
     LONE_MS = 600000, /* a lone job gets company after this time: it may wait for another job */
     JITTER_PART = 4   /* jitter adds up to this part of a delay */
@@ -15,7 +16,7 @@ static bool may_repeat(const struct job_window *w) {
 
 /* ---- Timers */
 
-/* Returns the delay after a failed attempt; for 0, that after an excused one. */
+/* Returns the delay after a failed attempt; for attempt 0, the delay after an excused lease. */
 static uint64_t usual_delay_ms(const struct job_window *w, const struct job *job,
                                uint32_t attempt) {
     const struct job_policy *p = &w->consumer.policy;
@@ -26,7 +27,8 @@ static uint64_t usual_delay_ms(const struct job_window *w, const struct job *job
     return ms + hash64(seed, sizeof seed) % (ms / JITTER_PART + 1);
 }
 
-/* A lease is not longer than the time limit. So a worker that has died is silent at that limit. */
+/* A lease is not longer than the time limit. So at that limit, a worker that has died has always
+ * missed a renewal, and can be distinguished from a slow worker. */
 uint32_t job_leases_duration_ms(const struct job_window *w) {
     uint32_t limit_ms = w->consumer.policy.time_limit_ms;
     return limit_ms && limit_ms < w->consumer.lease_ms ? limit_ms : w->consumer.lease_ms;
@@ -63,7 +65,7 @@ static void resume_lease(struct job_window *w, struct job *job, struct job_time 
     uint64_t used_ms = (now.us - min_u64(job->state.at_us, now.us)) / 1000;
     if (limit_ms) used_ms = min_u64(used_ms, limit_ms - job_leases_duration_ms(w));
     job->begun_ms -= (int64_t)used_ms;
-    job->is_unconfirmed = true; /* its reply may have been lost, and its company is forgotten */
+    job->is_unconfirmed = true; /* the reply may be lost, and the worker's other jobs are unknown */
     renew(w, job, now.ms);
 }
 
@@ -105,7 +107,8 @@ static void set_leased(struct job_window *w, struct job *job, struct job_worker 
 struct job_record *job_lease_give(struct job_window *w, struct job *job,
                                   const struct job_taker *taker, struct job_time now) {
     struct job_record *record = job_window_take_record(w, job);
-    /* Not twice in a row: a job that kills its worker at once is never confirmed either. */
+    /* A job counts as unconfirmed only if its last lease did not pass: a job that kills its worker
+     * at once is never confirmed either. */
     job->is_unconfirmed = taker->is_unconfirmed && !job->state.token;
     job->state.lease_ms = 0;
     record->token = job->state.token = taker->token;
@@ -155,7 +158,7 @@ void job_lease_give_back(struct job_window *w, struct job *job) {
 static void release(struct job_window *w, struct job *job, const struct work_lease *lease,
                     struct job_time now) {
     job_count_lease(job, -1);
-    job->state.doubts = 0; /* its worker has survived it */
+    job->state.doubts = 0; /* the worker has survived this job */
     /* A job whose own failure makes its program stop would otherwise come first for ever. */
     bool is_endless = !lease->delay_ms && job->state.interruptions == JOB_MAX_INTERRUPTIONS;
     if (lease->is_interrupted && may_repeat(w) && !is_endless) {
@@ -164,7 +167,7 @@ static void release(struct job_window *w, struct job *job, const struct work_lea
         return;
     }
     job_set_reason(job, lease->is_interrupted ? slice_of_text("interrupted") : lease->reason);
-    /* A full disk is no fault of the job, and would park all of them. */
+    /* A full disk is no fault of the job, and would park all jobs. */
     bool is_free = job->lacks_space && may_repeat(w) && !lease->no_retry;
     uint64_t delay_ms =
         lease->delay_ms ? lease->delay_ms : usual_delay_ms(w, job, job->state.attempts - is_free);

@@ -1,16 +1,17 @@
 /* job_leases.h: the leases of a window's jobs, and the attempts that they cost.
  *
- * A lease that passes may not be the fault of its job: another job of the process has killed that,
- * or no program has received the job. It then costs a doubt instead of an attempt. Jobs with more
- * doubts run in less company (enum job_lane), until the guilty one is alone. With only one attempt,
- * nothing is excused, because a job must never run twice. */
+ * A lease that passes may not be the fault of its job: another job may have killed the worker, or
+ * no program has received the job. Such a lease costs a doubt instead of an attempt. A job with
+ * more doubts shares its worker with fewer jobs (enum job_lane), until the job that kills workers
+ * is alone. With only one attempt, nothing is excused, because a job must never run twice. */
 #ifndef CORE_REQUESTS_JOB_LEASES_H
 #define CORE_REQUESTS_JOB_LEASES_H
 
 #include "core/requests/job_window.h"
 #include "wire/work.h"
 
-/* Timers run on the leader's own clock. Timestamps carry them to the next leader. */
+/* The present time. Leases and delays use `ms`, the leader's monotonic clock. WORK records store
+ * `us`, the cluster's time, for the next leader. */
 struct job_time {
     uint64_t ms, us;
 };
@@ -26,8 +27,8 @@ uint32_t job_leases_duration_ms(const struct job_window *w);
 struct job_taker {
     struct job_worker *worker; /* may be NULL */
     uint64_t token;
-    uint64_t answer_ms;  /* it gets them by this time; job_lease_begin follows then */
-    bool is_unconfirmed; /* its program has not just asked for them */
+    uint64_t answer_ms;  /* it gets the leases by this time; job_lease_begin follows then */
+    bool is_unconfirmed; /* its program has not just asked for jobs */
     uint32_t n_taken;    /* for job_choice.c, like the next field */
     bool is_full;
 };

@@ -1,3 +1,4 @@
+/* Retries parked jobs and skips jobs at the request of an operator. */
 #include "core/requests/job_orders.h"
 
 #include <inttypes.h>

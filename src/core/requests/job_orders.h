@@ -7,9 +7,10 @@
 enum order_target {
     TARGET_OTHER,
     TARGET_UNKNOWN, /* a fetch has to show whether the seq is a record of the log */
-    TARGET_WAITING  /* it is one that is not opened yet. Skipping it needs LEVEL_JOBS */
+    TARGET_WAITING  /* the seq is a record that is not opened yet; skipping it needs LEVEL_JOBS */
 };
-/* Returns what a request of any kind would skip. `known` is its last result, or TARGET_OTHER. */
+/* Returns the kind of job that a request would skip; TARGET_OTHER for all other requests. `known`
+ * is the last result for this request, or TARGET_OTHER. */
 enum order_target job_orders_find(struct job_queue *q, const struct work_request *r,
                                   enum order_target known);
 /* Applies WORK_RETRY or WORK_SKIP, whose target was just found. After an error, nothing has

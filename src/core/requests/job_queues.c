@@ -1,3 +1,5 @@
+/* Creates and removes the queues of shared consumers, and decides which fetch each queue needs
+ * next. */
 #include "core/requests/job_queues.h"
 
 #include <stdio.h>
@@ -20,8 +22,9 @@ enum {
     AHEAD_PART = 8,  /* a queue reads ahead when less than this part of a window is new, */
     AHEAD_BYTES = 512 << 10,  /* and those records are smaller than this */
     CHANGE_BYTES = 256 << 10, /* from this size on, the changes of a turn get another record */
-    QUEUE_BYTES = 8 << 20, /* beyond this size of records, it fetches only for a waiting worker */
-    ALL_BYTES = 64 << 20   /* limit of the records of all queues; also of those in replies */
+    /* Beyond this size of records, a queue fetches only for a waiting worker. */
+    QUEUE_BYTES = 8 << 20,
+    ALL_BYTES = 64 << 20 /* limit of the records of all queues; also of those in replies */
 };
 
 /* ---- The queues */
@@ -100,7 +103,8 @@ static void reload_after(struct core *c, struct job_queue *q, uint64_t seq) {
 }
 
 /* Returns true if a consumer is committed, and not about to be deleted. A CREATE then changes
- * nothing. It must not delay the load: a further one may always be on its way. */
+ * nothing. Such a CREATE must not delay the load of the queue, because further CREATEs may keep
+ * coming. */
 static bool stays(const struct core *c, const struct job_queue *q) {
     const struct named_log *log;
     return raft_commit(c->raft) >= q->deleted_seq && find_consumer(c, q, &log);
@@ -229,8 +233,8 @@ static bool is_used(const struct core *c, const struct job_queue *q) {
     return q->taken_ms && c->now_ms - q->taken_ms < IDLE_MS;
 }
 
-/* Returns the number of new records that the queue needs. Without workers, it needs the time of
- * the oldest one. */
+/* Returns the number of new records that the queue needs. Without workers, it needs the time of the
+ * oldest record. */
 static size_t new_wanted(const struct core *c, const struct job_queue *q) {
     const struct job_window *w = &q->window;
     if (data_seq(c, q) < w->fetch_seq) return 0;
@@ -305,7 +309,7 @@ struct job_queue *job_queues_next_due(struct core *c) {
     return q;
 }
 
-/* Queues take turns for the slots: a look ends when it has found enough of them. */
+/* Queues take turns for the slots: a look ends when it has found a queue for each free slot. */
 void job_queues_look(struct core *c, bool is_tick) {
     struct job_queues *k = &c->jobs;
     enum job_fetch_kind kind;

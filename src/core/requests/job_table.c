@@ -1,5 +1,5 @@
-/* The jobs are in one array, and each block of 64 has a summary. When the array is full, it is
- * built again without the removed jobs. */
+/* Keeps the jobs in one array by seq. Each 64 jobs have a summary of their sets and timers, so that
+ * searches can skip them. When the array is full, it is built again without the removed jobs. */
 #include "core/requests/job_table.h"
 
 #include "base/array.h"
@@ -91,7 +91,7 @@ struct job *job_table_next_due(struct job_table *t, uint64_t now_ms, size_t *at)
 
 /* ---- Keys */
 
-/* Returns the slot of a key. A key without jobs keeps a removed one there. */
+/* Returns the slot of a key. A key without jobs keeps a removed job in its slot. */
 static uint32_t *slot_of(struct job_table *t, uint64_t key_hash) {
     size_t n_slots = 2 * t->capacity, at = (key_hash >> 1) % n_slots; /* its lowest bit is set */
     if (!t->keys) t->keys = calloc(n_slots, sizeof *t->keys);

@@ -9,11 +9,12 @@
 
 /* The lines in which jobs wait when nothing delays or blocks them. */
 enum job_lane {
-    LANE_FIRST,   /* it has not failed yet */
-    LANE_RETRY,   /* it has */
+    LANE_FIRST,   /* the job has not failed yet */
+    LANE_RETRY,   /* the job has failed before */
     LANE_SUSPECT, /* workers have died with it twice: a worker gets one such job at a time */
-    LANE_LONE,    /* three times: its worker gets no other job for some minutes */
-    LANE_DEAD,    /* it is parked, and would move to a dead-letter log */
+    /* Workers have died with it three times: its worker gets no other job for some minutes. */
+    LANE_LONE,
+    LANE_DEAD, /* it is parked, and would move to a dead-letter log */
     JOB_LANES
 };
 
@@ -24,21 +25,21 @@ enum job_set {
     SET_LEASED,
     SET_RECORD,                          /* its record is in memory */
     SET_READY,                           /* plus a lane: it is in that lane, with its record */
-    SET_LACKING = SET_READY + JOB_LANES, /* plus a lane: without it */
+    SET_LACKING = SET_READY + JOB_LANES, /* plus a lane: it is in that lane, without its record */
     JOB_SETS = SET_LACKING + JOB_LANES
 };
 
 struct job {
     struct job_state state;    /* must be the first member */
-    struct job_record *record; /* NULL: it is not in memory. A new job always has one */
-    struct job_worker *worker; /* of its present or last lease; NULL: that has no name */
+    struct job_record *record; /* NULL: it is not in memory. A new job always has it */
+    struct job_worker *worker; /* of its present or last lease; NULL: it has no name */
     char *reason;              /* of its last failure; may be NULL */
-    int64_t begun_ms;          /* of that lease, for the time limit */
+    int64_t begun_ms;          /* beginning of that lease, for the time limit */
     uint64_t renewed_ms;
     /* Only the table changes the next fields. */
     uint64_t due_ms;         /* the end of its lease, or of its delay; 0: it has none */
     uint32_t earlier, later; /* the next opened jobs with its key, as index + 1; 0: none */
-    uint16_t sets;           /* one bit for each */
+    uint16_t sets;           /* one bit for each enum job_set */
 
     bool lacks_space;    /* full disks have refused results with its present lease */
     bool is_unconfirmed; /* no program may have received that lease */
@@ -50,7 +51,7 @@ static inline bool job_is_blocked(const struct job *job) {
 
 /* Begins as zeros. */
 struct job_table {
-    struct job *jobs; /* ascending by seq. Removed ones stay for a while, as JOB_ENDED */
+    struct job *jobs; /* ascending by seq. Removed jobs stay for a while, as JOB_ENDED */
     size_t n_used, capacity, n_removed;
     struct job_block *blocks;
     uint32_t *keys; /* a hash table with the last opened job of each key, as index + 1 */
@@ -61,11 +62,12 @@ struct job_table {
 
 /* Frees the table, but nothing that its jobs point to. */
 void job_table_free(struct job_table *t);
-/* Adds a job with a higher seq than all others. It is in no set. */
+/* Adds a job with a higher seq than all other jobs. The new job is in no set. */
 struct job *job_table_add(struct job_table *t, const struct job_state *state);
-/* Puts a job after the opened ones with its key. Jobs are opened in the order of their seqs. */
+/* Puts a job after the opened jobs with its key. Jobs are opened in the order of their seqs. */
 void job_table_open(struct job_table *t, struct job *job);
-/* Removes an opened job, or the last one. Returns the next job with its key, or NULL. */
+/* Removes an opened job, or the last job of the table. Returns the next job with its key, or
+ * NULL. */
 struct job *job_table_remove(struct job_table *t, struct job *job);
 /* Makes room for further jobs in one step, or frees memory if most jobs were removed. */
 void job_table_fit(struct job_table *t, size_t n_more);

@@ -1,3 +1,5 @@
+/* Moves the jobs of one shared consumer between their sets, attaches fetched records to them, and
+ * encodes their changes. */
 #include "core/requests/job_window.h"
 
 #include "base/array.h"
@@ -5,11 +7,12 @@
 #include "base/hash.h"
 
 enum {
-    BLOCKED_BYTES = 2 << 20, /* beyond this size of records, blocked jobs do not keep theirs */
-    KEY_AHEAD = 16           /* jobs of one key whose records are fetched together */
+    /* Beyond this size of records, blocked jobs do not keep their records. */
+    BLOCKED_BYTES = 2 << 20,
+    KEY_AHEAD = 16 /* jobs of one key whose records are fetched together */
 };
 
-/* Returns a limit of replog/limits.h. The simulator has lower ones. */
+/* Returns a limit of replog/limits.h. The simulator has lower limits. */
 static size_t scaled(const struct job_window *w, size_t limit) {
     return limit / REPLOG_MAX_OPEN_JOBS * w->max_open;
 }
@@ -120,7 +123,7 @@ static int compare_seqs(const void *a, const void *b) {
     return (x > y) - (x < y);
 }
 
-/* Adds jobs that the listed ones block. Otherwise each job of a long line would need a fetch. */
+/* Adds jobs that the listed jobs block. Otherwise each job of a long line would need a fetch. */
 static void list_blocked(const struct job_window *w, struct job_fetch *f) {
     for (unsigned i = 0, n = f->n_seqs; i < n; i++) {
         const struct job *job = job_table_find(&w->table, f->seqs[i]);
@@ -130,7 +133,7 @@ static void list_blocked(const struct job_window *w, struct job_fetch *f) {
     qsort(f->seqs, f->n_seqs, sizeof *f->seqs, compare_seqs);
 }
 
-/* A fetch ends at an unreadable job, so the later ones get their turn first. */
+/* A fetch ends at an unreadable job, so the next fetch begins after that job. */
 void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fetch *f) {
     if (!lanes) return;
     do w->listed_lane = (w->listed_lane + 1) % JOB_LANES;
@@ -252,7 +255,7 @@ static void open_job(struct job_window *w, struct job *job) {
     job_table_open(&w->table, job);
 }
 
-/* Ends the first new jobs if they were skipped, and returns the next one. */
+/* Ends the first new jobs if they were skipped, and returns the next new job. */
 static struct job *pass_skipped(struct job_window *w) {
     struct job *job;
     size_t n = 0;
@@ -335,7 +338,8 @@ void job_window_clear(struct job_window *w) {
     *w = (struct job_window){0};
 }
 
-/* A new position alone causes no record. Each record would move it again. */
+/* A new position of the consumer alone causes no WORK record, because each WORK record would move
+ * the position again. */
 bool job_window_write(struct job_window *w, struct buffer *out) {
     const struct job_tally *old = &w->written;
     const struct job *oldest = pass_skipped(w);

@@ -9,8 +9,9 @@
 #include "core/requests/job_workers.h"
 #include "core/requests/job_table.h"
 
-/* One pass over the jobs before end_seq, which has served those up to `seq`. Retries are served in
- * rounds, because the oldest ones could otherwise return again and again before all others. */
+/* One pass over the jobs before end_seq, which has served the jobs up to `seq`. Retries are served
+ * in rounds, because the oldest retries could otherwise return again and again before all
+ * others. */
 struct job_round {
     uint64_t seq, end_seq;
 };
@@ -22,23 +23,23 @@ struct job_window {
     size_t *all_bytes, *all_jobs; /* sums of all windows: records, and open and parked jobs */
     bool writes_details;          /* see struct job_state */
 
-    struct job_table table; /* the new jobs are its last ones */
+    struct job_table table; /* the new jobs are at its end */
     uint64_t *skipped;      /* the seqs with JOB_SKIPPED, ascending */
     size_t n_skipped, skipped_capacity;
-    uint64_t fetch_seq; /* the table has all records before this one that are not finished */
+    uint64_t fetch_seq; /* the table has all records before this seq that are not finished */
     uint64_t fetch_us;  /* the time of the record at fetch_seq; 0: unknown */
     uint64_t passed, counted_seq;       /* as in struct job_tally */
     unsigned listed_lane;               /* of the last fetch with `seqs` */
     uint64_t unreadable_seq[JOB_LANES]; /* as in the last such fetch of each lane */
     struct job_round fetched_retries;
-    size_t record_bytes, new_bytes; /* of all its records, and of those of new jobs */
+    size_t record_bytes, new_bytes; /* of the records of all jobs, and of new jobs */
     struct buffer changes;          /* encoded jobs */
     struct job_tally written;       /* of the last WORK record */
 
     /* For job_choice.c */
     bool is_turn_of_retries;
     struct job_round leased_retries;
-    struct job_worker *drained; /* makes room for a job of LANE_LONE; NULL: none */
+    struct job_worker *drained; /* gets no jobs until it can take one of LANE_LONE; may be NULL */
     uint64_t drain_ms;          /* from then on, any worker gets that job */
 };
 
@@ -55,7 +56,8 @@ static inline size_t job_window_count(const struct job_window *w, unsigned set) 
 
 /* Returns the number of new jobs that should be fetched at most; 0: the window is full. */
 size_t job_window_room(const struct job_window *w);
-/* Returns the lanes, one bit for each, that run out of jobs with records, and have some without. */
+/* Returns the lanes, one bit for each, that have few jobs whose records are in memory, and further
+ * jobs whose records are not. */
 unsigned job_window_lacking(const struct job_window *w);
 /* Lists jobs of one of these lanes in f->seqs. The lanes take turns. */
 void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fetch *f);
@@ -68,15 +70,15 @@ void job_window_drop_records(struct job_window *w);
 /* Returns the record of a job, which may be NULL. The caller owns it, and then places the job. */
 struct job_record *job_window_take_record(struct job_window *w, struct job *job);
 
-/* ---- Jobs. A pointer to one is valid until records are fetched or dropped. */
+/* ---- Jobs. A pointer to a job is valid until records are fetched or dropped. */
 
 /* Returns the open or parked job with that seq, or NULL. */
 struct job *job_window_find(const struct job_window *w, uint64_t seq);
 /* Returns true if the seq was skipped, or precedes the first new job without being open or
  * parked. */
 bool job_window_has_ended(struct job_window *w, uint64_t seq);
-/* Opens new jobs up to the first one that is ready, and returns it. The caller must lease it. NULL:
- * there is none, or the window is at a limit. */
+/* Opens new jobs up to the first job that is ready, and returns that job. The caller must lease it.
+ * NULL: no new job is ready, or the window is at a limit. */
 struct job *job_window_open(struct job_window *w);
 /* Returns the job of a set whose turn it is, or NULL. Begins another round if necessary. */
 struct job *job_window_next_in_round(struct job_window *w, struct job_round *round, unsigned set);
@@ -84,11 +86,11 @@ struct job *job_window_next_in_round(struct job_window *w, struct job_round *rou
 enum job_lane job_lane_of(const struct job *job);
 /* Counts a lease for its worker: `n` is 1 at its beginning, and -1 at its end. */
 void job_count_lease(const struct job *job, int n);
-/* Replaces the reason of a job with a copy of this one. */
+/* Replaces the reason of a job with a copy of `reason`. */
 void job_set_reason(struct job *job, struct slice reason);
 /* Puts a job into the sets that follow from its fields. */
 void job_window_place(struct job_window *w, struct job *job);
-/* Does the same, and adds its state to the changes. */
+/* Calls job_window_place, and adds the job's state to the changes. */
 void job_window_save(struct job_window *w, struct job *job);
 /* Removes a job for good. is_logged: a block with BLOCK_JOB has its end already. */
 void job_window_end(struct job_window *w, struct job *job, bool is_logged);
@@ -98,7 +100,7 @@ bool job_window_skip_waiting(struct job_window *w, uint64_t seq);
 void job_window_end_drain(struct job_window *w);
 
 /* Appends the value of a WORK record with all changes to `out`, and forgets them. Returns false,
- * and appends nothing, if there are none. */
+ * and appends nothing, if nothing has changed. */
 bool job_window_write(struct job_window *w, struct buffer *out);
 
 #endif

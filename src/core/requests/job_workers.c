@@ -1,3 +1,4 @@
+/* Keeps the workers in a hash table by name, and frees each with its last reference. */
 #include "core/requests/job_workers.h"
 
 #include <stdlib.h>

@@ -1,12 +1,16 @@
-/* The leader appends a LOG record for each request, and every member applies it to its table when
- * it is committed (log_table.h). The answer follows from that. Four requests need more:
+/* Creates, changes, truncates and deletes named logs at the request of clients.
+ *
+ * The leader appends a LOG record for each request, and every member applies it to its table when
+ * it is committed (log_table.h). The answer follows from the table's verdict. Four requests need
+ * more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
  *   topic LEVEL_TOPICS.
- * - On full disks, the CREATE of an existing log gets no record. The program that can free them may
- *   create its log at each start.
+ * - On full disks, the CREATE of an existing log gets no record. The program that can free the
+ *   disks may create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
- * - A TRUNCATE waits until the trimmer has dropped what can go. */
+ * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the trimmer has appended
+ *   the TRIM records for all that can go (retention/trimmer.c). */
 #include "core/requests/logs.h"
 
 #include <inttypes.h>
@@ -28,8 +32,9 @@
 
 /* ---- Requests */
 
-/* Returns the name of a consumer that holds the log, or will when its record is committed; NULL:
- * none. One that has processed everything counts, because more may be on its way. */
+/* Returns the name of a consumer that holds the log, or will when its record is committed; NULL: no
+ * consumer does. A consumer that has processed everything counts, because more records may be on
+ * their way. */
 static const char *find_holder(const struct core *c, const struct named_log *log) {
     uint64_t hash = log_name_hash(slice_of_text(log->state.name));
     const struct consumer *consumer;
@@ -38,7 +43,7 @@ static const char *find_holder(const struct core *c, const struct named_log *log
     for (size_t i = 0; i < c->log.n_records; i++) {
         const struct pending_record *r = &c->log.records[i];
         if (!r->consumer || r->log_hash != hash) continue;
-        /* One that was given up holds again after a move. */
+        /* A consumer that was given up holds again after a move. */
         consumer = consumer_table_find(log->consumers, r->consumer->consumer.name);
         if (r->consumer->consumer.holds || (consumer && consumer->holds))
             return r->consumer->consumer.name;
@@ -87,7 +92,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
         return false;
     }
     if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
-    /* The others are always possible: they free a full disk. */
+    /* Other changes are always possible: they free a full disk. */
     if (record->change == LOG_CREATE && !find_created(c, event) &&
         !admission_has_space(c, event->token, 0, true, fx))
         return false;

@@ -1,12 +1,12 @@
-/* Read indexes (section 6.4 of Ongaro's thesis on Raft). The leader confirms with a round of
+/* Finds read indexes (section 6.4 of Ongaro's thesis on Raft). The leader confirms with a round of
  * heartbeats that it still leads; its commit seq is the read index. A follower requests the index
  * from the leader. A read completes when this member's commit seq, and its store if required, have
  * reached the index. Appends with a wrong session or number are rejected only after the same proof
  * of leadership, because a newer leader might accept them.
  *
- * All reads of one turn share one request. Requests are numbered, and the answer to one serves
- * every read that arrived before it was made. So a retry serves all waiting reads, and a slow
- * answer still counts after a retry.
+ * All reads of one turn share one request. Requests are numbered, and the answer to a request
+ * serves every read that arrived before that request was made. So a retry serves all waiting reads,
+ * and a slow answer still counts after a retry.
  *
  * Error messages describe one request. Only the client library may claim that nothing was appended,
  * because only the library keeps track of earlier attempts. */
@@ -33,7 +33,7 @@ struct read_wait {
     struct read_wait *next;
     /* In READS_ASKING, the context of the first request after its arrival. Later, its index. */
     uint64_t position;
-    uint64_t token; /* token of a local client's request; 0: for another member, or for none */
+    uint64_t token; /* token of a local client's request; 0: for another member, or reads_confirm */
     struct refusal refusal;      /* set if an append is rejected, which needs the same proof of
                                leadership as a read */
     uint64_t term;               /* in which it was rejected */

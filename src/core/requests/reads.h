@@ -1,4 +1,4 @@
-/* reads.h: read indexes. */
+/* reads.h: read indexes, and the proof of leadership that some refusals need. */
 #ifndef CORE_REQUESTS_READS_H
 #define CORE_REQUESTS_READS_H
 
@@ -14,8 +14,8 @@ void reads_request(struct core *c, const struct core_event *event, struct core_e
  * UNAVAILABLE. */
 void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
                   struct core_effects *fx);
-/* Requests the same proof alone. Returns the context that has to get its index, or 0 if too many
- * requests wait. */
+/* Requests a proof of leadership without a reply. Returns the context that has to get its index, or
+ * 0 if too many requests wait. */
 uint64_t reads_confirm(struct core *c, uint64_t deadline_ms);
 void reads_leader_lost(struct core *c, struct core_effects *fx);
 /* Processes another member's request for a read index. reads_answered processes the reply to this

@@ -1,5 +1,6 @@
-/* Two hash tables with open addressing. New keys enter the young one. When that is full and the old
- * one is no longer needed, the young one becomes the old one. */
+/* Keeps the recent keys in two hash tables with open addressing. New keys enter the young table.
+ * When that is full and the old table is no longer needed, the young table replaces the old
+ * table. */
 #include "core/requests/recent_keys.h"
 
 #include <stdlib.h>
@@ -23,9 +24,9 @@ struct table {
 
 struct recent_keys {
     struct table young, old;
-    size_t table_records; /* size at which the young table becomes the old one, if it can */
+    size_t table_records; /* from this size on, the young table may replace the old table */
     uint64_t seed, begin_seq, end_seq;
-    uint64_t young_seq; /* the young table has the keys of all records after this one */
+    uint64_t young_seq; /* the young table has the keys of all records after this seq */
 };
 
 static struct key_slot *find(const struct table *t, struct hash128 key) {

@@ -1,3 +1,4 @@
+/* Compares an append with the earlier append that has its number, by their hashes. */
 #include "core/requests/retries.h"
 
 #include "base/hash.h"

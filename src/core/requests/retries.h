@@ -1,6 +1,6 @@
-/* retries.h: decides whether an append repeats the one that has its number in the session. A client
- * that errs, or two processes that share a session, send other records with a used number. These
- * must not be acknowledged.
+/* retries.h: decides whether an append repeats the earlier append that has its number in the
+ * session. A client that errs, or two processes that share a session, send other records with a
+ * used number. Such appends must not be acknowledged.
  *
  * Ordinary appends cost no further hash: the hash of their block is the proof (session.h). Below
  * LEVEL_PROOFS the proof is read from the log. If that block was trimmed, only the numbers of
@@ -15,9 +15,9 @@
 uint64_t retries_content(const struct core_append *a);
 
 /* Returns OK if `a` has the same content as the append with the result `before`, ALREADY_EXISTS if
- * not, and another error if the log cannot be read. If the first one was appended, only the records
- * count. Otherwise rejected->condition is not 0, and the conditions count, too. Overwrites the
- * header of a->block. */
+ * not, and another error if the log cannot be read. If the earlier append entered the log, only the
+ * records count. Otherwise rejected->condition is not 0, and the conditions count, too. Overwrites
+ * the header of a->block. */
 replog_status retries_compare(const struct tail *tail, struct wal *wal, const struct core_append *a,
                               const struct session_answer *before,
                               const struct rejected_record *rejected);

@@ -1,3 +1,4 @@
+/* Checks that each log of an append exists, and accepts the append's keys and timers. */
 #include "core/requests/targets.h"
 
 #include <inttypes.h>

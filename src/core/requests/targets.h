@@ -9,7 +9,7 @@ static inline bool targets_apply_to(const struct core_append *a) {
 }
 /* Returns REJECTED_NO_LOG or REJECTED_NO_KV if a part cannot enter its log, otherwise 0. */
 uint32_t targets_rejection(struct core *c, const struct core_append *a);
-/* Returns true if the append needs LEVEL_EXTRAS first. One that is rejected does not. */
+/* Returns true if the append needs LEVEL_EXTRAS first. An append that will be rejected does not. */
 bool targets_lack_level(struct core *c, const struct core_append *a);
 /* Passes an append that lacks the level through upgrade_gate. */
 enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,

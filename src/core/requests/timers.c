@@ -1,13 +1,13 @@
-/* Timers are only in the store, so their number costs neither memory nor time in an election. A
- * leader ends them in rounds, one at a time:
+/* Fires and cancels timers. Timers are only in the store, so their number costs neither memory nor
+ * time in an election. A leader ends them in rounds, one round at a time:
  *
  * 1. It notes the time, the end of its log, the logs with due timers, and the cancellations.
  * 2. Once the store has applied that end, a worker reads the timers (state/timer_search.h).
  * 3. The leader appends a part for each timer. Applying the part also deletes the timer.
  *
  * The store of step 2 has all earlier rounds, also those of other leaders, so no timer ends twice.
- * A timer that it lacks was set after step 1, and is not due before that time. So the timers of a
- * log fire strictly in their order, on which the floor of state/timer.h relies. */
+ * A timer that the store lacks was set after step 1, and is not due before that time. So the timers
+ * of a log fire strictly in their order, on which `bound` of struct log_timers relies. */
 #include "core/requests/timers.h"
 
 #include <stdio.h>
@@ -27,8 +27,8 @@
 #include "core/requests/reads.h"
 
 enum {
-    /* A round delays other appends, so it is small. In a backlog, it grows by twice what these have
-     * added since the last one. Otherwise busy writers would outrun their timers. */
+    /* A round delays other appends, so it is small. In a backlog, it grows by twice what other
+     * appends have added since the last round. Otherwise busy writers would outrun their timers. */
     ROUND_TIMERS = 512,
     ROUND_BYTES = 256 << 10,
     MOST_TIMERS = 32768,
@@ -108,7 +108,7 @@ static struct named_log *log_of(struct core *c, const struct due_log *due) {
     return log && log->state.id == due->id && !catalog_proposed(c, log)->is_deleted ? log : NULL;
 }
 
-/* Returns the place that no timer of a log precedes. wake_us may have passed cancelled ones. */
+/* Returns the place that no timer of a log precedes. wake_us may have passed cancelled timers. */
 static struct timer_place first_place(const struct named_log *log, uint64_t old_wake_us) {
     if (!log || log->state.timers.n == 0) return (struct timer_place){UINT64_MAX, 0};
     const struct timer_place wake = {min_u64(old_wake_us, log->proposed.wake_us), 0};
@@ -199,7 +199,7 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
                      &why, fx);
     } else if (admission_has_space(c, w->token, 0, false, fx)) {
         struct output out = {0};
-        /* Otherwise the floor would never move in a log whose timers are all cancelled. */
+        /* Otherwise the bound would never move in a log whose timers are all cancelled. */
         k->timer.floor_us = min_u64(s->now_us, min_u64(k->wake_us, log->proposed.wake_us));
         if (!is_cancelled(s, k->timer.timer_seq)) add(c, &out, log, k->timer, fx);
         flush(c, &out, fx);
@@ -209,8 +209,8 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
     return true;
 }
 
-/* Compares an expiry with the records that the store may have lacked. Returns false if these are
- * not known. */
+/* Makes an expiry PART_OUTDATED if its key was written again by a record that the store may have
+ * lacked. Returns false if the index of recent keys does not cover these records. */
 static bool check_expiry(struct core *c, struct output *out, struct named_log *log,
                          struct part *timer, struct core_effects *fx) {
     const struct core_condition key = {.key = timer_key(timer), .found_seq = timer->timer_seq};
@@ -220,8 +220,8 @@ static bool check_expiry(struct core *c, struct output *out, struct named_log *l
     return true;
 }
 
-/* Ends the due timers of a log, which begin at `first` among those that were found. Returns the
- * time at which the log needs its next round. */
+/* Ends the due timers of a log, which begin at the index `first` of `found`. Returns the time at
+ * which the log needs its next round. */
 static uint64_t fire(struct core *c, struct output *out, struct named_log *log,
                      const struct due_log *due, size_t first, struct core_effects *fx) {
     const struct timer_search *s = c->timers.round;

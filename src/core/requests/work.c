@@ -1,9 +1,11 @@
-/* A request waits in the queue of its consumer until it is decided. All decisions of a turn enter
- * one WORK record, and the request is answered when that is committed. If they need no record, as
- * for a renewal or an idle worker, the leader confirms instead that it still leads.
+/* Serves the requests of workers and operators from the queues of the shared consumers.
+ *
+ * A request waits in the queue of its consumer until it is decided. All decisions of a turn enter
+ * one WORK record, and the request is answered when that record is committed. If the decisions need
+ * no record, as for a renewal or an idle worker, the leader confirms instead that it still leads.
  *
  * The seq of the WORK record is the token of its leases. A job only ends with its last token, so a
- * worker changes nothing once another one has got the job. */
+ * worker changes nothing once another worker has got the job. */
 #include "core/requests/work.h"
 
 #include <inttypes.h>
@@ -33,13 +35,14 @@ struct work_wait {
     struct work_wait *next;
     struct work_request *request;
     uint64_t token, started_ms, deadline_ms;
-    uint64_t until_ms, last_ms;   /* it waits for new records, and for a fetch, until then */
-    uint64_t commit_seq, end_seq; /* of the log at its arrival */
+    /* It waits for new records until until_ms, and for a fetch until last_ms. */
+    uint64_t until_ms, last_ms;
+    uint64_t commit_seq, end_seq; /* of the log when the request arrived */
     struct job_worker *worker;    /* NULL: the worker has no name */
     enum order_target target;
     bool has_delay, has_reason;
     const char *obstacle; /* why it cannot be applied yet; NULL: it can */
-    bool is_applied;      /* to the window, except for `take` */
+    bool is_applied;      /* the window has its changes, except for `take` */
     size_t reply_bytes;
     uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
     replog_status status;
@@ -129,7 +132,8 @@ static void set_error(struct work_wait *w, const replog_error *err) {
 }
 
 /* Lets a request wait until its answer is certain. `record_seq` is that of the last WORK record of
- * its queue. If that follows its arrival, its commit proves that this member still leads. */
+ * its queue. If that record was appended after the request arrived, its commit proves that this
+ * member still leads. */
 static void decide(struct core *c, struct work_wait *w, uint64_t record_seq,
                    struct core_effects *fx) {
     w->seq = record_seq;
@@ -295,7 +299,8 @@ static void apply_all(struct core *c, struct job_queue *q, struct core_effects *
 
 /* ---- New leases */
 
-/* Leases jobs to a request, and lists them by their seqs. They do not expire before its answer. */
+/* Leases jobs to a request, and lists them by their seqs. The leases do not pass before the request
+ * is answered. */
 static void take(struct core *c, struct job_queue *q, struct work_wait *w,
                  struct core_effects *fx) {
     struct work_request *r = w->request;

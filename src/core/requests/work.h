@@ -4,8 +4,8 @@
 
 #include "core/common/state.h"
 
-/* Limits of the requests that wait. Those that only ask for jobs cannot take the spare places, so
- * idle workers do not cost others their leases. */
+/* Limits of the requests that wait. Requests that only ask for jobs cannot take the spare places,
+ * so idle workers cannot keep busy workers from renewing their leases. */
 enum { WORK_MAX_WAITS = 16384, WORK_SPARE_WAITS = 4096 };
 
 void work_request(struct core *c, const struct core_event *event, struct core_effects *fx);
@@ -24,7 +24,7 @@ enum lease_verdict { LEASE_IS_VALID, LEASE_IS_LOST, LEASE_IS_UNKNOWN /* not load
 enum lease_verdict work_check_lease(struct core *c, struct block_job job);
 /* Notes that full disks or queues have refused the append. */
 void work_lacks_space(struct core *c, struct block_job job);
-/* Ends the job, whose lease holds. Its block was just appended. */
+/* Ends the job, whose lease is valid. The append's block was just appended. */
 void work_finish(struct core *c, struct block_job job);
 
 #endif
