@@ -135,11 +135,17 @@ def function_page(header, function, declarations):
 
 def pages(root, docdir):
     headers = {path.name: read_header(path) for path in sorted(root.glob("include/replog/*.h"))}
+    # client.h only includes its parts. Its page lists their declarations, and their functions refer
+    # to it, because it has the rules for all of them.
+    parts = re.findall(r'#include "replog/(.*)"', (root / "include/replog/client.h").read_text())
+    headers["client.h"][1].extend(d for part in parts for d in headers[part][1])
     guide = f"{docdir}/docs/use/"
     for header, (introduction, declarations) in headers.items():
         page = header_page(header, introduction, declarations)
         page.see_also(["replog(1)", *(f"replog_{other}(3)" for other in headers)], guide)
         yield page
+        if header in parts:
+            continue
         functions = [d for d in declarations if d.kind == "function"]
         for function in functions:
             page = function_page(header, function, declarations)

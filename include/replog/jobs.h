@@ -1,6 +1,6 @@
 /* replog/jobs.h: the settings of shared consumers, and the details of their jobs.
  *
- * replog/client.h has the other calls for consumers and jobs, and replog/worker.h the workers.
+ * replog/consumers.h has the other calls for consumers and jobs, and replog/worker.h the workers.
  * A timeout_ms of 0 is that of the client.
  *
  * A time limit, a backoff, a dead-letter log, a pause and every change of settings need a named

@@ -1,5 +1,5 @@
 /* replog/logs.h: the figures of a named log's timers, and logs that begin at an offset. The other
- * functions for named logs are in replog/client.h.
+ * functions for named logs are in replog/named_logs.h.
  *
  *     uint64_t timers, late_ms;
  *     if (replog_count_timers(client, "mail", 0, &timers, NULL, &late_ms, &err)) die(err.text);

@@ -71,14 +71,14 @@ class Copy(Version):
 
 # Edits of the headers, and a part of the report for each.
 BREAKING = [
-    ("client.h", "} replog_client_options;", "const char *at_end; } replog_client_options;",
+    ("connection.h", "} replog_client_options;", "const char *at_end; } replog_client_options;",
      "at_end"),
     ("wal.h", "} replog_wal_options;", "bool in_padding; } replog_wal_options;", "in_padding"),
-    ("client.h", "} replog_member_figures;", "uint64_t nested; } replog_member_figures;", "nested"),
+    ("admin.h", "} replog_member_figures;", "uint64_t nested; } replog_member_figures;", "nested"),
     ("wal.h", "} replog_record;", "int for_callback; } replog_record;", "for_callback"),
-    ("client.h", "uint64_t requested, first_seq;", "uint64_t first_seq, requested;",
+    ("admin.h", "uint64_t requested, first_seq;", "uint64_t first_seq, requested;",
      "requested' offset changed"),
-    ("client.h", "REPLOG_MEMBER_RELEASE = 5", "REPLOG_MEMBER_RELEASE = 99",
+    ("admin.h", "REPLOG_MEMBER_RELEASE = 5", "REPLOG_MEMBER_RELEASE = 99",
      "REPLOG_MEMBER_RELEASE"),
 ]
 
@@ -124,7 +124,7 @@ int main(int argc, char **argv) {
 @pytest.mark.long
 def test_a_new_option_that_follows_the_rules_breaks_nothing(t):
     old, new = release(t, "0_3"), Copy(t)
-    new.replace("include/replog/client.h", "void replog_client_close(",
+    new.replace("include/replog/connection.h", "void replog_client_close(",
                 DECLARATION + "void replog_client_close(")
     new.append("client/lib/client.c", DEFINITION)
     new.append("cmake/replog.map", "REPLOG_99 { replog_client_open_v99; } REPLOG_0.3;\n")
