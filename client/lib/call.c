@@ -38,7 +38,7 @@ static void on_message(struct rpc_call *rpc, const uint8_t *bytes, size_t size_b
     replog_client *c = call->client;
     if (call->kind == CALL_STREAM) {
         mutex_lock(&c->mu);
-        if (is_of_cluster_locked(call, rpc)) client_stream_message_locked(call, bytes, size_bytes);
+        if (is_of_cluster_locked(call, rpc)) call->lane->on_message_locked(call, bytes, size_bytes);
         mutex_unlock(&c->mu);
         return;
     }
@@ -160,23 +160,6 @@ uint32_t client_left_ms(uint64_t deadline_ms) {
 
 void client_skip_refusing(replog_client *c) {
     c->skips_refusing = true;
-}
-
-void client_leave_locked(replog_client *c) {
-    if (--c->callers == 0 && c->stopping) cond_broadcast(&c->changed);
-}
-
-void client_waiter_add_locked(replog_client *c, struct client_waiter *w) {
-    *w = (struct client_waiter){.next = c->waiters, .at = &c->waiters};
-    cond_init(&w->cond);
-    if (w->next) w->next->at = &w->next;
-    c->waiters = w;
-}
-
-void client_waiter_remove_locked(struct client_waiter *w) {
-    *w->at = w->next;
-    if (w->next) w->next->at = w->at;
-    cond_destroy(&w->cond);
 }
 
 /* Waits until a call has ended. Cancels it if the client closes. */

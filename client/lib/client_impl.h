@@ -168,8 +168,6 @@ struct client_scouts {
     bool are_out;
     struct client_call *calls[CLIENT_MAX_ENDPOINTS];
 };
-/* Watches the connection to an endpoint that is about to be used, although any other would do. */
-void client_scouts_watch_locked(replog_client *c, int endpoint);
 /* Does the worker's part. Returns the time of the next step, unless the worker is woken. */
 uint64_t client_scouts_step_locked(replog_client *c, uint64_t now_ms);
 void client_scouts_stop_locked(replog_client *c);
@@ -227,6 +225,8 @@ struct client_lane {
     uint64_t next_number;
     uint64_t answered_ms;     /* time of the last reply */
     struct client_call *call; /* NULL: none */
+    /* Receives the messages of a CALL_STREAM from call.c, which is below stream.c. Constant. */
+    void (*on_message_locked)(struct client_call *call, const uint8_t *bytes, size_t size_bytes);
     struct client_backoff backoff;
     uint64_t retry_at_ms;
     unsigned redirects, lost_sessions; /* number of each since the last successful reply */
@@ -630,7 +630,12 @@ replog_status client_append(replog_client *client, const replog_batch *batch,
 /* Returns FAILED_PRECONDITION, with a text for a client whose named session has ended. */
 replog_status client_fenced_locked(const replog_client *c, replog_error *err);
 
-void client_wake_locked(replog_client *c);
+/* Makes the worker check for new work. */
+static inline void client_wake_locked(replog_client *c) {
+    if (c->woken) return;
+    c->woken = true;
+    cond_signal(&c->work);
+}
 /* Releases one of `refs`. Must be called without the lock. */
 void client_unref(replog_client *c);
 

@@ -7,6 +7,8 @@
 #include "base/error.h"
 #include "client/lib/client_impl.h"
 
+enum { NEAR_MS = 25 }; /* a near member connects within this time; see scouts.c */
+
 bool client_address_valid(const char *address) {
     return address_check(address, strlen(address), NULL) == REPLOG_OK;
 }
@@ -51,6 +53,19 @@ int client_endpoint_find_locked(replog_client *c, const char *address) {
     return i;
 }
 
+/* Schedules the scouts for an endpoint that is about to be used, although any other would do. */
+static void watch_connection_locked(replog_client *c, int endpoint) {
+    struct client_scouts *s = &c->scouts;
+    const struct client_endpoint *e = &c->endpoints[endpoint];
+    uint64_t now_ms = clock_mono_ms();
+    if (s->due_ms || c->n_given < 2 || now_ms < e->far_until_ms ||
+        (e->channel && rpc_channel_connected(e->channel)))
+        return;
+    s->endpoint = endpoint;
+    s->due_ms = now_ms + NEAR_MS + rpc_crowd_delay_ms();
+    client_wake_locked(c);
+}
+
 int client_endpoint_other_locked(replog_client *c, int but) {
     uint64_t now = clock_mono_ms();
     /* A reader may have added the only endpoint that it uses. */
@@ -61,7 +76,7 @@ int client_endpoint_other_locked(replog_client *c, int but) {
         const struct client_endpoint *e = &c->endpoints[i];
         if (now >= e->avoid_until_ms && !(e->is_far && now < e->far_until_ms)) {
             c->next_endpoint = (i + 1) % n;
-            client_scouts_watch_locked(c, i);
+            watch_connection_locked(c, i);
             return i;
         }
         if (fallback < 0) fallback = i;

@@ -50,6 +50,18 @@ void client_append_fail(struct client_append *a, replog_status status, replog_ou
     a->done = true;
 }
 
+replog_status client_fenced_locked(const replog_client *c, replog_error *err) {
+    if (c->has_given_up)
+        return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_SESSION_ENDED,
+                            "session %s has ended, because an append with an unknown outcome was "
+                            "refused: open a new client to continue it; nothing was appended",
+                            c->session_name);
+    return error_caused(
+        err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_SESSION_ENDED,
+        "session %s was taken over by another client, or deleted; nothing was appended",
+        c->session_name);
+}
+
 static void fill_error(replog_error *error, replog_status status, replog_cause cause,
                        replog_outcome outcome, uint64_t actual_seq, const char *text) {
     error->status = status;
@@ -121,12 +133,6 @@ void client_report_unsent_locked(replog_client *c, replog_append_fn fn, void *us
                               .text = strdup(why->text)};
     c->pending++;
     run_callbacks(c, &done, 1);
-}
-
-replog_status client_may_wait_locked(replog_client *c, const char *what, replog_error *err) {
-    if (!c->delivering || !thread_is_self(c->deliverer)) return REPLOG_OK;
-    return error_set(err, REPLOG_FAILED_PRECONDITION,
-                     "%s waits, and must not be called in a callback", what);
 }
 
 static void room_locked(replog_client *c) {

@@ -5,22 +5,8 @@
  * Members that are equally far never win, because the first one has a head start. */
 #include "client/lib/client_impl.h"
 
-enum {
-    NEAR_MS = 25,
-    FAR_FOR_MS = 30000 /* an endpoint is avoided for this time, and not given up again within it */
-};
-
-void client_scouts_watch_locked(replog_client *c, int endpoint) {
-    struct client_scouts *s = &c->scouts;
-    const struct client_endpoint *e = &c->endpoints[endpoint];
-    uint64_t now_ms = clock_mono_ms();
-    if (s->due_ms || c->n_given < 2 || now_ms < e->far_until_ms ||
-        (e->channel && rpc_channel_connected(e->channel)))
-        return;
-    s->endpoint = endpoint;
-    s->due_ms = now_ms + NEAR_MS + rpc_crowd_delay_ms();
-    client_wake_locked(c);
-}
+/* An endpoint is avoided for this time, and not given up again within it. */
+enum { FAR_FOR_MS = 30000 };
 
 void client_scouts_stop_locked(replog_client *c) {
     struct client_scouts *s = &c->scouts;
