@@ -1,3 +1,7 @@
+/* Makes the calls that have one request and one reply: gets, consumers, sessions and the
+ * administration. */
+#include "client/lib/admin.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -5,7 +9,6 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
-#include "client/lib/settings.h"
 #include "client/lib/probe.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"
@@ -242,6 +245,52 @@ static replog_status move_consumer(replog_client *client, const char *log, struc
     bool valid = consumer_decode_reply(reply.message->data, reply.message->size_bytes, &got);
     if (valid && result) *result = got.base;
     return client_finish_reply(&reply, "CommitPosition", valid, err);
+}
+
+/* Decodes and releases a reply that is a consumer. */
+static replog_status take_consumer(const struct client_reply *reply, const char *method,
+                                   struct whole_consumer *c, replog_error *err) {
+    bool valid = consumer_decode_reply_with(reply->message->data, reply->message->size_bytes,
+                                            &c->v3, &c->policy);
+    return client_finish_reply(reply, method, valid, err);
+}
+
+replog_status client_create_consumer(replog_client *client, struct whole_consumer *c,
+                                     uint32_t timeout_ms, replog_error *err) {
+    const replog_sharing *s = &c->v3.sharing;
+    struct buffer request = {0};
+    struct client_reply reply;
+    replog_status status;
+    c->policy.changed = 0;
+    c->policy.is_paused = false;
+    create_consumer_encode_with(&request, &c->v3, &c->policy);
+    if (job_policy_is_set(&c->policy))
+        status = client_unary_of_new_jobs(client, "Logs/CreateConsumer",
+                                          "a time limit, backoff or dead-letter log", &request,
+                                          timeout_ms, &reply, err);
+    else if (s->shared || s->ordered || s->lease_ms || s->attempts)
+        status =
+            client_unary_of_jobs(client, "Logs/CreateConsumer", &request, timeout_ms, &reply, err);
+    else
+        status = client_unary_in(client, client_log_of(client), "CreateConsumer", &request,
+                                 timeout_ms, false, &reply, err);
+    buffer_free(&request);
+    return status ? status : take_consumer(&reply, "CreateConsumer", c, err);
+}
+
+replog_status client_set_consumer(replog_client *client, struct whole_consumer *c,
+                                  uint32_t timeout_ms, replog_error *err) {
+    struct buffer request = {0};
+    struct consumer wanted = {.lease_ms = c->v3.sharing.lease_ms,
+                              .attempts = c->v3.sharing.attempts,
+                              .policy = c->policy};
+    memcpy(wanted.name, c->v3.base.name, sizeof wanted.name);
+    set_consumer_encode_request(&request, &wanted);
+    struct client_reply reply;
+    replog_status status =
+        client_unary_of_new_jobs(client, "Logs/SetConsumer", "changing or pausing a consumer",
+                                 &request, timeout_ms, &reply, err);
+    return status ? status : take_consumer(&reply, "SetConsumer", c, err);
 }
 
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,

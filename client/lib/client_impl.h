@@ -533,6 +533,11 @@ replog_status client_explain_jobs(replog_error *err, const char *log, replog_sta
 replog_status client_unary_of_jobs(replog_client *client, const char *method,
                                    struct buffer *request, uint32_t timeout_ms,
                                    struct client_reply *reply, replog_error *err);
+/* Does the same as client_unary_of_jobs for a request that needs version 0.6. `what` names its
+ * purpose in the error for an older member. */
+replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
+                                       struct buffer *request, uint32_t timeout_ms,
+                                       struct client_reply *reply, replog_error *err);
 /* Renews the leases that are due, and processes replies. May release the lock. Returns the time at
  * which it must be called again. */
 uint64_t client_renewals_step_locked(replog_client *c, uint64_t now_ms);

@@ -10,26 +10,6 @@
 
 _Static_assert(REPLOG_MAX_BATCH_JOBS == WORK_MAX_TAKE, "a batch is the jobs of one reply");
 
-uint32_t job_set_count_alive(const struct job_set *set) {
-    uint32_t n = 0;
-    for (uint32_t i = 0; i < set->n; i++) n += lease_is_alive(&set->leases[i]);
-    return n;
-}
-
-replog_status worker_enter(replog_worker *w, const char *function, replog_error *err) {
-    replog_client *c = w->client;
-    if (client_is_inherited(c)) return client_inherited_error(c, err);
-    mutex_lock(&c->mu);
-    replog_status status = client_may_wait_locked(c, function, err);
-    if (c->stopping) status = error_set(err, REPLOG_CANCELLED, "the client was closed");
-    if (status) mutex_unlock(&c->mu);
-    return status;
-}
-
-replog_status worker_stopped_error(replog_error *err) {
-    return error_set(err, REPLOG_CANCELLED, "the worker was stopped");
-}
-
 /* ---- Taking jobs */
 
 static bool grow_set(struct job_set *set, uint32_t capacity) {

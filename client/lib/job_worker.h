@@ -59,18 +59,23 @@ static inline bool lease_is_alive(const struct job_lease *lease) {
     return lease->is_held && !lease->is_lost;
 }
 /* Returns the number of such leases. */
-uint32_t job_set_count_alive(const struct job_set *set);
-
-/* Takes the lock for a function that waits for the cluster, unless it returns an error. */
-replog_status worker_enter(replog_worker *w, const char *function, replog_error *err);
-/* Returns CANCELLED, with the text for a stopped worker. */
-replog_status worker_stopped_error(replog_error *err);
+static inline uint32_t job_set_count_alive(const struct job_set *set) {
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < set->n; i++) n += lease_is_alive(&set->leases[i]);
+    return n;
+}
 
 /* ---- work_call.c */
+
+enum { OLD_WORK_MS = 60000 }; /* by then, a member of version 0.5 may have been upgraded */
 
 /* Returns true if a release has a field that must not be omitted for an older member. */
 static inline bool lease_has_demand(const struct work_lease *lease) {
     return lease->delay_ms || lease->no_retry;
+}
+/* Does the same for the leases of one request, which all have the same demand. */
+static inline bool leases_have_demand(const struct work_lease *leases, uint32_t n) {
+    return n && lease_has_demand(leases);
 }
 /* Starts a Work call, after adding the consumer, the process and the cluster to `ask`. For older
  * members, it removes details from the leases. Releases the lock meanwhile. Returns NULL if out of
@@ -95,6 +100,13 @@ const struct work_lease *worker_find_lost(const struct work_answer *answer,
                                           const struct job_lease *lease);
 /* Returns the next job of a reply in which worker_decode has counted it. */
 replog_job worker_next_job(struct work_reply *reply);
+
+/* ---- work_request.c */
+
+/* Takes the lock for a function that waits for the cluster, unless it returns an error. */
+replog_status worker_enter(replog_worker *w, const char *function, replog_error *err);
+/* Returns CANCELLED, with the text for a stopped worker. */
+replog_status worker_stopped_error(replog_error *err);
 
 struct worker_request {
     struct work_lease *leases; /* that it ends; all have the same demand */

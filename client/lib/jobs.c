@@ -9,7 +9,6 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/client_impl.h"
-#include "client/lib/settings.h"
 #include "wire/request.h"
 #include "wire/work.h"
 
@@ -45,6 +44,22 @@ replog_status client_unary_of_jobs(replog_client *client, const char *method,
     buffer_free(request);
     return status ? client_explain_jobs(err, log, status, replog_error_cause(&why), why.text)
                   : REPLOG_OK;
+}
+
+replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
+                                       struct buffer *request, uint32_t timeout_ms,
+                                       struct client_reply *reply, replog_error *err) {
+    struct slice log = slice_of_text(client_log_of(client));
+    replog_error why;
+    request_encode_log(request, log);
+    replog_status status = client_unary(client, method, request, timeout_ms, false, reply, &why);
+    buffer_free(request);
+    if (!status) return REPLOG_OK;
+    replog_cause cause = replog_error_cause(&why);
+    if (status != REPLOG_UNIMPLEMENTED && cause != REPLOG_CAUSE_UNKNOWN_FIELD)
+        return client_explain_log(err, log, status, cause, why.text);
+    return error_caused(err, status, REPLOG_CAUSE_OLD_MEMBERS,
+                        "%s needs version 0.6: upgrade all members (%.200s)", what, why.text);
 }
 
 static replog_status ask(replog_client *client, const char *method, const char *consumer,

@@ -1,14 +1,12 @@
 /* Creates, changes and reads the settings of shared consumers. */
-#include "client/lib/settings.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "client/lib/admin.h"
 #include "client/lib/client_impl.h"
 #include "replog/jobs.h"
 #include "wire/consumer.h"
-#include "wire/request.h"
 
 /* ---- The object */
 
@@ -93,68 +91,6 @@ bool replog_settings_paused(const replog_settings *s) {
 }
 
 /* ---- Calls */
-
-replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
-                                       struct buffer *request, uint32_t timeout_ms,
-                                       struct client_reply *reply, replog_error *err) {
-    struct slice log = slice_of_text(client_log_of(client));
-    replog_error why;
-    request_encode_log(request, log);
-    replog_status status = client_unary(client, method, request, timeout_ms, false, reply, &why);
-    buffer_free(request);
-    if (!status) return REPLOG_OK;
-    replog_cause cause = replog_error_cause(&why);
-    if (status != REPLOG_UNIMPLEMENTED && cause != REPLOG_CAUSE_UNKNOWN_FIELD)
-        return client_explain_log(err, log, status, cause, why.text);
-    return error_caused(err, status, REPLOG_CAUSE_OLD_MEMBERS,
-                        "%s needs version 0.6: upgrade all members (%.200s)", what, why.text);
-}
-
-/* Decodes and releases a reply that is a consumer. */
-static replog_status take_consumer(const struct client_reply *reply, const char *method,
-                                   struct whole_consumer *c, replog_error *err) {
-    bool valid = consumer_decode_reply_with(reply->message->data, reply->message->size_bytes,
-                                            &c->v3, &c->policy);
-    return client_finish_reply(reply, method, valid, err);
-}
-
-replog_status client_create_consumer(replog_client *client, struct whole_consumer *c,
-                                     uint32_t timeout_ms, replog_error *err) {
-    const replog_sharing *s = &c->v3.sharing;
-    struct buffer request = {0};
-    struct client_reply reply;
-    replog_status status;
-    c->policy.changed = 0;
-    c->policy.is_paused = false;
-    create_consumer_encode_with(&request, &c->v3, &c->policy);
-    if (job_policy_is_set(&c->policy))
-        status = client_unary_of_new_jobs(client, "Logs/CreateConsumer",
-                                          "a time limit, backoff or dead-letter log", &request,
-                                          timeout_ms, &reply, err);
-    else if (s->shared || s->ordered || s->lease_ms || s->attempts)
-        status =
-            client_unary_of_jobs(client, "Logs/CreateConsumer", &request, timeout_ms, &reply, err);
-    else
-        status = client_unary_in(client, client_log_of(client), "CreateConsumer", &request,
-                                 timeout_ms, false, &reply, err);
-    buffer_free(&request);
-    return status ? status : take_consumer(&reply, "CreateConsumer", c, err);
-}
-
-replog_status client_set_consumer(replog_client *client, struct whole_consumer *c,
-                                  uint32_t timeout_ms, replog_error *err) {
-    struct buffer request = {0};
-    struct consumer wanted = {.lease_ms = c->v3.sharing.lease_ms,
-                              .attempts = c->v3.sharing.attempts,
-                              .policy = c->policy};
-    memcpy(wanted.name, c->v3.base.name, sizeof wanted.name);
-    set_consumer_encode_request(&request, &wanted);
-    struct client_reply reply;
-    replog_status status =
-        client_unary_of_new_jobs(client, "Logs/SetConsumer", "changing or pausing a consumer",
-                                 &request, timeout_ms, &reply, err);
-    return status ? status : take_consumer(&reply, "SetConsumer", c, err);
-}
 
 replog_status replog_create_consumer_with(replog_client *log, const replog_consumer_v3 *wanted,
                                           const replog_settings *s, uint32_t timeout_ms,

@@ -3,7 +3,7 @@
 #define CLIENT_CLI_DATA_JOBS_H
 
 #include "client/cli/common/cli.h"
-#include "client/lib/settings.h"
+#include "client/lib/admin.h"
 
 /* Adds the settings of a shared consumer to its line, or to its open JSON object. With `is_listed`,
  * also adds the numbers of its jobs. */

@@ -1,6 +1,6 @@
-/* settings.h: consumers together with their policies, for replog/jobs.h and the command line. */
-#ifndef CLIENT_LIB_SETTINGS_H
-#define CLIENT_LIB_SETTINGS_H
+/* admin.h: consumers together with their policies, for settings.c and the command line. */
+#ifndef CLIENT_LIB_ADMIN_H
+#define CLIENT_LIB_ADMIN_H
 
 #include "record/job_policy.h"
 #include "replog/client.h"
@@ -20,12 +20,5 @@ replog_status client_set_consumer(replog_client *client, struct whole_consumer *
 replog_status client_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     struct whole_consumer **consumers, size_t *n,
                                     replog_error *err);
-
-struct client_reply;
-/* Does the same as client_unary_of_jobs for a request that needs version 0.6. `what` names its
- * purpose in the error for an older member. */
-replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
-                                       struct buffer *request, uint32_t timeout_ms,
-                                       struct client_reply *reply, replog_error *err);
 
 #endif
