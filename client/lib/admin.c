@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/probe.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"

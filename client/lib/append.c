@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 bool client_has_room_locked(const replog_client *c, size_t size_bytes) {
     return c->in_flight < c->window &&

@@ -3,7 +3,7 @@
 #ifndef CLIENT_LIB_BACKLOG_H
 #define CLIENT_LIB_BACKLOG_H
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 struct backlog_item {
     struct backlog_item *next;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/probe.h"
 #include "rpc/call_cause.h"
 #include "rpc/tls.h"

@@ -1,4 +1,4 @@
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 #include <stdlib.h>
 

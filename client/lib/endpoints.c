@@ -5,7 +5,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 enum { NEAR_MS = 25 }; /* a near member connects within this time; see scouts.c */
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 static atomic_int n_unreported, n_positions, n_failures;
 

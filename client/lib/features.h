@@ -9,7 +9,7 @@
 #ifndef CLIENT_LIB_FEATURES_H
 #define CLIENT_LIB_FEATURES_H
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 /* Returns FAILED_PRECONDITION, with a text for a feature that the member at `address` lacks. */
 replog_status client_unsupported(replog_error *err, const char *feature, const char *address,

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 static void describe(uint64_t wanted, uint64_t found, char text[CLIENT_FOREIGN_BYTES]) {
     snprintf(text, CLIENT_FOREIGN_BYTES,

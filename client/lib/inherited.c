@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 replog_status client_inherited_error(const replog_client *c, replog_error *err) {
     return error_set(err, REPLOG_FAILED_PRECONDITION,

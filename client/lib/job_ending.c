@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "base/error.h"
-#include "client/lib/job_worker.h"
+#include "client/lib/worker_state.h"
 #include "client/lib/probe.h"
 #include "replog/timers.h"
 

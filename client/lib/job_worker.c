@@ -1,5 +1,5 @@
 /* Opens and closes a worker, and takes its jobs, on the thread of the application. */
-#include "client/lib/job_worker.h"
+#include "client/lib/worker_state.h"
 
 #include <stdio.h>
 #include <stdlib.h>

@@ -8,7 +8,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "wire/request.h"
 #include "wire/work.h"
 

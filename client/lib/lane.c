@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 enum { DELIVER_AT_ONCE = 32 };
 

@@ -7,7 +7,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/probe.h"
 #include "replog/logs.h"
 

@@ -5,7 +5,7 @@
 #ifndef CLIENT_LIB_RECEIVER_H
 #define CLIENT_LIB_RECEIVER_H
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 
 struct receiver_call;
 

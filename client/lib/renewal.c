@@ -3,7 +3,7 @@
  * Jobs that were leased ahead are never renewed: they are returned if they stay unclaimed. */
 #include <sys/param.h>
 
-#include "client/lib/job_worker.h"
+#include "client/lib/worker_state.h"
 
 enum { MIN_TIMEOUT_MS = 100, MAX_TIMEOUT_MS = 5000, MAX_CLAIM_MS = 1000 };
 

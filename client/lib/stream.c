@@ -21,7 +21,7 @@
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/features.h"
 #include "wire/consumer.h"
 #include "wire/status.h"

@@ -1,7 +1,7 @@
 /* Starts one Work call of a worker, and decodes its reply. */
 #include <string.h>
 
-#include "client/lib/job_worker.h"
+#include "client/lib/worker_state.h"
 #include "wire/request.h"
 
 struct client_call *worker_call_locked(replog_worker *w, enum client_call_kind kind,

@@ -2,7 +2,7 @@
 #include <sys/param.h>
 
 #include "base/error.h"
-#include "client/lib/job_worker.h"
+#include "client/lib/worker_state.h"
 
 enum {
     WAIT_MS = 20000,     /* of one call for a job; proxies end calls that are silent for longer */

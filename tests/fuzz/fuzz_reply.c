@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "base/json.h"
 #include "client/cli/common/cli.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/records.h"
 #include "fuzz.h"
 #include "rpc/rpc_impl.h"

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/records.h"
 #include "replog.pb-c.h"
 

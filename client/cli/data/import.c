@@ -11,7 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/json.h"
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/halt.h"
 #include "client/lib/probe.h"
 

@@ -1,10 +1,10 @@
-/* job_worker.h: the state of a replog_worker. The application's thread takes its leases
+/* worker_state.h: the state of a replog_worker. The application's thread takes its leases
  * (job_worker.c) and ends them (job_ending.c), and the client's thread renews them (renewal.c).
  * client->mu guards all fields that are not constant. */
-#ifndef CLIENT_LIB_JOB_WORKER_H
-#define CLIENT_LIB_JOB_WORKER_H
+#ifndef CLIENT_LIB_WORKER_STATE_H
+#define CLIENT_LIB_WORKER_STATE_H
 
-#include "client/lib/client_impl.h"
+#include "client/lib/client_state.h"
 #include "client/lib/record_extras.h"
 #include "replog/worker.h"
 #include "wire/work.h"

@@ -1,4 +1,4 @@
-/* client_impl.h: internal declarations of the client library. client/README.md describes the life
+/* client_state.h: internal declarations of the client library. client/README.md describes the life
  * of an append.
  *
  * Locking: client->mu guards all fields below unless a comment excludes them. The caller of a
@@ -25,8 +25,8 @@
  *
  * Handles: the `replog_client *` of a public function may point to a mere client_scope. Use
  * client_of and client_log_of, or pass it to a function that accepts a handle. */
-#ifndef CLIENT_LIB_CLIENT_IMPL_H
-#define CLIENT_LIB_CLIENT_IMPL_H
+#ifndef CLIENT_LIB_CLIENT_STATE_H
+#define CLIENT_LIB_CLIENT_STATE_H
 
 #include <stdatomic.h>
 #include <sys/types.h>
