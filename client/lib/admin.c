@@ -8,7 +8,9 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
+#include "client/lib/jobs.h"
 #include "client/lib/probe.h"
 #include "wire/admin.h"
 #include "wire/consumer.h"

@@ -1,8 +1,15 @@
-/* Admits appends to the window, and waits for their outcomes, on the application's threads. */
+#include "client/lib/append.h"
+
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/batch.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/exit.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
+#include "client/lib/lane.h"
+#include "client/lib/stream.h"
 
 bool client_has_room_locked(const replog_client *c, size_t size_bytes) {
     return c->in_flight < c->window &&

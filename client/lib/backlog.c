@@ -1,6 +1,11 @@
 #include "client/lib/backlog.h"
 
 #include "base/error.h"
+#include "client/lib/append.h"
+#include "client/lib/batch.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/exit.h"
+#include "client/lib/lane.h"
 
 void backlog_announce_locked(replog_client *c) {
     c->backlog.n_announced++;

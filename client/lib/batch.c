@@ -1,12 +1,14 @@
 /* A batch holds its records as the `records` fields of an AppendRequest, so that they are encoded
  * only once. To send them, the client writes a short header before them. */
+#include "client/lib/batch.h"
+
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/handle.h"
 #include "client/lib/record_extras.h"
 #include "wire/request.h"
 

@@ -1,9 +1,14 @@
+#include "client/lib/call.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/handle.h"
+#include "client/lib/identity.h"
+#include "client/lib/inherited.h"
 #include "client/lib/probe.h"
 #include "rpc/call_cause.h"
 #include "rpc/tls.h"

@@ -1,30 +1,11 @@
-/* client_state.h: internal declarations of the client library. client/README.md describes the life
- * of an append.
+/* client_state.h: the state of a client, which all layers of the library share. client/README.md
+ * lists the layers.
  *
  * Locking: client->mu guards all fields below unless a comment excludes them. The caller of a
  * function whose name ends in _locked must hold it. If such a function releases it temporarily, the
  * comment mentions that. Callbacks of rpc.h run on threads that must not block: they take the lock,
  * store what has arrived, and wake the worker. The library calls rpc_start without the lock, but
- * rpc_send with it, which keeps appends in order.
- *
- * Lanes: a lane is a queue of appends with its own session. Positions in it only increase.
- *
- *     head ......... reply ......... cursor ......... tail
- *       answered,      sent on the     not sent on the
- *       callback due   current call    current call
- *
- * The first lane sends over an AppendStream. The second one is for REPLOG_ACK_ALL and makes Append
- * calls with a deadline, one at a time: an absent member does not delay other appends, and the
- * server can report which members lack the batch. A client with a session name has one session for
- * both, and uses only the first lane.
- *
- * Numbers: an append of a session gets its number when it is sent. If the call ends without a
- * definite result, the append may be in the log (outcome_unknown). It then keeps its position and
- * number until the outcome is known, even if its caller has already received DEADLINE_EXCEEDED. In
- * a lane, such appends always come before all other numbered ones.
- *
- * Handles: the `replog_client *` of a public function may point to a mere client_scope. Use
- * client_of and client_log_of, or pass it to a function that accepts a handle. */
+ * rpc_send with it, which keeps appends in order. */
 #ifndef CLIENT_LIB_CLIENT_STATE_H
 #define CLIENT_LIB_CLIENT_STATE_H
 
@@ -168,57 +149,15 @@ struct client_scouts {
     bool are_out;
     struct client_call *calls[CLIENT_MAX_ENDPOINTS];
 };
-/* Does the worker's part. Returns the time of the next step, unless the worker is woken. */
-uint64_t client_scouts_step_locked(replog_client *c, uint64_t now_ms);
-void client_scouts_stop_locked(replog_client *c);
 
 /* ---- Appends (lane.c, stream.c) */
-
-/* A thread that waits in replog_append. */
-struct client_wait {
-    struct cond cond;
-    const uint64_t *outage_until_ms; /* see client_append */
-    bool done;
-    replog_status status;
-    replog_append_result result;
-    replog_error error;
-};
-
-struct client_append {
-    replog_append_fn fn; /* NULL if `wait` is set */
-    void *user;
-    struct client_wait *wait;
-    struct blob *records; /* the encoded `records` fields of an AppendRequest */
-    char *text;           /* error text if it failed; owned */
-    uint64_t deadline_ms, number;
-    uint32_t timeout_ms;
-    uint32_t sent_bytes; /* size of the message in the last attempt */
-    replog_ack ack;
-    replog_status status;
-    replog_outcome outcome; /* if it failed */
-    replog_cause cause;     /* likewise */
-    uint64_t actual_seq;    /* if a condition did not hold */
-    bool batch;
-    bool has_conditions;  /* for the default log, so that it needs the feature level */
-    bool has_log;         /* `records` includes the name of a log, or a job: it needs Logs */
-    bool has_extras;      /* `records` includes a field of replog/records.h */
-    bool is_patient;      /* no timeout was set: it starts again with each reply of the lane */
-    bool numbered;        /* belongs to the session: may be repeated */
-    bool done;            /* `status`, and `reply` or `text`, are set */
-    bool reported;        /* the caller has received its outcome */
-    bool outcome_unknown; /* may be in the log */
-    bool no_space;        /* the last attempt failed with RESOURCE_EXHAUSTED */
-    bool is_too_large;    /* a member has refused it, but earlier appends need their replies */
-    bool dropped;         /* failed before it was sent, and has no number */
-    struct append_reply reply;
-};
 
 struct client_lane {
     replog_client *client;
     bool unary;
     struct client_append *ring;         /* grows up to the size of the window */
     uint32_t capacity;                  /* of the ring: 0, or a power of two */
-    uint64_t head, reply, cursor, tail; /* positions, see "Lanes" above */
+    uint64_t head, reply, cursor, tail; /* positions, see lane.h */
     uint64_t session;                   /* 0: none */
     uint64_t cluster_id;                /* of the session */
     uint64_t acked_below;               /* all appends with a lower number are completed */
@@ -243,24 +182,7 @@ struct client_backlog {
     bool has_had_turn;    /* the next space in the window is for a waiting append of the program */
 };
 
-/* ---- Positions of consumers (position.c) */
-
-/* The position that a reader has committed last. Sent by the worker. */
-struct client_position {
-    struct client_position *next, **at; /* at NULL: not in client->positions */
-    char name[REPLOG_MAX_NAME_BYTES + 1];
-    const char *log; /* owned by the reader; empty: the default log */
-    uint64_t next_seq, sent_seq, confirmed_seq;
-    uint64_t wanted_seq;     /* of the application; next_seq may also have passed skipped records */
-    uint64_t reported_seq;   /* the application knows that this one is not stored */
-    bool is_owed;            /* it is counted in exit.c */
-    unsigned n_failed;       /* calls since the last success */
-    uint64_t hurry_until_ms; /* a thread waits for it until then */
-    struct position_origin origin; /* of next_seq */
-    uint64_t due_ms;               /* not sent before this time */
-    struct client_call *call;
-    replog_error refusal; /* not OK: the cluster refuses the position for good */
-};
+/* ---- The client */
 
 /* The beginning of a client, and all of a handle. Constant. */
 struct client_scope {
@@ -345,296 +267,6 @@ struct replog_client {
     struct buffer header;         /* of the AppendRequest that is being sent */
 };
 
-/* ---- handle.c */
-
-/* Returns the client of a handle, or the client itself. */
-static inline replog_client *client_of(replog_client *handle) {
-    const struct client_scope *scope = (const void *)handle;
-    return scope->owner ? scope->owner : handle;
-}
-/* Returns the name of the log of a handle or a client; "" for the default log. */
-static inline const char *client_log_of(const replog_client *handle) {
-    return ((const struct client_scope *)(const void *)handle)->log;
-}
-/* Returns INVALID_ARGUMENT unless a log may have that name. */
-replog_status client_check_log_name(const char *name, replog_error *err);
-/* Returns an error if the client was inherited or closed. Must be called without the lock. */
-replog_status client_check_open(replog_client *c, replog_error *err);
-/* Returns the status of a failed call of the service Logs. Adds the name of a missing log, or the
- * advice for an older member, to its text. */
-replog_status client_explain_log(replog_error *err, struct slice log, replog_status status,
-                                 replog_cause cause, const char *text);
-/* Does the same for a refused append, whose records and conditions may name further logs. */
-replog_status client_explain_append(replog_error *err, const struct blob *request,
-                                    replog_status status, replog_cause cause, const char *text);
-
-/* ---- inherited.c: each public function checks for a fork() before it takes the lock */
-
-static inline bool client_is_inherited(const replog_client *c) {
-    return c->generation != thread_generation();
-}
-/* Returns FAILED_PRECONDITION, with a text for a client that was inherited. */
-replog_status client_inherited_error(const replog_client *c, replog_error *err);
-/* Returns true if the client was inherited. `handle`, which is the client or belongs to it, must
- * then not be freed. It is kept in a list, so that leak checkers find it. */
-bool client_keep_inherited(const replog_client *c, void *handle);
-
-/* ---- identity.c */
-
-enum { CLIENT_FOREIGN_BYTES = 100 };
-/* Chooses the cluster, unless that was done, or the id is 0. */
-void client_set_cluster_locked(replog_client *c, uint64_t cluster_id);
-/* Writes the header that names the cluster. Returns the number of headers: 0 if it is unknown. */
-size_t client_cluster_header_locked(const replog_client *c, struct rpc_header *header);
-/* Notes the cluster of a reply. Returns false, and the reason, if another one has replied first. */
-bool client_accepts_reply_locked(replog_client *c, const struct rpc_call *call,
-                                 char text[CLIENT_FOREIGN_BYTES]);
-/* Returns true if a call was refused because it is meant for another cluster. */
-bool client_is_foreign(replog_cause cause);
-
-/* ---- exit.c */
-
-/* Changes the number of appends of this process whose callers have no outcome yet. Any thread. */
-void client_exit_count(int change);
-/* Does the same for committed positions that are neither stored nor reported. */
-void client_exit_count_positions(int change);
-/* Does the same for producers with a failure that no function has returned. */
-void client_exit_count_failures(int change);
-
-/* ---- halt.c */
-
-/* Halts the client if an append of the lane has failed. If the client is halted, fails the appends
- * of the lane that cannot be in the log. */
-void client_halt_lane_locked(struct client_lane *lane);
-
-/* ---- endpoints.c */
-
-/* Adds the addresses of a list to c->endpoints. Returns INVALID_ARGUMENT if one is malformed. */
-replog_status client_endpoints_parse(replog_client *c, const char *list, replog_error *err);
-/* Returns true for HOST:PORT and [IPV6]:PORT with at most CLIENT_MAX_ADDRESS bytes. */
-bool client_address_valid(const char *address);
-/* Returns the index of an address, which is added if there is space, or -1. */
-int client_endpoint_find_locked(replog_client *c, const char *address);
-/* Returns the endpoint for the next attempt: the leader if it is known, otherwise the next one in
- * turn. */
-int client_endpoint_pick_locked(replog_client *c);
-/* Returns the next endpoint in turn. Prefers endpoints that have not failed recently. Returns
- * `except` only if there is no other one. */
-int client_endpoint_other_locked(replog_client *c, int except);
-/* Returns a channel of an endpoint for a new call, or NULL if out of memory. */
-struct rpc_channel *client_channel_locked(replog_client *c, int endpoint, enum client_path path);
-/* Records whether an endpoint was reachable when a call to it failed. */
-void client_endpoint_noted_locked(struct client_endpoint *endpoint, bool reachable);
-/* Records that a call has failed: whether the endpoint was reachable, and the reason for later
- * error texts. */
-void client_note_failure_locked(replog_client *c, int endpoint, replog_status status,
-                                replog_cause code, const char *text);
-/* Does the same, and records the leader if the reply names one. Returns true if the leader is
- * another member, which the caller should try at once. */
-bool client_endpoint_failed_locked(replog_client *c, const struct client_call *call);
-/* Returns the failure that explains why appends are late, or "". A leader that is connected has not
- * failed: it holds appends back while its links or its disk are full. */
-const char *client_delay_text_locked(const replog_client *c);
-/* Returns the cause for a timeout that names the last failure. */
-replog_cause client_delay_cause_locked(const replog_client *c);
-/* Returns the status with which a call has ended for this library. If a member and this client do
- * not accept each other's certificates, another member may be fine. That is therefore UNAVAILABLE,
- * until all endpoints have refused this client, or were refused by it. The same holds for
- * members of another cluster. */
-replog_status client_call_status_locked(replog_client *c, int endpoint, const struct rpc_call *call,
-                                        replog_status status, replog_cause cause);
-/* Records that an endpoint has replied as the leader, or has reached it. */
-void client_leader_found_locked(replog_client *c, int endpoint);
-/* Returns true if members have to forward new calls, because this client does not connect to the
- * leader. */
-bool client_forwards_locked(const replog_client *c);
-/* Returns the delay before the next attempt. */
-uint32_t client_backoff_locked(replog_client *c, struct client_backoff *b);
-
-/* ---- call.c */
-
-/* Starts a call. If `request` is set, sends it as the only message. Must be called without the
- * lock. Returns NULL if out of memory. Release the call with client_call_release_locked. */
-struct client_call *client_call_start(replog_client *c, struct client_lane *lane,
-                                      enum client_call_kind kind, int endpoint, const char *method,
-                                      uint32_t timeout_ms, const struct buffer *request);
-void client_call_release_locked(struct client_call *call);
-/* Returns true if the repetition of a call that has ended with this status can succeed. */
-bool client_may_repeat(replog_status status);
-/* Returns the time at which a function that makes several calls must end. Accepts a handle. */
-uint64_t client_deadline_ms(replog_client *client, uint32_t timeout_ms);
-/* Returns the timeout for the next of these calls; at least 1. */
-uint32_t client_left_ms(uint64_t deadline_ms);
-struct client_reply {
-    struct blob *message; /* one reference, which the caller must release */
-    const char *address;  /* address of the member that sent the reply; valid as long as the
-                             client */
-    bool is_in_doubt;     /* set after an error: an earlier attempt may have taken effect */
-    bool is_not_applied;  /* set after a refusal: no attempt has taken effect */
-};
-/* Makes a unary call on a thread of the application, and retries it until the deadline. `anywhere`:
- * any member can process the call, not only the leader. Accepts a handle, and ignores its log. */
-replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
-                           uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
-                           replog_error *err);
-/* Does the same for a recent method that any member can process. Returns UNIMPLEMENTED only if all
- * endpoints lack it or are unreachable. */
-replog_status client_unary_recent(replog_client *client, const char *method,
-                                  const struct buffer *request, uint32_t timeout_ms,
-                                  struct client_reply *reply, replog_error *err);
-/* Calls client_unary for a method that concerns `log`; "" is the default log. Adds the name to the
- * request, and chooses the service. */
-replog_status client_unary_in(replog_client *client, const char *log, const char *method,
-                              struct buffer *request, uint32_t timeout_ms, bool anywhere,
-                              struct client_reply *reply, replog_error *err);
-/* Releases a reply. Returns INTERNAL if `valid` is false, which means that the reply was
- * malformed. */
-replog_status client_finish_reply(const struct client_reply *reply, const char *method, bool valid,
-                                  replog_error *err);
-/* Begins and ends the life of a waiter that replog_client_close wakes. */
-void client_waiter_add_locked(replog_client *c, struct client_waiter *w);
-void client_waiter_remove_locked(struct client_waiter *w);
-/* Decrements `callers`. Called when a thread of the application leaves the library. */
-void client_leave_locked(replog_client *c);
-
-/* ---- position.c */
-
-/* Notes a new position. `is_wanted`: the application has committed it. */
-void client_position_commit(replog_client *c, struct client_position *p, uint64_t next_seq,
-                            struct position_origin origin, bool is_wanted);
-/* Implements replog_reader_flush. */
-replog_status client_position_flush(replog_client *c, struct client_position *p,
-                                    uint32_t timeout_ms, replog_error *err);
-/* Returns the status with which the cluster refuses the position for good, and the reason in *err.
- * ABORTED: a seek has moved the consumer. */
-replog_status client_position_status(replog_client *c, struct client_position *p,
-                                     replog_error *err);
-/* Forgets a position that was refused. */
-void client_position_reset(replog_client *c, struct client_position *p);
-/* Removes the position, after it was sent. Prints a warning if that fails. */
-void client_position_end(replog_client *c, struct client_position *p);
-/* Sends the positions that are due, and processes replies. May release the lock. Returns the time
- * at which it must be called again. */
-uint64_t client_positions_step_locked(replog_client *c, uint64_t now_ms);
-/* Waits until all positions are stored, up to the timeout of the client. */
-void client_positions_flush_locked(replog_client *c);
-/* Ends the calls. The last action of the worker. */
-void client_positions_stop_locked(replog_client *c);
-
-/* ---- jobs.c, renewal.c */
-
-/* Returns INVALID_ARGUMENT unless a consumer may have that name. */
-replog_status client_check_consumer_name(const char *name, replog_error *err);
-/* Does the same as client_explain_log for a call about jobs. */
-replog_status client_explain_jobs(replog_error *err, const char *log, replog_status status,
-                                  replog_cause cause, const char *text);
-/* Calls a method of the service Logs, also for the default log. Adds the log of the handle to the
- * request, and frees that. */
-replog_status client_unary_of_jobs(replog_client *client, const char *method,
-                                   struct buffer *request, uint32_t timeout_ms,
-                                   struct client_reply *reply, replog_error *err);
-/* Does the same as client_unary_of_jobs for a request that needs version 0.6. `what` names its
- * purpose in the error for an older member. */
-replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
-                                       struct buffer *request, uint32_t timeout_ms,
-                                       struct client_reply *reply, replog_error *err);
-/* Renews the leases that are due, and processes replies. May release the lock. Returns the time at
- * which it must be called again. */
-uint64_t client_renewals_step_locked(replog_client *c, uint64_t now_ms);
-
-/* ---- batch.c */
-
-/* Returns INVALID_ARGUMENT unless a batch may have this record. */
-replog_status client_check_record(replog_op op, struct slice key, struct slice value,
-                                  replog_error *err);
-/* Returns true if a batch stays within limit_bytes with one more record of this size. */
-bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes);
-/* Implements replog_batch_put_with and replog_batch_delete_with. */
-replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
-                               const replog_extras *extras, replog_error *err);
-/* Returns true if a record has extras, or a condition names its log. */
-bool client_batch_has_extras(const replog_batch *b);
-/* Checks an append of a batch through a handle with the name *log; "": the client itself. Sets *log
- * to the log of the request, and *n_conditions. `options` may be NULL. */
-replog_status client_batch_check(const replog_batch *b, const replog_append_options *options,
-                                 const char **log, uint64_t *n_conditions, replog_error *err);
-/* Returns the encoded records, with the name of the log ("": none), the conditions of the options
- * and the job (both may be NULL). Returns NULL if out of memory. */
-struct blob *client_batch_encode(const replog_batch *batch, const char *log,
-                                 const replog_append_options *options, const struct block_job *job);
-
-/* ---- lane.c: the queue of appends, independent of how they are sent */
-
-static inline struct client_append *client_slot(const struct client_lane *lane, uint64_t position) {
-    return &lane->ring[position & (lane->capacity - 1)];
-}
-/* Moves the passed deadline of an append with outage_until_ms, unless it is being refused. */
-void client_append_outlast_locked(const replog_client *c, struct client_append *a);
-/* Returns the deadline of an append, after moving it if the append is patient. */
-static inline uint64_t client_append_deadline_ms(const struct client_lane *lane,
-                                                 struct client_append *a) {
-    if (a->is_patient && a->deadline_ms < lane->answered_ms + a->timeout_ms)
-        a->deadline_ms = lane->answered_ms + a->timeout_ms;
-    if (a->wait && a->wait->outage_until_ms) client_append_outlast_locked(lane->client, a);
-    return a->deadline_ms;
-}
-static inline bool client_settled(const struct client_append *a) {
-    return a->done || a->dropped;
-}
-/* Adds a slot at the tail, and may move the others. Returns NULL if out of memory. */
-struct client_append *client_lane_push_locked(struct client_lane *lane);
-/* Marks an append as failed. Its callback runs later, when the outcome is delivered. */
-void client_append_fail(struct client_append *a, replog_status status, replog_outcome outcome,
-                        const char *format, ...) __attribute__((format(printf, 4, 5)));
-/* Wakes threads in replog_append whose appends are completed and at the head of the lane. */
-void client_lane_pop_waits_locked(struct client_lane *lane);
-/* Both functions release the lock while callbacks run. The first delivers the outcomes of completed
- * appends, the second fails expired ones. Only the worker calls them. They return true if a
- * callback ran, because the worker must then check for new work. If another thread is running
- * callbacks, they return false, and that thread wakes the worker afterwards. */
-bool client_deliver_locked(replog_client *c);
-bool client_expire_locked(replog_client *c, uint64_t now_ms);
-/* Delivers the outcomes of completed appends on the calling thread of rpc/, unless another thread
- * is doing so. That saves a thread switch for each append. */
-void client_deliver_here_locked(replog_client *c);
-/* Runs the callback of an append that has entered no lane. Releases the lock meanwhile. Only for
- * the worker, while `delivering` is false. */
-void client_report_unsent_locked(replog_client *c, replog_append_fn fn, void *user,
-                                 const replog_error *why);
-/* Returns FAILED_PRECONDITION if called in a callback of this client. A callback must not wait,
- * because it may run on the thread that has to receive the awaited reply. */
-replog_status client_may_wait_locked(replog_client *c, const char *what, replog_error *err);
-/* Ends all appends with CANCELLED. The last action of the worker. */
-void client_cancel_all_locked(replog_client *c);
-
-/* ---- stream.c: sending */
-
-/* Sends as many appends as the lane's open stream accepts. */
-void client_lane_send_locked(struct client_lane *lane);
-/* Does the next step of a lane: ends a call, starts one, or sends. May release the lock. Returns
- * the time at which it must be called again; UINT64_MAX: after the next event. */
-uint64_t client_lane_step_locked(struct client_lane *lane, uint64_t now_ms);
-/* Processes a message of a lane's stream. */
-void client_stream_message_locked(struct client_call *call, const uint8_t *bytes,
-                                  size_t size_bytes);
-
-/* ---- client.c */
-
-/* Returns true if the window has space for an append of this size. */
-bool client_has_room_locked(const replog_client *c, size_t size_bytes);
-/* Adds an append to the window, and takes over its records. Fails only if out of memory. */
-replog_status client_push_locked(replog_client *c, const struct client_append *model,
-                                 replog_error *err);
-/* Does the same as replog_append, and finishes `job` unless that is NULL. Waits through an outage
- * until *outage_until_ms, which may change under the lock; NULL: only for its timeout. */
-replog_status client_append(replog_client *client, const replog_batch *batch,
-                            const replog_append_options *options, const struct block_job *job,
-                            const uint64_t *outage_until_ms, replog_append_result *result,
-                            replog_error *err);
-
-/* Returns FAILED_PRECONDITION, with a text for a client whose named session has ended. */
-replog_status client_fenced_locked(const replog_client *c, replog_error *err);
-
 /* Makes the worker check for new work. */
 static inline void client_wake_locked(replog_client *c) {
     if (c->woken) return;
@@ -643,5 +275,13 @@ static inline void client_wake_locked(replog_client *c) {
 }
 /* Releases one of `refs`. Must be called without the lock. */
 void client_unref(replog_client *c);
+/* Begins and ends the life of a waiter that replog_client_close wakes. */
+void client_waiter_add_locked(replog_client *c, struct client_waiter *w);
+void client_waiter_remove_locked(struct client_waiter *w);
+/* Decrements `callers`. Called when a thread of the application leaves the library. */
+void client_leave_locked(replog_client *c);
+/* Returns FAILED_PRECONDITION if called in a callback of this client. A callback must not wait,
+ * because it may run on the thread that has to receive the awaited reply. */
+replog_status client_may_wait_locked(replog_client *c, const char *what, replog_error *err);
 
 #endif

@@ -1,3 +1,5 @@
+#include "client/lib/endpoints.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -5,7 +7,7 @@
 #include "base/address.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/identity.h"
 
 enum { NEAR_MS = 25 }; /* a near member connects within this time; see scouts.c */
 

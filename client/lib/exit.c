@@ -1,10 +1,12 @@
 /* Reports appends and positions that are in flight when the process exits. Other threads still run
  * then, and the exiting one may hold any lock. The report therefore reads only counters. */
+#include "client/lib/exit.h"
+
 #include <stdatomic.h>
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/lib/client_state.h"
+#include "base/thread.h"
 
 static atomic_int n_unreported, n_positions, n_failures;
 

@@ -1,6 +1,8 @@
 #include "client/lib/features.h"
 
 #include "base/error.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/lane.h"
 
 replog_status client_unsupported(replog_error *err, const char *feature, const char *address,
                                  const char *reply) {

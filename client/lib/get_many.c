@@ -3,7 +3,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
 #include "wire/get_many.h"
 #include "wire/request.h"
 

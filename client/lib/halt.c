@@ -1,7 +1,7 @@
 #include "client/lib/halt.h"
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/lane.h"
 
 void client_halt_lane_locked(struct client_lane *lane) {
     replog_client *c = lane->client;

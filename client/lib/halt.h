@@ -15,4 +15,9 @@ void client_halt(replog_client *c);
 /* Returns the status and text of the last failed call. The text is empty if none has failed. */
 replog_error client_last_failure(replog_client *c);
 
+struct client_lane;
+/* Halts the client if an append of the lane has failed. If the client is halted, fails the appends
+ * of the lane that cannot be in the log. */
+void client_halt_lane_locked(struct client_lane *lane);
+
 #endif

@@ -1,10 +1,11 @@
-/* Handles of named logs. A handle is only a client_scope, and keeps the memory of its client. */
+#include "client/lib/handle.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/inherited.h"
 #include "client/lib/probe.h"
 #include "wire/request.h"
 

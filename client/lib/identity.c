@@ -1,10 +1,11 @@
-/* Keeps a client with one cluster. A member names its cluster in the headers of a reply, unless the
- * request has done so. The first reply decides, and later calls are refused by other clusters. */
+#include "client/lib/identity.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client/lib/client_state.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
 
 static void describe(uint64_t wanted, uint64_t found, char text[CLIENT_FOREIGN_BYTES]) {
     snprintf(text, CLIENT_FOREIGN_BYTES,

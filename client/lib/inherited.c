@@ -1,10 +1,9 @@
-/* A client in a child of fork(). Its worker does not exist there, a lost thread may hold its lock,
- * and its session and connections belong to the parent. Only constant fields may be read. */
+#include "client/lib/inherited.h"
+
 #include <stdatomic.h>
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
 
 replog_status client_inherited_error(const replog_client *c, replog_error *err) {
     return error_set(err, REPLOG_FAILED_PRECONDITION,

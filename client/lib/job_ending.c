@@ -1,10 +1,15 @@
-/* Ends the leases of a worker, on the thread of the application. */
+#include "client/lib/job_ending.h"
+
 #include <inttypes.h>
 #include <sys/param.h>
 
 #include "base/error.h"
-#include "client/lib/worker_state.h"
+#include "client/lib/append.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
 #include "client/lib/probe.h"
+#include "client/lib/work_call.h"
+#include "client/lib/work_request.h"
 #include "replog/timers.h"
 
 /* The ways to end a lease, without its seq and token */

@@ -1,12 +1,18 @@
 /* Opens and closes a worker, and takes its jobs, on the thread of the application. */
-#include "client/lib/worker_state.h"
-
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/error.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
+#include "client/lib/job_ending.h"
+#include "client/lib/jobs.h"
 #include "client/lib/process_name.h"
+#include "client/lib/renewal.h"
+#include "client/lib/work_call.h"
+#include "client/lib/work_request.h"
 
 _Static_assert(REPLOG_MAX_BATCH_JOBS == WORK_MAX_TAKE, "a batch is the jobs of one reply");
 

@@ -1,5 +1,5 @@
 /* Names, lists, retries and skips the jobs of a shared consumer. */
-#include "replog/jobs.h"
+#include "client/lib/jobs.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -8,7 +8,10 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
+#include "replog/jobs.h"
 #include "wire/request.h"
 #include "wire/work.h"
 

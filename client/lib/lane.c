@@ -1,10 +1,15 @@
+#include "client/lib/lane.h"
+
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/exit.h"
+#include "client/lib/inherited.h"
 
 enum { DELIVER_AT_ONCE = 32 };
 

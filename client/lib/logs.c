@@ -7,7 +7,8 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/handle.h"
 #include "client/lib/probe.h"
 #include "replog/logs.h"
 

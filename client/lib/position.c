@@ -1,11 +1,14 @@
-/* Sends the positions of consumers to the cluster: at most one a second for each reader. */
+#include "client/lib/position.h"
+
 #include <inttypes.h>
 #include <stdio.h>
 #include <sys/param.h>
 #include <unistd.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/exit.h"
 #include "wire/consumer.h"
 #include "wire/request.h"
 

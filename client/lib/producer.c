@@ -10,6 +10,11 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "client/lib/backlog.h"
+#include "client/lib/batch.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/exit.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
 #include "client/lib/record_extras.h"
 
 enum { MAX_BYTES = 16 << 20, TIMEOUT_MS = 120000, BATCH_BYTES = 256 << 10, OVERHEAD_BYTES = 64 };

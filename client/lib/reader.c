@@ -5,6 +5,10 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
+#include "client/lib/position.h"
 #include "client/lib/receiver.h"
 #include "client/lib/records.h"
 #include "wire/consumer.h"

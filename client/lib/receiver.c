@@ -5,7 +5,10 @@
 #include <string.h>
 
 #include "base/error.h"
+#include "client/lib/endpoints.h"
 #include "client/lib/features.h"
+#include "client/lib/handle.h"
+#include "client/lib/identity.h"
 #include "rpc/call_cause.h"
 #include "rpc/tls.h"
 #include "wire/request.h"

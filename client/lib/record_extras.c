@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/handle.h"
 
 enum {
     HEADER_OVERHEAD_BYTES = 6, /* see REPLOG_MAX_HEADERS_BYTES */

@@ -1,9 +1,13 @@
 /* Renews the leases of workers on the client's thread, three times within each lease. That thread
  * only looks at them from renewals_due_ms on, so idle or fast workers cost it nothing.
  * Jobs that were leased ahead are never renewed: they are returned if they stay unclaimed. */
+#include "client/lib/renewal.h"
+
 #include <sys/param.h>
 
-#include "client/lib/worker_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/work_call.h"
 
 enum { MIN_TIMEOUT_MS = 100, MAX_TIMEOUT_MS = 5000, MAX_CLAIM_MS = 1000 };
 

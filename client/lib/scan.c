@@ -3,6 +3,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "client/lib/handle.h"
+#include "client/lib/inherited.h"
 #include "client/lib/receiver.h"
 #include "wire/scan.h"
 

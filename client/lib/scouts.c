@@ -3,7 +3,9 @@
  * one of them serves, that connection is given up. Its calls have not been sent, and are repeated.
  *
  * Members that are equally far never win, because the first one has a head start. */
-#include "client/lib/client_state.h"
+#include "client/lib/scouts.h"
+
+#include "client/lib/call.h"
 
 /* An endpoint is avoided for this time, and not given up again within it. */
 enum { FAR_FOR_MS = 30000 };

@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "client/lib/admin.h"
-#include "client/lib/client_state.h"
+#include "client/lib/jobs.h"
 #include "replog/jobs.h"
 #include "wire/consumer.h"
 

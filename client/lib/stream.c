@@ -16,13 +16,20 @@
  * the service Logs. An older member, or a cluster without logs, then refuses no other append with
  * it. Afterwards all streams use that service. An append that finishes a job counts as named.
  * Likewise, each append with extras goes alone until one has succeeded. */
+#include "client/lib/stream.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/error.h"
-#include "client/lib/client_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
 #include "client/lib/features.h"
+#include "client/lib/halt.h"
+#include "client/lib/handle.h"
+#include "client/lib/identity.h"
+#include "client/lib/lane.h"
 #include "wire/consumer.h"
 #include "wire/status.h"
 #include "wire/unary.h"

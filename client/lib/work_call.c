@@ -1,7 +1,9 @@
-/* Starts one Work call of a worker, and decodes its reply. */
+#include "client/lib/work_call.h"
+
 #include <string.h>
 
-#include "client/lib/worker_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
 #include "wire/request.h"
 
 struct client_call *worker_call_locked(replog_worker *w, enum client_call_kind kind,

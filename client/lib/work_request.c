@@ -1,8 +1,14 @@
-/* Repeats the Work calls of the application's thread until one has a reply. */
+#include "client/lib/work_request.h"
+
 #include <sys/param.h>
 
 #include "base/error.h"
-#include "client/lib/worker_state.h"
+#include "client/lib/call.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/inherited.h"
+#include "client/lib/jobs.h"
+#include "client/lib/renewal.h"
+#include "client/lib/work_call.h"
 
 enum {
     WAIT_MS = 20000,     /* of one call for a job; proxies end calls that are silent for longer */

@@ -4,7 +4,7 @@
  * Each input runs with and without --skip-blank. */
 #include "client/cli/common/extras_json.h"
 #include "client/cli/data/append_file.h"
-#include "client/lib/client_state.h"
+#include "client/lib/batch.h"
 #include "fuzz.h"
 #include "record/block.h"
 

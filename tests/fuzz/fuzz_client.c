@@ -4,7 +4,8 @@
  *
  * Every append must be answered exactly once, and with seqs if it succeeded. Every call must be
  * closed and freed. The window and the queues must stay within their limits. */
-#include "client/lib/client_state.h"
+#include "client/lib/endpoints.h"
+#include "client/lib/lane.h"
 #include "fuzz.h"
 #include "wire/status.h"
 #include "wire/unary.h"

@@ -10,7 +10,8 @@
 
 #include "base/json.h"
 #include "client/cli/common/histogram.h"
-#include "client/lib/client_state.h"
+#include "client/lib/batch.h"
+#include "client/lib/endpoints.h"
 #include "client/lib/records.h"
 #include "replog.pb-c.h"
 #include "rpc/rpc_impl.h"

@@ -5,7 +5,8 @@
 
 #include <cmocka.h>
 
-#include "client/lib/client_state.h"
+#include "client/lib/batch.h"
+#include "client/lib/handle.h"
 #include "client/lib/records.h"
 #include "replog.pb-c.h"
 

@@ -1,5 +1,6 @@
 /* Tests the client library with members of version 0.1, which ignore the fields that they do not
  * know. */
+#include "client/lib/endpoints.h"
 #include "client/lib/features.h"
 #include "client_calls.h"
 
