@@ -3,12 +3,15 @@
 
 - A file includes only the folders that the table in docs/internals/architecture.md permits.
 - A private header is included only below its folder.
+- The files of client/lib form no circle, by includes or by using each other's functions.
 - Each part of the core's state is written by one file. This is a search in the text: it finds
   assignments, memcpy and its relatives, and mutable pointers, but no writes inside a callee.
 """
 import collections
+import graphlib
 import re
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 TABLE = "docs/internals/architecture.md"
@@ -22,6 +25,11 @@ WRITES = [rf"{FIELD} *(?:(?:[-+*/%|&^]|<<|>>)?=(?!=)|\+\+|--)",
           rf"(?:\+\+|--){FIELD}",
           rf"\bmem(?:set|cpy|move)\(&?{FIELD}",
           rf"(?<!const )struct \w+ \*\w+ = &{FIELD};"]
+
+# Comments, literals, and the tags of structs, which may equal the name of a function.
+NO_NAMES = r"""(?s)/\*.*?\*/|"(?:\\.|[^"\\])*"|'(?:\\.|[^'\\])*'|(?<=\bstruct )\w+"""
+PROTOTYPE = r"(?m)^\w[^;{]*\);"
+DEFINITION = r"(?m)^(?!static\b)\w[^\n(]*\b(\w+)\([^;{]*\{"
 
 
 def read_table(root):
@@ -62,6 +70,26 @@ def check_includes(root):
                     yield f"{path}: includes {name}, which is private to {owner}"
 
 
+def check_circles(root: Path, folder: str) -> Iterator[str]:
+    """Reports one circle. A source and the header with its name count as one file."""
+    texts: dict[str, str] = collections.defaultdict(str)
+    for path, text in sources(root, folder):
+        texts[path.stem] += text
+    codes = {file: re.sub(PROTOTYPE, "", re.sub(NO_NAMES, "", texts[file])) for file in texts}
+    owners = {name: file for file, code in codes.items() for name in re.findall(DEFINITION, code)}
+    uses = {}  # {file: {another file: a function or the header of that one}}
+    for file, text in texts.items():
+        uses[file] = {name: f"{name}.h" for name in re.findall(rf'"{folder}/(\w+)\.h"', text)}
+        uses[file] |= {owners[w]: w for w in re.findall(r"\w+", codes[file]) if w in owners}
+        uses[file].pop(file, None)
+    try:
+        graphlib.TopologicalSorter(uses).prepare()
+    except graphlib.CycleError as error:
+        circle = error.args[1][::-1]
+        steps = ", ".join(f"{a} uses {b} ({uses[a][b]})" for a, b in zip(circle, circle[1:]))
+        yield f"{folder} has a circle: {steps}: move a function to a lower layer"
+
+
 def check_writers(root):
     state = (root / "src/core/common/state.h").read_text()
     peer = re.search(r"^struct core_peer \{(.*?)^\}", state, re.M | re.S)[1]
@@ -83,7 +111,7 @@ def check_writers(root):
 
 def main():
     root = Path(__file__).resolve().parent.parent
-    problems = [*check_includes(root), *check_writers(root)]
+    problems = [*check_includes(root), *check_circles(root, "client/lib"), *check_writers(root)]
     for problem in problems:
         print(problem)
     return 1 if problems else 0
