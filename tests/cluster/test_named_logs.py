@@ -237,6 +237,22 @@ def test_each_log_has_its_own_retention(t):
     equal((changed.retain_ms, changed.retain_bytes), (7, 25000), "the settings")
 
 
+def test_the_hold_limit_of_a_new_consumer_applies_to_an_idle_log(t):
+    """The leader has found nothing to trim before, at the same position."""
+    c, logs = alone(t)
+    logs.create("idle", retain_bytes=25000)
+    logs("CreateConsumer", log="idle", consumer={"name": "first", "hold": True})
+    logs.fill("idle", 100)
+    c.cli("checkpoint").ok()
+    wait(lambda: logs.info("idle").held_bytes, T, "the first consumer holds records")
+    time.sleep(2.5)  # two rounds of the trimmer
+    [first] = logs("ListConsumers", log="idle").consumers
+    logs("CreateConsumer", log="idle", consumer={
+        "name": "second", "hold": True, "hold_limit_bytes": 1000, "next_seq": first.next_seq})
+    wait(lambda: [x.lost for x in logs("ListConsumers", log="idle").consumers] == [False, True], T,
+         "only the second consumer is given up")
+
+
 def test_a_busy_neighbour_leaves_the_default_log_alone(t):
     """The WAL is trimmed, although the default log keeps all its records."""
     c = t.cluster(3, extra=[*SMALL_WAL, "--retain-bytes", "200K"], calm=True)

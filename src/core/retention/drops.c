@@ -63,6 +63,15 @@ static void pass_control_records(struct core *c, const struct consumer *consumer
         (void)local_log_append_consumer(c, "", &move, fx); /* out of memory: again later */
 }
 
+uint64_t drops_least_hold_limit(const struct named_log *log, uint64_t upto) {
+    uint64_t least = UINT64_MAX;
+    const struct consumer *consumer;
+    for (size_t i = 0; (consumer = consumer_table_at(log->consumers, i)); i++)
+        if (consumer->hold_limit_bytes && consumer_holds_below(consumer, upto))
+            least = min_u64(least, consumer->hold_limit_bytes);
+    return least;
+}
+
 bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
                           struct core_effects *fx) {
     uint64_t hash = log_name_hash(slice_of_text(log->state.name));

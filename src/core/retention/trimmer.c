@@ -97,7 +97,8 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
                         s->first_seq,
                         log->proposed.changed_seq,
                         log->rewritten_seq,
-                        store_lags};
+                        store_lags,
+                        drops_least_hold_limit(log, point->facts.hold_seq + 1)};
     uint64_t input_hash = hash64(parts, sizeof parts);
     if (input_hash == trimming_of(c, log)->settled_hash) return;
     for (unsigned i = 0; i < k->n_points; i++)
