@@ -94,7 +94,7 @@ void trim_point_find(struct store *store, struct trim_point *point) {
 void trim_point_find_for_leader(struct store *store, struct trim_point *point,
                                 struct compaction_budget *budget) {
     replog_error *err = &point->error;
-    point->is_short = false;
+    point->is_partial = false;
     if (point->pass.end_offset) {
         struct compaction_budget own = *budget; /* a copy: a long pass must not starve the trims */
         err->status =
@@ -106,5 +106,5 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     if (err->status || !log_state_compacts(&point->log) || end_offset <= point->log.dropped.records)
         return;
     err->status = compaction_keep(store, &point->log, &point->place, budget, &point->kept, err);
-    point->is_short = point->place.before.records < end_offset;
+    point->is_partial = point->place.before.records < end_offset;
 }

@@ -30,7 +30,7 @@ struct trim_point {
      * end_offset, the search continues that pass, and finds no trim point. */
     struct compaction_pass pass;
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
-    bool is_short;      /* the budget has ended, so `place` lies before the permitted block */
+    bool is_partial;    /* the budget has ended, so `place` lies before the permitted block */
 };
 /* Returns the bytes by which a named log exceeds its retain_bytes. */
 uint64_t trim_excess_bytes(const struct log_state *log);

@@ -43,7 +43,7 @@ enum {
 /* ---- The list */
 
 static void add_contact(struct core *c, uint64_t id, const char *address) {
-    struct peers *k = &c->contacts;
+    struct contacts *k = &c->contacts;
     if (k->n_contacts == sizeof k->contacts / sizeof k->contacts[0]) return;
     struct core_contact *contact = &k->contacts[k->n_contacts++];
     contact->id = id;
@@ -510,7 +510,7 @@ static void refuse_removed(struct core *c, struct core_effects *fx) {
 }
 
 void peers_tick(struct core *c, struct core_effects *fx) {
-    struct peers *k = &c->contacts;
+    struct contacts *k = &c->contacts;
     if (k->refused[0] && c->now_ms - k->refused_ms > REFUSED_MS) {
         k->refused[0] = 0;
         c->publish = true;

@@ -142,7 +142,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
         msg->room = p->offer;
         msg->misses_receiver = !core_peer_online(c, p);
         msg->n_online = c->vitals.n_online;
-        uint64_t limit = checkpoint_limit(c), safe_seq = c->log.committed.safe_seq;
+        uint64_t limit = core_wal_limit(c), safe_seq = c->log.committed.safe_seq;
         msg->safe_seq = safe_seq < limit ? safe_seq : limit;
         /* Without its store, the leader does not know all consumers. */
         msg->drop_upto =

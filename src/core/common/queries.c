@@ -86,12 +86,12 @@ uint64_t holds_limit(const struct core *c, enum hold_scope scope) {
     return limit;
 }
 
-uint64_t checkpoint_limit(const struct core *c) {
+uint64_t core_wal_limit(const struct core *c) {
     uint64_t needed = members_needed_limit(c), held = holds_limit(c, HOLD_WAL);
     return needed < held ? needed : held;
 }
 
-uint64_t checkpoint_logs_limit(const struct core *c) {
+uint64_t core_logs_limit(const struct core *c) {
     return min_u64(members_needed_limit(c), holds_limit(c, HOLD_LOGS));
 }
 

@@ -34,9 +34,9 @@ uint64_t holds_of(const struct core *c, uint64_t incarnation, enum hold_scope sc
 /* Returns the last seq that may be dropped with regard to all holds that are known here. */
 uint64_t holds_limit(const struct core *c, enum hold_scope scope);
 /* Returns the last seq that neither a member that is being filled nor a hold needs in the WAL. */
-uint64_t checkpoint_limit(const struct core *c);
+uint64_t core_wal_limit(const struct core *c);
 /* Returns the same limit for named logs, which wait for scans, but not for backups. */
-uint64_t checkpoint_logs_limit(const struct core *c);
+uint64_t core_logs_limit(const struct core *c);
 /* Returns true if named logs can be created: LEVEL_LOGS is in force. */
 bool core_has_logs(const struct core *c);
 /* Returns the consumers of the default log, as of the commit seq. */

@@ -147,7 +147,7 @@ struct core_contact {
     uint64_t asked_ms; /* time of the last INTRODUCE effect */
 };
 
-struct peers {
+struct contacts {
     struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
     unsigned n_contacts;
     uint64_t n_address_changes; /* of the peers' client_address and kafka_address */
@@ -722,7 +722,7 @@ struct core {
     struct waits waits[WAIT_N_KINDS];
     struct changes changes;
     struct upgrade upgrade;
-    struct peers contacts;
+    struct contacts contacts;
     struct divergence divergence;
     uint64_t successor; /* the cluster that has replaced this cluster (succession.c); 0: none */
     struct bootstrap bootstrap;

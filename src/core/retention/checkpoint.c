@@ -73,11 +73,11 @@ static uint64_t online_checkpoint(struct core *c) {
 }
 
 uint64_t checkpoint_unneeded_seq(struct core *c) {
-    return min_u64(safe_seq(c), checkpoint_limit(c));
+    return min_u64(safe_seq(c), core_wal_limit(c));
 }
 
 uint64_t checkpoint_logs_unneeded_seq(struct core *c) {
-    return min_u64(safe_seq(c), checkpoint_logs_limit(c));
+    return min_u64(safe_seq(c), core_logs_limit(c));
 }
 
 uint64_t checkpoint_logs_wanted_seq(const struct core *c) {
@@ -170,7 +170,7 @@ static uint64_t write_record(struct core *c, struct core_effects *fx) {
     /* While a member is being filled, safe_seq does not rise: the member's own checkpoint has to
      * reach it before it counts. */
     struct checkpoint_record m = {
-        .safe_seq = max_u64(min_u64(safe_seq(c), checkpoint_limit(c)), c->log.logged.safe_seq),
+        .safe_seq = max_u64(min_u64(safe_seq(c), core_wal_limit(c)), c->log.logged.safe_seq),
         .drop_upto = requested_seq(c)};
     uint8_t value[16];
     checkpoint_encode(&m, value);
@@ -209,8 +209,8 @@ static void maybe_write_record(struct core *c, struct core_effects *fx) {
         asked |= checkpoint_unneeded_seq(c) >= c->checkpoints.carried_at;
     }
     if (!asked && old->safe_seq >= old->drop_upto) return; /* nothing is left to be dropped */
-    bool useful = min_u64(safe_seq(c), checkpoint_limit(c)) > old->safe_seq &&
-                  old->safe_seq < requested_seq(c);
+    bool useful =
+        min_u64(safe_seq(c), core_wal_limit(c)) > old->safe_seq && old->safe_seq < requested_seq(c);
     if (asked || useful) write_record(c, fx);
 }
 
@@ -221,7 +221,7 @@ static void maybe_trim(struct core *c, struct core_effects *fx) {
     uint64_t announced =
         min_u64(c->checkpoints.from_leader.safe_seq, c->checkpoints.from_leader.drop_upto);
     uint64_t upto = min_u64(max_u64(own, announced), c->checkpoints.durable_seq);
-    upto = min_u64(max_u64(upto, c->checkpoints.free_upto), checkpoint_limit(c));
+    upto = min_u64(max_u64(upto, c->checkpoints.free_upto), core_wal_limit(c));
     if (upto <= c->checkpoints.trim_ordered || upto <= c->log.base.seq ||
         c->checkpoints.trim_ordered != c->checkpoints.trim_done)
         return;

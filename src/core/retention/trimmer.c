@@ -79,7 +79,7 @@ static struct log_trimming *trimming_of(const struct core *c, struct named_log *
 
 enum selection {
     ANY_LOG,
-    ONLY_RIPE /* the log has records that can go now, by age or by request */
+    ONLY_DUE /* the log has records that can go now, by age or by request */
 };
 
 /* Adds a log to the round if records may have to go. Leaves it out if a search with the same inputs
@@ -90,7 +90,7 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     const struct log_state *s = &log->state;
     struct trim_point *point = &k->points[k->n_points];
     if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
-    if (selection == ONLY_RIPE && point->verdict.drop_seq < s->first_seq) return;
+    if (selection == ONLY_DUE && point->verdict.drop_seq < s->first_seq) return;
     bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
     uint64_t parts[] = {hash64(&point->facts, sizeof point->facts),
                         point->upto_bytes,
@@ -163,7 +163,7 @@ static void sweep(struct core *c, uint64_t unneeded_seq) {
     struct trimmer *k = &c->trimmer;
     while (k->n_unswept > 0 && k->n_points < TRIMMER_MAX_POINTS) {
         struct named_log *log = log_table_at(c->catalog.table, --k->n_unswept);
-        if (log) consider(c, log, unneeded_seq, ONLY_RIPE);
+        if (log) consider(c, log, unneeded_seq, ONLY_DUE);
     }
 }
 
@@ -227,7 +227,7 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
                               .seq = point->place.seq,
                               .mark = point->place.before};
     struct log_trimming *trimming = trimming_of(c, log);
-    bool is_settled = !point->is_short;
+    bool is_settled = !point->is_partial;
     if (trim.id) {
         trimming->wanted_seq = point->verdict.wanted_seq;
         trimming->held_bytes = point->held_bytes;
@@ -240,7 +240,7 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
         k->held_bytes = point->held_bytes;
     }
     if (trim.mark.bytes > log->state.dropped.bytes || trim.seq > log->state.first_seq) {
-        uint64_t limit_seq = trim.id ? checkpoint_logs_limit(c) : checkpoint_limit(c);
+        uint64_t limit_seq = trim.id ? core_logs_limit(c) : core_wal_limit(c);
         bool drops = trim.mark.bytes != log->state.dropped.bytes;
         if (drops && trim.mark.data_seq > limit_seq) return;
         if (drops && log_state_compacts(&log->state) && !compactor_keep(c, log, point, fx)) return;
@@ -265,7 +265,7 @@ void trimmer_points_found(struct core *c, struct core_effects *fx) {
             k->record_seq = max_u64(k->record_seq, compactor_take(c, point, fx));
         else
             take_point(c, point, k->input_hashes[i], fx);
-        has_work |= (point->is_short && !c->space.blocks_appends) || compactor_is_busy(c);
+        has_work |= (point->is_partial && !c->space.blocks_appends) || compactor_is_busy(c);
     }
     if (has_work) k->round_ms = c->now_ms + EXTRA_MS - ROUND_MS;
     trimmer_free(c);
