@@ -14,7 +14,8 @@
 
 #include "record/block.h"
 
-/* A place between two blocks of a log, described by all that the log has ever had before it. */
+/* A place between two blocks of a log, described by all that the log has ever had before it.
+ * The struct also describes the growth between two such places. */
 struct log_mark {
     uint64_t data_seq; /* of the last PUT or DELETE; 0: there is none */
     uint64_t bytes;    /* of the blocks */

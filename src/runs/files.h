@@ -23,7 +23,9 @@ void run_dir_uncache(const struct run_dir *dir);
 struct run_writer {
     const struct run_dir *dir;
     uint64_t number;
-    bool is_hurried, skips_packing; /* may change between runs */
+    /* is_hurried: write in larger steps. skips_packing: do not compress. The caller may change both
+     * between runs. */
+    bool is_hurried, skips_packing;
     struct disk_file *file;
     uint8_t *chunk; /* collects the bytes of the next write */
     struct buffer packed;

@@ -57,7 +57,7 @@ struct runs {
     struct run_dir dir;
     atomic_bool is_short;              /* the disk is short of space */
     _Atomic uint64_t index_room_bytes; /* as last measured */
-    _Atomic uint64_t n_clears;
+    _Atomic uint64_t n_clears; /* of STORE_CLEAR, so that scans and seals detect a new store */
 
     /* For the thread that calls `write`. */
     struct store_op *passed; /* the operations for the index */

@@ -4,9 +4,10 @@
  * - The states of logs that have only grown go to the ends (ends.h).
  * - The deletion of a range of blocks, which is how a trim arrives here, only raises the floor of
  *   the log. clean.c frees the runs later.
- * - All else goes to the index.
+ * - All else goes to the index, also the blocks up to plain_seq and their deletion.
  *
- * The index is written first, because only that step can fail. */
+ * Ends, floors and buffered blocks change only after the index was written, so an error leaves them
+ * unchanged. */
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/error.h"

@@ -49,8 +49,8 @@ replog_status history_load(struct store *store, struct log_table *table, replog_
 /* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
                                replog_error *err);
-/* Finds the log whose name follows `name`; the first log if `name` is NULL. NOT_FOUND: no log is
- * left, without an error text. */
+/* Finds the log whose name follows `name`; the first log if `name` is NULL, which is the default
+ * log if the store has a state for it. NOT_FOUND: no log is left, without an error text. */
 replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
                                replog_error *err);
 /* Decodes an entry of HISTORY_CATALOG. NOT_FOUND: the entry is that of a consumer, without an error
@@ -66,8 +66,8 @@ replog_status history_get(struct store *store, uint64_t id, struct slice key, st
  * the key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
 replog_status history_get_named(struct store *store, struct slice name, struct slice key,
                                 struct buffer *value, uint64_t *seq, replog_error *err);
-/* Reads keys of a named log like `get_logs` of store.h, and provides their prefix. Has the errors
- * of history_get_named, except that a key may be missing. */
+/* Reads keys of a named log like `get_logs` of store.h, but with the log's prefix instead of
+ * lookup.prefix. Has the errors of history_get_named, except that a key may be missing. */
 replog_status history_get_many(struct store *store, struct slice name, struct store_lookup lookup,
                                uint64_t *applied_seq, replog_error *err);
 /* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The
@@ -78,7 +78,7 @@ replog_status history_scan_keys(struct store *store, struct slice name,
 
 /* ---- Blocks */
 
-/* Returns DATA_LOSS with CAUSE_STORE_GAP. */
+/* Returns DATA_LOSS with CAUSE_STORE_GAP: the store lacks first_seq to last_seq of that log. */
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err);
 /* Returns the same error for a named log whose offset at `seq` does not match its blocks. */
@@ -104,9 +104,9 @@ struct history_cursor {
     struct log_state log;          /* the log's state, read just before the scan was opened */
     uint64_t next_seq, next_bytes; /* where the next block has to continue the log */
     uint64_t next_offset;          /* the offset that the next block must have */
-    /* While its `bytes` are set, history_next has not returned this block. */
+    /* The block that history_open has read. history_next returns it first, and clears `bytes`. */
     struct history_block first;
-    bool is_empty;
+    bool is_empty; /* history_open has found no block */
 };
 /* Opens a cursor at the first block that ends at `seq` or later. Uses the name and the id of `log`.
  * The cursor fails at a gap, which is a block that the store should have and lacks. Blocks that

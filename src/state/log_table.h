@@ -85,8 +85,9 @@ struct archive_state {
      * was never enabled. A restore or a recovery makes another cluster, which only reads the
      * objects until it enables the archive itself. */
     uint64_t cluster_id;
-    uint64_t marker, keep_ms;
-    uint64_t planned_id;            /* the object that may still be added; 0: none */
+    uint64_t marker;     /* identifies the object that all members have read before the ENABLE */
+    uint64_t keep_ms;    /* how far back a restore must be possible */
+    uint64_t planned_id; /* the object that may still be added; 0: none */
     uint64_t checked_seq, n_faults; /* of the last CHECKED record; 0: no check yet */
     /* Earlier clusters, the latest first, in whose folders some objects may still lie. */
     uint64_t inherited[ARCHIVE_MAX_INHERITED];
@@ -119,16 +120,19 @@ static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct lo
 struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
-    /* The other fields are not replicated, and are zero in a new log and in a copy of the table.
-     * Each comment names the only file that writes the field. */
-    bool is_touched; /* apply_logs.c, or runs/recover.c in its own table: the state has changed */
+    /* The other fields are not replicated, and are zero in a new log and in a copy of the table,
+     * except samples[].records. Each comment names the only file that changes the field later. */
+    /* apply_logs.c: the batch must store the state. runs/recover.c, in its own table: end.data_seq
+     * is not valid yet. */
+    bool is_touched;
     uint16_t stored_leads;  /* time_leads.c: a bit for each rank that this process has stored */
     uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
-        uint64_t term, data_seq, changed_seq;
-        uint64_t end_offset; /* the offset after data_seq; only valid if data_seq is set */
-        uint64_t wake_us;    /* no timer is due earlier, except timers of the running round */
+        uint64_t term, data_seq;
+        uint64_t changed_seq; /* of that leader's last SET for the log */
+        uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
+        uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
         bool is_deleted;
     } proposed;
     struct log_sample {
@@ -156,7 +160,7 @@ struct named_log {
         uint64_t settings_hash, since_ms;
         unsigned reasons; /* a bit for each retention_reason that was logged since since_ms */
     } drop_lines;         /* drops.c */
-    uint64_t key_bytes;   /* the last estimate for the page and the metrics; 0 in a copy */
+    uint64_t key_bytes;   /* replica/log_figures.c: the last estimate of the keys' size */
 };
 
 /* Returns the lowest position of the log's consumers that are not lost, or else UINT64_MAX. */

@@ -22,7 +22,9 @@ struct retention_facts {
     struct retention_measure size; /* its limit is in bytes, counted from the end of the log */
     struct retention_measure age;  /* its limit is in milliseconds */
     uint64_t hold_seq;             /* consumers need the records after this seq */
-    uint64_t limit_seq;            /* members, backups and scans need the records after this seq */
+    /* Members and clients' scans need the records after this seq; in the default log, backups
+     * too. */
+    uint64_t limit_seq;
 };
 
 enum retention_reason {

@@ -15,8 +15,8 @@ struct trim_point {
     struct log_state log; /* as of the commit seq; the store may lag behind this state */
     struct retention_settings settings;
     struct retention_facts facts; /* size.seq is a result */
-    /* The blocks that end within this byte count (of struct log_mark) exceed facts.size.limit; 0:
-     * the log is small enough. */
+    /* A place in the log, counted like log_mark.bytes. The blocks that end at or before it exceed
+     * facts.size.limit; 0: the log is small enough. */
     uint64_t upto_bytes;
     /* Results */
     replog_error error; /* the other results are valid only with the status OK */

@@ -62,8 +62,8 @@ struct core_options {
     uint64_t checkpoint_bytes;
     /* The store is flushed after this time, if it has changed. Default: 60000. */
     uint64_t checkpoint_ms;
-    /* Records beyond this size of the log, or older than this, are dropped without a request. 0:
-     * never. */
+    /* The retention of the default log, by size and by age; 0: no limit. Named logs have their own
+     * (struct log_state). */
     uint64_t retain_bytes, retain_ms;
     bool retention_needs_both; /* if both are set, a record must exceed both, not only one */
     /* An absent member that holds back more log than this is released. 0: never. */
@@ -165,7 +165,7 @@ enum core_event_type {
     /* from the feed worker */
     CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
     CORE_EV_UPLOADED,  /* from the uploader: the backup reaches up to seq; 0: no backup */
-    CORE_EV_STALE_WAL, /* from the sweeper: the WAL has dropped records up to stale_seq */
+    CORE_EV_STALE_WAL, /* from the sweeper: up to stale_seq, the WAL still has trimmed blocks */
     /* from the watchdog */
     CORE_EV_WHOLENESS,  /* what is known about gaps in the store has changed */
     CORE_EV_RESEED,     /* this member's request to reseed, or its sizes, have changed */
@@ -183,7 +183,7 @@ enum core_event_type {
     CORE_EV_PREPARE_BATCHES, /* answers at once, with OK if appends with `batch` are possible */
     CORE_EV_READ_INDEX,
     CORE_EV_CHECKPOINT,
-    CORE_EV_TRUNCATE,
+    CORE_EV_TRUNCATE,       /* trim the default log; named logs use CORE_EV_LOG */
     CORE_EV_INIT,           /* unite the members that --cluster names into a new cluster */
     CORE_EV_CHANGE_MEMBER,  /* add, replace, remove, promote or release a member */
     CORE_EV_MOVE_LEADER,    /* let the member `transfer.id` lead, without a failed append */
@@ -208,7 +208,7 @@ struct core_condition {
 enum space_kind {
     SPACE_OF_LOG,   /* less than the reserve is free */
     SPACE_OF_STORE, /* the store fails */
-    SPACE_OF_ROOM,  /* more data would leave the store no room for a compaction */
+    SPACE_OF_ROOM,  /* more data would leave the store no room to merge its files */
     SPACE_OF_DRAIN, /* less than half of the reserve is free, or the log cannot be written */
     SPACE_KINDS
 };
@@ -308,7 +308,8 @@ struct core_event {
     /* Only for client requests, which fail with DEADLINE_EXCEEDED after deadline_ms. 0: no deadline
      * for appends and new sessions, a default deadline for all other requests. */
     uint64_t token, deadline_ms;
-    /* For APPEND, OPEN_SESSION and CLOSE_SESSION: other sessions do not exist for the request. */
+    /* For APPEND, OPEN_SESSION and CLOSE_SESSION: other sessions do not exist for the request. For
+     * WORK: the namespace of the worker's name. */
     struct session_owner owner;
     union {
         struct {
@@ -481,7 +482,8 @@ enum core_effect_type {
     CORE_FX_FATAL    /* stop the process without any further acknowledgement */
 };
 
-/* A member for which truncation has to wait, and the seq up to which its store is durable. */
+/* A member that delays trimming, and the last seq that it permits to drop. That seq follows from
+ * its checkpoint or its needed_seq, and from its holds. */
 struct replica_holder {
     uint64_t id, checkpoint_seq;
 };
@@ -578,7 +580,8 @@ struct core_effect {
         struct {
             struct blob_slice blocks; /* with a reference, which the code that carries out the
                                          effect must release */
-            uint64_t last_seq, epoch;
+            uint64_t last_seq;
+            uint64_t epoch; /* raft_epoch; removing a conflicting tail begins a new epoch */
         } write;
         struct wal_vote save_vote;
         uint32_t save_level;

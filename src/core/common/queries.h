@@ -29,7 +29,8 @@ uint64_t core_archive_hold_seq(const struct core *c);
 uint64_t core_uncarried_seq(const struct core *c);
 /* Returns the lowest seq that is held on this member; 0: none. */
 uint64_t holds_lowest(const struct core *c, enum hold_scope scope);
-/* Returns the lowest seq that is held on any given member, according to its last message. */
+/* Returns the lowest seq that a member holds, according to its last message. Returns 0 if it holds
+ * none, or has been silent for HOLDS_LINGER_MS. */
 uint64_t holds_of(const struct core *c, uint64_t incarnation, enum hold_scope scope);
 /* Returns the last seq that may be dropped with regard to all holds that are known here. */
 uint64_t holds_limit(const struct core *c, enum hold_scope scope);

@@ -47,7 +47,7 @@ struct config_at {
 };
 
 /* A leader appends a CONFIG only after the previous CONFIG is committed. So `previous` is always
- * committed, and a truncation can only undo `current`. */
+ * committed, and the removal of a conflicting tail can only undo `current`. */
 struct members {
     struct config_at current; /* the newest CONFIG in the log; n_members 0: unknown */
     struct config_at previous;
@@ -208,7 +208,7 @@ struct peer_report {
     struct peer_room room;                           /* as in struct peer_msg */
     uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
     uint32_t n_online;
-    uint64_t hold_seq; /* a backup reads the sender's log from here on; 0: none */
+    uint64_t hold_seq; /* a backup, scan or archive needs the sender's WAL from here; 0: no hold */
     uint64_t scan_seq; /* as in struct peer_msg */
 };
 
@@ -457,7 +457,7 @@ struct replay {
         samples[REPLAY_SAMPLES]; /* a ring, for the records that are not applied yet */
     unsigned first_sample, n_samples;
     uint64_t lag_ms;    /* age of the first sample at the last tick or step of the store; 0: none */
-    bool has_followers; /* as in the last tick */
+    bool has_followers; /* at the last tick, clients waited for new records of named logs */
     bool is_lagging;    /* this was logged, and the store has not caught up since */
 };
 
@@ -522,8 +522,7 @@ struct hold {
     bool is_scan;
 };
 
-/* Reads of this member's log, such as backups and scans. A truncation must not drop what they
- * need. */
+/* Reads of this member's log, such as backups and scans. Trimming must not drop what they need. */
 struct holds {
     struct hold items[HOLDS_MAX];
     unsigned n;
@@ -563,7 +562,8 @@ struct checkpointing {
     uint64_t drop_requested;
     /* `upto` of the last TRIM_HEAD effect, and of the last effect that was completed. */
     uint64_t trim_ordered, trim_done;
-    uint64_t quiet_until_ms; /* until then, only requests cause a CHECKPOINT record */
+    /* Until then, only CORE_EV_CHECKPOINT and CORE_EV_CHECKPOINT_NOW append a CHECKPOINT record. */
+    uint64_t quiet_until_ms;
     /* The default log up to carried_seq is no longer needed in the WAL once all stores have the
      * CARRY record at carried_at durably. That is already true of the log up to freed_seq.
      * free_upto is the end of the last whole segment up to freed_seq: this member may trim its WAL
@@ -592,10 +592,11 @@ struct trimmer {
     uint64_t input_hashes[TRIMMER_MAX_POINTS];    /* of the inputs of each search */
     unsigned n_points;                            /* 0: no round is running */
     uint64_t term;                                /* in which the round began */
-    /* Times of the last regular round, and of the last round of any kind. */
+    /* The next regular round is due ROUND_MS after round_ms, and an extra one EXTRA_MS after
+     * extra_ms. */
     uint64_t round_ms, extra_ms;
     bool is_hurried;  /* a client waits for a truncation */
-    size_t next_log;  /* the number of the log whose turn it is */
+    size_t next_log;  /* the index of the log that had the last turn */
     size_t n_unswept; /* the sweep has not visited the logs below this index yet */
     /* Of the trimmer's last record in `term`; the next round waits until the store has applied
      * it. */

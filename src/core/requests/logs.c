@@ -9,8 +9,8 @@
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
- * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the trimmer has appended
- *   the TRIM records for all that can go (retention/trimmer.c). */
+ * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the leader's store has
+ *   applied the TRIM records for all that can go (retention/trimmer.c), but at most 5 s. */
 #include "core/requests/logs.h"
 
 #include <inttypes.h>

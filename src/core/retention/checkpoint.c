@@ -8,6 +8,8 @@
  * record is committed, every member trims its WAL up to the lower of the two, but not beyond what a
  * consumer holds. The record keeps this effect after a restart, and under a later leader.
  *
+ * Released members do not count. A member that is being filled limits trimming by its needed_seq.
+ *
  * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq
  * and its own checkpoint have reached these records. That never changes drop_upto. */
 #include "core/retention/checkpoint.h"

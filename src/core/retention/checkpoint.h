@@ -12,8 +12,9 @@ void checkpoint_seeded(struct core *c, uint64_t seq);
 /* Has the store flushed until it is durable up to seq. A leader asks that of all members. */
 void checkpoint_want_flush(struct core *c, uint64_t seq);
 void checkpoint_request(struct core *c, const struct core_event *event, struct core_effects *fx);
-/* Answers a committed request to truncate any log, and returns true then. Waits some seconds for
- * the records that consumers, absent members and scans permit to drop. */
+/* Answers a committed request to truncate any log and returns true, once the records are gone that
+ * consumers, absent members and scans permit to drop. Does the same after 5 s, or at the deadline.
+ * Otherwise returns false, and the caller tries again. */
 bool checkpoint_answer_truncate(struct core *c, const struct wait *w, const struct named_log *log,
                                 uint64_t upto, struct core_effects *fx);
 /* Appends a CHECKPOINT record that drops the default log up to `upto`. Returns false, and remembers

@@ -3,18 +3,23 @@
  *
  * 1. trimmer_tick chooses logs whose retention, or a client's TRUNCATE, wants records to go
  *    (state/retention.h). Records may go only up to the lowest of the consumers' holds, the scans'
- *    holds, and the checkpoints of all members; so the tick also has the stores flushed.
+ *    holds, and the checkpoints of the members (checkpoint.c); so the tick also has the stores
+ *    flushed.
  * 2. A read worker finds the block at which each log may begin (state/trim_points.h).
  * 3. trimmer_points_found appends a TRIM record for each log.
  * 4. Every member applies the committed TRIM: to its table of logs (state/log_table.c), and to its
  *    store (state/apply_logs.c). src/runs hides the blocks at once, and frees their space later.
  *
+ * The log's keys stay. The WAL keeps its copy of the blocks until the default log there is dropped
+ * or carried (carry.c).
+ *
  * For the default log, CHECKPOINT records decide what is dropped (checkpoint.c), and TRIM records
  * only follow them for the carried part.
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. Extra rounds
- * follow only while a client waits, while a sweep has logs left, or while compaction has work left.
- * A sweep visits all logs after a regular round that had no room for all of them. */
+ * follow only while a client waits, or while a sweep has logs left. A sweep visits all logs after a
+ * regular round that had no room for all of them. While a compacted log has work left, the regular
+ * rounds follow each other after EXTRA_MS. */
 #include "core/retention/trimmer.h"
 
 #include "base/hash.h"
