@@ -234,10 +234,11 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
                          caller.name, role_name(role));
     return error_set(err, REPLOG_PERMISSION_DENIED,
                      "%s needs the grant \"%s %.*s\"; \"%s\" has %s for this log: see section "
-                     "[logs] of the access file%s",
+                     "[logs] of the access file%s%s",
                      what, needed, (int)log.size_bytes, (const char *)log.data, caller.name,
                      role_name(role),
-                     caller.role == ROLE_NONE || caller.grants[0] ? "" : ACCESS_NO_LINE);
+                     caller.role == ROLE_NONE || caller.grants[0] ? "" : ACCESS_NO_LINE,
+                     log.data[0] == '#' ? ". " GRANTS_QUOTE : "");
 }
 
 replog_status access_check(struct server *s, const struct rpc_call *call,

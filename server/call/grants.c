@@ -42,8 +42,8 @@ static replog_status parse_grant(const char *text, size_t n, struct grant *g, re
     if (g->level == ROLE_NONE || pattern_bytes == 0 || end != text + n)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "\"%.*s\" is no grant: write read, append or admin, and then a log or "
-                         "PREFIX*. Separate grants with commas",
-                         (int)(text + n - level), level);
+                         "PREFIX*. Separate grants with commas%s",
+                         (int)(text + n - level), level, pattern_bytes ? "" : ". " GRANTS_QUOTE);
     if (g->name.size_bytes > 0 && !name_is_valid(g->name))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "\"%.*s\" is neither a log nor PREFIX*: " NAME_RULES, (int)pattern_bytes,

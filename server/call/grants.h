@@ -14,7 +14,8 @@
 #include "server/config/ini_file.h"
 
 enum { GRANTS_BYTES = INI_LINE_BYTES + 1 }; /* of a list, with its NUL */
-#define GRANTS_ALL "a:*"
+#define GRANTS_ALL   "a:*"
+#define GRANTS_QUOTE "If a log begins with #, put the whole value into quotes"
 
 /* Converts a value of the access file, such as "admin billing*, read orders", to a list.
  * INVALID_ARGUMENT: it is malformed or too long. */

@@ -163,11 +163,10 @@ static enum step create_missing(struct request *r) {
         struct slice name = in->topics.items[i].name;
         if (!plan_name(r, plan, name, ROLE_READ) || topics_find(r->topics, name)) continue;
         plan->record = settings_record(&usual);
-        if ((in->may_create || r->version < 4) &&
-            access_client_role(&r->c->client, name) >= ROLE_ADMIN)
-            (void)plan_create(r, plans, plan, 0, 1);
-        else
+        if (!in->may_create && r->version >= 4)
             plan->error = KAFKA_UNKNOWN_TOPIC;
+        else if (plan_name(r, plan, name, ROLE_ADMIN))
+            (void)plan_create(r, plans, plan, 0, 1);
     }
     return plans_run(r, *plans, answer);
 }

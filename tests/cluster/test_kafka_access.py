@@ -111,6 +111,14 @@ def test_each_partition_needs_its_grant(t):
           ["orders", "orders#1", "own", "secret"], "the logs")
 
 
+def test_a_topic_on_first_use_needs_the_grant_admin(t):
+    shop = Shop(t, ann="append new, admin own")
+    ann = shop.connect("ann")
+    equal(ann.topics(["new", "own"], True), {"new": (DENIED, 0), "own": (0, 1)}, "the topics")
+    equal(ann.topics(["new"]), {"new": (wire.UNKNOWN_TOPIC, 0)}, "without the wish to create it")
+    check("admin new" in shop.c[1].log(), "the member's log names the grant")
+
+
 def test_a_group_and_its_partitions_need_the_right_to_read(t):
     shop = Shop(t, ann="read orders, read ann-*, admin ann-1")
     for name in ("ann-1", "ann-2", "secret"):
@@ -133,7 +141,12 @@ def test_a_group_and_its_partitions_need_the_right_to_read(t):
     equal([Group(shop.admin, name).offsets() for name in ("ann-1", "secret")],
           [{"orders": 5, "orders#1": 2}, {"orders": 1, "orders#1": 2}], "the offsets")
     t.run(t.replog, "-e", shop.c.endpoints, *shop.keys.options("ann"), "group", "list").fails(
-        "#kafka")
+        "read #kafka", "into quotes")
+    shop.write(TOKEN, {"ann": "read orders, read #kafka"})
+    wait(lambda: "into quotes" in shop.c[1].log().partition("access_file_invalid")[2], 10,
+         "the advice for a grant that a comment has cut off")
+    shop.reload(TOKEN, ann='"read orders, read #kafka"')
+    t.run(t.replog, "-e", shop.c.endpoints, *shop.keys.options("ann"), "group", "list").ok()
     shop.reload(TOKEN, ann="read orders")
     equal(own.commit("orders", {0: 7}), [groups.GROUP_DENIED], "a commit after the revocation")
 
