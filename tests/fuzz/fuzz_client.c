@@ -295,6 +295,10 @@ replog_status thread_start(struct thread *thread, const char *name, void *(*body
 void thread_join(struct thread thread) {
     CHECK(thread_is_self(thread));
 }
+void thread_detach(struct thread thread) {
+    (void)thread;
+    abort(); /* the TLS transport links the sockets, which are never opened here */
+}
 struct thread thread_self(void) {
     return (struct thread){pthread_self()};
 }
