@@ -241,7 +241,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A group of Kafka's clients has records to read, and commits no progress."
-          runbook: docs/operate/runbooks.md#a-kafka-group-stands
+          runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
       - alert: ReplogArchiveFails
         expr: replog_archive_condition{condition=~"failing|suspended"} == 1

@@ -725,7 +725,7 @@ tests:
           - exp_labels: {cluster: a, group_id: "1", severity: warning}
             exp_annotations:
               summary: A group of Kafka's clients has records to read, and commits no progress.
-              runbook: docs/operate/runbooks.md#a-kafka-group-stands
+              runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
   - name: the archive fails, lags or is damaged; a short outage does not count
     interval: 1m
