@@ -36,7 +36,7 @@ static struct slice unsent(const struct blob *shared, const struct buffer *own, 
 static size_t send_shortened(struct read_outlet *o, struct slice records, size_t portion_bytes,
                              size_t reply_bytes, replog_status *status) {
     struct buffer reply = {0};
-    struct read_portion batch = read_shorten_batch(&reply, records);
+    struct read_portion batch = read_shorten_batch(&reply, records, reply_bytes);
     encode_position(o, &reply, batch.next_seq ? batch.next_seq : o->next_seq);
     bool helps =
         !reply.failed && batch.size_bytes > portion_bytes && reply.size_bytes <= reply_bytes;

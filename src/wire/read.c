@@ -501,14 +501,16 @@ static void copy_without_offset(struct buffer *out, struct pb_reader r) {
     pb_end(out, record);
 }
 
-struct read_portion read_shorten_batch(struct buffer *out, struct slice records) {
+struct read_portion read_shorten_batch(struct buffer *out, struct slice records, size_t max_bytes) {
     struct read_reply reply = {.at = pb_read(records.data, records.size_bytes)};
     struct read_record record;
     if (!read_decode_record(&reply, &record) || !record.details.has_offset)
         return (struct read_portion){0};
     buffer_append(out, records.data, (size_t)(reply.at.data - records.data));
-    while (!record.entry.ends_batch && read_decode_record(&reply, &record))
+    while (!record.entry.ends_batch && read_decode_record(&reply, &record)) {
         copy_without_offset(out, record.members);
+        if (out->size_bytes > max_bytes) return (struct read_portion){0};
+    }
     size_t end = (size_t)(reply.at.data - records.data);
     return (struct read_portion){end, read_decode_record(&reply, &record) ? record.entry.seq : 0};
 }

@@ -6,8 +6,8 @@
 #include "wire/read.h"
 
 /* Appends the first batch of `records` to `out` in that form. Returns the portion that it has
- * taken, which is empty if the first record has no offset. */
-struct read_portion read_shorten_batch(struct buffer *out, struct slice records);
+ * taken, which is empty if the first record has no offset, or if `out` would exceed max_bytes. */
+struct read_portion read_shorten_batch(struct buffer *out, struct slice records, size_t max_bytes);
 
 /* The last record of a reply that had the field `offset`. Zero at the beginning of each reply. */
 struct offset_base {
