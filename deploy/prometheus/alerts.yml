@@ -232,7 +232,7 @@ groups:
           summary: "Records for later, or expiries of keys, are more than 5 seconds late."
           runbook: docs/operate/runbooks.md#timers-are-late
 
-      - alert: ReplogKafkaGroupStands
+      - alert: ReplogKafkaGroupStalled
         expr: >-
           max by (cluster, group_id, group) (replog_kafka_group_lag_records > 0
             and changes(replog_kafka_group_position[5m]) == 0

@@ -718,8 +718,8 @@ tests:
       - series: replog_kafka_group_position{cluster="a",instance="a1",group_id="5"}
         values: 50x30
     alert_rule_test:
-      - {alertname: ReplogKafkaGroupStands, eval_time: 9m, exp_alerts: []}
-      - alertname: ReplogKafkaGroupStands
+      - {alertname: ReplogKafkaGroupStalled, eval_time: 9m, exp_alerts: []}
+      - alertname: ReplogKafkaGroupStalled
         eval_time: 15m
         exp_alerts:
           - exp_labels: {cluster: a, group_id: "1", severity: warning}

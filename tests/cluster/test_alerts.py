@@ -17,6 +17,9 @@ from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
 from jobs import Jobs
+from kafka_clusters import add_port, connect
+from kafka_groups import Group
+from kafka_wire import numbered
 from named_logs import Logs
 from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
@@ -180,10 +183,23 @@ def lose_the_archive(t, c, alerts):
     yield from alerts.fires("ReplogArchiveLags")
 
 
+def stall_a_kafka_group(t, c, alerts):
+    c[1].kill()
+    add_port(c[1]).start()
+    c.ready()
+    context = Certificates(t, f"keys-{alerts.cluster}").client_context("client")
+    context.set_alpn_protocols([])
+    k = connect(c, context).create("orders")
+    k.write("orders", numbered(2))
+    equal(Group(k, "readers").commit("orders", {0: 1}), [0], "the commit")
+    yield from alerts.fires("ReplogKafkaGroupStalled", group="readers")
+
+
 # With the number of members.
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
-             stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1}
+             stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
+             stall_a_kafka_group: 1}
 
 
 def new_cluster(t, keys, name, size):
