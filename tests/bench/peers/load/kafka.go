@@ -69,10 +69,13 @@ func (k kafka) leader() int {
 }
 
 func (k kafka) held() (n int64) {
-	must(k.admin.ListEndOffsets(ctx, logs...)).Each(func(end kadm.ListedOffset) {
-		check(end.Err)
-		n += end.Offset
+	var ends kadm.ListedOffsets
+	// A broker of Kafka may not know yet that it leads a new partition.
+	retry(attempt, func() error {
+		ends = must(k.admin.ListEndOffsets(ctx, logs...))
+		return ends.Error()
 	})
+	ends.Each(func(end kadm.ListedOffset) { n += end.Offset })
 	return n
 }
 
