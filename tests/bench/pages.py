@@ -56,9 +56,9 @@ def kafka_rows(*names: str) -> list[Row]:
 
 
 COMPARED = [kind for kind in SYSTEMS if kind is not DefaultLog]
+PLOTTED_LOADS = "one", "256", "batches"
 HEADLINES = Published("headlines", [kind.name for kind in COMPARED], COMPARED, [
-    *(Row(load, "appends", loads.APPENDS[load][4])
-      for load in ("one", "256", "batches", "100-logs")),
+    *(Row(load, "appends", loads.APPENDS[load][4]) for load in PLOTTED_LOADS),
     Row("keyed", "appends", loads.KEYED),
     Row("keyed-view", "appends", loads.VIEW),
     Row("python", "appends", loads.PYTHON),
@@ -67,7 +67,7 @@ HEADLINES = Published("headlines", [kind.name for kind in COMPARED], COMPARED, [
     Row("failover", "waits", loads.PAUSE, "ms"),
     Row("256", "costs", loads.MEMORY, "MiB")], 3)
 KAFKA_CLIENTS = Published("kafka-clients", [kafka_port.GROUP], kafka_port.SYSTEMS, kafka_rows(
-    "java-1024", "librdkafka-1024", "librdkafka-1024-wide", "lz4", "backlog-1024", "latency-1024",
+    "java-1024", "java-1024-wide", "librdkafka-1024", "lz4", "backlog-1024", "latency-1024",
     "group", "commits", "crowd", "pause"), 3)
 TABLES = HEADLINES, KAFKA_CLIENTS
 
@@ -89,7 +89,7 @@ def plots_of(values: Values) -> dict[str, str]:
     """Returns the plots of the headlines, by their paths."""
     from plots import draw  # only this needs Matplotlib
 
-    rates = [loads.APPENDS[load][4] for load in ("one", "256", "batches")]
+    rates = [loads.APPENDS[load][4] for load in PLOTTED_LOADS]
     others = [row.label() for row in HEADLINES.rows if row.unit]
     return {"docs/rates.svg": draw({row: values[row] for row in rates},
                                    "Records per second: longer is better"),
