@@ -319,7 +319,7 @@ def many_groups(s: systems.Peer) -> Iterator[tuple[str, float]]:
     shape = new_topic(s, 5)
     load = s.members.begin("groups", s.command(
         "--groups", math.ceil(1000 * s.o.scale), "--members", 5, "--every", "1s",
-        "--seconds", max(math.ceil(240 * s.o.scale), 4), *shape))
+        "--seconds", max(math.ceil(600 * s.o.scale), 4), *shape))
     yield from quarters(s.members, load)
     load.finish(10)
 
