@@ -4,7 +4,7 @@
  * Locking: client->mu guards all fields below unless a comment excludes them. The caller of a
  * function whose name ends in _locked must hold it. If such a function releases it temporarily, the
  * comment mentions that. Callbacks of rpc.h run on threads that must not block: they take the lock,
- * store what has arrived, and wake the worker. The library calls rpc_start without the lock, but
+ * store the reply, and wake the worker. The library calls rpc_start without the lock, but
  * rpc_send with it, which keeps appends in order. */
 #ifndef CLIENT_LIB_CLIENT_STATE_H
 #define CLIENT_LIB_CLIENT_STATE_H

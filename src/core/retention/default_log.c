@@ -1,9 +1,9 @@
 /* Decides how much of the default log exceeds its retention, and has that dropped by CHECKPOINT
  * records.
  *
- * The drop_upto of a CHECKPOINT record can never be taken back. So the leader writes only what may
- * go at once. What has to wait for a member or a consumer is decided again at each tick, according
- * to the settings of that time. */
+ * The drop_upto of a CHECKPOINT record can never be taken back. So the leader drops only records
+ * that no member or consumer still needs. For the other records, it applies the current retention
+ * again at each tick. */
 #include "core/retention/default_log.h"
 
 #include "core/common/queries.h"

@@ -13,8 +13,8 @@
  * The log's keys stay. The WAL keeps its copy of the blocks until the default log there is dropped
  * or carried (carry.c).
  *
- * For the default log, CHECKPOINT records decide what is dropped (checkpoint.c), and TRIM records
- * only follow them for the carried part.
+ * CHECKPOINT records drop the records of the default log (checkpoint.c). If some of these were
+ * carried into the store, a TRIM record then removes them there.
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. Extra rounds
  * follow only while a client waits, or while a sweep has logs left. A sweep visits all logs after a
