@@ -43,6 +43,7 @@
 #include "core/retention/archiving.h"
 #include "core/retention/carry.h"
 #include "core/retention/checkpoint.h"
+#include "core/retention/compactor.h"
 #include "core/retention/default_log.h"
 #include "core/retention/holds.h"
 #include "core/retention/trimmer.h"
@@ -408,7 +409,8 @@ uint64_t core_quorum_bytes(struct core *c) {
 
 struct store_lags core_store_lags(const struct core *c) {
     if (!core_is_leader(c)) return (struct store_lags){0};
-    return (struct store_lags){true, c->replay.lag_ms, replay_follower_lag_ms(c)};
+    return (struct store_lags){true, max_u64(c->replay.lag_ms, compactor_lag_ms(c)),
+                               replay_follower_lag_ms(c)};
 }
 
 /* ---- View */

@@ -34,7 +34,7 @@ bool core_wants_pump(const struct core *core);
  * apply and has not. All zero on other members. */
 struct store_lags {
     bool leads;
-    uint64_t own_ms;
+    uint64_t own_ms;      /* is also raised while compacted logs outgrow their compaction */
     uint64_t follower_ms; /* the largest lag of the followers that are online and have disk space */
 };
 struct store_lags core_store_lags(const struct core *core);

@@ -159,6 +159,26 @@ def test_compaction_keeps_the_largest_records(t):
           [(1, 1, 250_000), (2, 65536, 1 << 20), (3, 4, 2)], "the kept records")
 
 
+def test_producers_cannot_outrun_the_compaction(t):
+    """All keys differ, and a round keeps only 512 KiB of them. That is far below kcat's speed."""
+    c = kafka_cluster(t, 1, ["--pending-bytes", "4M", "--checkpoint-bytes", "4M"])
+    k, count, sizes = connect(c).create("a", cleanup_policy="compact"), 40_000, []
+    c.cli("log", "set", "a", "--retain-bytes", "1M").ok()
+    with open(path := os.path.join(t.dir, "records"), "w") as file:
+        file.writelines(f"{i}:{'v' * 10_000}\n" for i in range(count))
+    producer = spawn(kcat_command(c, "-P", "-t", "a", "-K", ":", "-l", path))
+
+    def has_ended():
+        sizes.append(c.cli("log", "list").ok().json[0]["bytes"])
+        return producer.poll() is not None
+
+    wait(has_ended, 240, "the end of kcat", 0.2)
+    equal((producer.returncode, k.offset("a")), (0, (0, count)), "kcat's status, and the end")
+    assert max(sizes) < 120 << 20, f"the log has grown to {max(sizes) >> 20} MiB"
+    assert "kafka_request_refused" not in c[1].log(), "the producer was refused, not paused"
+    equal(consumed(c, "a", "-f", "%k\n").split(), [*map(str, range(count))], "the keys")
+
+
 def test_the_copy_of_a_compacted_topic_is_compacted(t):
     c = kafka_cluster(t)
     compact(k := connect(c), "a")

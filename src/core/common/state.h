@@ -595,12 +595,15 @@ struct trimmer {
     /* The next regular round is due ROUND_MS after round_ms, and an extra one EXTRA_MS after
      * extra_ms. */
     uint64_t round_ms, extra_ms;
-    bool is_hurried;  /* a client waits for a truncation */
-    size_t next_log;  /* the index of the log that had the last turn */
-    size_t n_unswept; /* the sweep has not visited the logs below this index yet */
+    uint64_t compact_ms;   /* when a round for the compacted logs is due; 0: none is needed */
+    bool is_hurried;       /* a client waits for a truncation */
+    size_t next_log;       /* the index of the log that had the last turn in a regular round */
+    size_t next_compacted; /* the same for the rounds of the compacted logs */
+    size_t n_unswept;      /* the sweep has not visited the logs below this index yet */
     /* Of the trimmer's last record in `term`; the next round waits until the store has applied
      * it. */
     uint64_t record_seq;
+    uint64_t kept_bytes;      /* of the KEEP records of the last round */
     uint64_t flushed_ms;      /* time of the trimmer's last request for a flush */
     uint64_t wanted_seq;      /* the last seq that any named log should drop */
     uint64_t logs_held_bytes; /* what the consumers of all named logs hold back */
@@ -618,7 +621,11 @@ struct compactor {
     size_t next_log;  /* the index of the log that had the last pass */
     uint64_t calm_ms; /* until then, only urgent passes begin */
     bool is_urgent;   /* the running pass is urgent */
-    bool is_busy;     /* the last round has made progress */
+    bool is_busy;     /* the last round has made progress with a pass */
+    bool has_backlog; /* the budget of the last round did not suffice for a trim */
+    /* The size of all compacted logs when the last round began, and its growth since the backlog
+     * began. See measure_growth. */
+    uint64_t size_bytes, growth_bytes;
 };
 
 /* ---- carry.c */

@@ -213,6 +213,14 @@ bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx) {
     return true;
 }
 
+/* Returns the bytes of the appends that wait for their commit. KEEP records do not count: they have
+ * their own budget, and would cause refusals where the server only means to pause a client. */
+static uint64_t waiting_bytes(const struct core *c) {
+    const struct trimmer *k = &c->trimmer;
+    if (!k->kept_bytes || raft_commit(c->raft) >= k->record_seq) return c->log.pending_bytes;
+    return c->log.pending_bytes - min_u64(k->kept_bytes, c->log.pending_bytes);
+}
+
 /* Must be called after the check of the session, because a retry is already in the log and needs no
  * space. If a retry were rejected, the session would still accept the client's next number. The
  * client, however, assumes that no later append is accepted after a rejection. */
@@ -235,12 +243,13 @@ bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bo
                   "the leader's disk is too slow for these appends: retry later");
         return false;
     }
+    uint64_t waiting = waiting_bytes(c);
     if (n_pending(c) >= MAX_PENDING ||
-        (c->log.pending_bytes && c->log.pending_bytes + size_bytes > c->options.pending_bytes)) {
+        (waiting && waiting + size_bytes > c->options.pending_bytes)) {
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
                   "%" PRIu64 " bytes of appends wait for their commit (limit %" PRIu64
                   "): retry later",
-                  c->log.pending_bytes, c->options.pending_bytes);
+                  waiting, c->options.pending_bytes);
         return false;
     }
     return true;

@@ -2,7 +2,10 @@
  *
  * Only one pass is in progress at a time. A pass is urgent if the kept records of its log have
  * grown by half, which bounds both their space and the work for each record. Other passes share a
- * low rate. A new leader passes over every compacted log. */
+ * low rate. A new leader passes over every compacted log.
+ *
+ * A trim needs a lookup for each record, so writers can be faster. The growth of the compacted logs
+ * during a backlog therefore slows the appends down, like the lag of a store. */
 #include "core/retention/compactor.h"
 
 #include "core/log/catalog.h"
@@ -12,7 +15,8 @@ enum {
     RECORD_BYTES = 256 << 10,
     CALM_MS = 200,
     CALM_BYTES_PER_MS = 1024,
-    LOW_SPACE_GAIN = 3 /* on a low disk, a trim must free this multiple of what it keeps */
+    LAG_MS_PER_BUDGET = 32, /* a growth by pending_bytes counts like this lag of a store */
+    LOW_SPACE_GAIN = 3      /* on a low disk, a trim must free this multiple of what it keeps */
 };
 
 _Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPLOG_MAX_VALUE_BYTES <
@@ -57,6 +61,32 @@ bool compactor_keep(struct core *c, struct named_log *log, const struct trim_poi
     return append(c, point, fx) != 0;
 }
 
+/* ---- The backlog */
+
+void compactor_note_backlog(struct core *c) {
+    c->compactor.has_backlog = true;
+}
+
+/* Only the growth counts, so that the backlog after a member's absence does not stop the writers.
+ * An eighth of the trimmed bytes still counts as size, so that such a backlog shrinks. */
+static void measure_growth(struct core *c) {
+    struct compactor *k = &c->compactor;
+    const struct named_log *log;
+    uint64_t size_bytes = 0;
+    for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++)
+        if (log_state_compacts(&log->state))
+            size_bytes += log->state.end.bytes - log->state.dropped.bytes / 8 * 7;
+    uint64_t sum = k->growth_bytes + size_bytes;
+    k->growth_bytes = k->has_backlog && sum > k->size_bytes ? sum - k->size_bytes : 0;
+    k->size_bytes = size_bytes;
+    k->has_backlog = false;
+}
+
+uint64_t compactor_lag_ms(const struct core *c) {
+    if (c->compactor.term != raft_term(c->raft)) return 0;
+    return c->compactor.growth_bytes * LAG_MS_PER_BUDGET / c->options.pending_bytes;
+}
+
 /* ---- Passes */
 
 static uint64_t tombstone_ms(const struct log_state *s) {
@@ -97,6 +127,7 @@ static struct named_log *begin_pass(struct core *c) {
 bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
     if (k->term != raft_term(c->raft)) *k = (struct compactor){.term = raft_term(c->raft)};
+    measure_growth(c);
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
     k->log_id = log ? k->log_id : 0;
     k->is_busy = false;
@@ -127,5 +158,5 @@ uint64_t compactor_take(struct core *c, const struct trim_point *point, struct c
 }
 
 bool compactor_is_busy(const struct core *c) {
-    return c->compactor.is_busy;
+    return c->compactor.is_busy || c->compactor.has_backlog;
 }

@@ -5,11 +5,16 @@
 
 #include "core/common/state.h"
 
-/* Prepares a trim point that only continues or begins a pass. Returns false if no pass is due. */
+/* Begins a round for the compacted logs. Prepares a trim point that only continues or begins a
+ * pass. Returns false if no pass is due. */
 bool compactor_choose(struct core *c, struct trim_point *point);
 /* Appends the KEEP records of such a step of a pass. Returns the seq that the store must have
  * applied before the next round; 0 if the step has failed. */
 uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx);
+/* Notes that the budget of this round has ended before a trim point. */
+void compactor_note_backlog(struct core *c);
+/* Returns the lag of a store that should slow the appends down as much as the backlog must. */
+uint64_t compactor_lag_ms(const struct core *c);
 /* Returns true if the next round should follow soon. */
 bool compactor_is_busy(const struct core *c);
 /* Appends the KEEP records that must precede the TRIM of a trim point. Returns false if it could

@@ -18,8 +18,8 @@
  *
  * The rounds are limited, because each TRIM leaves a range deletion in the store. Extra rounds
  * follow only while a client waits, or while a sweep has logs left. A sweep visits all logs after a
- * regular round that had no room for all of them. While a compacted log has work left, the regular
- * rounds follow each other after EXTRA_MS. */
+ * regular round that had no room for all of them. While a compacted log has work left, further
+ * rounds for only the compacted logs follow each other after EXTRA_MS. */
 #include "core/retention/trimmer.h"
 
 #include "base/hash.h"
@@ -84,6 +84,7 @@ static struct log_trimming *trimming_of(const struct core *c, struct named_log *
 
 enum selection {
     ANY_LOG,
+    ONLY_COMPACTED,
     ONLY_DUE /* the log has records that can go now, by age or by request */
 };
 
@@ -94,6 +95,7 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     struct trimmer *k = &c->trimmer;
     const struct log_state *s = &log->state;
     struct trim_point *point = &k->points[k->n_points];
+    if (selection == ONLY_COMPACTED && !log_state_compacts(s)) return;
     if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
     if (selection == ONLY_DUE && point->verdict.drop_seq < s->first_seq) return;
     bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
@@ -145,8 +147,8 @@ static void choose_requested(struct core *c, uint64_t unneeded_seq) {
 }
 
 /* Chooses logs for their retention. The logs with a large share of all excess bytes come first. The
- * other logs take turns, so that no log waits for ever. A sweep begins if the round is full. */
-static void choose_regular(struct core *c, uint64_t unneeded_seq) {
+ * other logs take turns, so that no log waits for ever. A full regular round begins a sweep. */
+static void choose_by_retention(struct core *c, uint64_t unneeded_seq, enum selection selection) {
     struct trimmer *k = &c->trimmer;
     const struct log_table *table = c->catalog.table;
     size_t n = log_table_count(table);
@@ -154,12 +156,14 @@ static void choose_regular(struct core *c, uint64_t unneeded_seq) {
     for (size_t i = 0; i < n; i++) {
         struct named_log *log = log_table_at(table, i);
         if (trim_excess_bytes(&log->state) > total_bytes / (TRIMMER_MAX_POINTS / 2))
-            consider(c, log, unneeded_seq, ANY_LOG);
+            consider(c, log, unneeded_seq, selection);
     }
+    size_t *next = selection == ANY_LOG ? &k->next_log : &k->next_compacted;
     for (size_t i = 0; i < n && k->n_points < TRIMMER_MAX_POINTS; i++) {
-        k->next_log = (k->next_log + 1) % n;
-        consider(c, log_table_at(table, k->next_log), unneeded_seq, ANY_LOG);
+        *next = (*next + 1) % n;
+        consider(c, log_table_at(table, *next), unneeded_seq, selection);
     }
+    if (selection != ANY_LOG) return;
     if (k->n_points == TRIMMER_MAX_POINTS && k->n_unswept == 0) k->n_unswept = n;
 }
 
@@ -187,13 +191,15 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
     k->term = raft_term(c->raft);
     bool is_regular = c->now_ms - k->round_ms >= ROUND_MS;
     bool is_extra = (is_hurried || k->n_unswept > 0) && c->now_ms - k->extra_ms >= EXTRA_MS;
-    if (c->replay.applied_seq < k->record_seq || !(is_regular || is_extra)) return;
+    bool compacts = is_regular || (k->compact_ms && c->now_ms >= k->compact_ms);
+    if (c->replay.applied_seq < k->record_seq || !(compacts || is_extra)) return;
     uint64_t unneeded_seq = checkpoint_logs_unneeded_seq(c);
     k->extra_ms = c->now_ms;
     if (is_regular) k->round_ms = c->now_ms;
-    if (is_regular && compactor_choose(c, &k->points[0])) k->n_points = 1;
+    if (compacts) k->compact_ms = 0;
+    if (compacts && compactor_choose(c, &k->points[0])) k->n_points = 1;
     if (is_regular || is_hurried) choose_requested(c, unneeded_seq);
-    if (is_regular) choose_regular(c, unneeded_seq);
+    if (compacts) choose_by_retention(c, unneeded_seq, is_regular ? ANY_LOG : ONLY_COMPACTED);
     sweep(c, unneeded_seq);
     if (k->wanted_seq > checkpoint_lowest(c, true) && c->now_ms - k->flushed_ms >= FLUSH_MS) {
         k->flushed_ms = c->now_ms;
@@ -262,7 +268,7 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
 
 void trimmer_points_found(struct core *c, struct core_effects *fx) {
     struct trimmer *k = &c->trimmer;
-    bool has_work = false;
+    k->kept_bytes = 0;
     for (unsigned i = 0; i < k->n_points && core_may_propose(c) && k->term == raft_term(c->raft);
          i++) {
         const struct trim_point *point = &k->points[i];
@@ -270,9 +276,10 @@ void trimmer_points_found(struct core *c, struct core_effects *fx) {
             k->record_seq = max_u64(k->record_seq, compactor_take(c, point, fx));
         else
             take_point(c, point, k->input_hashes[i], fx);
-        has_work |= (point->is_partial && !c->space.blocks_appends) || compactor_is_busy(c);
+        k->kept_bytes += point->kept.size_bytes;
+        if (point->is_partial && !c->space.blocks_appends) compactor_note_backlog(c);
+        if (compactor_is_busy(c)) k->compact_ms = c->now_ms + EXTRA_MS;
     }
-    if (has_work) k->round_ms = c->now_ms + EXTRA_MS - ROUND_MS;
     trimmer_free(c);
 }
 
