@@ -81,6 +81,7 @@ static void keep_end_locked(struct client_call *call, const struct rpc_call *rpc
     snprintf(call->leader, sizeof call->leader, "%s", leader ? leader : "");
     call->has_outcome = outcome != NULL;
     call->is_unreached = rpc_call_is_unprocessed(rpc);
+    call->is_too_large = rpc_call_http_status(rpc) == 413;
     call->is_applied = outcome && strcmp(outcome, "applied") == 0;
     call->is_not_applied =
         rpc_call_is_unprocessed(rpc) || (outcome && strcmp(outcome, "not-applied") == 0);

@@ -137,6 +137,7 @@ struct client_call {
     bool is_not_applied;
     bool is_foreign;     /* the member belongs to another cluster, or to none */
     bool is_unreached;   /* no member has seen the call */
+    bool is_too_large;   /* a proxy has answered with the HTTP status 413 */
     bool has_outcome;    /* a member has ended the call, and reported any outcome */
     uint64_t actual_seq; /* from the trailers, if a condition did not hold */
 };

@@ -357,7 +357,7 @@ enum verdict { UNKNOWN, REFUSED, REFUSED_IN_DOUBT, NUMBER_TAKEN, NO_SPACE, SESSI
 
 /* Returns true if a refusal concerns the content of the append, so that no attempt can succeed. */
 static bool is_final(const struct client_call *call) {
-    if (call->status == REPLOG_UNKNOWN) return strstr(call->text, "HTTP status 413") != NULL;
+    if (call->status == REPLOG_UNKNOWN) return call->is_too_large;
     return call->status == REPLOG_INVALID_ARGUMENT && call->is_not_applied;
 }
 

@@ -96,6 +96,9 @@ void *rpc_call_attached(const struct rpc_call *call) {
 bool rpc_call_is_unprocessed(const struct rpc_call *call) {
     return call->is_unprocessed;
 }
+int rpc_call_http_status(const struct rpc_call *call) {
+    return call->http_status;
+}
 uint64_t rpc_call_deadline_ms(const struct rpc_call *call) {
     return call->deadline_ms;
 }

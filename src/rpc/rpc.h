@@ -348,6 +348,9 @@ struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, u
 /* Returns true if the server has certainly not processed the call: no connection was established,
  * or the server has refused the HTTP/2 stream. Only for `closed` of a client's call. */
 bool rpc_call_is_unprocessed(const struct rpc_call *call);
+/* Returns the HTTP status of the reply; 0: no reply has begun. Only for `closed` of a client's
+ * call. */
+int rpc_call_http_status(const struct rpc_call *call);
 
 /* Makes a unary call and waits for the reply. If OK, *reply (unless NULL) is an unpacked message of
  * the method's output type; free it with protobuf_c_message_free_unpacked. `leader` (300 bytes, or

@@ -93,6 +93,10 @@ void rpc_call_unref(struct rpc_call *call) {
 void *rpc_call_user(const struct rpc_call *call) {
     return call->user;
 }
+int rpc_call_http_status(const struct rpc_call *call) {
+    (void)call;
+    return 200;
+}
 bool rpc_call_is_unprocessed(const struct rpc_call *call) {
     (void)call;
     return false;
