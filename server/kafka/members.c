@@ -112,6 +112,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
     for (size_t i = 0; i < in->protocols.n; i++)
         if (!group_is_name(in->protocols.items[i].name)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     struct named_group *g = group_table_find(t, in->group);
+    bool is_new = !g;
     if (!g && in->member.size_bytes) return KAFKA_UNKNOWN_MEMBER_ID;
     if (!has_room(r, t) || (!g && !(g = group_table_add(t, in->group, r->c->now_ms))))
         return refuse_as_full(r);
@@ -127,6 +128,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
                               g->group.generation == generation};
     buffer_free(&protocols);
     group_table_note(t, g);
+    if (is_new && g->group.n == 0) group_table_delete(t, g); /* the member was refused */
     return explain(r, error);
 }
 

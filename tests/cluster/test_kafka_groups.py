@@ -83,6 +83,7 @@ def test_groups_have_limits(t):
           [groups.INVALID_SESSION] * 2, "the sessions")
     equal((g.join(bytes(1 << 20))[0], g.join(bytes(900_000))[0], g.sync({g.id: bytes(200_000)})[0]),
           (groups.GROUP_FULL, 0, groups.GROUP_FULL), "large subscriptions and assignments")
+    equal(Group(k, "refused").join(session_ms=999)[0], groups.INVALID_SESSION, "a new group")
     equal((g.enter().heartbeat(), groups.listed(k)), (0, [g.name]), "the group afterwards")
 
 
