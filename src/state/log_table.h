@@ -156,6 +156,12 @@ struct named_log {
         uint64_t term, ended_ms, end_offset, size_bytes, added_bytes;
         bool has_deletes;
     } passes;
+    /* compactor.c, for the leader of `term`. A log has a backlog if the budget of its last search
+     * did not reach the trim point. was_there and counted_bytes are from the last measurement. */
+    struct log_backlog {
+        uint64_t term, counted_bytes;
+        bool is_there, was_there;
+    } backlog;
     struct drop_lines {
         uint64_t settings_hash, since_ms;
         unsigned reasons; /* a bit for each retention_reason that was logged since since_ms */

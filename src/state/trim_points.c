@@ -106,5 +106,5 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     if (err->status || !log_state_compacts(&point->log) || end_offset <= point->log.dropped.records)
         return;
     err->status = compaction_keep(store, &point->log, &point->place, budget, &point->kept, err);
-    point->is_partial = point->place.before.records < end_offset;
+    point->is_partial = !err->status && point->place.before.records < end_offset;
 }

@@ -618,14 +618,12 @@ struct trimmer {
 struct compactor {
     uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
     struct compaction_pass pass;
-    size_t next_log;  /* the index of the log that had the last pass */
-    uint64_t calm_ms; /* until then, only urgent passes begin */
-    bool is_urgent;   /* the running pass is urgent */
-    bool is_busy;     /* the last round has made progress with a pass */
-    bool has_backlog; /* the budget of the last round did not suffice for a trim */
-    /* The size of all compacted logs when the last round began, and its growth since the backlog
-     * began. See measure_growth. */
-    uint64_t size_bytes, growth_bytes;
+    size_t next_log;       /* the index of the log that had the last pass */
+    uint64_t calm_ms;      /* until then, only urgent passes begin */
+    bool is_urgent;        /* the running pass is urgent */
+    bool is_busy;          /* the last round has made progress with a pass */
+    bool has_backlog;      /* some log has one: see struct log_backlog */
+    uint64_t growth_bytes; /* of the logs with a backlog, since has_backlog is true */
 };
 
 /* ---- carry.c */

@@ -63,23 +63,32 @@ bool compactor_keep(struct core *c, struct named_log *log, const struct trim_poi
 
 /* ---- The backlog */
 
-void compactor_note_backlog(struct core *c) {
-    c->compactor.has_backlog = true;
+void compactor_note_backlog(struct core *c, const struct trim_point *point) {
+    struct named_log *log = catalog_find(c, slice_of_text(point->log.name));
+    if (!log || log->state.id != point->log.id) return;
+    log->backlog.is_there = point->is_partial && !c->space.blocks_appends;
+    c->compactor.has_backlog |= log->backlog.is_there;
 }
 
-/* Only the growth counts, so that the backlog after a member's absence does not stop the writers.
- * An eighth of the trimmed bytes still counts as size, so that such a backlog shrinks. */
+/* Adds to growth_bytes what the logs with a backlog have grown since the last round. The backlog
+ * itself does not count: after a member's absence it would stop the writers. A trim takes off only
+ * 7/8 of its bytes, so that writers stay slower than the compaction, and the backlog shrinks. */
 static void measure_growth(struct core *c) {
     struct compactor *k = &c->compactor;
-    const struct named_log *log;
-    uint64_t size_bytes = 0;
-    for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++)
-        if (log_state_compacts(&log->state))
-            size_bytes += log->state.end.bytes - log->state.dropped.bytes / 8 * 7;
-    uint64_t sum = k->growth_bytes + size_bytes;
-    k->growth_bytes = k->has_backlog && sum > k->size_bytes ? sum - k->size_bytes : 0;
-    k->size_bytes = size_bytes;
+    struct named_log *log;
+    int64_t growth_bytes = (int64_t)k->growth_bytes;
     k->has_backlog = false;
+    for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++) {
+        if (!log_state_compacts(&log->state)) continue;
+        struct log_backlog *b = &log->backlog;
+        uint64_t counted_bytes = log->state.end.bytes - log->state.dropped.bytes / 8 * 7;
+        if (b->term != k->term) *b = (struct log_backlog){.term = k->term};
+        if (b->was_there) growth_bytes += (int64_t)counted_bytes - (int64_t)b->counted_bytes;
+        b->counted_bytes = counted_bytes;
+        b->was_there = b->is_there;
+        k->has_backlog |= b->is_there;
+    }
+    k->growth_bytes = k->has_backlog && growth_bytes > 0 ? (uint64_t)growth_bytes : 0;
 }
 
 uint64_t compactor_lag_ms(const struct core *c) {

@@ -11,8 +11,8 @@ bool compactor_choose(struct core *c, struct trim_point *point);
 /* Appends the KEEP records of such a step of a pass. Returns the seq that the store must have
  * applied before the next round; 0 if the step has failed. */
 uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx);
-/* Notes that the budget of this round has ended before a trim point. */
-void compactor_note_backlog(struct core *c);
+/* Notes whether the log of a trim point has a backlog: the round's budget has ended too early. */
+void compactor_note_backlog(struct core *c, const struct trim_point *point);
 /* Returns the lag of a store that should slow the appends down as much as the backlog must. */
 uint64_t compactor_lag_ms(const struct core *c);
 /* Returns true if the next round should follow soon. */

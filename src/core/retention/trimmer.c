@@ -124,6 +124,7 @@ static uint64_t survey(struct core *c) {
         struct log_trimming *trimming = trimming_of(c, log);
         if (!prepare(c, log, 0, &point)) {
             trimming->wanted_seq = trimming->held_bytes = 0;
+            log->backlog.is_there = false;
             continue;
         }
         k->wanted_seq =
@@ -272,14 +273,15 @@ void trimmer_points_found(struct core *c, struct core_effects *fx) {
     for (unsigned i = 0; i < k->n_points && core_may_propose(c) && k->term == raft_term(c->raft);
          i++) {
         const struct trim_point *point = &k->points[i];
-        if (point->pass.end_offset)
+        if (point->pass.end_offset) {
             k->record_seq = max_u64(k->record_seq, compactor_take(c, point, fx));
-        else
+        } else {
             take_point(c, point, k->input_hashes[i], fx);
+            if (log_state_compacts(&point->log)) compactor_note_backlog(c, point);
+        }
         k->kept_bytes += point->kept.size_bytes;
-        if (point->is_partial && !c->space.blocks_appends) compactor_note_backlog(c);
-        if (compactor_is_busy(c)) k->compact_ms = c->now_ms + EXTRA_MS;
     }
+    if (!k->compact_ms && compactor_is_busy(c)) k->compact_ms = c->now_ms + EXTRA_MS;
     trimmer_free(c);
 }
 
