@@ -209,6 +209,7 @@ def all_reach_backups_and_new_members(t, seq):
     check(sum(map(len, pieces)) > sum(len(r[2] or b"") for r in content[LOG]), "a backup in gRPC")
     join(c, t.node(2))
     change(c, "add", "2", "--learner")
+    wait(lambda: c.status(at=c[2])["leader"] == 1, 60, "the new member knows its leader")
     new = Logs(t, c[2])
     content[LOG] += append_all(new, LOG, [lead_in(), fullest_batch()])  # forwarded and replicated
     wait(lambda: c.member(2)["applied_seq"] >= content[LOG][-1][0], 60, "the new store is filled")
