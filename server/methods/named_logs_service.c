@@ -160,7 +160,11 @@ enum { MEASURED_HOLDS = 32 }; /* in one reply */
 
 struct listed {
     replog_log_info_v2 info;
-    struct trim_point point;
+    /* The inputs of a struct trim_point. With its results, a list would need far more memory. */
+    struct log_state log;
+    struct retention_settings settings;
+    struct retention_facts facts;
+    uint64_t upto_bytes;
     struct timer_figures timers;
     uint64_t slowest_seq;
     uint64_t time_us;          /* of the cluster */
@@ -173,10 +177,10 @@ static const struct list_logs_request *request_of(const struct unary *u) {
 
 /* Returns an upper bound for the bytes that consumers keep from being dropped. */
 static uint64_t held_at_most(const struct listed *l) {
-    const struct retention_facts *f = &l->point.facts;
-    if (f->hold_seq >= l->point.log.end.data_seq) return 0;
+    const struct retention_facts *f = &l->facts;
+    if (f->hold_seq >= l->log.end.data_seq) return 0;
     return max_u64(f->requested_seq, f->age.seq) > f->hold_seq ? l->info.base.bytes
-                                                               : trim_excess_bytes(&l->point.log);
+                                                               : trim_excess_bytes(&l->log);
 }
 
 /* Finds the held bytes of the logs that may have most. Each takes a search in the store. */
@@ -186,16 +190,19 @@ static void measure_holds(struct replica *r, struct listed *logs, size_t n) {
         for (size_t i = 1; i < n; i++)
             if (logs[i].unmeasured_bytes > most->unmeasured_bytes) most = &logs[i];
         if (most->unmeasured_bytes == 0) return;
-        if (replica_find_trim_point(r, &most->point) ==
-            REPLOG_OK) /* it may have been deleted meanwhile */
-            most->info.held_bytes = min_u64(most->point.held_bytes, most->unmeasured_bytes);
+        struct trim_point point = {.log = most->log,
+                                   .settings = most->settings,
+                                   .facts = most->facts,
+                                   .upto_bytes = most->upto_bytes};
+        if (replica_find_trim_point(r, &point) == REPLOG_OK) /* the log may have been deleted */
+            most->info.held_bytes = min_u64(point.held_bytes, most->unmeasured_bytes);
         most->unmeasured_bytes = 0;
     }
 }
 
 /* Adds the size of the keys, the lateness of the timers, and the lag. */
 static replog_status measure(struct replica *r, struct listed *l, replog_error *err) {
-    const struct log_state *log = &l->point.log;
+    const struct log_state *log = &l->log;
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
     replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
     if (status != REPLOG_OK) return status;
@@ -216,7 +223,7 @@ static void measure_all(struct task *task) {
             return;
         }
         struct listed_log log = {.info = logs[i].info, .timers = logs[i].timers};
-        memcpy(log.topic, logs[i].point.log.topic, sizeof log.topic);
+        memcpy(log.topic, logs[i].log.topic, sizeof log.topic);
         list_logs_encode(&out, &log);
     }
     list_logs_encode_end(&out, n > limit);
@@ -249,13 +256,18 @@ static void listed(struct replica_request *request, const struct replica_reply *
     for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
+        struct trim_point point;
+        trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
+                           reply->read_index.now_ms, &point);
         struct listed one = {.info.archived_bytes = log_state_archived_bytes(&log->state),
+                             .log = point.log,
+                             .settings = point.settings,
+                             .facts = point.facts,
+                             .upto_bytes = point.upto_bytes,
                              .timers = {log->state.timers.n, log->state.timers.bytes, 0},
                              .slowest_seq = log_slowest_seq(log),
                              .time_us = reply->read_index.time_us};
         log_describe(log, reply->read_index.now_ms, &one.info.base);
-        trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
-                           reply->read_index.now_ms, &one.point);
         one.unmeasured_bytes = held_at_most(&one);
         buffer_append(&u->items, &one, sizeof one);
         n++;
