@@ -122,8 +122,10 @@ def test_streams_reports_that_exactly_once_is_refused(t):
     reference.write(reference.create("lines"), numbered(1))
     reference.create("counts")
     word_count(c, "state", "processing.guarantee=exactly_once_v2")
-    wait(lambda: "TransactionalIdAuthorizationException" in pathlib.Path(
-        t.dir, "streams.log").read_text(), 40, "the refusal", 0.2)
+    # Its producer and its consumer race for the first refusal.
+    refusals = ("TransactionalIdAuthorizationException", "does not support [RequireStable]")
+    log = pathlib.Path(t.dir, "streams.log")
+    wait(lambda: any(text in log.read_text() for text in refusals), 40, "the refusal", 0.2)
     equal(reference.ends("counts"), [0], "the output")
 
 
