@@ -60,8 +60,11 @@ replog_status compaction_next(struct store *store, struct store_scan *scan,
     struct store_op entry;
     replog_status status = store->ops->scan_next(scan, &entry, err);
     if (status != REPLOG_OK) return status;
-    if (entry.key.size_bytes != sizeof(struct kept_key) || !kept_record_decode(entry.value, record))
-        return error_set(err, REPLOG_DATA_LOSS, "the store has a malformed kept record");
+    if (entry.key.size_bytes != sizeof(struct kept_key) ||
+        !kept_record_decode(entry.value, record)) {
+        (void)error_set(err, REPLOG_DATA_LOSS, "the store has a malformed kept record");
+        return REPLOG_DATA_LOSS;
+    }
     record->offset = __builtin_bswap64(get_u64(entry.key.data + HISTORY_PREFIX_BYTES));
     *keep_seq = entry.seq;
     return REPLOG_OK;
