@@ -48,6 +48,7 @@ enum {
     SILENT_MS = 3000, /* a dialled connection ends if sent bytes are not acknowledged for this
                          time */
     MAX_TRIES = 32,
+    MAX_RETIRED = 1024, /* dialers, of about 1 KiB each */
     MAX_PREMATURE = 6
 };
 
@@ -336,16 +337,31 @@ struct dialling {
     nng_aio *aio;
     /* One for each try. nng may still use them, so they are freed with the stream. */
     nng_stream_dialer *dialers[MAX_TRIES];
-    unsigned n_dialers;
+    atomic_uint n_dialers;
+    bool was_aborted;           /* a try was cancelled, or has timed out */
     struct socket_dial *direct; /* replaces them if is_nng_lost */
 };
 
+/* Frees a dialer much later. nng 1.10 does not wait for a connection that succeeds while it is
+ * aborted, and its polling thread would then write to the freed dialer. */
+static void retire(nng_stream_dialer *dialer) {
+    static nng_stream_dialer *_Atomic retired[MAX_RETIRED];
+    static atomic_uint n_ever;
+    nng_stream_dialer *oldest =
+        atomic_exchange(&retired[atomic_fetch_add(&n_ever, 1) % MAX_RETIRED], dialer);
+    if (oldest) nng_stream_dialer_free(oldest);
+}
+
 static void stop_dialling(struct dialling *d) {
-    lookup_free(d->lookup);           /* waits for on_found */
-    socket_dial_free(d->direct);      /* waits for on_socket */
-    if (d->aio) nng_aio_stop(d->aio); /* waits for on_dialled */
-    for (unsigned i = 0; i < d->n_dialers; i++) nng_stream_dialer_free(d->dialers[i]);
+    lookup_free(d->lookup);      /* waits for on_found */
+    socket_dial_free(d->direct); /* waits for on_socket */
+    if (d->aio) nng_aio_stop(d->aio);
+    /* nng 1.10 may still be about to start on_dialled. Closing the dialer waits for that. */
+    for (unsigned i = 0; i < d->n_dialers; i++) nng_stream_dialer_close(d->dialers[i]);
+    if (d->aio) nng_aio_wait(d->aio); /* for on_dialled */
     if (d->aio) nng_aio_free(d->aio);
+    for (unsigned i = 0; i < d->n_dialers; i++)
+        (d->was_aborted ? retire : nng_stream_dialer_free)(d->dialers[i]);
     free(d);
 }
 
@@ -392,6 +408,7 @@ static void on_dialled(void *arg) {
     struct tcp_stream *s = arg;
     struct dialling *d = s->dialling;
     int rv = nng_aio_result(d->aio);
+    d->was_aborted |= rv == NNG_ECANCELED || rv == NNG_ETIMEDOUT;
     bool goes_on = rv != 0 && dial_next(d, rv);
     if (rv == 0) {
         rv = attach(s, nng_aio_get_output(d->aio, 0));
@@ -540,6 +557,7 @@ static void tcp_close(struct byte_stream *stream) {
     struct tcp_stream *s = (struct tcp_stream *)stream;
     if (s->dialling) stop_dialling(s->dialling);
     if (s->fd >= 0) stop_polling(s);
+    if (s->nng) nng_stream_close(s->nng); /* waits until nng has left `receive` and `send` */
     if (s->nng) nng_stream_free(s->nng);
     if (is_nng_lost && s->fd >= 0) (void)close(s->fd);
     if (s->receive) nng_aio_free(s->receive);

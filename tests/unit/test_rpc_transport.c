@@ -417,6 +417,11 @@ static void test_close_while_dialling(void **state) {
         if (i % 4) thread_sleep_ms((uint64_t)(i % 4) - 1);
         end_free(end);
     }
+    for (unsigned i = 0; i < 1500; i++) { /* some are closed just when they connect */
+        struct end *end = dial(address);
+        usleep(i % 300);
+        end_free(end);
+    }
 }
 
 /* Connections that are refused at once, or reset before they were accepted, must be harmless. */
