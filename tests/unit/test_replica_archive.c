@@ -377,6 +377,33 @@ static void the_base_of_a_copy_is_not_continued(void **state) {
     assert_new_leader_changes_nothing();
 }
 
+static void the_wal_continues_both_bases_with_one_seq(void **state) {
+    (void)state;
+    struct archive_name later = object(IN_BASES, cluster_id, LAST), earlier = later;
+    struct wal_pos ends[2];
+    script = outage;
+    for (unsigned i = 0; i < 2; i++) {
+        world_fill(w, 1, VALUE_BYTES);
+        ends[i] = wal_durable(member->wal);
+    }
+    earlier.base.random = 2;
+    later.base.random = 1; /* so it is listed first */
+    earlier.base.store_seq = ends[0].seq;
+    earlier.base.chain = ends[0].chain;
+    later.base.store_seq = ends[1].seq;
+    later.base.chain = ends[1].chain;
+    struct archive_name old = object(IN_BASES, cluster_id, LAST);
+    copy(old, earlier);
+    copy(old, later);
+    lose(old);
+    while (count(IN_WAL, cluster_id) > 0) lose(object(IN_WAL, cluster_id, 0));
+    world_crash(w, 1);
+    script = NULL;
+    world_start(w, 1);
+    AWAIT(count(IN_WAL, cluster_id) > 0);
+    assert_int_equal(object(IN_WAL, cluster_id, 0).wal.first_seq, ends[0].seq + 1);
+}
+
 /* ---- Checks */
 
 static void a_check_finds_each_kind_of_damaged_object(void **state) {
@@ -607,6 +634,7 @@ int main(void) {
         TEST(a_damaged_object_replaces_no_local_blocks),
         TEST(the_wal_of_a_copy_is_not_continued),
         TEST(the_base_of_a_copy_is_not_continued),
+        TEST(the_wal_continues_both_bases_with_one_seq),
         TEST(a_check_finds_each_kind_of_damaged_object),
         TEST(a_check_finds_holes_in_the_wal_and_causes_a_base),
         TEST(a_fault_is_reported_until_a_check_finds_none),

@@ -59,8 +59,11 @@ static replog_status find_end(struct duty *d, const struct archive_list *bases, 
         status = find_last(d, wal_seq, &last, err);
     *seq = last.wal.last_seq;
     if (status == REPLOG_OK && *seq) return check_own(d, *seq, last.wal.chain, err);
-    for (size_t i = 0; i < bases->n && !*seq; i++)
-        if (bases->items[i].base.store_seq >= wal_seq) *seq = bases->items[i].base.store_seq;
+    /* Bases with the same SEQ have a random order, so a later one may end earlier. */
+    for (size_t i = 0; i < bases->n; i++) {
+        uint64_t end_seq = bases->items[i].base.store_seq;
+        if (end_seq >= wal_seq && (!*seq || end_seq < *seq)) *seq = end_seq;
+    }
     return status;
 }
 
