@@ -37,10 +37,12 @@ static void check_end(const struct core *c, const struct core_before *before) {
 static void check_store(const struct core *c, const struct core_before *before) {
     const struct replay *p = &c->replay;
     uint64_t durable_seq = c->options.acks_are_durable ? c->raft->persisted : c->log.synced_seq;
-    ORDERED("the store gets only committed records", before->ordered_seq, p->ordered_seq,
-            c->raft->commit);
-    if (p->ordered_seq > before->ordered_seq && !before->was_seeding)
+    ORDERED("the store never goes back", before->ordered_seq, p->ordered_seq);
+    /* A copy of another store is committed, but may arrive before the leader's commit seq. */
+    if (p->ordered_seq > before->ordered_seq && !before->was_seeding) {
+        ORDERED("the store gets only committed records", p->ordered_seq, c->raft->commit);
         ORDERED("the store gets only durable records", p->ordered_seq, durable_seq);
+    }
     ORDERED("the applied seq follows the APPLY effects", before->applied_seq, p->applied_seq,
             p->ordered_seq);
     ORDERED("the checkpoint follows the applied seq", before->checkpoint_seq,
