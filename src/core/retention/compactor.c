@@ -70,6 +70,10 @@ void compactor_note_backlog(struct core *c, const struct trim_point *point) {
     c->compactor.has_backlog |= log->backlog.is_there;
 }
 
+void compactor_end_backlog(struct named_log *log) {
+    log->backlog.is_there = false;
+}
+
 /* Adds to growth_bytes what the logs with a backlog have grown since the last round. The backlog
  * itself does not count: after a member's absence it would stop the writers. A trim takes off only
  * 7/8 of its bytes, so that writers stay slower than the compaction, and the backlog shrinks. */

@@ -13,6 +13,8 @@ bool compactor_choose(struct core *c, struct trim_point *point);
 uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx);
 /* Notes whether the log of a trim point has a backlog: the round's budget has ended too early. */
 void compactor_note_backlog(struct core *c, const struct trim_point *point);
+/* Notes that no record of a log has to go any more. */
+void compactor_end_backlog(struct named_log *log);
 /* Returns the lag of a store that should slow the appends down as much as the backlog must. */
 uint64_t compactor_lag_ms(const struct core *c);
 /* Returns true if the next round should follow soon. */

@@ -124,7 +124,7 @@ static uint64_t survey(struct core *c) {
         struct log_trimming *trimming = trimming_of(c, log);
         if (!prepare(c, log, 0, &point)) {
             trimming->wanted_seq = trimming->held_bytes = 0;
-            log->backlog.is_there = false;
+            compactor_end_backlog(log);
             continue;
         }
         k->wanted_seq =
