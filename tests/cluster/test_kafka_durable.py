@@ -160,23 +160,34 @@ def test_compaction_keeps_the_largest_records(t):
 
 
 def test_producers_cannot_outrun_the_compaction(t):
-    """All keys differ, and a round keeps only 512 KiB of them. That is far below kcat's speed."""
+    """All keys differ, and a round keeps only 512 KiB of them. That is far below kcat's speed.
+    The first records cause a backlog, which the leader needs up to a second to notice."""
     c = kafka_cluster(t, 1, ["--pending-bytes", "4M", "--checkpoint-bytes", "4M"])
     k, count, sizes = connect(c).create("a", cleanup_policy="compact"), 40_000, []
     c.cli("log", "set", "a", "--retain-bytes", "1M").ok()
-    with open(path := os.path.join(t.dir, "records"), "w") as file:
-        file.writelines(f"{i}:{'v' * 10_000}\n" for i in range(count))
-    producer = spawn(kcat_command(c, "-P", "-t", "a", "-K", ":", "-l", path))
+    first, commands = 5000, []
+    for keys in (range(first), range(first, first + count)):
+        with open(path := os.path.join(t.dir, f"records-{keys.start}"), "w") as file:
+            file.writelines(f"{i}:{'v' * 10_000}\n" for i in keys)
+        commands.append(kcat_command(c, "-P", "-t", "a", "-K", ":", "-l", path))
+
+    def info():
+        return c.cli("log", "list").ok().json[0]
 
     def has_ended():
-        sizes.append(c.cli("log", "list").ok().json[0]["bytes"])
+        sizes.append(info()["bytes"])
         return producer.poll() is not None
 
+    t.run(*commands[0]).ok()
+    wait(lambda: info()["records"] < first, 20, "the first trim")
+    sizes.append(info()["bytes"])
+    producer = spawn(commands[1])
     wait(has_ended, 240, "the end of kcat", 0.2)
-    equal((producer.returncode, k.offset("a")), (0, (0, count)), "kcat's status, and the end")
-    assert max(sizes) < 120 << 20, f"the log has grown to {max(sizes) >> 20} MiB"
+    equal((producer.returncode, k.offset("a")), (0, (0, first + count)), "the status and the end")
+    growth_mib = (max(sizes) - sizes[0]) >> 20
+    assert growth_mib < 120, f"the log has grown by {growth_mib} MiB"
     assert "kafka_request_refused" not in c[1].log(), "the producer was refused, not paused"
-    equal(consumed(c, "a", "-f", "%k\n").split(), [*map(str, range(count))], "the keys")
+    equal(consumed(c, "a", "-f", "%k\n").split(), [*map(str, range(first + count))], "the keys")
 
 
 def test_the_copy_of_a_compacted_topic_is_compacted(t):

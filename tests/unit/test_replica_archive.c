@@ -379,7 +379,7 @@ static void the_base_of_a_copy_is_not_continued(void **state) {
 
 static void the_wal_continues_both_bases_with_one_seq(void **state) {
     (void)state;
-    struct archive_name later = object(IN_BASES, cluster_id, LAST), earlier = later;
+    struct archive_name old = object(IN_BASES, cluster_id, LAST), earlier = old, later = old;
     struct wal_pos ends[2];
     script = outage;
     for (unsigned i = 0; i < 2; i++) {
@@ -392,7 +392,6 @@ static void the_wal_continues_both_bases_with_one_seq(void **state) {
     earlier.base.chain = ends[0].chain;
     later.base.store_seq = ends[1].seq;
     later.base.chain = ends[1].chain;
-    struct archive_name old = object(IN_BASES, cluster_id, LAST);
     copy(old, earlier);
     copy(old, later);
     lose(old);
