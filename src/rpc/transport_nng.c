@@ -338,12 +338,12 @@ struct dialling {
     /* One for each try. nng may still use them, so they are freed with the stream. */
     nng_stream_dialer *dialers[MAX_TRIES];
     atomic_uint n_dialers;
-    bool was_aborted;           /* a try was cancelled, or has timed out */
+    bool was_aborted;           /* a try was cancelled or closed, or has timed out */
     struct socket_dial *direct; /* replaces them if is_nng_lost */
 };
 
-/* Frees a dialer much later. nng 1.10 does not wait for a connection that succeeds while it is
- * aborted, and its polling thread would then write to the freed dialer. */
+/* Frees a dialer much later. nng 1.9.0 to 1.11 does not wait for a look-up or a connection that
+ * ends while it is aborted, and would then write to the freed dialer. 1.12.0 waits again. */
 static void retire(nng_stream_dialer *dialer) {
     static nng_stream_dialer *_Atomic retired[MAX_RETIRED];
     static atomic_uint n_ever;
@@ -356,7 +356,7 @@ static void stop_dialling(struct dialling *d) {
     lookup_free(d->lookup);      /* waits for on_found */
     socket_dial_free(d->direct); /* waits for on_socket */
     if (d->aio) nng_aio_stop(d->aio);
-    /* nng 1.10 may still be about to start on_dialled. Closing the dialer waits for that. */
+    /* Those versions may still be about to start on_dialled. Closing the dialer waits for that. */
     for (unsigned i = 0; i < d->n_dialers; i++) nng_stream_dialer_close(d->dialers[i]);
     if (d->aio) nng_aio_wait(d->aio); /* for on_dialled */
     if (d->aio) nng_aio_free(d->aio);
@@ -408,7 +408,7 @@ static void on_dialled(void *arg) {
     struct tcp_stream *s = arg;
     struct dialling *d = s->dialling;
     int rv = nng_aio_result(d->aio);
-    d->was_aborted |= rv == NNG_ECANCELED || rv == NNG_ETIMEDOUT;
+    d->was_aborted |= rv == NNG_ECANCELED || rv == NNG_ECLOSED || rv == NNG_ETIMEDOUT;
     bool goes_on = rv != 0 && dial_next(d, rv);
     if (rv == 0) {
         rv = attach(s, nng_aio_get_output(d->aio, 0));
@@ -642,8 +642,9 @@ static void tcp_stop(struct listener *l) {
     if (l->nng) nng_stream_listener_close(l->nng);
     if (l->accept) nng_aio_stop(l->accept); /* waits for on_accepted */
     if (l->retry) nng_aio_stop(l->retry);
-    if (l->accept) nng_aio_free(l->accept);
+    /* If `retry` expires just now, only freeing it waits for on_retry, which uses `accept`. */
     if (l->retry) nng_aio_free(l->retry);
+    if (l->accept) nng_aio_free(l->accept);
     if (l->nng) nng_stream_listener_free(l->nng);
     free(l);
 }
