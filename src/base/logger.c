@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/json.h"
 #include "base/thread.h"
+#include "base/visible.h"
 
 enum {
     LINE_BYTES = 1024,
@@ -87,24 +88,45 @@ __attribute__((format(printf, 2, 3))) static void add(struct line *line, const c
     if (line->n > LINE_BYTES - 1) line->n = LINE_BYTES - 1;
 }
 
+/* Writes the first character of a text as it appears within quotes, in both formats. Returns its
+ * size in the text. No text of a client may start a line, control a terminal or break UTF-8. */
+static size_t escape_char(const char *text, char out[VISIBLE_CHAR_BYTES]) {
+    unsigned char c = (unsigned char)*text;
+    size_t n = json_char_bytes(text, strnlen(text, 4));
+    if (c == '"' || c == '\\')
+        (void)snprintf(out, VISIBLE_CHAR_BYTES, "\\%c", c);
+    else if (n == 0 || c < ' ' || c == 0x7f)
+        memcpy(out, n ? " " : "?", 2);
+    else
+        return visible_char(text, n, out);
+    return 1;
+}
+
 static bool is_plain(const char *text) {
     if (!*text) return false;
-    for (; *text; text++) {
-        unsigned char c = (unsigned char)*text;
-        if (c <= ' ' || c == 0x7f || c == '"' || c == '=' || c == '\\') return false;
+    for (size_t n; *text; text += n) {
+        char escaped[VISIBLE_CHAR_BYTES];
+        n = escape_char(text, escaped);
+        if (*escaped == ' ' || *escaped == '=' || *escaped == '\\') return false;
     }
     return true;
 }
 
-/* Adds a text in quotes. Replaces control characters, so that a text received from a peer cannot
- * start a new log line. */
-static void add_quoted(struct line *line, const char *text) {
-    add_char(line, '"');
-    for (; *text; text++) {
-        unsigned char c = (unsigned char)*text;
-        if (c == '"' || c == '\\') add_char(line, '\\');
-        add_char(line, c < ' ' || c == 0x7f ? ' ' : *text);
+/* Adds whole characters, while the line has at most end_bytes. */
+static void add_escaped(struct line *line, const char *text, size_t end_bytes) {
+    while (*text) {
+        char escaped[VISIBLE_CHAR_BYTES];
+        text += escape_char(text, escaped);
+        if (line->n + strlen(escaped) > end_bytes) return;
+        for (const char *c = escaped; *c; c++) add_char(line, *c);
     }
+}
+
+/* Does the same within quotes. A truncated text has its closing quote, too. */
+static void add_quoted(struct line *line, const char *text, size_t end_bytes) {
+    if (line->n >= LINE_BYTES - 2) return;
+    add_char(line, '"');
+    add_escaped(line, text, end_bytes - 1);
     add_char(line, '"');
 }
 
@@ -116,32 +138,22 @@ static void add_field(struct line *line, const struct log_field *field) {
     else if (field->type == LOG_HEX)
         add(line, "%016" PRIx64, field->number);
     else if (is_plain(text))
-        add(line, "%s", text);
+        add_escaped(line, text, LINE_BYTES - 1);
     else
-        add_quoted(line, text);
+        add_quoted(line, text, LINE_BYTES - 1);
+}
+
+static void add_event(struct line *line, const char *event, const struct log_field *fields,
+                      uint64_t n_suppressed) {
+    add(line, "%s", event);
+    for (; fields->key; fields++) add_field(line, fields);
+    if (n_suppressed) add(line, " suppressed=%" PRIu64, n_suppressed);
 }
 
 /* ---- JSON. Allocates nothing, because a lack of memory must be logged, too. */
 
 /* Texts end this far before the end of the line, which leaves room for further fields. */
 enum { JSON_TAIL_BYTES = 192, JSON_NUMBER_BYTES = sizeof ",\"\":18446744073709551615}" };
-
-static void add_json_text(struct line *line, const char *text) {
-    add_char(line, '"');
-    for (size_t left = strlen(text); left && line->n < LINE_BYTES - JSON_TAIL_BYTES;) {
-        size_t n = json_char_bytes(text, left);
-        if (*text == '"' || *text == '\\') add_char(line, '\\');
-        if (n == 0 || (unsigned char)*text < ' ' || *text == 0x7f) {
-            add_char(line, n ? ' ' : '?');
-            n = 1;
-        } else {
-            add(line, "%.*s", (int)n, text);
-        }
-        text += n;
-        left -= n;
-    }
-    add_char(line, '"');
-}
 
 static void add_json_field(struct line *line, const struct log_field *field) {
     if (line->n + strlen(field->key) + JSON_NUMBER_BYTES > LINE_BYTES) return;
@@ -151,7 +163,7 @@ static void add_json_field(struct line *line, const struct log_field *field) {
     else if (field->type == LOG_HEX)
         add(line, "\"%016" PRIx64 "\"", field->number);
     else
-        add_json_text(line, field->text ? field->text : "");
+        add_quoted(line, field->text ? field->text : "", LINE_BYTES - JSON_TAIL_BYTES);
 }
 
 /* ---- Recent events */
@@ -180,7 +192,7 @@ static void make_room_locked(struct logger *log, const char *event) {
 static void remember(struct logger *log, enum log_level level, const char *event,
                      const char *text) {
     struct log_recent entry = {.time_us = clock_wall_us(), .level = level};
-    memcpy(entry.text, text, strnlen(text, sizeof entry.text - 1));
+    visible_copy(entry.text, sizeof entry.text, text); /* ends with a whole character */
     mutex_lock(&recent_lock);
     make_room_locked(log, event);
     log->recent[log->n_recent++] = entry;
@@ -207,13 +219,14 @@ static void add_time(struct line *line) {
 }
 
 static void add_plain_line(struct line *line, const struct logger *log, enum log_level level,
-                           const char *text) {
+                           const char *event, const struct log_field *fields,
+                           uint64_t n_suppressed) {
     static const char *const names[] = {"DEBUG", "INFO", "WARN", "ERROR"};
     add_time(line);
     add(line, " %s ", names[level]);
     if (log)
         add(line, "member=%" PRIu64 " term=%" PRIu64 " ", log->member, atomic_load(&log->term));
-    add(line, "%s", text);
+    add_event(line, event, fields, n_suppressed);
 }
 
 static void add_json_line(struct line *line, const struct logger *log, enum log_level level,
@@ -245,9 +258,7 @@ static bool is_remembered(const struct logger *log, enum log_level level,
 static void write_line(struct logger *log, enum log_level level, const char *event,
                        const struct log_field *fields, uint64_t n_suppressed) {
     struct line body = {.n = 0}, line = {.n = 0};
-    add(&body, "%s", event);
-    for (const struct log_field *field = fields; field->key; field++) add_field(&body, field);
-    if (n_suppressed) add(&body, " suppressed=%" PRIu64, n_suppressed);
+    add_event(&body, event, fields, n_suppressed);
     if (is_remembered(log, level, fields)) remember(log, level, event, body.text);
     if (!is_shown(level)) return;
     if (hook) {
@@ -257,7 +268,7 @@ static void write_line(struct logger *log, enum log_level level, const char *eve
     if (atomic_load(&line_format) == LOG_JSON)
         add_json_line(&line, log, level, event, fields, n_suppressed);
     else
-        add_plain_line(&line, log, level, body.text);
+        add_plain_line(&line, log, level, event, fields, n_suppressed);
     line.text[line.n++] = '\n'; /* replaces the NUL */
     if (output) {
         output(line.text, line.n);

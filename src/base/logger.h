@@ -7,7 +7,8 @@
  * Event and keys are constants in lower case with underscores. An event names the occurrence, not
  * the reaction to it; the same event always has the same fields. Values that are empty or contain
  * spaces, quotes, backslashes or equal signs are quoted. In them, a quote is written as \", a
- * backslash as \\, and a control character as a space. Lines are truncated to 1023 bytes.
+ * backslash as \\, a control character of ASCII as a space, and the others of visible.h as \uNNNN.
+ * A byte that is not UTF-8 becomes '?'. Lines are truncated to 1023 bytes, between characters.
  *
  * In the format LOG_JSON, each line is an object with time, level, member, term, event and the
  * fields. It stays valid JSON if it is truncated.

@@ -12,6 +12,7 @@
 #include <cmocka.h>
 
 #include "base/check.h"
+#include "base/json.h"
 #include "base/logger.h"
 
 /* Returns what `write_log` wrote to stderr. */
@@ -258,6 +259,34 @@ static void json_is_valid_whatever_the_texts_contain(void **state) {
                         "\\\"\",\"id\":\"00000000000000ff\",\"n\":7}\n");
 }
 
+static struct logger odd_log;
+static char odd_text[3000];
+static void write_odd(void) {
+    log_event(&odd_log, LOG_WARN, "happened", log_text("text", odd_text));
+}
+
+static void no_text_controls_a_terminal_or_breaks_a_line(void **state) {
+    (void)state;
+    static const char *const pieces[] = {"\xe2\x82\xac", " \xf0\x9f\x98\x80", "\xc2\x9b", "\\"};
+    struct log_recent recent[LOG_MAX_RECENT];
+    for (enum log_format format = LOG_PLAIN; format <= LOG_JSON; format++) {
+        log_set_format(format);
+        strcpy(odd_text, "\xc3\xa4\xfc\xc2\x9b\xe2\x80\xae\xe2\x80\xa8\xe2\x80");
+        assert_non_null(strstr(capture(write_odd), "\"\xc3\xa4?\\u009b\\u202e\\u2028??\""));
+        for (size_t i = 0; i < 4 * 6; i++) { /* the line ends at each byte of each piece */
+            char *end = (char *)memset(odd_text, 'x', i / 4) + i / 4;
+            while (end < odd_text + 2000) end = stpcpy(end, pieces[i % 4]);
+            const char *line = capture(write_odd);
+            const char *kept = recent[logger_recent(&odd_log, recent) - 1].text;
+            assert_true(json_is_utf8(line, strlen(line)) && json_is_utf8(kept, strlen(kept)));
+            size_t n_quotes = 0;
+            for (; *line; line += *line == '\\' ? 2 : 1) n_quotes += *line == '"';
+            assert_int_equal(n_quotes % 2, 0);
+        }
+    }
+    log_set_format(LOG_PLAIN);
+}
+
 static void recent_events_are_not_displaced_by_clients_or_by_one_event(void **state) {
     (void)state;
     static const char *const others[] = {"a", "b", "c", "d"};
@@ -316,6 +345,7 @@ int main(void) {
         cmocka_unit_test(the_end_of_a_problem_is_written_and_so_is_its_return),
         cmocka_unit_test(the_oldest_problem_is_forgotten),
         cmocka_unit_test(many_clients_write_few_lines),
+        cmocka_unit_test(no_text_controls_a_terminal_or_breaks_a_line),
         cmocka_unit_test(json_is_valid_whatever_the_texts_contain),
         cmocka_unit_test(recent_events_are_not_displaced_by_clients_or_by_one_event),
         cmocka_unit_test(a_lack_of_memory_is_written_before_the_process_ends),
