@@ -401,7 +401,8 @@ replog_status server_start(struct server *s, replog_error *err) {
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
     if (status == REPLOG_OK && s->options.kafka_listen[0])
-        status = kafka_start(s, s->tls ? rpc_tls_transport(s->tls) : &transport_tcp, err);
+        status = kafka_start(
+            s, s->tls ? rpc_tls_transport(s->tls, s->options.insecure) : &transport_tcp, err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);
     if (status != REPLOG_OK) {

@@ -138,6 +138,11 @@ static void log_denial(struct server *s, const struct rpc_call *call, const char
                 log_object(log_client("address", rpc_call_peer(call))), log_text("error", text));
 }
 
+void access_log_anonymous(struct server *s, const char *address) {
+    log_problem(&s->log, LOG_WARN, "anonymous_call", log_object(log_client("address", address)),
+                log_text("consequence", "fails without the setting insecure"));
+}
+
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission) {
     struct access *a = s->access;
@@ -150,9 +155,7 @@ void access_permit(struct server *s, const struct rpc_call *call, const char *pa
         log_denial(s, call, permission->text);
     bool has_credentials = request.identity || request.authorization;
     if (permission->status == REPLOG_OK && !has_credentials && method && method->role != ROLE_NONE)
-        log_problem(&s->log, LOG_WARN, "anonymous_call",
-                    log_object(log_client("address", rpc_call_peer(call))),
-                    log_text("consequence", "fails without the setting insecure"));
+        access_log_anonymous(s, rpc_call_peer(call));
 }
 
 /* Identifies the other side of the call, which may be a member that forwards it. */

@@ -26,6 +26,8 @@ bool access_is_member(struct server *s, const struct rpc_identity *identity);
 /* Decides about a call, for rpc_server_options.permit. `method` is NULL if the path is unknown. */
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission);
+/* Logs that a caller without credentials is served only because of the setting insecure. */
+void access_log_anonymous(struct server *s, const char *address);
 
 /* The rights of one call, so that its caller is not identified for each message. All zero first. */
 struct access_ticket {

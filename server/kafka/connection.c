@@ -108,14 +108,14 @@ static bool has_room(const struct connection *c) {
 
 static bool is_admitted(struct connection *c) {
     replog_error err;
-    c->client.identity = c->stream->identity;
-    if (c->sasl == SASL_FRAMED || (c->sasl == SASL_OVER && !c->authorization))
-        connection_drop(c, "the client has not completed SASL");
-    else if (access_review_client(c->port->s, &c->client, &err) != REPLOG_OK)
+    if (!connection_has_rights(c, &err)) {
         connection_drop(c, err.text);
-    else
-        atomic_store(&c->is_admitted, true);
-    return !c->is_over;
+        return false;
+    }
+    if (c->port->s->access && !c->client.identity && !c->authorization)
+        access_log_anonymous(c->port->s, c->peer);
+    atomic_store(&c->is_admitted, true);
+    return true;
 }
 
 static void decode(struct request *r) {

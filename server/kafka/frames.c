@@ -45,8 +45,9 @@ static bool read_into(struct connection *c, uint8_t *bytes, size_t capacity, siz
     return false;
 }
 
-static bool has_credentials(const struct connection *c) {
-    return !c->port->s->access || c->stream->identity || c->client.role > ROLE_NONE;
+static bool has_credentials(struct connection *c) {
+    replog_error err;
+    return c->stream->identity || connection_has_rights(c, &err);
 }
 
 static void drop_large(struct connection *c) {
@@ -54,9 +55,10 @@ static void drop_large(struct connection *c) {
     (void)snprintf(text, sizeof text, "a request has %zu bytes, limit %d%s: %s", frame_bytes(c),
                    has_credentials(c) ? FRAMES_MAX_BYTES : FRAMES_SMALL_BYTES,
                    has_credentials(c) ? "" : " without credentials",
-                   c->size[0] == 0x16  ? "the client seems to use TLS, and this member does not"
-                   : c->size[0] >= 'A' ? "the client does not seem to be one of Kafka"
-                                       : "lower the client's limit for a request");
+                   c->size[0] == 0x16    ? "the client seems to use TLS, and this member does not"
+                   : c->size[0] >= 'A'   ? "the client does not seem to be one of Kafka"
+                   : !has_credentials(c) ? "give the client a certificate or a token"
+                                         : "lower the client's limit for a request");
     connection_drop(c, text);
 }
 

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/error.h"
 #include "base/logger.h"
 
 /* ---- Connections */
@@ -27,6 +28,15 @@ void connection_drop(struct connection *c, const char *reason) {
                     log_object(log_client("address", c->peer)), log_text("reason", reason));
     }
     c->is_over = true;
+}
+
+bool connection_has_rights(struct connection *c, replog_error *err) {
+    if (c->client.identity != c->stream->identity) c->client.version = 0;
+    c->client.identity = c->stream->identity;
+    if (c->sasl == SASL_UNUSED || c->authorization)
+        return access_review_client(c->port->s, &c->client, err) == REPLOG_OK;
+    (void)error_set(err, REPLOG_UNAUTHENTICATED, "the client has not completed SASL");
+    return false;
 }
 
 /* ---- Gates */

@@ -8,6 +8,8 @@
 void connection_wake(struct connection *c);
 /* Closes the connection at once. Logs `reason`, unless it is NULL. */
 void connection_drop(struct connection *c, const char *reason);
+/* Brings `client` up to date. Returns false if it has no role, or has not completed SASL. */
+bool connection_has_rights(struct connection *c, replog_error *err);
 /* Closes it after its replies, when the client has paused. */
 static inline void connection_close_soon(struct connection *c) {
     if (!c->closing_ms) c->closing_ms = c->now_ms;

@@ -377,8 +377,9 @@ unsigned tls_units_version(const struct rpc_tls *tls) {
     return atomic_load(&tls->units_version);
 }
 
-const struct transport *rpc_tls_transport(struct rpc_tls *tls) {
+const struct transport *rpc_tls_transport(struct rpc_tls *tls, bool is_optional) {
     tls_transport_init(&tls->transport, tls);
     tls->transport.is_foreign = true;
+    tls->transport.is_optional = is_optional;
     return &tls->transport.base;
 }

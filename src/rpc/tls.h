@@ -70,8 +70,9 @@ void rpc_tls_units_changed(struct rpc_tls *tls);
  * frees it. Returns NULL if out of memory. */
 char *rpc_tls_export(struct rpc_tls *tls);
 struct transport;
-/* Returns a transport (transport.h) that requires TLS, for one listener of another protocol. */
-const struct transport *rpc_tls_transport(struct rpc_tls *tls);
+/* Returns a transport (transport.h) with TLS, for one listener of another protocol. If
+ * `is_optional`, clients without TLS are accepted, too. */
+const struct transport *rpc_tls_transport(struct rpc_tls *tls, bool is_optional);
 struct x509_st;
 /* Reads the owner of a certificate of OpenSSL. */
 void rpc_tls_identify(const struct x509_st *cert, struct rpc_identity *identity);

@@ -2,6 +2,7 @@
 
 import hashlib
 import pathlib
+import signal
 
 import kafka_groups as groups
 import kafka_wire as wire
@@ -72,6 +73,35 @@ def test_kcat_uses_a_certificate_or_a_token(t):
 def test_a_plain_connection_to_a_member_with_tls_is_closed(t):
     c = kafka_cluster(t, tls=Certificates(t).for_cluster())
     check(b"127.0.0.1" not in connect(c).send(wire.METADATA, 0, bytes(4)).rest(), "no metadata")
+
+
+def test_clients_follow_each_step_of_the_move_to_tls(t):
+    shop = Shop(t, ann="append orders", bob="read orders")
+    node, settings = shop.c[1], pathlib.Path(t.dir, "replogd.conf")
+    node.stop()
+    settings.write_text("[replogd]\ninsecure = on\n")
+    node.extra = [*node.extra, "--config", str(settings)]
+    node.start()
+    ann, bob, data = shop.connect("ann"), shop.connect(), batch(numbered(1))
+    equal((bob.log_in(TOKEN), bob.produce("orders", data), ann.produce("orders", data, 1)),
+          (0, (DENIED, -1), (DENIED, -1)), "clients with credentials have only their own rights")
+    wait(lambda: "append orders#1" in node.log(), 10, "the last refusal in the log")
+    check("anonymous_call" not in node.log(), "no client has lacked credentials")
+    plain, waiting = connect(shop.c), connect(shop.c)
+    plain.write("orders", numbered(1, 0, 100_000))  # a first request may be large
+    wait(lambda: "anonymous_call address=127.0.0.1:" in node.log(), 10, "the client in the log")
+    equal(connect(shop.c).handshake("PLAIN"), (wire.NO_MECHANISM, []), "a token without TLS")
+    waiting.create("other").send(wire.FETCH, 5, wire.fetch_body("orders", {0: 1}, 600_000))
+
+    settings.write_text("[replogd]\n")
+    node.signal(signal.SIGHUP)
+    wait(lambda: "settings_reloaded" in node.log(), 10, "the reload")
+    equal([is_closed(k.topics) for k in (plain, connect(shop.c), shop.connect())], [True] * 3,
+          "old and new connections without credentials are closed")
+    ann.write("orders", numbered(1, 1))
+    equal(bob.read("orders", 1), numbered(1, 1), "the records of bob")
+    is_closed(lambda: equal(waiting.fetched()[0].records, [], "the records for a waiting fetch"))
+    wait(lambda: "needs a client certificate" in node.log(), 10, "the reason in the log")
 
 
 def test_nothing_is_served_without_credentials(t):
