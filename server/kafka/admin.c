@@ -114,9 +114,6 @@ static enum step finish_deletion(struct request *r) {
     for (size_t i = 0; i < x->plans.n; i++) {
         const struct plan *plan = &x->plans.items[i];
         out->topics.items[i] = (struct kafka_name_result){plan->topic, plan->error};
-        if (plan->error == KAFKA_POLICY_VIOLATION)
-            request_log_refusal(r, topics_log_name(plan->topic, 0).text,
-                                (const char *)plan->message.data);
     }
     return STEP_DONE;
 }

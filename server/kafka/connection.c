@@ -36,6 +36,7 @@ static void free_oldest(struct connection *c) {
     STAILQ_REMOVE_HEAD(&c->requests, link);
     if (r == c->newest) c->newest = NULL;
     c->n_requests--;
+    c->n_refusals = 0;
     c->request_bytes -= r->counted_bytes;
     if (r->release) r->release(r);
     topics_release(r->topics);

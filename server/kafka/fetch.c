@@ -208,6 +208,7 @@ enum step fetch_begin(struct request *r) {
     r->release = release;
     if (r->version >= FIRST_VERSION && replica_topics(r->s->replica).leads)
         return partitions_index(r, x->list, INDEX_WATCHES, check_offsets);
+    if (r->version < FIRST_VERSION) request_log_refusal(r, NULL, REQUEST_TOO_OLD);
     partitions_fail(x->list,
                     r->version < FIRST_VERSION ? KAFKA_UNSUPPORTED_VERSION : KAFKA_NOT_LEADER);
     return finish(r);

@@ -91,11 +91,9 @@ static void describe_all(struct request *r, struct members_view *m) {
 }
 
 /* Returns the error for a missing topic. Clients ask again after LEADER_NOT_AVAILABLE. */
-static enum kafka_error error_of(struct request *r, const struct plan *plan) {
-    if (plan->error == KAFKA_UNKNOWN_TOPIC) return plan->error;
-    if (plan->error != KAFKA_POLICY_VIOLATION) return KAFKA_LEADER_NOT_AVAILABLE;
-    request_log_refusal(r, topics_log_name(plan->topic, 0).text, (const char *)plan->message.data);
-    return plan->error;
+static enum kafka_error error_of(const struct plan *plan) {
+    bool is_final = plan->error == KAFKA_UNKNOWN_TOPIC || plan->error == KAFKA_POLICY_VIOLATION;
+    return is_final ? plan->error : KAFKA_LEADER_NOT_AVAILABLE;
 }
 
 static void describe_named(struct request *r, struct members_view *m) {
@@ -112,7 +110,7 @@ static void describe_named(struct request *r, struct members_view *m) {
         if (log)
             describe(r, m, log, topic);
         else
-            topic->error = is_hidden ? plan->error : error_of(r, plan);
+            topic->error = is_hidden ? plan->error : error_of(plan);
     }
 }
 

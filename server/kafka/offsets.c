@@ -20,6 +20,12 @@ static void leave(struct request *r) {
     reader_leave(r, &((struct search *)r->state)->archive);
 }
 
+static void refuse(struct request *r, struct partition *p, enum kafka_error error,
+                   const char *text) {
+    p->error = error;
+    request_log_refusal(r, p->log, text);
+}
+
 /* Moves to the next partition, unless the search in this one has to go on. */
 static enum step after(struct request *r, enum read_result result) {
     struct search *x = r->state;
@@ -28,7 +34,9 @@ static enum step after(struct request *r, enum read_result result) {
         r->due_ms = r->c->now_ms + ARCHIVE_MS;
         return result == READ_AGAIN ? STEP_AGAIN : STEP_WAIT;
     }
-    if (goes_on) x->list.items[x->next].error = KAFKA_TIMED_OUT;
+    if (goes_on)
+        refuse(r, &x->list.items[x->next], KAFKA_TIMED_OUT,
+               "the search has not ended within 60 s, or before its connection: retry");
     x->next++;
     x->seq = x->offset = 0;
     return STEP_AGAIN;
@@ -93,7 +101,9 @@ static enum step list_next(struct request *r) {
         out->time_ms = out->offset = out->leader_epoch = -1;
         if (p->error) continue;
         if (in->time_ms >= 0) return after(r, search_time(r, p));
-        if (in->time_ms < EARLIEST) p->error = KAFKA_UNSUPPORTED_VERSION;
+        if (in->time_ms < EARLIEST)
+            refuse(r, p, KAFKA_UNSUPPORTED_VERSION,
+                   "ask for the earliest offset, the latest one, or that of a time");
         if (in->time_ms == EARLIEST) out->offset = (int64_t)p->start_offset;
         if (in->time_ms == LATEST) out->offset = (int64_t)p->end_offset;
     }
@@ -111,6 +121,7 @@ enum step list_offsets_begin(struct request *r) {
     for (size_t i = 0; i < x->list.n; i++)
         if (((const struct kafka_list_partition *)x->list.items[i].in)->time_ms >= 0)
             flags = INDEX_APPLIED;
+    if (r->version == 0) request_log_refusal(r, NULL, REQUEST_TOO_OLD);
     if (r->version == 0) partitions_fail(x->list, KAFKA_UNSUPPORTED_VERSION);
     return ask_index(r, flags, list_next);
 }
@@ -137,8 +148,12 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
     struct search *x = r->state;
     struct reader reader;
     uint64_t offset = in->offset == LATEST ? p->end_offset : (uint64_t)in->offset;
-    if (p->compacts) p->error = KAFKA_POLICY_VIOLATION;
-    if (offset > p->end_offset) p->error = KAFKA_OFFSET_OUT_OF_RANGE;
+    if (p->compacts)
+        refuse(r, p, KAFKA_POLICY_VIOLATION,
+               "the records of a compacted topic cannot be deleted: write tombstones");
+    if (offset > p->end_offset)
+        refuse(r, p, KAFKA_OFFSET_OUT_OF_RANGE,
+               "the offset is beyond the partition's end: use -1 to delete all records");
     if (p->error || offset <= p->start_offset) return READ_OK;
     uint64_t seq = offset == p->end_offset ? p->end_seq : 0;
     if (!seq) {

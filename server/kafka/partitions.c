@@ -54,6 +54,7 @@ bool partitions_list(struct request *r, const struct kafka_array *from, size_t i
         out[i] =
             (struct kafka_any_topic){{name, in[i].name.size_bytes}, {items, in[i].partitions.n}};
         bool is_valid = topics_is_name(out[i].name);
+        if (!is_valid) request_log_topic(r, out[i].name, TOPICS_NAME_RULES);
         for (size_t k = 0; k < in[i].partitions.n; k++, p++) {
             p->topic = out[i].name;
             p->in = (const uint8_t *)in[i].partitions.items + k * in_bytes;

@@ -12,15 +12,24 @@ enum { ROUND = 64, ROUND_MS = 10000 };
 
 /* ---- Checks */
 
+/* Returns false for the answers that sound programs get, and for the one that partitions_permit has
+ * logged. */
+static bool needs_line(enum kafka_error error) {
+    return error != KAFKA_TOPIC_ALREADY_EXISTS && error != KAFKA_UNKNOWN_TOPIC &&
+           error != KAFKA_NOT_CONTROLLER && error != KAFKA_TOPIC_AUTHORIZATION_FAILED;
+}
+
 bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, const char *format,
                  ...) {
     char text[400];
     va_list ap;
+    if (plan->error) return false;
     va_start(ap, format);
     (void)vsnprintf(text, sizeof text, format, ap);
     va_end(ap);
-    if (!plan->error) plan->message = request_text(r, "%s", text);
-    if (!plan->error) plan->error = error;
+    plan->message = request_text(r, "%s", text);
+    plan->error = error;
+    if (needs_line(error)) request_log_topic(r, plan->topic, text);
     return false;
 }
 
@@ -130,6 +139,16 @@ static enum kafka_error error_of(const struct log_changing *changing) {
     return changing->may_have_changed ? KAFKA_TIMED_OUT : KAFKA_NOT_CONTROLLER;
 }
 
+/* Is logged, because programs take this error for a success, although the topic does not exist. */
+static void refuse_taken(struct request *r, struct plan *plan, const char *log) {
+    if (plan->error) return;
+    (void)plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS,
+                      "the log %s exists, with records or other settings: if no topic uses it, "
+                      "remove it with 'replog log delete'",
+                      log);
+    request_log_refusal(r, log, (const char *)plan->message.data);
+}
+
 /* An empty log with the right settings is left from an earlier attempt, or is that of a concurrent
  * one. It becomes a partition. */
 static void judge(struct request *r, const struct change *change) {
@@ -141,10 +160,7 @@ static void judge(struct request *r, const struct change *change) {
     if (has_existed && change->is_last)
         (void)plan_refuse(r, change->plan, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists");
     else if (has_existed && (status != REPLOG_OK || k->reply.has_records))
-        (void)plan_refuse(r, change->plan, KAFKA_TOPIC_ALREADY_EXISTS,
-                          "the log %s exists, with records or other settings: if no topic uses it, "
-                          "remove it with 'replog log delete'",
-                          k->what.log);
+        refuse_taken(r, change->plan, k->what.log);
     else if (status != REPLOG_OK && !is_gone)
         (void)plan_refuse(r, change->plan, error_of(k), "%.300s", k->error.text);
 }

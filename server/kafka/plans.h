@@ -22,7 +22,7 @@ struct plans {
     size_t n_logs; /* that plan_permit has counted */
 };
 
-/* Sets the error of a plan, unless it has one. Returns false. */
+/* Sets the error of a plan, unless it has one, and logs a refusal. Returns false. */
 bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, const char *format,
                  ...) __attribute__((format(printf, 4, 5)));
 /* Sets the topic of a plan, and returns true if its name is valid and the client has `role`. */

@@ -6,6 +6,9 @@
 #include "base/error.h"
 #include "base/logger.h"
 
+/* All clients share LOG_MAX_CLIENT_LINES, which one request must not use up. */
+enum { LINES_A_REQUEST = 3 };
+
 /* ---- Connections */
 
 static void wake_locked(struct connection *c) {
@@ -108,7 +111,14 @@ struct slice request_copy(struct request *r, struct slice bytes) {
 }
 
 void request_log_refusal(const struct request *r, const char *log, const char *text) {
+    if (r->c->n_refusals++ >= LINES_A_REQUEST) return;
     log_problem(&r->s->log, LOG_WARN, "kafka_request_refused",
                 log_object(log_client("address", r->c->peer)), log_text("request", r->api->name),
                 log_text("log", log), log_text("error", text));
+}
+
+void request_log_topic(const struct request *r, struct slice topic, const char *text) {
+    char name[REPLOG_MAX_NAME_BYTES + 1] = "";
+    if (topic.data) memcpy(name, topic.data, min_u64(topic.size_bytes, sizeof name - 1));
+    request_log_refusal(r, name, text);
 }

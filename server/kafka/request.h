@@ -49,6 +49,10 @@ struct slice request_text(struct request *r, const char *format, ...)
 struct slice request_copy(struct request *r, struct slice bytes);
 /* Logs why a request or a part of it is refused. Many replies have no room for a reason. */
 void request_log_refusal(const struct request *r, const char *log, const char *text);
+/* Does the same for a topic, whose name may be invalid. */
+void request_log_topic(const struct request *r, struct slice topic, const char *text);
+#define REQUEST_TOO_OLD                                                                            \
+    "this version of the request is too old: use a client for Kafka 0.11 or later"
 
 static inline bool slice_is(struct slice s, const char *text) {
     return slice_compare(s, slice_of_text(text)) == 0;

@@ -16,6 +16,7 @@ enum step sasl_handshake_begin(struct request *r) {
         out->mechanisms.items[0].name = slice_of_text("PLAIN");
     if (c->sasl != SASL_UNUSED) {
         out->error = KAFKA_ILLEGAL_SASL_STATE;
+        request_log_refusal(r, NULL, "a connection may send SaslHandshake only once");
     } else if (is_offered && slice_is(in->mechanism, "PLAIN")) {
         c->sasl = r->version == 0 ? SASL_BARE : SASL_FRAMED;
     } else {
@@ -57,6 +58,7 @@ enum step sasl_authenticate_begin(struct request *r) {
     if (r->c->sasl != SASL_FRAMED) {
         out->error = KAFKA_ILLEGAL_SASL_STATE;
         out->message = slice_of_text("SaslAuthenticate must follow SaslHandshake, and only once");
+        request_log_refusal(r, NULL, (const char *)out->message.data);
     } else if (take_token(r->c, in->bytes, &err) != REPLOG_OK) {
         out->error = KAFKA_SASL_AUTHENTICATION_FAILED;
         out->message = request_text(r, "%s", err.text);

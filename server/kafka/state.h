@@ -123,7 +123,8 @@ struct connection {
     STAILQ_HEAD(, request) requests;
     struct request *newest; /* NULL: there is none */
     size_t n_requests, request_bytes;
-    size_t gate_bytes; /* its part of the port's gate `frames` */
+    unsigned n_refusals; /* that were logged since a request has ended */
+    size_t gate_bytes;   /* its part of the port's gate `frames` */
     struct turn frame_turn, request_turn;
 
     uint64_t now_ms;     /* at the beginning of this run */

@@ -4,6 +4,7 @@ import contextlib
 import gzip
 import os
 import random
+import re
 import struct
 
 import pytest
@@ -15,6 +16,7 @@ from kafka_wire import Connection, Record, batch, frame, numbered, pack, sealed
 from small_disks import SMALL, fill, small_disk
 
 KIB, MIB = 1 << 10, 1 << 20
+INVALID_REQUEST = 42
 GZIP, SNAPPY, LZ4, ZSTD, TRANSACTIONAL, CONTROL = 1, 2, 3, 4, 16, 32
 
 
@@ -97,6 +99,63 @@ def test_names_counts_and_settings_of_topics(t):
                                                                {"colour": "red"})],
           [wire.INVALID_CONFIG] * 2, "the changes")
     equal((k.topics(), k.settings(longest)), ({longest: (0, 2)}, (0, {})), "the topics afterwards")
+
+
+def edit_broker(k):
+    body = pack("[bs[sbs]]b", [(4, "1", [("log.retention.ms", 0, "1")])], 0)
+    return k.send(wire.EDIT_CONFIGS, 0, body).receive("i[hsbs]")[1][0][0]
+
+
+def ask_in_version_0(k, key, body, layout):
+    return k.send(key, 0, body).receive(layout)[0][1][0][1]
+
+
+# The words of each line, the answer, and the request. b"" is a closed connection.
+EXPLAINED = [
+    ("InitProducerId .*no transactions", wire.NO_TRANSACTIONS, lambda k: k.producer_id("t")[0]),
+    ("API key 68 are not offered", b"", lambda k: k.send(68, 0).rest()),
+    ("Metadata of version 99", b"", lambda k: k.send(wire.METADATA, 99).rest()),
+    ("Fetch .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(
+        k, wire.FETCH, pack("iii[s[iqi]]", -1, 0, 0, [("a", [(0, 0, 1)])]), "[s[ihqy]]")),
+    ("ListOffsets .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(
+        k, wire.LIST_OFFSETS, pack("i[s[iqi]]", -1, [("a", [(0, -1, 1)])]), "[s[ih[q]]]")),
+    ("ListOffsets log=a .*earliest", wire.NO_VERSION, lambda k: k.offset("a", -3)[0]),
+    ("SaslHandshake .*PLAIN", wire.NO_MECHANISM, lambda k: k.handshake("GSSAPI")[0]),
+    ("CreateTopics log=xx.*1 to 122", wire.INVALID_TOPIC, lambda k: k.try_create("x" * 5000)[0]),
+    ("Metadata log=a/b .*1 to 122", wire.INVALID_TOPIC, lambda k: k.topics(["a/b"])["a/b"][0]),
+    (r'Fetch log="\?\\u202e" .*1 to 122', wire.INVALID_TOPIC, lambda k: k.fetch("\udcfc\u202e")[0]),
+    ("CreateTopics log=b .*limit 16384", wire.POLICY, lambda k: k.try_create("b", 16384)[0]),
+    ("CreatePartitions log=a .*limit 16384", wire.POLICY, lambda k: k.grow("a", 16384)),
+    ("CreateTopics log=taken#1 .*log delete", wire.EXISTS, lambda k: k.try_create("taken", 2)[0]),
+    ("DeleteTopics log=a .*consumer holds", wire.POLICY, lambda k: k.delete("a")),
+    ("DeleteRecords log=keyed .*compacted", wire.POLICY, lambda k: k.cut("keyed", 0)[0]),
+    ("DeleteRecords log=a .*beyond", wire.OUT_OF_RANGE, lambda k: k.cut("a", 9)[0]),
+    ("CreateTopics log=b .*colour", wire.INVALID_CONFIG, lambda k: k.try_create("b", colour=1)[0]),
+    ("AlterConfigs log=a .*soon", wire.INVALID_CONFIG, lambda k: k.set("a", retention_ms="soon")),
+    ("AlterConfigs .*configuration file", INVALID_REQUEST, edit_broker),
+    ("limit 16777216", b"", lambda k: k.socket.sendall(pack("i", 16 * MIB + 1)) or k.rest()),
+    ("more than 20000 partitions", b"", lambda k: k.send(
+        wire.FETCH, 5, wire.fetch_body("a", dict.fromkeys(range(20001), 0))).rest())]
+
+
+def test_each_refusal_has_one_line_in_the_log(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a").create("keyed", cleanup_policy="compact")
+    c.cli("log", "create", "taken#1").ok()
+    c.cli("--log", "a", "consumer", "create", "holder", "--hold").ok()
+
+    def lines():
+        return re.findall("kafka_(?:request_refused|connection_dropped) .*", c[1].log())
+
+    k.send(wire.API_VERSIONS, 3, b"\0\2a\2b\0").receive("h[hhh]")
+    equal([k.try_create("a")[0], k.fetch("a", 9).error, k.delete("b"), k.settings("b")[0],
+           k.topics(["b"])["b"][0]], [wire.EXISTS, wire.OUT_OF_RANGE, *[wire.UNKNOWN_TOPIC] * 3],
+          "routine answers, which have no line")
+    k.topics(["/" * n for n in range(1, 100)])  # has three, and leaves the others their lines
+    for n, (words, answer, request) in enumerate(EXPLAINED, 4):
+        equal(request(Connection(c[1].kafka_port)), answer, words)
+        wait(lambda w=words: re.search(w, lines()[-1] if lines() else ""), 10, words)
+        equal(len(lines()), n, f"the lines up to {words}")
 
 
 def bombs():
