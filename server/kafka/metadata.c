@@ -150,6 +150,13 @@ static enum step answer(struct request *r) {
     return STEP_DONE;
 }
 
+/* Returns true for the topics in which Kafka keeps its own state. Monitors ask for them, and would
+ * take an empty one for a cluster without commits. */
+static bool is_internal(struct slice name) {
+    return slice_is(name, "__consumer_offsets") || slice_is(name, "__transaction_state") ||
+           slice_is(name, "__share_group_state") || slice_is(name, "__cluster_metadata");
+}
+
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     if (!r->topics) return answer_without_leader(r, create_missing);
@@ -161,7 +168,11 @@ static enum step create_missing(struct request *r) {
         struct slice name = in->topics.items[i].name;
         if (!plan_name(r, plan, name, ROLE_READ) || topics_find(r->topics, name)) continue;
         plan->record = settings_record(&usual);
-        if (!in->may_create && r->version >= 4)
+        if (is_internal(name))
+            request_log_topic(
+                r, name,
+                "replog has none of Kafka's internal topics: let a monitor ask for the offsets of groups");
+        if (is_internal(name) || (!in->may_create && r->version >= 4))
             plan->error = KAFKA_UNKNOWN_TOPIC;
         else if (plan_name(r, plan, name, ROLE_ADMIN))
             (void)plan_create(r, plans, plan, 0, 1);

@@ -101,6 +101,19 @@ def test_names_counts_and_settings_of_topics(t):
     equal((k.topics(), k.settings(longest)), ({longest: (0, 2)}, (0, {})), "the topics afterwards")
 
 
+def test_no_question_creates_an_internal_topic(t):
+    k = connect(kafka_cluster(t))
+    names = ["__consumer_offsets", "__transaction_state", "__share_group_state",
+             "__cluster_metadata"]
+    equal(k.topics([*names, "__own"], True),
+          {**dict.fromkeys(names, (wire.UNKNOWN_TOPIC, 0)), "__own": (0, 1)}, "the answers")
+    k.send(wire.METADATA, 0, pack("[s]", names)).receive("[isi][hs[hii[i][i]]]")
+    equal(k.topics(), {"__own": (0, 1)}, "the topics")
+    k.create(name := names[0]).write(name, numbered(1))
+    equal((k.topics([name], True), k.read(name), k.delete(name), k.topics([name], True)),
+          ({name: (0, 1)}, numbered(1), 0, {name: (wire.UNKNOWN_TOPIC, 0)}), "one that exists")
+
+
 def edit_broker(k):
     body = pack("[bs[sbs]]b", [(4, "1", [("log.retention.ms", 0, "1")])], 0)
     return k.send(wire.EDIT_CONFIGS, 0, body).receive("i[hsbs]")[1][0][0]
