@@ -1,5 +1,7 @@
 /* CreateTopics, CreatePartitions and DeleteTopics. Every member has every partition, so replication
  * factors and placements are not used. */
+#include <stdlib.h>
+
 #include "server/kafka/apis.h"
 #include "server/kafka/partitions.h"
 #include "server/kafka/request.h"
@@ -8,6 +10,33 @@
 static struct plans *new_plans(struct request *r, size_t n) {
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
     return plans && KAFKA_FILL(&r->arena, *plans, n) ? plans : NULL;
+}
+
+static int compare_topics(const void *a, const void *b) {
+    return slice_compare((*(struct plan *const *)a)->topic, (*(struct plan *const *)b)->topic);
+}
+
+/* Refuses all plans whose topic the request names more than once. */
+static void refuse_repeated(struct request *r, struct plans *plans) {
+    struct plan **sorted = (struct plan **)kafka_allocate(&r->arena, plans->n, sizeof(void *));
+    if (!sorted) return;
+    for (size_t i = 0; i < plans->n; i++) sorted[i] = &plans->items[i];
+    qsort((void *)sorted, plans->n, sizeof(void *), compare_topics);
+    for (size_t i = 1; i < plans->n; i++) {
+        if (slice_compare(sorted[i - 1]->topic, sorted[i]->topic) != 0) continue;
+        (void)plan_refuse(r, sorted[i - 1], KAFKA_INVALID_REQUEST,
+                          "the request names this topic twice: name it once");
+        sorted[i]->error = KAFKA_INVALID_REQUEST;
+        sorted[i]->is_repeated = true;
+    }
+}
+
+/* Leaves one plan for each topic, because a reply names a topic once. */
+static void drop_repeated(struct plans *plans) {
+    size_t n = 0;
+    for (size_t i = 0; i < plans->n; i++)
+        if (!plans->items[i].is_repeated) plans->items[n++] = plans->items[i];
+    plans->n = n;
 }
 
 /* ---- CreateTopics */
@@ -49,8 +78,11 @@ static enum step create_topics(struct request *r) {
     const struct kafka_create_topics_request *in = r->in;
     struct plans *plans = new_plans(r, in->topics.n);
     if (!plans) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++) plans->items[i].topic = in->topics.items[i].name;
+    refuse_repeated(r, plans);
     for (size_t i = 0; i < plans->n; i++)
-        (void)plan_topic(r, &plans->items[i], &in->topics.items[i]);
+        if (!plans->items[i].error) (void)plan_topic(r, &plans->items[i], &in->topics.items[i]);
+    drop_repeated(plans);
     return in->only_validates ? finish_topics(r) : plans_run(r, *plans, finish_topics);
 }
 
@@ -91,8 +123,11 @@ static enum step create_partitions(struct request *r) {
     const struct kafka_create_partitions_request *in = r->in;
     struct plans *plans = new_plans(r, in->topics.n);
     if (!plans) return STEP_DONE;
+    for (size_t i = 0; i < plans->n; i++) plans->items[i].topic = in->topics.items[i].name;
+    refuse_repeated(r, plans);
     for (size_t i = 0; i < plans->n; i++)
-        (void)plan_growth(r, &plans->items[i], &in->topics.items[i]);
+        if (!plans->items[i].error) (void)plan_growth(r, &plans->items[i], &in->topics.items[i]);
+    drop_repeated(plans);
     return in->only_validates ? finish_growth(r) : plans_run(r, *plans, finish_growth);
 }
 
@@ -134,9 +169,13 @@ static enum step delete_topics(struct request *r) {
     const struct kafka_delete_topics_request *in = r->in;
     struct deleting *x = r->state = REQUEST_NEW(r, struct deleting);
     if (!x || !KAFKA_FILL(&r->arena, x->plans, in->topics.n)) return STEP_DONE;
+    for (size_t i = 0; i < x->plans.n; i++) x->plans.items[i].topic = in->topics.items[i].name;
+    refuse_repeated(r, &x->plans);
+    drop_repeated(&x->plans);
     for (size_t i = 0; i < x->plans.n; i++) {
         struct plan *plan = &x->plans.items[i];
-        const struct topic_log *log = plan_find(r, plan, in->topics.items[i].name, ROLE_ADMIN);
+        const struct topic_log *log =
+            plan->error ? NULL : plan_find(r, plan, plan->topic, ROLE_ADMIN);
         if (!log) continue;
         plan->record.change = plan->last.change = LOG_DELETE;
         plan->first = 1;

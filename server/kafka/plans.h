@@ -15,6 +15,7 @@ struct plan {
     /* Nothing more is done for a plan with an error. */
     enum kafka_error error;
     struct slice message;
+    bool is_repeated; /* another plan of the request has the answer for its topic */
 };
 struct plans {
     struct plan *items;

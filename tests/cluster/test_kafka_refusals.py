@@ -114,6 +114,20 @@ def test_no_question_creates_an_internal_topic(t):
           ({name: (0, 1)}, numbered(1), 0, {name: (wire.UNKNOWN_TOPIC, 0)}), "one that exists")
 
 
+def test_a_topic_that_is_named_twice_is_refused_once(t):
+    k = connect(kafka_cluster(t)).create("old")
+    for key, layouts, twice, fields, others in (
+            (wire.CREATE_TOPICS, ("[sih[i][s]]", "[sh]"), "new", (1, 1, [], []), {"b": (0, 1)}),
+            (wire.CREATE_PARTITIONS, ("[si[i]]", "i[shs]"), "old", (2, None), {"b": (0, 2)}),
+            (wire.DELETE_TOPICS, ("[s]", "[sh]"), "old", (), {})):
+        body = pack(layouts[0] + "i", [(name, *fields) for name in (twice, "b", twice, twice)], 0)
+        grows = key == wire.CREATE_PARTITIONS
+        reply = k.send(key, 0, body + bytes(grows)).receive(layouts[1])
+        equal(sorted(item[:2] for item in (reply[1] if grows else reply)),
+              [("b", 0), (twice, INVALID_REQUEST)], f"the reply to API {key}")
+        equal(k.topics(), {"old": (0, 1), **others}, "the topics")
+
+
 def edit_broker(k):
     body = pack("[bs[sbs]]b", [(4, "1", [("log.retention.ms", 0, "1")])], 0)
     return k.send(wire.EDIT_CONFIGS, 0, body).receive("i[hsbs]")[1][0][0]
