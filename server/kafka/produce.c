@@ -113,7 +113,7 @@ static enum kafka_error error_of(const struct replica_reply *reply) {
     if (cause == REPLOG_CAUSE_NO_LOG) return KAFKA_UNKNOWN_TOPIC;
     if (cause == CAUSE_PRODUCER_GAP) return KAFKA_OUT_OF_ORDER_SEQUENCE;
     if (cause == CAUSE_PRODUCER_FENCED) return KAFKA_INVALID_PRODUCER_EPOCH;
-    if (cause == CAUSE_PRODUCER_UNKNOWN) return KAFKA_UNKNOWN_PRODUCER_ID;
+    if (cause == CAUSE_PRODUCER_UNKNOWN) return KAFKA_NOT_ENOUGH_REPLICAS;
     return reply->status == REPLOG_RESOURCE_EXHAUSTED ? KAFKA_STORAGE_ERROR : KAFKA_NOT_LEADER;
 }
 
@@ -147,14 +147,13 @@ static void submit(struct request *r, struct batch *b) {
     blob_unref(b->block);
 }
 
-/* Returns NULL if it has refused the partition. */
+/* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
+ * that no later batch of its producer overtakes it when the log appears. */
 static struct batch *decode(struct request *r, struct partition *p) {
     const struct kafka_produce_partition *in = p->in;
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
-    if (!log) {
-        p->error = KAFKA_UNKNOWN_TOPIC;
-        return NULL;
-    }
+    static const struct topic_log missing;
+    if (!log) log = &missing;
     struct kafka_intake intake = {.log = slice_of_text(p->log),
                                   .drops_times = log->topic[TOPIC_APPEND_TIME],
                                   .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES};
@@ -167,12 +166,12 @@ static struct batch *decode(struct request *r, struct partition *p) {
                        "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
                        in->records.size_bytes, (unsigned long long)limit_bytes);
     r->c->work_bytes += in->records.size_bytes + intake.inflated_bytes;
-    /* Java's producer needs it to recover from UNKNOWN_PRODUCER_ID. */
     ((struct kafka_produced_partition *)p->out)->start_offset =
         (int64_t)log->topic[TOPIC_START_OFFSET];
     struct batch *b = error ? NULL : REQUEST_NEW(r, struct batch);
     if (!b) {
         blob_unref(intake.block);
+        if (!log->id) error = KAFKA_UNKNOWN_TOPIC;
         refuse(r, p, error, intake.text);
         if (cuts(error)) cut(r->c, error);
         return NULL;

@@ -103,14 +103,18 @@ replog_status config_decode(struct slice value, struct config *config, replog_er
     return REPLOG_OK;
 }
 
-enum { MARK_MASK = 0xffff, MARK = 5 };
+enum { MARK_MASK = 0xffff, MARK = 5, ADOPTION_MARK = 6 /* even, unlike other ids */ };
 
 uint64_t config_new_incarnation(uint64_t random) {
     return (random & ~(uint64_t)MARK_MASK) | MARK;
 }
 
 uint64_t config_new_cluster_id(uint64_t random) {
-    return (random & INT64_MAX) | 1;
+    return (random & INT64_MAX & ~(uint64_t)MARK_MASK) | ADOPTION_MARK;
+}
+
+bool config_has_adopted(uint64_t cluster_id) {
+    return cluster_id == config_new_cluster_id(cluster_id);
 }
 
 uint64_t config_cluster_id(const struct config *config) {
@@ -122,7 +126,7 @@ uint64_t config_cluster_id(const struct config *config) {
         are_marked &= (config->members[i].incarnation & MARK_MASK) == MARK;
     }
     uint64_t id = hash64(bytes, 16 * (size_t)config->n_members);
-    if (are_marked) return config_new_cluster_id(id);
+    if (are_marked) return (id & INT64_MAX) | 1;
     return id ? id : 1;
 }
 

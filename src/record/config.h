@@ -60,8 +60,12 @@ replog_status config_decode(struct slice value, struct config *config, replog_er
 /* Returns the cluster's id: a hash of the members' ids and incarnations, never 0. Addresses and
  * roles do not affect it. */
 uint64_t config_cluster_id(const struct config *config);
-/* Returns an id that fits the signed 64-bit columns of databases, and is not 0. */
+/* Returns the id for a cluster that adopts a log, in a restore or a recovery. The id fits the
+ * signed 64-bit columns of databases, is not 0, and has a mark. */
 uint64_t config_new_cluster_id(uint64_t random);
+/* Returns true if the id has that mark. Adoptions before version 0.7 have set none. One in 131,072
+ * ids from before version 0.5 has it by chance. */
+bool config_has_adopted(uint64_t cluster_id);
 /* Returns the incarnation of a new directory, with a mark. config_cluster_id returns an id that
  * fits only if all members have the mark: up to version 0.4, a member expects the whole hash. */
 uint64_t config_new_incarnation(uint64_t random);

@@ -2,10 +2,14 @@
 
 enum { AT_BATCHES = 34, BATCH_BYTES = 10, SEQUENCE_MASK = INT32_MAX };
 
+bool producer_is_after(uint32_t sequence, uint32_t other) {
+    return sequence != other && ((sequence - other) & SEQUENCE_MASK) <= SEQUENCE_MASK / 2;
+}
+
 enum producer_verdict producer_check(const struct producer *p, const struct producer_batch *batch,
                                      uint64_t *offset) {
     if (batch->epoch < p->epoch) return PRODUCER_FENCED;
-    if (batch->epoch > p->epoch) return batch->first_sequence == 0 ? PRODUCER_NEXT : PRODUCER_GAP;
+    if (batch->epoch > p->epoch) return batch->first_sequence == 0 ? PRODUCER_NEXT : PRODUCER_AHEAD;
     uint32_t sequence = p->next_sequence;
     for (size_t i = 0; i < PRODUCER_BATCHES && p->counts[i]; i++) {
         sequence = (sequence - p->counts[i]) & SEQUENCE_MASK;
@@ -13,11 +17,12 @@ enum producer_verdict producer_check(const struct producer *p, const struct prod
         *offset = p->offsets[i];
         return PRODUCER_REPEAT;
     }
-    return batch->first_sequence == p->next_sequence ? PRODUCER_NEXT : PRODUCER_GAP;
+    if (producer_is_after(batch->first_sequence, p->next_sequence)) return PRODUCER_AHEAD;
+    return batch->first_sequence == p->next_sequence ? PRODUCER_NEXT : PRODUCER_BEHIND;
 }
 
 void producer_advance(struct producer *p, const struct producer_batch *batch, uint64_t offset) {
-    bool continues = batch->epoch == p->epoch;
+    bool continues = batch->epoch == p->epoch && batch->first_sequence == p->next_sequence;
     for (size_t i = PRODUCER_BATCHES - 1; i > 0; i--) {
         p->offsets[i] = continues ? p->offsets[i - 1] : 0;
         p->counts[i] = continues ? p->counts[i - 1] : 0;

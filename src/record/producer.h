@@ -32,10 +32,14 @@ struct producer_batch {
     uint16_t epoch, n_records;
 };
 
+/* Returns true if `sequence` is later than `other`. */
+bool producer_is_after(uint32_t sequence, uint32_t other);
+
 enum producer_verdict {
     PRODUCER_NEXT,   /* the batch continues the sequence */
     PRODUCER_REPEAT, /* it is in the log */
-    PRODUCER_GAP,    /* it does neither */
+    PRODUCER_AHEAD,  /* batches before it are missing */
+    PRODUCER_BEHIND, /* it is old, and none of the last batches */
     PRODUCER_FENCED  /* its epoch is over */
 };
 /* Decides about a batch. Sets *offset to the first one of a repeated batch. */

@@ -29,7 +29,6 @@ def test_batches_count_once_after_a_failover_and_a_restart(t):
     wait(lambda: connect(c).topics(["a"], True) == {"a": (0, 1)}, 20, "the topic")
     (_, first), (_, second) = (connect(c).producer_id() for _ in range(2))
     sequences = range(0, 10, 2)
-    equal(produce(c, first, 0, 2), (wire.UNKNOWN_PRODUCER, -1), "a producer without a first batch")
 
     def send_all(when):
         equal([produce(c, first, 0, n) for n in sequences], [(0, n) for n in sequences], when)

@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "core/common/state.h"
 #include "kafka/batch.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
@@ -100,8 +101,7 @@ static enum kafka_error take_reply(struct kafka_producer *p, struct batch *b, ui
 }
 
 static bool is_of_sequence(enum kafka_error error) {
-    return error == KAFKA_OUT_OF_ORDER_SEQUENCE || error == KAFKA_UNKNOWN_PRODUCER_ID ||
-           error == KAFKA_INVALID_PRODUCER_EPOCH;
+    return error == KAFKA_OUT_OF_ORDER_SEQUENCE || error == KAFKA_INVALID_PRODUCER_EPOCH;
 }
 
 /* Sends the whole window, and returns the first error. */
@@ -120,6 +120,19 @@ static enum kafka_error send_window(struct kafka_producer *p) {
         if (!first) first = error;
     }
     return first;
+}
+
+/* Sends only the second batch of a new producer, as if the first one had gone to an earlier leader.
+ * The oracle fails if that batch is logged. */
+static void send_second(struct kafka_producer *p) {
+    struct sim *sim = p->k->t->sim;
+    if (!sim_kafka_find_leader(p->k)) return;
+    const struct sim_member *m = sim_member(sim, p->k->member);
+    uint64_t log_id = sim_oracle_log(sim, p->log).id, floor = sim_oracle_log_end(sim);
+    if (!m->running || !log_id || log_id > m->node->batches.inherited_seq) return;
+    while (p->n < 2) add_batch(p);
+    send_batch(p, &p->window[1]);
+    (void)take_reply(p, &p->window[1], floor);
 }
 
 /* Drops the first n batches. */
@@ -145,6 +158,9 @@ void sim_kafka_produce(struct sim_tenant *t) {
     sim_kafka_init(&k, t, SIM_ADMIN);
     if (p.log == SIM_LASTING_TOPIC && !sim_tenant_one_in(t, 4))
         p.id = (int64_t)(rng_next(&t->rng) >> 1);
+    if (p.id >= 0 && sim_tenant_one_in(t, 3)) /* as after an earlier topic with this name */
+        p.next_sequence = (uint32_t)sim_tenant_pick(t, 1, 1000);
+    if (p.id >= 0 && sim_tenant_one_in(t, 3)) send_second(&p);
     for (uint64_t left = sim_tenant_pick(t, 3, 60); left && sim_client_goes_on(t->client); left--) {
         if (p.id >= 0 && sim_tenant_one_in(t, 20)) {
             forget(&p, p.n);

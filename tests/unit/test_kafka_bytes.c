@@ -147,7 +147,7 @@ static void a_producer_knows_its_last_five_batches(void **state) {
         for (size_t k = 0; k <= i; k++) {
             bool is_known = i - k < PRODUCER_BATCHES;
             assert_int_equal(producer_check(&p, &sent[k], &offset),
-                             is_known ? PRODUCER_REPEAT : PRODUCER_GAP);
+                             is_known ? PRODUCER_REPEAT : PRODUCER_BEHIND);
             assert_true(!is_known || offset == 1000 * k);
         }
     }
@@ -156,7 +156,7 @@ static void a_producer_knows_its_last_five_batches(void **state) {
         producer_check(&p, &(struct producer_batch){0, p.next_sequence, 2, 1}, &offset),
         PRODUCER_FENCED);
     assert_int_equal(producer_check(&p, &(struct producer_batch){0, 1, 4, 1}, &offset),
-                     PRODUCER_GAP);
+                     PRODUCER_AHEAD);
     assert_int_equal(producer_check(&p, &(struct producer_batch){0, 0, 4, 1}, &offset),
                      PRODUCER_NEXT);
 }

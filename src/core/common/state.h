@@ -6,6 +6,7 @@
 #define CORE_COMMON_STATE_H
 
 #include "core/common/events.h"
+#include "core/common/first_batches.h"
 #include "core/common/recent_ends.h"
 #include "core/common/tail.h"
 #include "record/levels.h"
@@ -414,6 +415,8 @@ struct batches {
     bool is_loading;           /* a LOAD_PRODUCERS effect has no result yet */
     uint64_t wanted_seq; /* the load waits until the store has applied this seq; 0: no load waits */
     uint64_t retry_ms;   /* no load begins before this time */
+    uint64_t inherited_seq; /* no record of an earlier term has a higher seq */
+    struct first_batches first;
 };
 
 /* ---- reads.c */

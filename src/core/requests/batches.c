@@ -5,6 +5,8 @@
  * end of the leader's log. The block carries the new state of its producer to the stores. */
 #include "core/requests/batches.h"
 
+#include <inttypes.h>
+
 #include "base/check.h"
 #include "base/clock.h"
 #include "core/cluster/upgrade.h"
@@ -37,9 +39,12 @@ void batches_advance(struct core *c, struct core_effects *fx) {
     struct batches *b = &c->batches;
     if (b->is_loading) return;
     if (b->term && !is_of_this_term(c)) batches_free(c);
-    if (!b->term && core_can_serve(c) && upgrade_has_level(c, LEVEL_TOPICS))
-        *b = (struct batches){.term = raft_term(c->raft), .wanted_seq = raft_commit(c->raft)};
+    if (!b->term && core_can_serve(c))
+        *b = (struct batches){.term = raft_term(c->raft),
+                              .wanted_seq = raft_commit(c->raft),
+                              .inherited_seq = raft_commit(c->raft)};
     if (!b->wanted_seq || c->replay.applied_seq < b->wanted_seq || c->now_ms < b->retry_ms) return;
+    if (!upgrade_has_level(c, LEVEL_TOPICS)) return;
     b->is_loading = true;
     b->load.seed = rng_next(&c->rng);
     fx_add(fx, CORE_FX_LOAD_PRODUCERS)->load_producers = &b->load;
@@ -74,6 +79,7 @@ struct batch_candidate {
     struct part part;
     struct named_log *log;
     struct known_producer producer; /* before the batch; only if the part has a producer */
+    bool is_first;                  /* the batch begins the producer's sequence in this log */
 };
 
 static void refuse_sequence(struct core *c, const struct batch_candidate *k, replog_cause cause,
@@ -87,6 +93,30 @@ static void refuse_sequence(struct core *c, const struct batch_candidate *k, rep
     reads_refuse(c, k->event, &why, fx);
 }
 
+/* Returns true if the batch may begin the sequence of its producer. Otherwise refuses it. */
+static bool may_begin(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
+    const struct producer_batch *numbers = &k->event->append.batch->numbers;
+    bool had_other_leader = k->log->state.id <= c->batches.inherited_seq;
+    k->is_first =
+        first_batches_admit(&c->batches.first, k->part.log, numbers, had_other_leader, c->now_ms);
+    if (k->is_first) return true;
+    fx_refuse_caused(c, fx, k->event->token, REPLOG_FAILED_PRECONDITION,
+                     (struct cause){CAUSE_PRODUCER_UNKNOWN, 0},
+                     "producer %" PRIu64 " begins at sequence %" PRIu32
+                     ", and may have earlier batches in flight: repeat the oldest one",
+                     numbers->producer_id, numbers->first_sequence);
+    return false;
+}
+
+/* Returns true if a restore or a recovery may have undone the batches after `seq`. Only the first
+ * member knows the end of the adopted log. For the others, it precedes their CONFIG record. */
+static bool may_precede_adoption(const struct core *c, uint64_t seq) {
+    uint64_t end_seq = wal_adopted_seq(c->wal);
+    if (!end_seq && config_has_adopted(c->bootstrap.cluster_id))
+        end_seq = max_u64(c->members.current.seq, c->log.base.seq);
+    return seq <= min_u64(end_seq, c->batches.inherited_seq);
+}
+
 /* Chooses the slot of an unknown producer. Returns false if it has refused the batch. */
 static bool find_slot(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
@@ -94,11 +124,7 @@ static bool find_slot(struct core *c, struct batch_candidate *k, struct core_eff
     k->producer.state = (struct producer){.id = numbers->producer_id,
                                           .log_id = k->log->state.id,
                                           .slot = (uint32_t)producer_table_count(table)};
-    if (k->producer.state.slot < c->options.max_producers) {
-        /* No producer was ever evicted, so a first sequence above 0 means a missing batch. */
-        if (numbers->first_sequence != 0) refuse_sequence(c, k, CAUSE_PRODUCER_UNKNOWN, fx);
-        return numbers->first_sequence == 0;
-    }
+    if (k->producer.state.slot < c->options.max_producers) return true;
     const struct producer *oldest = &producer_table_oldest(table)->state;
     k->producer.state.slot = oldest->slot;
     if (oldest->used_us + c->options.producer_use_ms * UINT64_C(1000) <= times_now_us(c))
@@ -118,10 +144,13 @@ static bool is_next(struct core *c, struct batch_candidate *k, struct pending *p
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
     const struct known_producer *known =
         producer_table_find(c->batches.load.table, numbers->producer_id, k->log->state.id);
-    if (!known) return find_slot(c, k, fx);
+    if (!known) return find_slot(c, k, fx) && may_begin(c, k, fx);
     k->producer = *known;
     enum producer_verdict verdict = producer_check(&known->state, numbers, &p->offset);
-    if (verdict == PRODUCER_GAP) refuse_sequence(c, k, CAUSE_PRODUCER_GAP, fx);
+    if (verdict == PRODUCER_AHEAD && may_precede_adoption(c, known->seq))
+        return may_begin(c, k, fx);
+    if (verdict == PRODUCER_AHEAD || verdict == PRODUCER_BEHIND)
+        refuse_sequence(c, k, CAUSE_PRODUCER_GAP, fx);
     if (verdict == PRODUCER_FENCED) refuse_sequence(c, k, CAUSE_PRODUCER_FENCED, fx);
     if (verdict == PRODUCER_REPEAT) {
         p->first_seq = p->last_seq = known->seq;
@@ -146,6 +175,7 @@ static bool append(struct core *c, struct batch_candidate *k, struct pending *p,
     if (p->last_seq == 0) return false;
     catalog_propose_parts(c, a, p->last_seq);
     k->producer.seq = p->last_seq;
+    if (k->is_first) first_batches_forget(&c->batches.first, k->part.log, &a->batch->numbers);
     if (k->part.producer) CHECK_MEMORY(producer_table_put(c->batches.load.table, &k->producer));
     admission_await_batch(c, p, fx);
     return true;
@@ -166,6 +196,9 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     k.log = catalog_find(c, k.part.log);
     if (!k.log || k.log->state.id != a->batch->log_id) {
         const struct refusal why = {.verdict = SESSION_NO_LOG, .expected = a->batch->log_id};
+        if (k.part.producer)
+            (void)first_batches_refuse(&c->batches.first, k.part.log, &a->batch->numbers,
+                                       c->now_ms);
         reads_refuse(c, event, &why, fx);
         return true;
     }

@@ -1,0 +1,44 @@
+#include "core/common/first_batches.h"
+
+#include "base/hash.h"
+
+static uint64_t key_of(struct slice log, const struct producer_batch *batch) {
+    const uint64_t parts[] = {hash64(log.data, log.size_bytes), batch->producer_id, batch->epoch};
+    return hash64(parts, sizeof parts) | 1;
+}
+
+static struct first_batch *find(struct first_batches *f, uint64_t key) {
+    for (size_t i = 0; i < FIRST_BATCHES_MAX; i++)
+        if (f->items[i].key == key) return &f->items[i];
+    return NULL;
+}
+
+bool first_batches_refuse(struct first_batches *f, struct slice log,
+                          const struct producer_batch *batch, uint64_t now_ms) {
+    uint64_t key = key_of(log, batch);
+    struct first_batch *first = find(f, key);
+    if (first && now_ms < first->until_ms &&
+        producer_is_after(batch->first_sequence, first->sequence))
+        return true;
+    for (size_t i = 0; i < FIRST_BATCHES_MAX && !first; i++)
+        if (now_ms >= f->items[i].until_ms) first = &f->items[i];
+    if (!first) return false;
+    *first = (struct first_batch){key, now_ms + FIRST_BATCH_WAIT_MS, batch->first_sequence};
+    return true;
+}
+
+bool first_batches_admit(struct first_batches *f, struct slice log,
+                         const struct producer_batch *batch, bool had_other_leader,
+                         uint64_t now_ms) {
+    if (batch->first_sequence == 0) return true;
+    const struct first_batch *first = find(f, key_of(log, batch));
+    if (first && !producer_is_after(batch->first_sequence, first->sequence)) return true;
+    if (first && now_ms < first->until_ms) return false;
+    return !had_other_leader || !first_batches_refuse(f, log, batch, now_ms);
+}
+
+void first_batches_forget(struct first_batches *f, struct slice log,
+                          const struct producer_batch *batch) {
+    struct first_batch *first = find(f, key_of(log, batch));
+    if (first) *first = (struct first_batch){0};
+}
