@@ -74,15 +74,11 @@ replog_status s3_place_parse(const char *location, struct s3_place *place, replo
     return status ? status : take_path(path, place, err);
 }
 
-const char *s3_place_domain(const char *region) {
-    return strncmp(region, "cn-", 3) == 0 ? "amazonaws.com.cn" : "amazonaws.com";
-}
-
 /* An IP address has no subdomains, and certificates do not cover a bucket that has dots. */
 void s3_place_url(const struct s3_place *place, const char *region, const char *name,
                   struct buffer *url) {
     char aws[S3_ENDPOINT_BYTES];
-    (void)snprintf(aws, sizeof aws, "https://s3.%s.%s", region, s3_place_domain(region));
+    s3_aws_endpoint(region, place->variant, aws);
     const char *endpoint = place->endpoint[0] ? place->endpoint : aws;
     const char *host = endpoint + strcspn(endpoint, "/") + 2;
     bool can_be_virtual = *host != '[' && host[strspn(host, "0123456789.:")] &&

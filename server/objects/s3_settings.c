@@ -220,10 +220,30 @@ static replog_status follow_roles(struct search *f) {
 
 /* ---- The service */
 
+static bool is_on(const char *variable, const struct s3_profile *p, enum s3_field field) {
+    return equals(either(s3_variable(variable), p->values[field]), "true");
+}
+
 static const char *configured_endpoint(const struct s3_profile *p, enum s3_field of_service) {
-    const char *ignores =
-        either(s3_variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"), p->values[S3_IGNORE_ENDPOINTS]);
-    return equals(ignores, "true") ? NULL : either(p->values[of_service], p->values[S3_ENDPOINT]);
+    if (is_on("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", p, S3_IGNORE_ENDPOINTS)) return NULL;
+    return either(p->values[of_service], p->values[S3_ENDPOINT]);
+}
+
+static struct s3_aws_variant variant_of(const struct s3_profile *p) {
+    return (struct s3_aws_variant){is_on("AWS_USE_FIPS_ENDPOINT", p, S3_FIPS),
+                                   is_on("AWS_USE_DUALSTACK_ENDPOINT", p, S3_DUALSTACK)};
+}
+
+static replog_status find_endpoint(struct s3_settings *s, replog_error *err) {
+    if (s->place.endpoint[0]) return REPLOG_OK;
+    const char *url = configured_endpoint(s->profiles, S3_ENDPOINT_OF_S3);
+    if (url) return s3_place_set_endpoint(&s->place, "endpoint_url", url, err);
+    s->place.variant = variant_of(s->profiles);
+    s->place.variant.is_dualstack |= equals(s->profiles->values[S3_DUALSTACK_OF_S3], "true");
+    if (!s->place.variant.is_fips || s3_aws_has_fips(s->region)) return REPLOG_OK;
+    return error_set(err, REPLOG_UNAVAILABLE,
+                     "S3 has no FIPS endpoint in the region %s: set AWS_USE_FIPS_ENDPOINT=false",
+                     s->region);
 }
 
 static replog_status find_service(struct s3_settings *s, replog_error *err) {
@@ -243,17 +263,17 @@ static replog_status find_service(struct s3_settings *s, replog_error *err) {
                              "addressing_style must be auto, path or virtual");
         s->place.style = equals(style, "path") ? S3_STYLE_PATH : S3_STYLE_VIRTUAL;
     }
-    const char *url = configured_endpoint(s->profiles, S3_ENDPOINT_OF_S3);
-    if (s->place.endpoint[0] || !url) return REPLOG_OK;
-    return s3_place_set_endpoint(&s->place, "endpoint_url", url, err);
+    return find_endpoint(s, err);
 }
 
 static replog_status find_sts(struct s3_settings *s, replog_error *err) {
     const char *url = either(s3_variable("AWS_ENDPOINT_URL_STS"), s3_variable("AWS_ENDPOINT_URL"));
     url = either(url, configured_endpoint(s->profiles, S3_ENDPOINT_OF_STS));
-    int n = url ? snprintf(s->sts_url, sizeof s->sts_url, "%s", url)
-                : snprintf(s->sts_url, sizeof s->sts_url, "https://sts.%s.%s", s->region,
-                           s3_place_domain(s->region));
+    if (!url) {
+        s3_aws_sts_endpoint(s->region, variant_of(s->profiles), s->sts_url);
+        return REPLOG_OK;
+    }
+    int n = snprintf(s->sts_url, sizeof s->sts_url, "%s", url);
     if (n < S3_ENDPOINT_BYTES && !strchr(s->sts_url, '@') &&
         (!strncasecmp(s->sts_url, "https://", 8) || !strncasecmp(s->sts_url, "http://", 7)))
         return REPLOG_OK;
@@ -289,18 +309,26 @@ static replog_status search(struct search *f) {
                                                                         : status;
 }
 
-replog_status s3_settings_load(struct s3_settings *s, const struct s3_place *place,
-                               const char *credentials, replog_error *err) {
+static replog_status load_profile(struct s3_settings *s, const struct s3_place *place,
+                                  const char *credentials, const char *name, replog_error *err) {
     replog_error why;
-    struct search f = {.settings = s,
-                       .is_named = *credentials != '\0',
-                       .name = either(s3_variable("AWS_PROFILE"), "default"),
-                       .err = &why};
+    struct search f = {.settings = s, .is_named = *credentials != '\0', .name = name, .err = &why};
     *s = (struct s3_settings){.place = *place};
     find_file(f.config, "AWS_CONFIG_FILE", "~/.aws/config");
     find_file(f.credentials, "AWS_SHARED_CREDENTIALS_FILE", "~/.aws/credentials");
     if (f.is_named) (void)snprintf(f.credentials, sizeof f.credentials, "%s", credentials);
     return search(&f) ? error_set(err, REPLOG_UNAVAILABLE, "%s", why.text) : REPLOG_OK;
+}
+
+/* Version 0.6 ignored AWS_DEFAULT_PROFILE. So that an upgrade changes no identity, that variable
+ * applies only if the profile "default" is of no use. */
+replog_status s3_settings_load(struct s3_settings *s, const struct s3_place *place,
+                               const char *credentials, replog_error *err) {
+    const char *name = s3_variable("AWS_PROFILE"), *fallback = s3_variable("AWS_DEFAULT_PROFILE");
+    if (name || !fallback) return load_profile(s, place, credentials, either(name, "default"), err);
+    if (load_profile(s, place, credentials, "default", NULL) == REPLOG_OK) return REPLOG_OK;
+    s3_settings_free(s);
+    return load_profile(s, place, credentials, fallback, err);
 }
 
 void s3_settings_free(struct s3_settings *s) {

@@ -67,8 +67,20 @@ static void add_query(struct buffer *out, char *query) {
     }
 }
 
+/* S3 signs a path as it is sent. Other services drop its empty segments, and escape it a second
+ * time. libcurl has removed the segments "." and "..". */
+static void add_path(struct buffer *out, const char *service, const char *path) {
+    if (strcmp(service, "s3") == 0) {
+        buffer_printf(out, "%s", path);
+        return;
+    }
+    for (; *path; path++)
+        if (path[0] != '/' || path[1] != '/') s3_escape(out, (char[]){*path, '\0'}, "/");
+}
+
 /* Adds the lines with the path and the query to `out`, and the host to the headers. */
-static void add_url(struct buffer *out, const char *url, struct buffer *headers) {
+static void add_url(struct buffer *out, const char *service, const char *url,
+                    struct buffer *headers) {
     char *host = NULL, *port = NULL, *path = NULL, *query = NULL;
     CURLU *parts = curl_url();
     if (parts && !curl_url_set(parts, CURLUPART_URL, url, 0) &&
@@ -77,7 +89,8 @@ static void add_url(struct buffer *out, const char *url, struct buffer *headers)
         (void)curl_url_get(parts, CURLUPART_PORT, &port, CURLU_NO_DEFAULT_PORT);
         (void)curl_url_get(parts, CURLUPART_QUERY, &query, 0);
         buffer_printf(headers, "host:%s%s%s%c", host, port ? ":" : "", port ? port : "", 0);
-        buffer_printf(out, "%s\n", path);
+        add_path(out, service, path);
+        buffer_u8(out, '\n');
         add_query(out, query);
         buffer_u8(out, '\n');
     } else {
@@ -138,7 +151,7 @@ bool s3_sign(const struct s3_signer *signer, const char *method, const char *url
         !hash_hex(content.data, content.size_bytes, hash))
         return false;
     buffer_printf(&request, "%s\n", method);
-    add_url(&request, url, headers);
+    add_url(&request, signer->service, url, headers);
     buffer_printf(headers, "x-amz-content-sha256:%s%cx-amz-date:%s%c", hash, 0, moment, 0);
     if (signer->keys->token[0])
         buffer_printf(headers, "x-amz-security-token:%s%c", signer->keys->token, 0);

@@ -17,8 +17,7 @@ void s3_escape(struct buffer *out, const char *text, const char *kept);
 
 /* Adds the headers that sign a request. `headers` has strings "name:value", each with its NUL.
  * Those that it already has are signed, too: their names must be in lower case, in order, and
- * precede "host". The path of the URL is signed as it is. Returns false if the URL is malformed,
- * or memory is lacking. */
+ * precede "host". Returns false if the URL is malformed, or memory is lacking. */
 bool s3_sign(const struct s3_signer *signer, const char *method, const char *url,
              struct slice content, struct buffer *headers);
 

@@ -128,6 +128,7 @@ def test_a_bad_source_is_named_and_no_other_replaces_it(t: Test) -> None:
                          ("credential_source = x", "must be Environment"),
                          ("credential_source = Ec2InstanceMetadata", "DISABLED forbids"),
                          (f"credential_process = echo {SECRET}", "malformed"),
+                         ("credential_process = echo '{\"Version\": 2}'", "unknown Version"),
                          ("credential_process = exit 3", "exit status 3"),
                          ("credential_process = yes", "64 KiB"),
                          (f"{web}{t.dir}/none", "cannot read the token"),
@@ -150,6 +151,19 @@ def test_profiles_have_any_name_and_keep_their_tokens_apart(t: Test) -> None:
         c.write("config", f'[profile "{name}"]\nother = a\n  b\nsqs =\n  role_arn = r\n'
                 + KEYS.replace(KEY_ID, c.s3.key_id))
         c.uses(None)
+
+
+def test_aws_default_profile_replaces_no_working_profile(t: Test) -> None:
+    c = Cloud(t)
+    os.environ["AWS_DEFAULT_PROFILE"] = "fallback"
+    c.store().fails("[fallback]")
+    sections = ""
+    for name in ("fallback", "default", "chosen"):
+        sections += f"[{name}]\n{KEYS}aws_session_token = {name}\n"
+        c.write("credentials", sections)
+        if name == "chosen":
+            os.environ["AWS_PROFILE"] = name
+        c.uses(name)
 
 
 def test_the_configuration_names_region_endpoint_and_style(t: Test) -> None:

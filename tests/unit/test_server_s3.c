@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -57,6 +58,95 @@ static void the_bucket_is_in_the_host_where_certificates_cover_it(void **state) 
     }
 }
 
+/* The signature is from SigV4Auth of botocore 1.45. */
+static void the_path_of_sts_is_normalized_for_its_signature(void **state) {
+    struct s3_keys keys = {.id = "id", .secret = "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"};
+    struct s3_signer signer = {&keys, "us-east-1", "sts", 1369353600};
+    struct buffer headers = {0};
+    (void)state;
+    assert_true(s3_sign(&signer, "POST", "https://h/a%20b//c:d/", slice_of_text(""), &headers));
+    assert_string_equal((char *)headers.data + headers.size_bytes - 65,
+                        "8613d25a21a3b058feb23dd62432e04bd73752db4505365894f8c910989b1dd5");
+    buffer_free(&headers);
+}
+
+/* Checks the hosts for a profile with a role and further lines. NULL: the profile is refused. */
+static void check_hosts(const char *lines, const char *s3_host, const char *sts_host) {
+    char path[64], wanted[S3_ENDPOINT_BYTES];
+    struct s3_place place = {.bucket = "b", .style = S3_STYLE_PATH};
+    struct s3_settings s;
+    struct buffer url = {0};
+    FILE *file = tmpfile();
+    assert_non_null(file);
+    (void)fprintf(file, "[default]\nrole_arn = r\nweb_identity_token_file = f\n%s\n", lines);
+    assert_false(fflush(file));
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d", fileno(file));
+    assert_false(setenv("AWS_CONFIG_FILE", path, 1));
+    assert_int_equal(s3_settings_load(&s, &place, "", NULL),
+                     s3_host ? REPLOG_OK : REPLOG_UNAVAILABLE);
+    if (s3_host) {
+        s3_place_url(&s.place, s.region, NULL, &url);
+        buffer_u8(&url, 0);
+        (void)snprintf(wanted, sizeof wanted, "https://%s/b/", s3_host);
+        assert_string_equal((char *)url.data, wanted);
+        (void)snprintf(wanted, sizeof wanted, "https://%s", sts_host);
+        assert_string_equal(s.sts_url, wanted);
+    }
+    buffer_free(&url);
+    s3_settings_free(&s);
+    assert_false(fclose(file) || clearenv());
+}
+
+/* The hosts are from botocore 1.45. */
+static void the_region_fips_and_dualstack_select_the_hosts(void **state) {
+    static const struct {
+        const char *region, *fips, *dualstack, *s3_host, *sts_host;
+    } cases[] = {{"us-east-1", "false", "false", "s3.us-east-1.amazonaws.com",
+                  "sts.us-east-1.amazonaws.com"},
+                 {"us-east-1", "false", "true", "s3.dualstack.us-east-1.amazonaws.com",
+                  "sts.us-east-1.api.aws"},
+                 {"us-east-1", "true", "false", "s3-fips.us-east-1.amazonaws.com",
+                  "sts-fips.us-east-1.amazonaws.com"},
+                 {"us-east-1", "true", "true", "s3-fips.dualstack.us-east-1.amazonaws.com",
+                  "sts-fips.us-east-1.api.aws"},
+                 {"cn-north-1", "false", "true", "s3.dualstack.cn-north-1.amazonaws.com.cn",
+                  "sts.cn-north-1.api.amazonwebservices.com.cn"},
+                 {"eusc-de-east-1", "false", "false", "s3.eusc-de-east-1.amazonaws.eu",
+                  "sts.eusc-de-east-1.amazonaws.eu"},
+                 {"eusc-de-east-1", "false", "true", "s3.dualstack.eusc-de-east-1.amazonaws.eu",
+                  "sts.eusc-de-east-1.api.amazonwebservices.eu"},
+                 {"us-iso-east-1", "true", "true", "s3-fips.dualstack.us-iso-east-1.c2s.ic.gov",
+                  "sts-fips.us-iso-east-1.api.aws.ic.gov"},
+                 {"us-isob-east-1", "false", "true", "s3.dualstack.us-isob-east-1.sc2s.sgov.gov",
+                  "sts.us-isob-east-1.api.aws.scloud"},
+                 {"eu-isoe-west-1", "false", "false", "s3.eu-isoe-west-1.cloud.adc-e.uk",
+                  "sts.eu-isoe-west-1.cloud.adc-e.uk"},
+                 {"us-isof-south-1", "true", "false", "s3-fips.us-isof-south-1.csp.hci.ic.gov",
+                  "sts-fips.us-isof-south-1.csp.hci.ic.gov"},
+                 {"us-gov-west-1", "true", "false", "s3-fips.us-gov-west-1.amazonaws.com",
+                  "sts.us-gov-west-1.amazonaws.com"},
+                 {"us-gov-west-1", "true", "true", "s3-fips.dualstack.us-gov-west-1.amazonaws.com",
+                  "sts-fips.us-gov-west-1.api.aws"},
+                 {"cn-north-1", "true", "false", NULL, NULL}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char lines[200];
+        (void)snprintf(lines, sizeof lines,
+                       "region = %s\nuse_fips_endpoint = %s\nuse_dualstack_endpoint = %s",
+                       cases[i].region, cases[i].fips, cases[i].dualstack);
+        check_hosts(lines, cases[i].s3_host, cases[i].sts_host);
+        assert_false(setenv("AWS_REGION", cases[i].region, 1));
+        assert_false(setenv("AWS_USE_FIPS_ENDPOINT", cases[i].fips, 1));
+        assert_false(setenv("AWS_USE_DUALSTACK_ENDPOINT", cases[i].dualstack, 1));
+        check_hosts("use_fips_endpoint = true\nuse_dualstack_endpoint = false", cases[i].s3_host,
+                    cases[i].sts_host);
+    }
+    check_hosts("s3 =\n  use_dualstack_endpoint = True", "s3.dualstack.us-east-1.amazonaws.com",
+                "sts.us-east-1.amazonaws.com");
+    check_hosts("region = cn-north-1\nuse_fips_endpoint = true\nendpoint_url = https://h", "h",
+                "h");
+}
+
 static bool accepts_container(const char *url) {
     struct s3_settings s;
     assert_false(setenv("AWS_CONTAINER_CREDENTIALS_FULL_URI", url, 1));
@@ -78,6 +168,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(signatures_equal_those_of_botocore),
         cmocka_unit_test(the_bucket_is_in_the_host_where_certificates_cover_it),
+        cmocka_unit_test(the_path_of_sts_is_normalized_for_its_signature),
+        cmocka_unit_test(the_region_fips_and_dualstack_select_the_hosts),
         cmocka_unit_test(a_remote_container_endpoint_needs_tls)};
     return clearenv() || cmocka_run_group_tests(tests, NULL, NULL);
 }
