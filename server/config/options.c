@@ -114,7 +114,7 @@ static const struct spec specs[] = {
      "                              Default: the variables AWS_*, ~/.aws, or the role of the container"},
     {"local_bytes", KIND_SIZE, AT(local_bytes), 0, MIB, UINT64_MAX, "SIZE", "16G",
      "move the oldest records to the archive while all logs together are larger,\n"
-     "or larger than the free space of a disk"},
+     "                              or larger than the free space of a disk"},
     {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
      "use no features above this level, so that the previous version can be\n"
      "                              installed again; default: all that every member supports"},
@@ -195,7 +195,9 @@ static const char *const releases[] = {
     /* 0.4 */
     "retain-beyond http-log-names handshake-ms leader-priority",
     /* 0.5 */
-    "archive archive-credentials local-bytes", NULL};
+    "archive archive-credentials local-bytes",
+    /* 0.6 */
+    "kafka-listen kafka-advertise", NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {
