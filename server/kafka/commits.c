@@ -27,7 +27,7 @@ static enum step begin(struct request *r, struct slice group, enum role role,
     return STEP_DONE;
 }
 
-/* Sets the id of a partition's log, or its error. Returns true if it has none. */
+/* Returns true if the partition's log exists, and sets log_id. Otherwise sets the error. */
 static bool find_log(const struct request *r, struct partition *p) {
     const struct topic_log *log = p->error ? NULL : topics_find(r->topics, slice_of_text(p->log));
     if (log) p->log_id = log->id;
@@ -49,6 +49,12 @@ static enum kafka_error check_committer(struct request *r, struct named_group *g
     const struct kafka_offset_commit_request *in = r->in;
     struct group_member *m;
     bool is_outsider = r->version == 0 || in->generation < 0;
+    if (is_outsider && g && r->c->now_ms < g->guarded_ms) {
+        request_log_refusal(
+            r, NULL,
+            "the group has had a member from before a restore or a recovery, whose positions are void: join the group, or stop its members and retry after 45 s");
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    }
     if (!g || g->group.state == GROUP_EMPTY)
         return is_outsider ? KAFKA_OK : KAFKA_UNKNOWN_MEMBER_ID;
     enum kafka_error error =
@@ -59,6 +65,7 @@ static enum kafka_error check_committer(struct request *r, struct named_group *g
 static enum step serve_commit(struct request *r, struct group_table *t) {
     const struct kafka_offset_commit_request *in = r->in;
     const struct committing *x = r->state;
+    (void)group_table_guard(t, in->group, in->member, r->c->now_ms);
     struct named_group *g = group_table_find(t, in->group);
     enum kafka_error error = check_committer(r, g);
     bool is_full = false;

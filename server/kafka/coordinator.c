@@ -44,7 +44,7 @@ struct coordinator {
     uint64_t epoch;            /* rises when the table is dropped */
     uint64_t log_id;           /* 0: there is no log yet */
     LIST_HEAD(, visit) visits; /* those that wait for the table, or for a commit */
-    replog_error failure;      /* why they do */
+    replog_error failure;      /* of the last question; logged when a visit gives up */
 };
 
 /* The way of one request through the coordinator. */
@@ -79,11 +79,17 @@ static uint64_t leading_term(const struct coordinator *k) {
     return view.leads ? view.term : 0;
 }
 
+static uint64_t cluster_id_of(struct replica *replica) {
+    struct replica_view view;
+    replica_view(replica, &view);
+    return view.cluster_id;
+}
+
 /* Uses the result of a read index. Without a table, that waits for the disk. */
 static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_error *err) {
     struct replica *replica = k->port->s->replica;
     const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));
-    struct group_table table = {0};
+    struct group_table table = {.cluster_id = cluster_id_of(replica)};
     struct store *store;
     replog_status status = REPLOG_OK;
     if (log && log->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS)

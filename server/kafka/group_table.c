@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "kafka/member_id.h"
 #include "server/kafka/group_store.h"
 
 enum {
@@ -164,6 +165,14 @@ struct named_group *group_table_add(struct group_table *t, struct slice name, ui
     return t->n < GROUPS_MAX ? find_or_add(t, name, now_ms) : group_table_find(t, name);
 }
 
+bool group_table_guard(struct group_table *t, struct slice name, struct slice member,
+                       uint64_t now_ms) {
+    if (!member_id_is_foreign(member, t->cluster_id)) return false;
+    struct named_group *g = group_table_add(t, name, now_ms);
+    if (g) g->guarded_ms = now_ms + GROUPS_GUARD_MS;
+    return true;
+}
+
 void group_table_note(struct group_table *t, struct named_group *g) {
     size_t size_bytes = g->group.size_bytes;
     t->size_bytes += size_bytes - g->counted_bytes;
@@ -238,6 +247,8 @@ static replog_status load_record(void *user, const struct group_record *r, replo
     if (!g || !(r->log.size_bytes ? set_offset(l->table, g, r->log, &r->offset)
                                   : kafka_group_load(&g->group, &r->group, l->now_ms)))
         return error_no_memory(err, "the groups");
+    if (!r->log.size_bytes && kafka_group_drop_foreign(&g->group, l->table->cluster_id, l->now_ms))
+        g->guarded_ms = l->now_ms + GROUPS_GUARD_MS;
     group_table_note(l->table, g);
     return REPLOG_OK;
 }

@@ -11,7 +11,8 @@ enum {
     GROUPS_MAX_BYTES = 64 << 20,
     GROUPS_OFFSETS_BYTES = 48 << 20,  /* above it, only members are added, so that groups go on */
     GROUPS_MAX_METADATA_BYTES = 4096, /* of an offset */
-    GROUPS_MAX_IDLE_HOURS = 7 * 24
+    GROUPS_MAX_IDLE_HOURS = 7 * 24,
+    GROUPS_GUARD_MS = 45000 /* the usual session of a member */
 };
 #define GROUPS_ARE_FULL                                                                            \
     "the cluster has 16384 groups, or 48 MiB of their members and offsets: delete unused groups"
@@ -27,10 +28,14 @@ struct named_group {
     size_t n_offsets, capacity;
     size_t counted_bytes; /* of its members */
     uint64_t used_ms;     /* or the end of its last idle hour */
+    /* Until this time or the next join, only members may commit. Some clients that lose their
+     * membership commit their positions as outsiders, even those from before a restore. */
+    uint64_t guarded_ms;
 };
 
-/* Begins as zeros. */
+/* Begins as zeros, except for cluster_id. */
 struct group_table {
+    uint64_t cluster_id;
     struct named_group **groups; /* sorted by their names */
     size_t n, capacity, size_bytes;
     struct buffer queue;      /* of the records that are not committed; `failed`: drop the table */
@@ -38,7 +43,8 @@ struct group_table {
 };
 /* Frees the groups, and wakes their waiters. */
 void group_table_free(struct group_table *t);
-/* Fills an empty table from the store. Waits for the disk. */
+/* Fills an empty table from the store, without the members that have joined in another cluster.
+ * Waits for the disk. */
 replog_status group_table_load(struct group_table *t, struct store *store, uint64_t now_ms,
                                replog_error *err);
 
@@ -47,6 +53,9 @@ struct named_group *group_table_find(const struct group_table *t, struct slice n
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log);
 /* Finds or adds a group with a valid name. Returns NULL at a limit, or if out of memory. */
 struct named_group *group_table_add(struct group_table *t, struct slice name, uint64_t now_ms);
+/* Returns true if a request names a member from another cluster, and then guards its group. */
+bool group_table_guard(struct group_table *t, struct slice name, struct slice member,
+                       uint64_t now_ms);
 /* Follows each change of a group's members. */
 void group_table_note(struct group_table *t, struct named_group *g);
 /* Commits an offset. Returns false at the limit, or if out of memory. */
@@ -58,7 +67,8 @@ void group_table_delete(struct group_table *t, struct named_group *g);
 
 /* Checks the timers of all groups, and deletes those that have been empty for too long. */
 void group_table_tick(struct group_table *t, uint64_t now_ms);
-/* Deletes the offsets of the logs that were deleted up to `seq`, as of which `topics` is. */
+/* Deletes the offsets of deleted logs. `topics` has the logs as of `seq`, so the offsets of logs
+ * that were created after `seq` stay. */
 void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq);
 
 /* Returns true if the queue is full, so that requests have to wait. */

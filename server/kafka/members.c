@@ -2,14 +2,11 @@
  * first JoinGroup, without MEMBER_ID_REQUIRED: if its connection closes before, it is removed.
  * If the leader fails between the commit of that result and the reply, the id waits for its session
  * to end. */
-#include <inttypes.h>
-
 #include "base/clock.h"
+#include "kafka/member_id.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/coordinator.h"
 #include "server/kafka/request.h"
-
-enum { CLIENT_BYTES = 128 }; /* of a client's name that are kept */
 
 /* The member for which a request waits. */
 struct waiting {
@@ -58,6 +55,46 @@ static enum kafka_error refuse_as_full(struct request *r) {
     return KAFKA_GROUP_MAX_SIZE_REACHED;
 }
 
+/* ---- Members from before a restore or a recovery
+ *
+ * Clients drop their positions when Heartbeat reports UNKNOWN_MEMBER_ID. If JoinGroup reports it,
+ * several keep them for the partitions that they get again. So such a JoinGroup succeeds with
+ * INTERIM_ID, which belongs to no group, and gets an empty assignment. All further requests with
+ * that id fail, and the client joins as a new member. */
+
+#define INTERIM_ID "restored"
+
+/* Other assignors, such as that of Streams, may need data of their own in each assignment. */
+static bool takes_empty_assignment(struct slice protocol) {
+    return slice_is(protocol, "range") || slice_is(protocol, "roundrobin") ||
+           slice_is(protocol, "sticky") || slice_is(protocol, "cooperative-sticky");
+}
+
+/* Returns true if it has answered the JoinGroup with INTERIM_ID. */
+static bool join_interim(struct request *r, struct group_table *t) {
+    const struct kafka_join_group_request *in = r->in;
+    if (!group_table_guard(t, in->group, in->member, r->c->now_ms) ||
+        !slice_is(in->type, GROUP_OF_CONSUMERS) || in->protocols.n == 0 ||
+        !takes_empty_assignment(in->protocols.items->name))
+        return false;
+    *(struct kafka_join_group_reply *)r->out =
+        (struct kafka_join_group_reply){.generation = 1,
+                                        .protocol = in->protocols.items->name,
+                                        .leader = slice_of_text("none"),
+                                        .member = slice_of_text(INTERIM_ID)};
+    return true;
+}
+
+/* Returns true if it has answered the SyncGroup with an empty assignment. */
+static bool sync_interim(struct request *r, struct group_table *t) {
+    static const uint8_t empty[2 + 4 + 4]; /* a version, no topics, no data of the assignor */
+    const struct kafka_sync_group_request *in = r->in;
+    (void)group_table_guard(t, in->group, in->member, r->c->now_ms);
+    if (!slice_is(in->member, INTERIM_ID)) return false;
+    ((struct kafka_sync_group_reply *)r->out)->assignment = (struct slice){empty, sizeof empty};
+    return true;
+}
+
 /* ---- JoinGroup */
 
 static void refuse_join(struct request *r, enum kafka_error error) {
@@ -72,15 +109,8 @@ static struct slice host_of(struct request *r) {
     return request_text(r, "/%.*s", colon ? (int)(colon - r->c->peer) : 0, r->c->peer);
 }
 
-/* Returns the beginning of a client's text, up to a character that is not ASCII. */
-static int ascii_bytes(struct slice text) {
-    size_t n = 0;
-    while (n < min_u64(text.size_bytes, CLIENT_BYTES) && text.data[n] >= ' ' && text.data[n] <= '~')
-        n++;
-    return (int)n;
-}
-
-static struct group_join describe_join(struct request *r, const struct buffer *protocols) {
+static struct group_join describe_join(struct request *r, const struct buffer *protocols,
+                                       uint64_t cluster_id) {
     const struct kafka_join_group_request *in = r->in;
     struct slice client = r->header.client_id,
                  name = in->instance.size_bytes ? in->instance : client;
@@ -97,8 +127,7 @@ static struct group_join describe_join(struct request *r, const struct buffer *p
         .type = in->type,
         .waiter = coordinator_waiter(r)};
     if (j.is_id_new)
-        j.member.id = request_text(r, "%.*s-%016" PRIx64, ascii_bytes(name),
-                                   name.data ? (const char *)name.data : "", random_u64());
+        j.member.id = request_text(r, "%s", member_id_make(name, random_u64(), cluster_id).text);
     return j;
 }
 
@@ -118,7 +147,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
         return refuse_as_full(r);
     for (size_t i = 0; i < in->protocols.n; i++)
         kafka_encode(&kafka_named_bytes_type, 0, &in->protocols.items[i], &protocols);
-    const struct group_join j = describe_join(r, &protocols);
+    const struct group_join j = describe_join(r, &protocols, t->cluster_id);
     int32_t generation = g->group.generation;
     enum kafka_error error = protocols.failed || r->arena.failed
                                  ? KAFKA_COORDINATOR_NOT_AVAILABLE
@@ -127,6 +156,7 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
                           j.is_id_new && g->group.state == GROUP_STABLE &&
                               g->group.generation == generation};
     buffer_free(&protocols);
+    if (!error) g->guarded_ms = 0;
     group_table_note(t, g);
     if (is_new && g->group.n == 0) group_table_delete(t, g); /* the member was refused */
     return explain(r, error);
@@ -153,6 +183,7 @@ static void answer_join(struct request *r, const struct kafka_group *g,
 static enum step serve_join(struct request *r, struct group_table *t) {
     struct named_group *g = NULL;
     struct group_member *m = NULL;
+    if (join_interim(r, t)) return STEP_DONE;
     enum kafka_error error = r->state ? KAFKA_OK : join(r, t);
     if (!error) error = find(r, t, &g, &m);
     if (!error && m->waiter != coordinator_waiter(r)) error = KAFKA_REBALANCE_IN_PROGRESS;
@@ -199,6 +230,7 @@ static enum step serve_sync(struct request *r, struct group_table *t) {
     struct named_group *g = group_table_find(t, in->group);
     struct group_member *m = NULL;
     bool has_waited = r->state != NULL;
+    if (sync_interim(r, t)) return STEP_DONE;
     if (!has_waited && !(r->state = REQUEST_NEW(r, struct waiting))) return STEP_DONE;
     *(struct waiting *)r->state = (struct waiting){in->group, in->member, in->instance, false};
     enum kafka_error error =
@@ -237,6 +269,7 @@ static enum step serve_heartbeat(struct request *r, struct group_table *t) {
         g ? kafka_group_hear(&g->group, in->member, in->instance, in->generation, r->c->now_ms, &m)
           : KAFKA_UNKNOWN_MEMBER_ID;
     if (!error && g->group.state == GROUP_PREPARING) error = KAFKA_REBALANCE_IN_PROGRESS;
+    if (error) (void)group_table_guard(t, in->group, in->member, r->c->now_ms);
     refuse_heartbeat(r, error);
     return STEP_DONE;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "kafka/member_id.h"
 
 enum { FIRST_DELAY_MS = 300 }; /* members that start together get into one generation */
 
@@ -348,5 +349,14 @@ bool kafka_group_load(struct kafka_group *g, const struct kafka_stored_group *st
     }
     enter(g, g->n ? (enum group_state)stored->state : GROUP_EMPTY, now_ms);
     g->is_dirty = false;
+    return true;
+}
+
+bool kafka_group_drop_foreign(struct kafka_group *g, uint64_t cluster_id, uint64_t now_ms) {
+    size_t n = g->n;
+    for (size_t i = n; i-- > 0;)
+        if (member_id_is_foreign(g->members[i].is.id, cluster_id)) remove_member(g, &g->members[i]);
+    if (g->n == n) return false;
+    rebalance(g, now_ms);
     return true;
 }

@@ -57,6 +57,9 @@ void kafka_group_encode(struct kafka_group *g, struct buffer *out);
 bool kafka_group_load(struct kafka_group *g, const struct kafka_stored_group *stored,
                       uint64_t now_ms);
 
+/* Removes the members that have joined in another cluster. Returns true if there were any. */
+bool kafka_group_drop_foreign(struct kafka_group *g, uint64_t cluster_id, uint64_t now_ms);
+
 /* Finds a member. `instance` may be null. Returns UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID. */
 enum kafka_error kafka_group_find(struct kafka_group *g, struct slice id, struct slice instance,
                                   struct group_member **member);

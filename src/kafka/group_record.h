@@ -10,7 +10,8 @@
 
 #include "kafka/messages.h"
 
-#define GROUP_LOG "#kafka" /* no topic can have this name */
+#define GROUP_LOG          "#kafka"   /* no topic can have this name */
+#define GROUP_OF_CONSUMERS "consumer" /* the type of a group that reads topics */
 
 enum {
     GROUP_MAX_NAME_BYTES = 255, /* also of an instance, a protocol and its type */

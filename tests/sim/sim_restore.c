@@ -3,6 +3,9 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "base/error.h"
+#include "server/kafka/group_store.h"
+#include "server/kafka/group_table.h"
 #include "sim_watch_impl.h"
 #include "state/apply.h"
 #include "store_mem.h"
@@ -63,6 +66,28 @@ static void check_store(struct sim *sim, struct wal *wal, struct store *store) {
         sim_fail(sim, "[restore] the named logs restored to seq %" PRIu64 " differ", seq);
 }
 
+static replog_status check_group_record(void *table, const struct group_record *r,
+                                        replog_error *err) {
+    const struct named_group *g = group_table_find(table, r->name);
+    const struct group_offset *o = r->log.size_bytes ? group_table_offset(g, r->log) : NULL;
+    if (g && g->group.n > 0)
+        return error_set(err, REPLOG_INTERNAL, "a member of the old cluster keeps its positions");
+    if (r->log.size_bytes && (!o || o->is.offset != r->offset.offset))
+        return error_set(err, REPLOG_INTERNAL, "a committed offset is lost");
+    return REPLOG_OK;
+}
+
+/* Loads Kafka's groups, as each leader of the new cluster does. */
+static void check_groups(struct sim *sim, struct store *store) {
+    struct group_table table = {.cluster_id = CLUSTER};
+    replog_error err;
+    replog_status status = group_table_load(&table, store, 1, &err);
+    if (status == REPLOG_OK) status = group_store_each(store, check_group_record, &table, &err);
+    group_table_free(&table);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND)
+        sim_fail(sim, "[restore] in the restored groups, %s", err.text);
+}
+
 static void check_log(struct sim *sim, const struct restore *r, const struct wal *wal) {
     const struct sim_watch *w = sim->watch;
     struct wal_pos tail = wal_tail(wal);
@@ -96,6 +121,7 @@ replog_status sim_restore(struct sim *sim, struct sim_restore *s) {
         sim_fail(sim, "[restore] a restored log cannot be opened: %s", s->error.text);
     if (wal) check_log(sim, &r, wal);
     if (wal && store) check_store(sim, wal, store);
+    if (wal && store) check_groups(sim, store);
     if (wal && store && s->inspect) s->inspect(sim, store, r.last.seq);
     sim_counters(sim)->restores++;
     wal_close(wal);
