@@ -88,7 +88,7 @@ static enum step serve_commit(struct request *r, struct group_table *t) {
 }
 
 enum step offset_commit_begin(struct request *r) {
-    static const struct group_handler handler = {serve_commit, put_results, NULL, false};
+    static const struct group_handler handler = {serve_commit, put_results, NULL, WAITS_FOR_ALL};
     const struct kafka_offset_commit_request *in = r->in;
     struct kafka_offset_commit_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);
@@ -147,6 +147,7 @@ static enum step serve_fetch(struct request *r, struct group_table *t) {
     const struct kafka_offset_fetch_request *in = r->in;
     const struct committing *x = r->state;
     const struct named_group *g = group_table_find(t, in->group);
+    coordinator_await(r, group_table_marks(t, in->group).offsets_bytes);
     if (g && !in->topics.items) list_all(r, g);
     for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
         struct kafka_committed_partition *out = p->out;
@@ -159,7 +160,7 @@ static enum step serve_fetch(struct request *r, struct group_table *t) {
 }
 
 enum step offset_fetch_begin(struct request *r) {
-    static const struct group_handler handler = {serve_fetch, refuse_fetch, NULL, false};
+    static const struct group_handler handler = {serve_fetch, refuse_fetch, NULL, WAITS_FOR_READ};
     const struct kafka_offset_fetch_request *in = r->in;
     struct kafka_offset_fetch_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);
@@ -200,7 +201,7 @@ static enum step serve_delete(struct request *r, struct group_table *t) {
 }
 
 enum step offset_delete_begin(struct request *r) {
-    static const struct group_handler handler = {serve_delete, refuse_delete, NULL, false};
+    static const struct group_handler handler = {serve_delete, refuse_delete, NULL, WAITS_FOR_ALL};
     const struct kafka_offset_delete_request *in = r->in;
     struct kafka_offset_delete_reply *out = r->out;
     struct committing *x = r->state = REQUEST_NEW(r, struct committing);

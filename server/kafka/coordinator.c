@@ -176,7 +176,7 @@ static void append(struct coordinator *k) {
     if (k->appended_bytes)
         event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
     block_builder_free(&b);
-    k->batch = (struct core_batch){.log_id = k->log_id, .term = k->term};
+    k->batch = (struct core_batch){.log_id = k->log_id, .term = k->term, .uses_reserve = true};
     k->is_aborted = false;
     if (event.append.block) ask(k, ASKS_APPEND, &event, 0);
     blob_unref(event.append.block);
@@ -284,6 +284,10 @@ struct group_waiter *coordinator_waiter(struct request *r) {
     return &r->visit->waiter;
 }
 
+void coordinator_await(struct request *r, uint64_t committed_bytes) {
+    r->visit->needed_bytes = max_u64(r->visit->needed_bytes, committed_bytes);
+}
+
 static void unlist_locked(struct visit *v) {
     if (v->is_listed) LIST_REMOVE(v, link);
     v->is_listed = false;
@@ -315,17 +319,18 @@ static enum step visit_locked(struct coordinator *k, struct visit *v, uint64_t t
         (v->epoch && (v->epoch != k->epoch || k->term != term)))
         return refuse(v, KAFKA_NOT_COORDINATOR);
     if (k->term != term) return wait_locked(k, v, KAFKA_COORDINATOR_LOADING);
-    if (!v->epoch && !v->handler->is_immediate && group_table_is_behind(t))
+    bool writes = v->handler->wait == WAITS_FOR_ALL;
+    if (!v->epoch && writes && group_table_is_behind(t))
         return refuse(v, KAFKA_COORDINATOR_LOADING);
     v->epoch = k->epoch;
     if (!v->is_served) {
         enum step step = v->handler->serve(r, t);
-        if (t->queue.size_bytes > 0 && !v->handler->is_immediate) chore_wake(&k->chore);
+        if (t->queue.size_bytes > 0 && writes) chore_wake(&k->chore);
         if (t->queue.failed || (step == STEP_WAIT && (r->c->closing_ms || r->c->has_ended)))
             return refuse(v, KAFKA_NOT_COORDINATOR);
-        if (step == STEP_WAIT || v->handler->is_immediate) return step;
+        if (step == STEP_WAIT) return step;
         v->is_served = true;
-        v->needed_bytes = t->committed_bytes + t->queue.size_bytes;
+        if (writes) v->needed_bytes = t->committed_bytes + t->queue.size_bytes;
         v->until_ms = r->c->now_ms + QUESTION_MS;
     }
     if (t->committed_bytes >= v->needed_bytes) return STEP_DONE;

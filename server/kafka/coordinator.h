@@ -12,6 +12,12 @@ void coordinator_free(struct coordinator *k);
 /* Checks its timers. Does not wait. */
 void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
+/* The queued records whose commit a reply waits for. */
+enum group_wait {
+    WAITS_FOR_ALL, /* the handler may change the table */
+    WAITS_FOR_READ, /* it queues no record, and names those that it has read with coordinator_await */
+};
+
 /* The work of one API. `serve` and `leave` run under the coordinator's lock, so a reply must have
  * copies of all that it takes from the table. */
 struct group_handler {
@@ -21,12 +27,14 @@ struct group_handler {
     void (*refuse)(struct request *r, enum kafka_error error);
     /* Forgets the waiter at the end of the request. May be NULL. */
     void (*leave)(struct request *r, struct group_table *t);
-    bool is_immediate; /* it changes nothing that is stored, and its reply depends on no commit */
+    enum group_wait wait;
 };
 /* Lets the handler answer the request. If that has had a read index, the table is at least as new.
  * A failed index, or a change of the leader, causes NOT_COORDINATOR. */
 enum step coordinator_serve(struct request *r, const struct group_handler *handler);
 struct group_waiter *coordinator_waiter(struct request *r);
+/* Holds the reply back until the table's committed_bytes have reached this value. For `serve`. */
+void coordinator_await(struct request *r, uint64_t committed_bytes);
 
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);

@@ -17,8 +17,10 @@ enum {
 /* ---- The queue. A record has the sizes of its key and its value (4 each; 0: DELETE), and both. */
 
 /* Begins a record, and returns its place. The caller appends the value. */
-static size_t begin_record(struct group_table *t, const struct named_group *g, struct slice log) {
+static size_t begin_record(struct group_table *t, struct named_group *g, struct slice log) {
     size_t at = t->queue.size_bytes;
+    *(log.size_bytes ? &g->marks.offsets_bytes : &g->marks.members_bytes) =
+        t->committed_bytes + at + 1;
     buffer_u32(&t->queue, (uint32_t)(g->name.size_bytes + 1 + log.size_bytes));
     buffer_u32(&t->queue, 0);
     group_record_put_key(&t->queue, g->name, log);
@@ -29,6 +31,11 @@ static void end_record(struct group_table *t, size_t at) {
     if (t->queue.failed) return;
     uint8_t *head = t->queue.data + at;
     put_u32(head + 4, (uint32_t)(t->queue.size_bytes - at - 8 - get_u32(head)));
+}
+
+struct group_marks group_table_marks(const struct group_table *t, struct slice name) {
+    const struct named_group *found = group_table_find(t, name);
+    return found ? found->marks : t->deleted;
 }
 
 bool group_table_is_behind(const struct group_table *t) {
@@ -157,6 +164,7 @@ static struct named_group *find_or_add(struct group_table *t, struct slice name,
     if (!(g = calloc(1, sizeof *g + name.size_bytes))) return NULL;
     g->name = (struct slice){memcpy(g + 1, name.data, name.size_bytes), name.size_bytes};
     g->used_ms = now_ms;
+    g->marks = t->deleted;
     insert(t->groups, &t->n, at, g);
     return g;
 }
@@ -196,6 +204,8 @@ void group_table_delete(struct group_table *t, struct named_group *g) {
     size_t at;
     for (size_t i = 0; i < g->n_offsets; i++) (void)begin_record(t, g, g->offsets[i]->log);
     (void)begin_record(t, g, (struct slice){0});
+    t->deleted.members_bytes = g->marks.members_bytes;
+    t->deleted.offsets_bytes = max_u64(t->deleted.offsets_bytes, g->marks.offsets_bytes);
     if (search(t->groups, t->n, g->name, &at)) remove_group(t, at);
 }
 

@@ -21,6 +21,10 @@ struct group_offset {
     struct slice log; /* followed by a NUL */
     struct kafka_stored_offset is;
 };
+/* The values of the table's committed_bytes from which the records of a group are committed. */
+struct group_marks {
+    uint64_t members_bytes, offsets_bytes;
+};
 struct named_group {
     struct slice name; /* must be the first field, like `log` of an offset */
     struct kafka_group group;
@@ -31,6 +35,7 @@ struct named_group {
     /* Until this time or the next join, only members may commit. Some clients that lose their
      * membership commit their positions as outsiders, even those from before a restore. */
     uint64_t guarded_ms;
+    struct group_marks marks;
 };
 
 /* Begins as zeros, except for cluster_id. */
@@ -39,7 +44,8 @@ struct group_table {
     struct named_group **groups; /* sorted by their names */
     size_t n, capacity, size_bytes;
     struct buffer queue;      /* of the records that are not committed; `failed`: drop the table */
-    uint64_t committed_bytes; /* of all that have left it */
+    uint64_t committed_bytes; /* of all records that have left the queue */
+    struct group_marks deleted; /* the highest marks of all deleted groups */
 };
 /* Frees the groups, and wakes their waiters. */
 void group_table_free(struct group_table *t);
@@ -71,6 +77,8 @@ void group_table_tick(struct group_table *t, uint64_t now_ms);
  * that were created after `seq` stay. */
 void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq);
 
+/* Returns the marks of a group, which need not exist. */
+struct group_marks group_table_marks(const struct group_table *t, struct slice name);
 /* Returns true if the queue is full, so that requests have to wait. */
 bool group_table_is_behind(const struct group_table *t);
 /* Adds the first queued records to a block, and returns their size in the queue. */

@@ -49,6 +49,7 @@ static enum step serve_describe(struct request *r, struct group_table *t) {
         struct kafka_described_group *item = &out->groups.items[i];
         const struct named_group *g = group_table_find(t, item->name);
         if ((item->error = coordinator_permit(r, item->name, ROLE_READ))) continue;
+        coordinator_await(r, group_table_marks(t, item->name).members_bytes);
         item->state = slice_of_text(g ? group_state_name(g->group.state) : "Dead");
         if (g) describe(r, &g->group, item);
     }
@@ -56,7 +57,8 @@ static enum step serve_describe(struct request *r, struct group_table *t) {
 }
 
 static enum step describe_groups(struct request *r) {
-    static const struct group_handler handler = {serve_describe, refuse_describe, NULL, false};
+    static const struct group_handler handler = {serve_describe, refuse_describe, NULL,
+                                                 WAITS_FOR_READ};
     return coordinator_serve(r, &handler);
 }
 
@@ -86,7 +88,7 @@ static enum step serve_list(struct request *r, struct group_table *t) {
 }
 
 static enum step list_groups(struct request *r) {
-    static const struct group_handler handler = {serve_list, refuse_list, NULL, false};
+    static const struct group_handler handler = {serve_list, refuse_list, NULL, WAITS_FOR_READ};
     if (!r->refusal.status && !replica_topics(r->s->replica).leads) return STEP_DONE;
     return coordinator_serve(r, &handler);
 }
@@ -121,7 +123,7 @@ static enum step serve_delete(struct request *r, struct group_table *t) {
 }
 
 static enum step delete_groups(struct request *r) {
-    static const struct group_handler handler = {serve_delete, refuse_delete, NULL, false};
+    static const struct group_handler handler = {serve_delete, refuse_delete, NULL, WAITS_FOR_ALL};
     return coordinator_serve(r, &handler);
 }
 

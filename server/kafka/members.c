@@ -200,7 +200,8 @@ static enum step serve_join(struct request *r, struct group_table *t) {
 }
 
 enum step join_group_begin(struct request *r) {
-    static const struct group_handler handler = {serve_join, refuse_join, leave_waiting, false};
+    static const struct group_handler handler = {serve_join, refuse_join, leave_waiting,
+                                                 WAITS_FOR_ALL};
     return begin(r, ((const struct kafka_join_group_request *)r->in)->group, &handler);
 }
 
@@ -251,7 +252,8 @@ static enum step serve_sync(struct request *r, struct group_table *t) {
 }
 
 enum step sync_group_begin(struct request *r) {
-    static const struct group_handler handler = {serve_sync, refuse_sync, leave_waiting, false};
+    static const struct group_handler handler = {serve_sync, refuse_sync, leave_waiting,
+                                                 WAITS_FOR_ALL};
     return begin(r, ((const struct kafka_sync_group_request *)r->in)->group, &handler);
 }
 
@@ -275,7 +277,8 @@ static enum step serve_heartbeat(struct request *r, struct group_table *t) {
 }
 
 enum step heartbeat_begin(struct request *r) {
-    static const struct group_handler handler = {serve_heartbeat, refuse_heartbeat, NULL, true};
+    static const struct group_handler handler = {serve_heartbeat, refuse_heartbeat, NULL,
+                                                 WAITS_FOR_READ};
     return begin(r, ((const struct kafka_heartbeat_request *)r->in)->group, &handler);
 }
 
@@ -310,6 +313,6 @@ static enum step serve_leave(struct request *r, struct group_table *t) {
 }
 
 enum step leave_group_begin(struct request *r) {
-    static const struct group_handler handler = {serve_leave, refuse_leave, NULL, false};
+    static const struct group_handler handler = {serve_leave, refuse_leave, NULL, WAITS_FOR_ALL};
     return begin(r, ((const struct kafka_leave_group_request *)r->in)->group, &handler);
 }

@@ -181,11 +181,30 @@ static void the_table_has_limits(void **state) {
     group_table_free(&t);
 }
 
+static void a_read_waits_only_for_the_records_of_its_group(void **state) {
+    const struct slice a = slice_of_text("a"), b = slice_of_text("b");
+    const struct kafka_stored_offset offset = {5, 7, {0}};
+    struct group_table t = {0};
+    (void)state;
+    assert_true(group_table_commit(&t, group_table_add(&t, a, 1), a, &offset, 1));
+    group_table_committed(&t, t.queue.size_bytes);
+    assert_true(group_table_commit(&t, group_table_add(&t, b, 1), a, &offset, 1));
+    assert_true(group_table_marks(&t, a).offsets_bytes <= t.committed_bytes);
+    assert_true(group_table_marks(&t, b).offsets_bytes > t.committed_bytes);
+    group_table_committed(&t, t.queue.size_bytes);
+    group_table_delete(&t, group_table_find(&t, a));
+    assert_true(group_table_marks(&t, a).offsets_bytes > t.committed_bytes);
+    assert_true(group_table_add(&t, a, 1)->marks.offsets_bytes > t.committed_bytes);
+    assert_true(group_table_marks(&t, b).offsets_bytes <= t.committed_bytes);
+    group_table_free(&t);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_members_keep_the_rules_and_a_silent_group_empties),
         cmocka_unit_test(a_late_member_is_removed_unless_it_is_static),
         cmocka_unit_test(offsets_expire_after_seven_idle_days_of_running),
+        cmocka_unit_test(a_read_waits_only_for_the_records_of_its_group),
         cmocka_unit_test(the_table_has_limits)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -217,7 +217,8 @@ enum space_kind {
 struct core_batch {
     uint64_t log_id;
     struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
-    uint64_t term; /* not 0: the append is for Kafka's groups, and valid only in this term */
+    uint64_t term;                 /* not 0: the append is valid only in this term */
+    bool uses_reserve; /* it is taken on full disks, because readers need it for their backlog */
 };
 
 struct core_append {

@@ -417,6 +417,7 @@ struct batches {
     uint64_t retry_ms;   /* no load begins before this time */
     uint64_t inherited_seq; /* no record of an earlier term has a higher seq */
     struct first_batches first;
+    uint64_t overdrawn_bytes; /* of batches with uses_reserve, since the disks ran out of space */
 };
 
 /* ---- reads.c */

@@ -238,6 +238,11 @@ bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bo
                   c->space.full, c->space.blocks_deletes ? "" : ", delete keys");
         return false;
     }
+    return admission_has_memory(c, token, size_bytes, fx);
+}
+
+bool admission_has_memory(struct core *c, uint64_t token, uint64_t size_bytes,
+                          struct core_effects *fx) {
     if (c->admission.is_disk_behind) {
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
                   "the leader's disk is too slow for these appends: retry later");

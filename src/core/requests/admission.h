@@ -15,6 +15,9 @@ bool admission_leads(struct core *c, uint64_t token, struct core_effects *fx);
  * appended. `adds_data` is false for what helps to free space: deletes, sessions and consumers. */
 bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bool adds_data,
                          struct core_effects *fx);
+/* Does the same for an append that full disks do not stop: checks only the limits of memory. */
+bool admission_has_memory(struct core *c, uint64_t token, uint64_t size_bytes,
+                          struct core_effects *fx);
 void admission_open_session(struct core *c, const struct core_event *event,
                             struct core_effects *fx);
 void admission_close_session(struct core *c, const struct core_event *event,

@@ -17,8 +17,13 @@
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
+#include "core/retention/space.h"
 
-enum { RETRY_MS = 250 };
+enum {
+    RETRY_MS = 250,
+    LEAST_FREE_BYTES = 4 << 20, /* of the reserve, which stay for truncations and deletions */
+    OVERDRAFT_BYTES = 256 << 10 /* of batches with uses_reserve that are taken even below that */
+};
 
 /* ---- The table */
 
@@ -181,6 +186,20 @@ static bool append(struct core *c, struct batch_candidate *k, struct pending *p,
     return true;
 }
 
+/* Returns true if there is space for the batch. Otherwise fails the request. */
+static bool has_space(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    uint64_t size_bytes = event->append.block->size_bytes;
+    if (!event->append.batch->uses_reserve)
+        return admission_has_space(c, event->token, size_bytes, true, fx);
+    bool overdraws = c->space.blocks_deletes && !space_suffices(c, LEAST_FREE_BYTES + size_bytes);
+    uint64_t overdrawn_bytes = overdraws ? c->batches.overdrawn_bytes + size_bytes : 0;
+    if (overdrawn_bytes > OVERDRAFT_BYTES || c->space.successor)
+        return admission_has_space(c, event->token, size_bytes, false, fx);
+    if (!admission_has_memory(c, event->token, size_bytes, fx)) return false;
+    c->batches.overdrawn_bytes = overdrawn_bytes;
+    return true;
+}
+
 /* Returns false if it has refused the batch for now. */
 static bool decide(struct core *c, const struct core_event *event, struct core_effects *fx) {
     const struct core_append *a = &event->append;
@@ -203,9 +222,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
         return true;
     }
     if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
-    /* Groups go on while the disks are full, so that they can process their backlog. */
-    if (!admission_has_space(c, event->token, a->block->size_bytes, !a->batch->term, fx))
-        return false;
+    if (!has_space(c, event, fx)) return false;
     if (append(c, &k, &p, fx)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
     return false;
