@@ -3,10 +3,11 @@
 import glob
 
 import archives
-from harness import check, checkpoint_of, equal, sound, wait
-from jobs import Jobs
+from harness import becomes, check, checkpoint_of, equal, sound, wait
+from jobs import HOUR_MS, Jobs, new_queue
 from many_logs import carry
 from named_logs import Logs
+from topics import LOAD, Topics
 from versions import current, missing
 
 SMALL_SEGMENTS = ["--segment-bytes", "128K"]
@@ -42,15 +43,19 @@ def consumers_of(c, *log):
 
 
 def named_logs_of(c, node):
-    """Returns the settings, records, keys and consumers of the named logs on one member."""
+    """Returns the settings, records, keys, consumers and timers of the named logs on one member.
+    Leaves out the logs that running clients of Kafka change."""
     found = {}
     for info in c.cli("log", "list").ok().json:
+        if info["name"].startswith(("#kafka", LOAD)):
+            continue
         log = ("--log", info["name"])
         found[info["name"]] = {
             "info": {key: value for key, value in info.items() if key not in DRIFTING},
             "records": c.read(*log, "--markers", at=node, local=True),
             "keys": info["no_kv"] or c.cli(*log, "scan", "--stale", at=node).ok().json[:-1],
-            "consumers": consumers_of(c, *log)}
+            "consumers": consumers_of(c, *log),
+            "timers": c.cli(*log, "timer", "list").ok().json if info.get("timers") else []}
     return found
 
 
@@ -120,6 +125,41 @@ def finish_jobs(c, log, leased, delayed, parked):
     equal(sorted(returned), [(delayed.record.value, 2), (parked.record.value, 1)], "the jobs")
 
 
+def begin_extras(c):
+    """Creates the paused queue "q" with policies, headers, each kind of timer, a delayed job and a
+    dead letter. Returns the seq of a waiting timer."""
+    def append(words, **options):
+        return c.cli("--log", "q", "append", *words.split(), **options).ok().json[-1]["first_seq"]
+
+    jobs = new_queue(c, attempts=2, dead_letter="letters", backoff={"delays_ms": [HOUR_MS]},
+                     time_limit_ms=HOUR_MS).named("worker")
+    append("--header trace=1 --header trace=2 --time 2020-01-02T03:04:05Z --ttl 1d hopeless v")
+    append("--ttl 2d renewed v")
+    jobs.fail(1, reason="no address", no_retry=True)
+    jobs.fail(1, reason="no server")
+    jobs.set(paused=True)
+    append("--format json --batch 2 --file -", stdin=b'{"key": "renewed", "value": "w"}\n'
+           b'{"log": "letters", "key": "", "value": "a part"}\n')
+    append("--delay 1ms fired v")
+    c.cli("--log", "q", "timer", "cancel", append("--delay 3d cancelled v")).ok()
+    seq = append("--delay 4d --header trace=3 waiting v")
+    becomes(lambda: [timer["kind"] for timer in c.cli("--log", "q", "timer", "list").ok().json],
+            ["expiry", "outdated", "records"], 20, "the timers")
+    becomes(lambda: len(c.read("--log", "letters")), 2, 20, "the dead letter and the part")
+    return seq
+
+
+def finish_extras(c, timer_seq):
+    """Checks that the timer and the policies of begin_extras still have their effects."""
+    c.cli("--log", "q", "timer", "cancel", timer_seq).ok()
+    jobs = Jobs(Logs(c.test, c.leader()), "q")
+    equal(jobs.take(), [], "the jobs of a paused queue")
+    jobs.set(paused=False)
+    jobs.fail(2, no_retry=True)
+    becomes(lambda: sorted(r["key"] for r in c.read("--log", "letters")),
+            ["", "fired", "hopeless", "renewed"], 20, "the dead letters")
+
+
 def fill_archive(c):
     """Enables the archive, and lets records of the default log and of a named one move there."""
     c.cli("archive", "enable", "--keep-ms", "20s").ok()  # uploads follow after a tenth of that
@@ -136,6 +176,7 @@ class Content:
     def __init__(self, old, c):
         self.has_names, self.store, self.logs = old.level >= 2, {}, None
         self.has_archive, self.jobs = "--archive" in c[1].extra, {}
+        self.topics = self.timer_seq = None
         c = old.client_of(c)
         if self.has_names:
             old.python(WRITER, c.endpoints, SESSIONS[0])
@@ -156,6 +197,8 @@ class Content:
             c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
         first_seq = c.wait_equal()["first_seq"]
         if old.level >= 4:
+            if old.has_topics:
+                self.topics, self.timer_seq = Topics(c), begin_extras(c)
             fill_named_logs(c)
             if old.level >= 5:
                 check(all(glob.glob(f"{n.dir}/store/runs/*.run") for n in c.nodes), "runs exist")
@@ -163,10 +206,12 @@ class Content:
                 self.jobs = {log: begin_jobs(c, log) for log in ("", "plain")}
             if self.has_archive:
                 fill_archive(c)
+            if self.topics:
+                self.topics.add_recent(c)
             c.cli("--log", "a/keyed", "get", "key1").ok()  # waits for the leader's store
             self.logs = named_logs_of(c, c.leader())
-            equal([len(log["records"]) > 100 for log in self.logs.values()],
-                  [True, False, True, False], "which logs have records")
+            equal([name for name, log in self.logs.items() if len(log["records"]) > 100],
+                  ["a/keyed", "plain"], "which logs have many records")
         self.consumers = self.has_names and consumers_of(c)
         self.log = c.read("--markers", "--from", first_seq)
 
@@ -177,7 +222,9 @@ class Content:
         return done.ok().json[-1]["last_seq"]
 
     def check_data(self, c, other_prefix=None):
-        """Checks log, store and consumers. Ignores keys that begin with `other_prefix`."""
+        """Checks logs, store, consumers and topics. Ignores keys that begin with `other_prefix`."""
+        if self.topics:
+            self.topics.check(c)
         end = c.wait_equal()["last_seq"]
         for node in c.nodes:
             log = c.read("--markers", "--from", self.log[0]["seq"], at=node, local=True)
@@ -206,6 +253,9 @@ class Content:
         c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
         for log, jobs in self.jobs.items():
             finish_jobs(c, log, *jobs)
+        if self.topics:
+            self.topics.go_on(c)
+            finish_extras(c, self.timer_seq)
         if self.has_archive:
             archives.check_is_sound(c)
         c.cli("verify", call_ms=60000, timeout=90).ok()

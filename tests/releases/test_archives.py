@@ -22,7 +22,7 @@ def restored_by(version: Version, options: list[str]) -> Cluster:
 
 @for_releases(min_level=7)
 def this_version_restores_and_continues_the_archive_of(t: Test, old: Version) -> None:
-    c = old.cluster(1, options_of(old))
+    c = old.cluster(1, options_of(old), old.has_topics)
     content = Content(old, c)
     shown = await_backup(old.client_of(c))
     c[1].kill()
@@ -35,7 +35,7 @@ def this_version_restores_and_continues_the_archive_of(t: Test, old: Version) ->
 
 @for_releases(min_level=7)
 def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
-    c = t.cluster(1, options_of(old))
+    c = current(t).cluster(1, options_of(old), old.has_topics)
     content = Content(old, c)
     await_backup(old.client_of(c))
     check_is_sound(old.client_of(c))

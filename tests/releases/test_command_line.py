@@ -4,6 +4,7 @@ import pathlib
 import re
 
 from harness import check, equal
+from topics import use_port
 from versions import current, for_releases, install, missing, types_of
 
 SCRIPT = ["append a 1", "append --ack leader b 2", "append a --ack all 3", "append c -- -4",
@@ -36,18 +37,42 @@ SCRIPT_OF_LEVEL_7 = ["log create q", "--log q append --file -",
                      "--log q consumer retry w", "--log q work w --until-empty -- true",
                      "--log q consumer jobs w", "work absent -- true", "work w", "log copy",
                      "archive status", "archive enable", "archive check"]
-DATA = ("op", "key", "value", "value_b64")
+SCRIPT_OF_LEVEL_10 = ["log create x", "--log x append --header a=1 --time 2020-01-02T03:04:05Z k 1",
+                      "--log x append --ttl 1d brief 2", "--log x append --delay 2d later 3",
+                      "--log x append --at 2020-01-02T03:04:05Z --delay 1d k 4",
+                      "append --ttl 1d k 5", "--log x append --skip-blank --file -",
+                      "--log x read --from-offset 0", "--log x read --from-offset 99",
+                      "--log x get k brief", "--log x get k absent", "--log x timer list",
+                      "--log x timer list --limit 1", "--log x timer cancel 1", "timer list",
+                      "--log x consumer create w --time-limit 1h --backoff 1s,1m --dead-letter q",
+                      "--log x consumer pause w", "--log x consumer list",
+                      "--log x consumer set w --attempts 1 --no-dead-letter",
+                      "--log x consumer resume w", "--log x work w --until-empty -- false",
+                      "--log x consumer jobs w", "--log x consumer skip w --parked",
+                      "--log x consumer set w", "group list", "group show absent", "group",
+                      "archive logs", "archive list", "archive list --archive ."]
+# It runs last, after a client of Kafka has written the topic "t" and committed for the group "g".
+SCRIPT_FOR_TOPICS = ["group list", "group show g", "log list t", "--log t#1 read",
+                     "log set t --retain-ms 30d", "log copy u --from {endpoints} --from-log t#1",
+                     "log copy v --from {endpoints} --from-log t", "--log t truncate --upto 1",
+                     "log delete t#1", "log delete t"]
+SCRIPTS = {1: SCRIPT, 2: SCRIPT_OF_LEVEL_2, 4: SCRIPT_OF_LEVEL_4, 7: SCRIPT_OF_LEVEL_7,
+           10: SCRIPT_OF_LEVEL_10 + SCRIPT_FOR_TOPICS}
+DATA = ("op", "key", "value", "value_b64", "offset", "headers")
 
 
 def transcript(t, old, server, client):
     """Runs the script, and returns what a script may rely on."""
-    c, results = server.cluster(1), {}
+    c, results = server.cluster(1, kafka=old.has_topics), {}
     directory = pathlib.Path(t.dir, f"{server.name}-{client.name}")
     directory.mkdir()
     replog = (client.replog, "-e", c.endpoints)
-    script = SCRIPT + SCRIPT_OF_LEVEL_2 * (old.level >= 2) + SCRIPT_OF_LEVEL_4 * (old.level >= 4)
-    for i, line in enumerate(script + SCRIPT_OF_LEVEL_7 * (old.level >= 7)):
-        got = t.run(*replog, "--json", *line.split(), stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)
+    script = [line for level, lines in SCRIPTS.items() if old.level >= level for line in lines]
+    for i, line in enumerate(script):
+        if script[i:] == SCRIPT_FOR_TOPICS:
+            use_port(c)
+        words = line.format(endpoints=c.endpoints).split()
+        got = t.run(*replog, "--json", *words, stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)
         results[f"{i} {line}"] = {
             "exit status": got.rc,
             "error": re.findall(r"(?m)^replog: ([A-Z_]+):", got.text) if got.rc == 1 else [],

@@ -5,7 +5,7 @@ import shutil
 import signal
 
 from content import SMALL_SEGMENTS, Content, check_acknowledged, goes_on, options_of
-from harness import Appender, equal, sound
+from harness import Appender, Loss, equal, sound, wait
 from operations import restored
 from versions import PROGRAMS, current, for_releases, install, lines_of, missing
 
@@ -22,7 +22,7 @@ def upgrade(t, old, c):
 
 @for_releases()
 def a_stopped_member_of(t, old):
-    c = old.cluster(1, SMALL_SEGMENTS)
+    c = old.cluster(1, SMALL_SEGMENTS, old.has_topics)
     content = Content(old, c)
     c.stop()
     upgrade(t, old, c)
@@ -36,9 +36,22 @@ def data_without_named_logs_of(t, old):
     backups_by_the_command_line_of(t, old)
 
 
+@for_releases(min_level=9)
+def this_version_fires_the_timers_of(t, old):
+    c = old.cluster(1)
+    for line in ("log create a", "--log a append --ttl 2s brief 1",
+                 "--log a append --delay 2s --header h=v later 2"):
+        old.client_of(c).cli(*line.split()).ok()
+    c[1].kill()
+    upgrade(t, old, c)
+    wait(lambda: not c.cli("--log", "a", "timer", "list").ok().json, 20, "they fire", 0.2, Loss)
+    equal([(r["op"], r["key"], "headers" in r) for r in c.read("--log", "a")],
+          [("PUT", "brief", False), ("DELETE", "brief", False), ("PUT", "later", True)], "the log")
+
+
 @for_releases()
 def members_killed_under_load_of(t, old):
-    c = old.cluster(3, options_of(old))
+    c = old.cluster(3, options_of(old), old.has_topics)
     content = Content(old, c)
     load = Appender(old.client_of(c), prefix="load", whole_batches=not old.is_0_1)
     with load.feeding():
@@ -56,7 +69,7 @@ def members_killed_under_load_of(t, old):
 
 @for_releases(min_level=2)
 def backups_by_the_command_line_of(t, old):
-    c = old.cluster(1, SMALL_SEGMENTS)
+    c = old.cluster(1, SMALL_SEGMENTS, old.has_topics)
     content = Content(old, c)
     before, after = (os.path.join(t.dir, f"{name}.backup") for name in ("before", "after"))
     old.client_of(c).cli("backup", before).ok()
@@ -71,7 +84,8 @@ def backups_by_the_command_line_of(t, old):
 
 @for_releases(min_level=2)
 def a_new_cluster_is_backed_up_by(t, old):
-    c, path = t.cluster(1, SMALL_SEGMENTS), os.path.join(t.dir, "backup")
+    c = current(t).cluster(1, SMALL_SEGMENTS, old.has_topics)
+    path = os.path.join(t.dir, "backup")
     content = Content(old, c)
     old.client_of(c).cli("backup", path).ok()
     t.run(old.replog, "backup", "verify", path).ok()

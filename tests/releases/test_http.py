@@ -9,13 +9,16 @@ import tempfile
 from archives import await_backup
 from harness import becomes, check, equal, wait
 from http_port import fetch, scrape
-from versions import for_releases, missing, types_of
+from topics import use_port
+from versions import current, for_releases, missing, types_of
 
 PATHS = ["/", "/health", "/metrics", "/absent"]
 PATHS_OF_LEVEL_2 = ["/live", "/ready", "/leader", "/status.json"]
 # Members take these figures from time to time, so they appear after a delay.
 SAMPLED = ["replog_consumer_lag_seqs{", "replog_named_log_bytes{", "replog_round_trip_seconds{",
            "replog_disk_size_bytes"]
+SAMPLED_BY_LEADER_OF_LEVEL_10 = ["replog_kafka_group_lag_records{", "replog_named_log_timers{",
+                                 "replog_consumer_jobs_open{"]
 
 
 def answer(node, method, path):
@@ -42,9 +45,9 @@ def status_types(leader):
     return types_of(status)
 
 
-def has_all_figures(node):
+def has_all_figures(node, names):
     shown = "\n".join(scrape(node))
-    return all(name in shown for name in SAMPLED)
+    return all(name in shown for name in names)
 
 
 def archive_option(t, old):
@@ -53,14 +56,17 @@ def archive_option(t, old):
 
 @for_releases()
 def routes_and_metrics_of(t, old):
-    clusters = [old.cluster(3, archive_option(t, old), calm=True),
-                t.cluster(3, archive_option(t, old), http=True, calm=True)]
+    clusters = [version.cluster(3, archive_option(t, old), old.has_topics, calm=True)
+                for version in (old, current(t))]
     for c in clusters:
         if old.level >= 4:
             c.cli("log", "create", "named").ok()
             for log in ([], ["--log", "named"]):
                 c.cli(*log, "consumer", "create", "one").ok()
                 c.cli(*log, "append", "key", "value").ok()
+        if old.has_topics:
+            c.cli("--log", "named", "append", "--delay", "1d", "key", "later").ok()
+            use_port(c)
         if old.level >= 7:
             c.cli("--log", "named", "consumer", "create", "jobs", "--shared").ok()
             c.cli("archive", "enable").ok()
@@ -68,9 +74,12 @@ def routes_and_metrics_of(t, old):
         c.wait_equal()
     leaders = [c.leader() for c in clusters]
     followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]
+    if old.has_topics:
+        wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER_OF_LEVEL_10), 20,
+             "the release shows its groups, timers and jobs")
     for before, after in (leaders, followers):
         if old.level >= 4:
-            wait(lambda: has_all_figures(before), 20, "the release shows all its figures")
+            wait(lambda: has_all_figures(before, SAMPLED), 20, "the release shows all its figures")
         for path in PATHS + PATHS_OF_LEVEL_2 * (old.level >= 2):
             for method in ("GET", "HEAD", "POST"):
                 wait(lambda: answer(before, method, path) == answer(after, method, path), 5,

@@ -73,7 +73,7 @@ def check_replogd(t, releases):
 
 
 def test_the_newest_release(t):
-    check("--sk" in check_replog(t, [NEWEST], limit=1)["append"]["--skip"], "--sk was checked")
+    check("--tt" in check_replog(t, [NEWEST], limit=1)["append"]["--ttl"], "--tt was checked")
     check("--loca" in check_replogd(t, [NEWEST])["--local-bytes"], "--loca was checked")
 
 

@@ -19,7 +19,7 @@ def c_sources(t, old):
     example = pathlib.Path(t.dir, "readme.c")
     is_in_readme = "```c\n" in (old.source / "README.md").read_text()  # up to 0.5
     example.write_text(old.examples("README.md" if is_in_readme else "docs/use/linking.md", "c")[0])
-    levels = {"client.c": 1, "named.c": 4, "worker.c": 6}
+    levels = {"client.c": 1, "named.c": 4, "worker.c": 6, "extras.c": 9}
     return example, *(PROGRAMS / name for name, level in levels.items() if old.level >= level)
 
 
@@ -113,9 +113,12 @@ def grpc_programs_of(t, old):
 @for_releases(min_level=2)
 def python_programs_of(t, old):
     needs(grpc, "no python3-grpcio")
+    programs = old.examples("client/python/README.md", "python")
+    for page in ("records", "throughput", "timers") * (old.level >= 9):
+        programs += old.examples(f"docs/use/{page}.md", "python")
     for module in (old, current(t)):
         c = current(t).cluster(1)
-        for program in old.examples("client/python/README.md", "python"):
+        for program in programs:
             equal(module.python(program, c.endpoints), re.findall("# prints: (.*)", program),
                   f"the output with the module of {module.name}")
 

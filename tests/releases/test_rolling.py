@@ -7,20 +7,23 @@ import os
 from content import Content, goes_on, options_of
 from harness import Appender, Loss, check_once, equal, spawn, wait
 from http_port import scrape
-from operations import takes_part
+from kafka_load import CURRENT_CLIENTS, kafka_clients, kcat
+from operations import change, takes_part
+from topics import LOAD
 from versions import current, for_releases, install
 
 
 @contextlib.contextmanager
 def old_clients(t, old, c):
-    """Yields an Appender. Afterwards a reader and every member must have each record once."""
-    load = Appender(old.client_of(c), prefix="load", pause_s=0.01, whole_batches=not old.is_0_1)
+    """Yields a function that waits until all clients have gone on. Afterwards the readers and every
+    member must have each record once."""
+    load = Appender(old.client_of(c), prefix=LOAD, pause_s=0.01, whole_batches=not old.is_0_1)
     path = os.path.join(t.dir, "read.out")
     with open(path, "wb") as out:
         spawn([old.replog, "-e", c.endpoints, "--json", "--timeout", "60000", "read", "--follow"],
               stdout=out)
-    with load.feeding():
-        yield load
+    with kafka_clients(c, [kcat] * old.has_topics) as kafka_goes_on, load.feeding():
+        yield lambda: (goes_on(load), kafka_goes_on())
         goes_on(load)
     acks = load.finish()
 
@@ -36,37 +39,55 @@ def old_clients(t, old, c):
         check_once(c, load, acks, first=status["first_seq"], at=node, local=True)
 
 
-def roll(c, load, version, extra):
-    """While the second member is down, the majority consists of two versions."""
+def roll(c, version, await_progress, extra=()):
+    """While the second member is down, the majority consists of two versions. The options `extra`
+    last until the next start."""
     for node in c.nodes:
-        goes_on(load)
+        await_progress()
         if node.id == 2:
             node.kill()
-            goes_on(load)
-        install(node, version, extra)
+            await_progress()
+        usual = node.extra
+        install(node, version, [*usual, *extra])
+        node.extra = usual
         takes_part(c, node)
 
 
 @for_releases()
 def nothing_is_lost_in_an_upgrade_from(t, old):
-    c = old.cluster(3, options_of(old))
+    c = old.cluster(3, options_of(old), old.has_topics)
     content = Content(old, c)
-    with old_clients(t, old, c) as load:
-        roll(c, load, current(t), options_of(old))
-    content.check_cluster(c, load.prefix)
+    with old_clients(t, old, c) as await_progress:
+        roll(c, current(t), await_progress)
+    content.check_cluster(c, LOAD)
 
 
 @for_releases()
 def a_held_level_permits_the_way_back_to(t, old):
-    c = old.cluster(3, options_of(old))
+    c = old.cluster(3, options_of(old), old.has_topics)
     content = Content(old, c)
-    with old_clients(t, old, c) as load:
-        roll(c, load, current(t), [*options_of(old), "--feature-level", str(old.level)])
-        goes_on(load)
+    with old_clients(t, old, c) as await_progress:
+        roll(c, current(t), await_progress, ["--feature-level", str(old.level)])
+        await_progress()
         c.cli("checkpoint").ok()
         equal({scrape(node)["replog_feature_level"] for node in c.nodes}, {old.level}, "the level")
-        roll(c, load, old, options_of(old))
+        roll(c, old, await_progress)
     for node in c.nodes:  # 0.1 cannot print its store
         install(node, current(t))
     c.ready()
-    content.check_cluster(c, load.prefix)
+    content.check_cluster(c, LOAD)
+
+
+@for_releases(min_level=10, is_long=True)
+def kafkas_clients_keep_running_on_the_way_from_and_to(t, old):
+    """Leaders of both versions take over the producers and groups of each other."""
+    c = old.cluster(3, kafka=True)
+    with kafka_clients(c, CURRENT_CLIENTS) as await_progress:
+        roll(c, current(t), await_progress, ["--feature-level", str(old.level)])
+        install(c[1], old)
+        takes_part(c, c[1])
+        for leader in "1212":
+            change(c, "lead", leader)
+            await_progress()
+        roll(c, old, await_progress)
+    c.cli("verify").ok()

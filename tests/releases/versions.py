@@ -11,10 +11,12 @@ import pytest
 from builds import built_commit
 from documents import ROOT
 from harness import check, equal, wait
+from kafka_clusters import add_port
 
 # The commit of each release, and its highest feature level. Level 2 came with backups, consumers,
 # named sessions, the shared library and the modules for Python and Node; level 4 with named logs;
-# levels 5 to 7 with runs, shared consumers and the archive.
+# levels 5 to 7 with runs, shared consumers and the archive; levels 8 to 10 with the policies of
+# jobs, headers, timers and topics.
 RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
     r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
 NEWEST = list(RELEASES)[-1]
@@ -30,12 +32,19 @@ class Version:
         self.replog, self.replogd = str(build / "bin/replog"), str(build / "bin/replogd")
         self.is_0_1 = name == "0_1"
 
-    def cluster(self, size, extra=(), **options):
+    @property
+    def has_topics(self):
+        """True for a release with a port for Kafka's clients."""
+        return (self.level or 0) >= 10
+
+    def cluster(self, size, extra=(), kafka=False, **options):
         """Starts a cluster of this version. Its `cli` is the command line of this build."""
         name = f"{self.name}-{len(self.t.nodes)}-"
         c = self.t.cluster(size, extra, http=True, start=False, name=name, **options)
         for node in c.nodes:
             node.program = self.replogd
+            if kafka:
+                add_port(node)
         c.created = self.is_0_1  # it forms by itself
         c.start().ready()
         return c
