@@ -26,7 +26,7 @@ build=(build-essential cmake ninja-build pkg-config python3
     libisal-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
-    procps util-linux iproute2 strace binutils openssl kcat python3-kafka)
+    procps util-linux iproute2 strace binutils openssl kcat python3-kafka python3-confluent-kafka)
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)

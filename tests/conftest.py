@@ -1,5 +1,5 @@
-"""Connects the suites cluster, releases, packages and torture to pytest. Each test has its own
-process group, directory and time limit. README.md has the commands."""
+"""Connects the suites cluster, crossings, releases, packages and torture to pytest. Each test has
+its own process group, directory and time limit. README.md has the commands."""
 
 import fnmatch
 import inspect
@@ -15,7 +15,7 @@ import verdict
 from report import Report, logs_in, name_of
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIMIT_S = {"cluster": 240, "releases": 600, "packages": 900, "torture": 400}
+LIMIT_S = {"cluster": 240, "crossings": 900, "releases": 600, "packages": 900, "torture": 400}
 FULL_LIMIT_S = 1800  # for torture with --full
 GRACE_S = 60  # after the limit, to save the evidence
 

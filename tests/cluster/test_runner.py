@@ -19,7 +19,7 @@ add_test(NAME one COMMAND true)
 class Project:
     def __init__(self, t, *samples, cmake=""):
         self.t, self.dir = t, Path(t.dir, "project")
-        for name in ("tests/cluster", "deploy", "build"):
+        for name in ("tests/cluster", "tests/crossings", "deploy", "build"):
             (self.dir / name).mkdir(parents=True)
         for name in ("tests/run.sh", "tests/conftest.py", "tests/pytest.ini", "CMakePresets.json"):
             shutil.copy(Path(ROOT, name), self.dir / name)
@@ -30,6 +30,7 @@ class Project:
         tests += "".join(f"test_{name} = {name}\n" for name in samples)
         for name, text in {"tests/cluster/test_sample.py": tests, "CMakeLists.txt": CMAKE + cmake,
                            "tests/cluster/long.txt": "", "deploy/quickstart.sh": "",
+                           "tests/crossings/test_table.py": "def test_one(t): pass",
                            "deploy/packages.sh": ""}.items():
             (self.dir / name).write_text(text)
 
@@ -58,7 +59,7 @@ def shows(end, *texts):
 
 def test_two_tests_may_pass_when_they_are_repeated(t):
     project = Project(t, "passes", "late", "later", "skips")
-    shows(project.run("tests/run.sh", 0), "\n6 passed, 0 failed, 1 skipped",
+    shows(project.run("tests/run.sh", 0), "\n7 passed, 0 failed, 1 skipped",
           "FLAKY cluster:sample.late: [other] not within 0 s: an answer\n"
           "    again: tests/run.sh cluster:sample.late  # evidence: /")
     equal(project.runs(), {"passes": 1, "late": 2, "later": 2}, "the runs")

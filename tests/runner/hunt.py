@@ -8,8 +8,8 @@ import parts
 from results import FAILED, having
 from steps import Steps
 
-SHARES = {"seeds": 8, "cluster": 5, "torture": 4, "fuzz": 3}  # of the time
-TESTS_IN_A_TURN = {"seeds": 60, "cluster": 18, "torture": 2, "fuzz": 2}
+SHARES = {"seeds": 8, "cluster": 5, "torture": 4, "fuzz": 3, "crossings": 2}  # of the time
+TESTS_IN_A_TURN = {"seeds": 60, "cluster": 18, "torture": 2, "fuzz": 2, "crossings": 3}
 FUZZ_S = 10
 
 

@@ -213,6 +213,8 @@ PARTS = {
                         ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
                               "-E", exactly(LONG_SIM_TESTS))),
     "cluster": Part("cluster tests", "release", pytest("cluster", 3, "-m", "not long")),
+    "crossings": Part("each kind of data through some operations", "release",
+                      pytest("crossings", 3, "-m", "not long")),
     "quickstart": Part("the quickstart", "release", quickstart),
     "releases": Part("the newest release", "release", pytest("releases", 3, "-m", "not long")),
     "unit-asan": Part("unit tests under AddressSanitizer and UBSan", "asan",
@@ -222,6 +224,8 @@ PARTS = {
     "lint-c": Part("headers, and clang-tidy on changes since the newest release", "release",
                    lint_new_code),
     "cluster-long": Part("slow cluster tests", "release", pytest("cluster", 3, "-m", "long")),
+    "crossings-long": Part("each kind of data through the other operations", "release",
+                           pytest("crossings", 3, "-m", "long")),
     "releases-long": Part("older releases", "release", pytest("releases", 3, "-m", "long")),
     "old-seeds": Part("seeds of the simulator that once found a bug", "release",
                       ctest("build", tests=["sim_old_seeds"])),
@@ -247,9 +251,9 @@ PARTS = {
     "shrink": Part("smaller runs for deliberate bugs", "release",
                    ctest("build", tests=["sim_shrink"])),
 }
-SHORT = ["unit", "cluster", "quickstart"]
+SHORT = ["unit", "cluster", "crossings", "quickstart"]
 LINT = ["lint", "lint-c"]
-CI = ["types", "sim-and-wal", "cluster", "quickstart", "releases", "unit-asan", *LINT]
+CI = ["types", "sim-and-wal", "cluster", "crossings", "quickstart", "releases", "unit-asan", *LINT]
 RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
         "long": [name for name in PARTS if name not in [*CI, "debian-12"] or name == "quickstart"]}
 # These have no timers. They start early, and use the processor time that other parts leave.

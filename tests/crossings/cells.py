@@ -1,0 +1,404 @@
+"""The cells of the table. Each takes a row, and the arguments that its column gives to `cross`. It
+runs the row's commands, provokes its refusals, and changes its model. The view is checked next."""
+
+import contextlib
+import dataclasses
+
+import kafka_wire as wire
+from harness import becomes, checkpoint_of, equal, sound, wait
+from kafka_clusters import connect
+from kafka_groups import Group
+from kafka_wire import WAIT_S, Record, batch
+from model import DAY_MS, SOON_S, Log
+from named_logs import Logs
+from rows import records
+from running import Worker, append
+from stage import refused, replog
+from stock_grpc import fails
+
+GROUP_LOG = "#kafka"
+
+
+def check_warning(row, result):
+    """Checks that a command succeeds, and warns exactly if it reaches only a part of a topic."""
+    sound(("partition" in result.ok().text) == (len(row.partitions) > 1),
+          f"the warning is wrong for a topic of {len(row.partitions)} logs: {result}")
+    return result
+
+
+def check_usage_error(result, words):
+    sound(result.rc == 2 and words in result.text, f"no refusal with {words!r}: {result}")
+
+
+def check_readers_end(row, status, cause=None):
+    for reader in row.readers:
+        with refused(status, cause):
+            reader.source.poll(WAIT_S)
+
+
+def all_clients_go_on(row):
+    row.write()
+    row.read()
+
+
+# ---- Set
+
+
+def set_log(row, log, retain_ms):
+    check_warning(row, row.stage.cli("log", "set", log.name, "--retain-ms", f"{retain_ms}ms"))
+    log.retain_ms = retain_ms
+
+
+def set_refuses_empty_name(row):
+    with refused("INVALID_ARGUMENT"):
+        row.stage.admin.set_log("", retain_ms=1)
+    equal(row.stage.kafka().set("", retention_ms=1), wire.INVALID_TOPIC, "Kafka's refusal")
+
+
+def set_log_by_log(row):
+    for log in row.logs:
+        set_log(row, log, 30 * DAY_MS)
+        row.check()
+
+
+def set_by_both_protocols(row):
+    set_log_by_log(row)
+    set_log(row, row.partitions[-1], DAY_MS)
+    row.check()
+    equal(row.stage.kafka().set(row.topic, retention_ms=30 * DAY_MS), 0, "Kafka's change")
+    row.partitions[-1].retain_ms = 30 * DAY_MS
+
+
+def set_refuses_other_policy(row):
+    equal(row.stage.kafka().set(row.topic, cleanup_policy="delete"), wire.INVALID_CONFIG, "policy")
+    set_log_by_log(row)
+
+
+def await_no_group_records(row):
+    becomes(lambda: Log(GROUP_LOG).info(row.stage.admin).records, 0, 10, f"records of {GROUP_LOG}")
+    row.stage.lead(row.stage.c.others(row.stage.c.leader())[0])  # which loads the groups again
+
+
+def set_keeps_groups(row):
+    row.stage.cli("log", "set", GROUP_LOG, "--retain-ms", "1ms").ok()
+    await_no_group_records(row)
+
+
+# ---- Truncate
+
+
+def drops_read_records(row):
+    """Returns the consumers that hold back the truncation."""
+    holders = []
+    for log in row.logs:
+        (offset,) = log.positions.values()
+        seq = log.seq(offset) - 1 if offset < log.end else row.stage.c.status()["commit_seq"]
+        checkpoint_of(row.stage.c, seq)
+        result = check_warning(row, row.stage.cli("truncate", "--upto", seq, log=log.name))
+        holders += [holder["consumer"] for holder in result.json[0]["held_by"] if not holder["id"]]
+        log.drop_before(offset)
+        row.check()
+    return holders
+
+
+def drops_by_both_protocols(row):
+    drops_read_records(row)
+    row.read()
+    for log in row.partitions:
+        equal(row.stage.kafka().cut(row.topic, log.end, log.partition), (0, log.end), "the start")
+        log.drop_before(log.end)
+
+
+def compacts_and_refuses_delete_records(row):
+    equal(row.stage.kafka().cut(row.topic, 1)[0], wire.POLICY, "DeleteRecords")
+    drops_read_records(row)
+
+
+def pending_job_holds_records(row):
+    equal(drops_read_records(row), [Worker.NAME], "the holders")
+    row.log.start = offset = row.log.commits[row.group]
+    equal(row.stage.kafka().cut(row.topic, offset), (0, offset), "DeleteRecords")
+
+
+def truncate_keeps_groups(row):
+    row.stage.cli("truncate", "--upto", row.stage.c.status()["commit_seq"], log=GROUP_LOG).ok()
+    await_no_group_records(row)
+
+
+# ---- Delete and create again
+
+
+def delete_refuses_empty_name(row, rows):
+    with refused("INVALID_ARGUMENT"):
+        row.stage.admin.delete_log("")
+    equal(row.stage.kafka().delete(""), wire.INVALID_TOPIC, "Kafka's refusal")
+
+
+def create_again(row):
+    """The writers and the member of the group keep running."""
+    equal(row.stage.kafka().topics([row.topic]), {row.topic: (wire.UNKNOWN_TOPIC, 0)}, "the topic")
+    check_readers_end(row, "NOT_FOUND")
+    old_seq = row.log.seq(row.log.first)
+    row.expect(row.LOGS)
+    row.create()
+    row.check()
+    with refused("OUT_OF_RANGE"):
+        list(row.log.on(row.client).read(old_seq))
+    row.readers = row.native_readers()
+    all_clients_go_on(row)
+
+
+def begins_empty(row, rows, *options):
+    for log in row.logs:
+        check_warning(row, row.stage.cli("log", "delete", log.name, *options))
+    create_again(row)
+
+
+def unhealthy_until_deleted_whole(row, rows):
+    stage = row.stage
+    wait(stage.is_healthy, 10, "the cluster is healthy")
+    try:
+        check_warning(row, stage.cli("log", "delete", row.logs[1].name))
+        wait(lambda: not stage.is_healthy(), 10, "the health shows the missing partition", 0.1)
+        row.log.check_kafka(stage.kafka())
+    finally:  # the other rows need a healthy cluster
+        equal(stage.kafka().delete(row.topic), 0, "DeleteTopics")
+    create_again(row)
+    wait(stage.is_healthy, 10, "the cluster is healthy again")
+
+
+def refused_without_force(row, rows):
+    row.stage.cli("log", "delete", row.topic).fails("FAILED_PRECONDITION", Worker.NAME)
+    equal(row.stage.kafka().delete(row.topic), wire.POLICY, "DeleteTopics")
+    row.check()
+    begins_empty(row, rows, "--force")
+
+
+def all_groups_begin_again(row, rows):
+    row.stage.cli("log", "delete", GROUP_LOG).ok()
+    for other in rows:
+        for log in other.logs:
+            log.commits.clear()
+
+
+# ---- Copy
+
+
+def copy_log(row, twins, name, *options):
+    return twins[row].stage.cli("log", "copy", name, "--from", row.stage.c.endpoints, *options)
+
+
+def copied(row, twins):
+    """A copy has new seqs and append times, and neither consumers, groups nor timers."""
+    for log in row.logs:
+        result = check_warning(row, copy_log(row, twins, log.name))
+        equal("timers" in result.text, bool(log.timers), f"a warning of timers in {result.text!r}")
+    twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[], timers=[],
+                                           stamps={}) for log in row.logs])
+
+
+def copied_only_into_named_log(row, twins):
+    check_usage_error(copy_log(row, twins, "", "--from-default-log"), "name")
+    copy_log(row, twins, "former", "--from-default-log").ok()
+    source, log, target = row.log, Log("former", has_keys=True), twins[row].stage
+    recent = source.records[source.first:]
+    log.add(Record(*pair) for pair in source.keys() if pair[0] not in {r.key for r in recent})
+    log.drop_before(log.end)
+    log.add(recent)
+    log.check_native(target.admin)
+    log.check_kafka(target.kafka())
+
+
+def copied_into_existing_and_new_topic(row, twins):
+    twins[row].create()
+    copied(row, twins)
+    twins[row].check()
+    equal(twins[row].stage.kafka().delete(row.topic), 0, "deleting the first copy")
+    copied(row, twins)
+
+
+def copied_but_refuses_plain_target(row, twins):
+    plain, target = Log("plain", has_keys=True), twins[row].stage
+    target.admin.create_log(plain.name)
+    copy_log(row, twins, plain.name, "--from-log", row.topic).fails("FAILED_PRECONDITION")
+    plain.check_native(target.admin)
+    copied_into_existing_and_new_topic(row, twins)
+
+
+def copy_refuses_group_log(row, twins):
+    """Stored offsets refer to the ids of logs, which differ in the target."""
+    copied(row, twins)
+    check_usage_error(copy_log(row, twins, GROUP_LOG), "groups cannot be copied")
+
+
+# ---- Export and import
+
+
+def pipe(row, twins, name, command):
+    export = row.stage.cli(command, log=name).ok().out
+    return twins[row].stage.cli("append", "--file", "-", "--format", "json", log=name, stdin=export)
+
+
+def records_imported(row, twins, with_keys=False):
+    """Records get new offsets."""
+    twins[row].create()
+    for log, new in zip(row.logs, twins[row].logs):
+        if with_keys:
+            pipe(row, twins, log.name, "scan").ok()
+            new.add(Record(*pair, time=None) for pair in log.keys())
+        pipe(row, twins, log.name, "read").ok()
+        new.add(log.records[log.first:])
+
+
+def keys_and_records_imported(row, twins):
+    records_imported(row, twins, with_keys=True)
+
+
+def only_expiries_imported(row, twins):
+    """The second log is left out, because its short TTLs would race with the import."""
+    twins[row].create()
+    pipe(row, twins, row.topic, "read").ok()
+    twins[row].log.add(row.log.records[row.log.first:])
+    twins[row].log.timers = [timer for timer in row.log.timers if timer[0] == "expiry"]
+
+
+def import_refuses_group_log(row, twins):
+    records_imported(row, twins)
+    equal(Group(twins[row].stage.kafka(), "other").commit(row.topic, {0: 0}), [0], "a first group")
+    pipe(row, twins, GROUP_LOG, "scan").fails(GROUP_LOG)
+
+
+# ---- Restore, recover and archive
+
+
+def only_kafka_clients_go_on(row):
+    """replog's clients refuse the new cluster. New records pass the group member's old position."""
+    row.check()
+    with refused("FAILED_PRECONDITION", "other-cluster"):
+        row.log.on(row.client).list_consumers()
+    row.start_native()
+    row.write()
+    all_clients_go_on(row)
+
+
+def records_move(row):
+    for log in row.partitions:
+        wait(lambda: log.info(row.stage.admin).archived_bytes, 20, f"{log.name} moves", 0.1)
+
+
+def waiting_jobs_move(row):
+    """The number of waiting jobs is an estimate within the archive, so the worker runs first."""
+    records_move(row)
+    row.read()
+
+
+def default_records_move(row):
+    def has_moved():
+        total = row.stage.cli("archive", "status").json[0]["archived_bytes"]
+        return total > sum(info.archived_bytes for info in row.stage.admin.logs())
+
+    wait(has_moved, 20, "the default log moves", 0.1)
+
+
+def records_stay_local(row):
+    equal({log.info(row.stage.admin).archived_bytes for log in row.logs}, {0}, "archived bytes")
+
+
+# ---- Full disks
+
+
+def check_writes_lack_space(row):
+    """The running producer repeats its records until the column has made room."""
+    with refused("RESOURCE_EXHAUSTED"):
+        row.log.on(row.client).append(replog.put("refused", "value"), timeout=2)
+    if row.topic:
+        equal(row.stage.kafka().produce(row.topic, batch(records("refused"))), (wire.STORAGE, -1),
+              "Kafka's refusal")
+        row.producer.send(row.log, records("delayed"))
+
+
+def only_reads(row):
+    check_writes_lack_space(row)
+    row.read()
+
+
+def only_reads_with_new_member(row):
+    row.start_member()
+    only_reads(row)
+
+
+def refuses_leases(row):
+    check_writes_lack_space(row)
+    leader = Logs(row.stage.t, row.stage.c.leader())
+    fails(lambda: leader("Work", log=row.topic, consumer=Worker.NAME, take=1), "RESOURCE_EXHAUSTED")
+    equal(row.readers[0].source.poll(1), None, "the job of the running worker, which waits")
+    row.member.catch_up()
+
+
+# ---- TLS and rights
+
+
+def refuses_strangers(row):
+    c, tls = row.stage.c, replog.Tls(ca=row.stage.keys.path("ca.crt"))
+    with replog.Client(c.endpoints, tls=tls, timeout=WAIT_S) as client, refused("UNAUTHENTICATED"):
+        list(row.log.on(client).read())
+    context = row.stage.keys.client_context()
+    context.set_alpn_protocols([])
+    for k in (connect(c), connect(c, context)) if row.topic else ():
+        reply = k.send(wire.FETCH, 5, wire.fetch_body(row.topic, {0: row.log.start})).rest()
+        sound(row.topic.encode() not in reply, "a fetch without credentials has a reply")
+
+
+@contextlib.contextmanager
+def left_with(row, rows, grants):
+    saved, row.role, row.grants = (row.role, row.grants), "logs", grants
+    row.stage.write_access(rows)
+    yield
+    row.check()
+    row.role, row.grants = saved
+    row.stage.write_access(rows)
+
+
+def check_log_is_denied(row, log):
+    """The running clients can neither write, nor read a new record."""
+    append(row.stage.admin, log, records("secret"))
+    with refused("PERMISSION_DENIED"):
+        append(row.client, log, records("refused"))
+    with refused("PERMISSION_DENIED"):
+        row.readers[log.partition].source.poll(WAIT_S)
+    if row.topic:
+        row.producer.send(log, records("refused"))
+        equal(row.producer.results(), ["TOPIC_AUTHORIZATION_FAILED"], "the producer's refusal")
+        wait(lambda: row.member.poll() or "TOPIC_AUTHORIZATION_FAILED" in row.member.errors, 10,
+             "the member's refusal")
+        equal(row.member.uncommitted, [], "the records of a member without the right")
+
+
+def open_readers_again(row):
+    for reader in row.readers:
+        reader.source.close()
+    row.readers = row.native_readers()
+
+
+def denies_log(row, rows):
+    with left_with(row, rows, [f"read {row.group}"]):
+        check_log_is_denied(row, row.log)
+    open_readers_again(row)
+    if row.topic:
+        row.producer.refresh(row.topic)
+
+
+def denies_one_partition(row, rows):
+    log = row.partitions[-1]
+    with left_with(row, rows, [grant for grant in row.grants if grant != f"append {log.name}"]):
+        check_log_is_denied(row, log)
+        row.producer.refresh(row.topic)
+        row.producer.write(row.log, records("permitted"))
+    open_readers_again(row)
+
+
+def denies_group(row, rows):
+    with left_with(row, rows, [grant for grant in row.grants if grant != f"read {row.group}"]):
+        row.write()
+        becomes(lambda: row.member.commit(row.log, row.log.end), "GROUP_AUTHORIZATION_FAILED",
+                SOON_S, "the commit of the running member")

@@ -1,0 +1,218 @@
+"""The operations, with the steps of the manual. Each takes a Crossing, and calls its `begin` and
+its `cross`. Steps that differ among the rows belong in cells.py."""
+
+import os
+
+import archives
+import cells
+from harness import equal, wait
+from named_logs import SMALL_WAL
+from operations import change, waits_at
+from rows import records
+from running import append
+from small_disks import MIB, SMALL, free_mib, healthy_disk, small_disk
+from stage import Stage
+from versions import NEWEST, release
+
+
+def set_retention(x):
+    """After the cells, a retention of 1 ms shows which data outlast their records."""
+    def expire(row):
+        for log in row.logs if row.topic else ():
+            cells.set_log(row, log, 1)
+            log.drop_before(log.end)
+
+    def keep(row):
+        for log in row.logs if row.topic else ():
+            cells.set_log(row, log, 0)
+
+    x.begin()
+    x.cross()
+    x.each("read", "check", expire, "check", keep)
+
+
+def truncate(x):
+    x.begin()
+    x.each("check")
+    x.cross()
+
+
+def delete_and_create(x):
+    healthy_disk(x.t)
+    for node in x.stage.c.nodes:
+        node.dir = os.path.join(x.t.data_dir, os.path.basename(node.dir))
+    x.begin()
+    x.each("read")
+    x.cross(x.rows)
+
+
+def copy(x):
+    """Each cell fills a twin of its row in another cluster, where new clients then work."""
+    target = Stage(x.t, 1, "target").start()
+    twins = {row: type(row)(target) for row in x.rows}
+    x.begin()
+    x.each("check")
+    x.cross(twins)
+    for step in ("check", "start", "write", "read", "check"):
+        x.each(lambda row: getattr(twins[row], step)())
+
+
+def export_and_import(x):
+    """Differs from a copy only in its cells."""
+    copy(x)
+
+
+def _restore_from(x, *source):
+    """Replaces the stopped cluster."""
+    for node in x.stage.c.nodes:
+        x.stage.put_aside(node)
+    x.t.run(x.t.replog, "restore", *source, "--dir", x.stage.c[1].dir, "--id", 1).ok()
+    x.stage.grow_from_first()
+
+
+def backup_and_restore(x):
+    x.begin()
+    x.stage.turn_over_wal()
+    x.each("write")
+    x.stage.cli("backup", file := os.path.join(x.t.dir, "backup")).ok()
+    x.stage.cli("backup", "verify", file).ok()
+    with x.undone():
+        x.go_on()
+        x.stage.c.stop()
+    _restore_from(x, file)
+    x.cross()
+
+
+def recover(x):
+    """The last member lacks the latest records and commits."""
+    c = x.stage.c
+    x.begin()
+    c.wait_equal()
+    equal(c[1].stop(), 0, "exit status of member 1")
+    with x.undone():
+        x.go_on()
+        for node in c.nodes[1:]:
+            node.kill()
+            x.stage.put_aside(node)
+    x.t.run(x.t.replog, "recover", c[1].dir).ok()
+    x.stage.grow_from_first()
+    x.cross()
+
+
+def archive(x):
+    """Old records move to the archive. Then all machines are lost."""
+    def grow(row):
+        for log in row.partitions:
+            for _ in range(3):
+                append(row.client, log, records("large", size=400_000))
+
+    c, where = x.stage.c, archives.place(x.t)
+    x.stage.configure(*archives.options(where))
+    x.begin()
+    c.cli("archive", "enable", "--keep-ms", "60s").ok()
+    x.each(grow)
+    x.stage.turn_over_wal()
+    x.cross()
+    x.go_on()
+    archives.await_backup(c)
+    for node in c.nodes:
+        node.kill()
+    _restore_from(x, *where)
+    c.cli("archive", "enable").ok()
+    x.each(cells.only_kafka_clients_go_on, "check")
+    archives.await_backup(c)
+    archives.check_is_sound(c)
+
+
+def replace_member(x):
+    """The leader loses its disk, copies a store, and leads again."""
+    x.begin()
+    x.stage.turn_over_wal()
+    node = x.stage.c.leader()
+    with x.traffic():
+        node.kill()
+        x.stage.put_aside(node)
+        x.stage.c.leader()
+        waits_at(x.stage.c, node.start().id)
+        change(x.stage.c, "replace", node.id, "--wait")
+        x.stage.lead(node)
+    x.cross()
+
+
+def _restart_in_turn(x):
+    """Checks the view after each restart, and again when the restarted member leads."""
+    for node in x.stage.c.nodes:
+        with x.traffic():
+            x.stage.restart(node)
+        x.each("check")
+        x.stage.lead(node)
+        x.go_on()
+
+
+def upgrade(x):
+    """Begins with the newest release."""
+    old = release(x.t, NEWEST)
+    for node in x.stage.c.nodes:
+        node.program = old.replogd
+    x.begin()
+    x.stage.turn_over_wal()
+    for node in x.stage.c.nodes:
+        node.program = None
+    _restart_in_turn(x)
+    x.cross()
+
+
+def fill_disks(x):
+    """Leaves less than half of the reserve."""
+    disks = [node.dir for node in x.stage.c.nodes]
+
+    def refuses_deletes():
+        for disk in disks:  # again and again, because members free some files
+            with open(f"{disk}/ballast", "ab") as ballast:
+                ballast.write(bytes(max(0, free_mib(disk) - 8) * MIB))
+        return "RESOURCE_EXHAUSTED" in probe("DELETE").text
+
+    def probe(op):
+        line = b'{"op":"%s","key":"a","value":""}\n' % op.encode()
+        return x.stage.c.cli("--log", "probe", "append", "--file", "-", "--format", "json",
+                             stdin=line, call_ms=1000)
+
+    for node in x.stage.c.nodes:
+        small_disk(node.dir, 240)
+        node.dir += "/data"
+    x.stage.configure(*SMALL, "--reserve-bytes", "40M")
+    x.begin()
+    x.each("check")
+    x.stage.admin.create_log("probe")
+    wait(lambda: all(refuses_deletes() for _ in range(3)), 20, "full disks")
+    x.cross()
+    for disk in disks:
+        os.unlink(f"{disk}/ballast")
+    wait(lambda: probe("PUT").rc == 0, 20, "space for appends")
+    x.each(lambda row: row.producer and row.producer.flush())
+
+
+def turn_on_tls(x):
+    keys, options = x.stage.issue_certificates(row.name for row in x.rows)
+    x.stage.write_access(x.rows)
+    x.begin()
+    x.stage.configure(*SMALL_WAL, *options, "--insecure")
+    _restart_in_turn(x)
+    x.stage.use_certificates(keys)
+    x.stage.reconnect()
+    x.each("start")
+    x.go_on()
+    x.stage.configure(*SMALL_WAL, *options)
+    _restart_in_turn(x)
+    x.cross()
+
+
+def revoke_right(x):
+    """Each cell takes a right from its row, while the others keep theirs."""
+    keys, options = x.stage.issue_certificates(row.name for row in x.rows)
+    x.stage.write_access(x.rows)
+    x.stage.configure(*SMALL_WAL, *options)
+    x.stage.use_certificates(keys)
+    x.begin()
+    x.each("read")
+    x.cross(x.rows)

@@ -1,0 +1,140 @@
+"""The model of a log, and its comparison with the views of both protocols."""
+
+import dataclasses
+import itertools
+
+from harness import becomes, equal, sound
+from kafka_wire import EARLIEST, OUT_OF_RANGE
+from stage import refused
+
+DAY_MS = 86_400_000
+SOON_S = 5  # for figures that a member shows after a delay
+
+
+def empty(kind):
+    return dataclasses.field(default_factory=kind)
+
+
+def equal_records(got, wanted, what):
+    """Is `equal`, but reports the first difference."""
+    for i, pair in enumerate(itertools.zip_longest(got, wanted)):
+        equal(*pair, f"{what}, {len(got)} for {len(wanted)} written ones, number {i}")
+
+
+def fields_of(record):
+    """Returns the fields of a record or job of replog's client, in the form of Log.native."""
+    return (record.offset, record.op, record.key, record.value, record.headers,
+            record.event_time_ms)
+
+
+@dataclasses.dataclass
+class Log:
+    """The expected state of one log. Only writers and cells change it. All places are offsets."""
+
+    topic: str  # "": the default log
+    partition: int = 0
+    has_keys: bool = False
+    is_compacted: bool = False
+    retain_ms: int = 0
+    records: list = empty(list)  # each kafka_wire.Record ever written. time None: of the append
+    first: int = 0  # of replog's readers
+    start: int = 0  # of Kafka's clients
+    positions: dict = empty(dict)  # of consumers
+    commits: dict = empty(dict)  # of groups
+    pending: list = empty(list)  # jobs that wait for their next attempt
+    timers: list = empty(list)  # the kind and key of each
+    stamps: dict = empty(dict)  # the seq and append time of records, from their first read
+
+    @property
+    def name(self):
+        return f"{self.topic}#{self.partition}" if self.partition else self.topic
+
+    @property
+    def end(self):
+        return len(self.records)
+
+    def on(self, client):
+        return client.log(self.name) if self.name else client
+
+    def add(self, records):
+        """Returns the records with their places."""
+        added = [r._replace(offset=offset, partition=self.partition)
+                 for offset, r in enumerate(records, self.end)]
+        self.records += added
+        return added
+
+    def drop_before(self, offset):
+        """Applies a truncation or retention, which keeps unfinished jobs and compacted records."""
+        self.first = min([offset, *self.pending])
+        if not self.is_compacted:
+            self.start = max(self.start, self.first)
+
+    def seq(self, offset):
+        return self.stamps[offset][0]
+
+    def keys(self):
+        last = {r.key: r.value for r in self.records if r.key}
+        return sorted((key, value) for key, value in last.items() if value is not None)
+
+    def native(self, offset):
+        """Returns the records from an offset on, as replog's readers get them."""
+        return [(r.offset if self.name else None, "DELETE" if r.key and r.value is None else "PUT",
+                 r.key or b"", r.value or b"", r.headers, r.time) for r in self.records[offset:]]
+
+    def check_fetched(self, got, offset, end, what):
+        """Compares the records of a Kafka client. Compaction may remove old, replaced records."""
+        stays = {*{r.key: r.offset for r in self.records}.values(), *(r.offset for r in got)}
+        wanted = [r._replace(time=r.time or self.stamps[r.offset][1] // 1000)
+                  for r in self.records[max(offset, self.start):end]
+                  if r.offset >= self.first or r.offset in stays]
+        equal_records(got, wanted, f"the records of {what} in {self.name}")
+
+    def info(self, client):
+        return next(info for info in client.logs(self.name) if info.name == self.name)
+
+    def settle(self, client):
+        """Waits for the cluster's own changes: timers, dead letters and truncations."""
+        def extent():
+            info = self.info(client)
+            return info.appended_records - info.records, info.appended_records
+
+        if self.name:
+            becomes(extent, (self.first, self.end), 10, f"the first and next offset of {self.name}")
+
+    def check_native(self, client):
+        self.settle(client)
+        handle, name = self.on(client), self.name or "the default log"
+        got = list(handle.read())
+        equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
+        for offset, r in enumerate(got, self.first):
+            stamp = (r.seq, r.time_us)
+            equal(stamp, self.stamps.setdefault(offset, stamp), f"seq and time {offset} of {name}")
+        if self.has_keys:
+            equal_records([(p.key, p.value) for p in handle.scan()], self.keys(), f"keys of {name}")
+        else:
+            with refused("FAILED_PRECONDITION", "no-kv"):
+                handle.get("any")
+        equal({c.name: (self.first + sum(r.seq < c.next_seq for r in got), c.lost)
+               for c in handle.list_consumers()},
+              {consumer: (min([offset, *self.pending]), False)
+               for consumer, offset in self.positions.items()}, f"the consumers of {name}")
+        if self.name:
+            equal(self.info(client).retain_ms, self.retain_ms, f"the retention of {name}")
+            equal(sorted((timer.kind, timer.key) for timer in handle.timers()),
+                  sorted(self.timers), f"the timers of {name}")
+
+    def check_kafka(self, k):
+        topic, p, got, offset = self.topic, self.partition, [], self.start
+        equal((k.offset(topic, EARLIEST, p), k.offset(topic, partition=p)),
+              ((0, self.start), (0, self.end)), f"Kafka's start and end of {self.name}")
+        while offset < self.end:
+            reply = k.fetch(topic, offset, p)
+            more = [r for r in reply.records if r.offset >= offset]
+            sound(more, f"a fetch from offset {offset} of {self.name} has no record: {reply}")
+            got, offset = got + more, more[-1].offset + 1
+        self.check_fetched(got, self.start, self.end, "a fetch")
+        if self.start:
+            equal(k.fetch(topic, self.start - 1, p).error, OUT_OF_RANGE, "a fetch before the start")
+        for time in {r.time for r in got[:1] + got[-1:]} if not self.is_compacted else ():
+            equal(k.offset(topic, time, p), (0, next(r.offset for r in got if r.time >= time)),
+                  f"the search for the time {time} in {self.name}")

@@ -1,0 +1,270 @@
+"""The kinds of data. Each row defines its logs, its running clients, its writes and its view."""
+
+import copy
+import itertools
+
+from harness import becomes, checkpoint_of, equal, wait
+from kafka_clusters import ODD
+from kafka_groups import Group
+from kafka_wire import PAST, Record
+from model import DAY_MS, SOON_S, Log
+from running import Follower, Member, Producer, Worker, append
+from stage import replog
+
+HOUR_MS = 3_600_000
+_numbers = itertools.count()
+
+
+def records(*keys, size=0):
+    """Returns records that differ from all earlier ones. "-KEY" is a tombstone."""
+    return [Record(None if key is None else key.lstrip("-").encode(),
+                   None if key and key[0] == "-" else (b"\xff%d" % n).ljust(size, b"."),
+                   (("n", b"%d" % n), ("null", None), ("n", b"")), PAST + n)
+            for key, n in zip(keys, _numbers)]
+
+
+def mixture():
+    """Returns a replaced, a deleted and a lasting key, which are not in the order of a scan."""
+    n = next(_numbers)
+    return records("same", f"gone-{n}", f"once-{n}", f"-gone-{n}", "again")
+
+
+class Row:
+    """Named logs, of which both protocols write and read the first topic."""
+
+    name = ""  # in the table, and of the certificate of its clients
+    role = "logs"
+    LOGS = []  # the models of the new logs
+    SETTINGS = {}  # of the topic, apart from its retention
+    MEMBER = {}  # settings of the group's member
+
+    def __init__(self, stage):
+        self.stage, self.logs = stage, copy.deepcopy(self.LOGS)
+        self.log, self.group = self.logs[0], f"{self.name}-readers"
+        self.topic = self.log.topic
+        self.partitions = [log for log in self.logs if log.topic == self.topic]
+        self.grants = [f"read {self.group}", *(f"append {x.name}" for x in self.logs if x.name)]
+        self.client, self.readers, self.producer, self.member = None, [], None, None
+
+    def expect(self, logs):
+        """Replaces the content of the models, to which the running clients refer."""
+        for own, log in zip(self.logs, copy.deepcopy(logs), strict=True):
+            vars(own).update(vars(log))
+
+    # ---- Writing
+
+    def create(self):
+        for log in self.logs:
+            self.stage.admin.create_log(log.name, retain_ms=log.retain_ms, no_kv=not log.has_keys)
+
+    def write_history(self):
+        """Writes and drops the records that a log has lost before any client starts."""
+        append(self.stage.admin, self.log, mixture())
+        self.log.on(self.stage.admin).truncate(seq := self.stage.c.status()["commit_seq"])
+        checkpoint_of(self.stage.c, seq)
+        self.log.drop_before(self.log.end)
+
+    def end_history(self):
+        self.log.settle(self.stage.admin)
+
+    def write(self):
+        for log in self.partitions:
+            append(self.client, log, mixture())
+            self.producer.write(log, mixture())
+
+    # ---- Running clients
+
+    def native_readers(self):
+        return [Follower(self.client, log) for log in self.logs]
+
+    def start_native(self):
+        if self.client:
+            self.client.close()
+        self.client = self.stage.client(self.name)
+        self.readers = self.native_readers()
+
+    def start_member(self):
+        if self.member:
+            self.member.client.close()
+        self.member = Member(self.stage, self.name, self.group, self.partitions, **self.MEMBER)
+
+    def start(self):
+        """Starts or restarts all clients."""
+        self.start_native()
+        if self.topic:
+            self.producer = Producer(self.stage, self.name)
+            self.start_member()
+
+    def read(self):
+        for reader in filter(None, [*self.readers, self.member]):
+            reader.catch_up()
+
+    # ---- The view
+
+    def check(self):
+        for log in self.logs:
+            log.check_native(self.stage.admin)
+        if self.topic:
+            k = self.stage.kafka()
+            equal(k.topics([self.topic]), {self.topic: (0, len(self.partitions))}, "the topic")
+            for log in self.logs:
+                log.check_kafka(k)
+            self.check_settings(k)
+            self.check_group(k, self.group)
+
+    def check_settings(self, k):
+        wanted = dict(self.SETTINGS)
+        if not self.log.is_compacted:
+            wanted["retention.ms"] = str(min(
+                (log.retain_ms for log in self.partitions if log.retain_ms), default=-1))
+        error, got = k.settings(self.topic)
+        equal((error, {name: got.get(name) for name in wanted}), (0, wanted), "the settings")
+
+    def check_group(self, k, group, note=""):
+        logs = [log for log in self.partitions if group in log.commits]
+        becomes(Group(k, group).fetch, (0, {x.name: (x.commits[group], note, 0) for x in logs}),
+                SOON_S, f"the offsets of {group}")
+        if logs:
+            shown = self.stage.cli("group", "show", group).ok().json
+            equal({x["log"]: (x["offset"], x["lag"]) for x in shown if "log" in x},
+                  {x.name: (x.commits[group], x.end - x.commits[group]) for x in logs},
+                  f"`group show {group}`")
+
+
+class Default(Row):
+    """Kafka's clients cannot name the default log."""
+
+    name, role = "default", "append"
+    LOGS = [Log("", has_keys=True)]
+
+    def create(self):
+        pass
+
+    def write(self):
+        append(self.client, self.log, mixture() + records(None))
+
+
+class Keyed(Row):
+    name = "keyed"
+    LOGS = [Log("accounts", has_keys=True)]
+
+
+class Keyless(Row):
+    name = "keyless"
+    LOGS = [Log("clicks", retain_ms=3 * DAY_MS)]
+
+
+class Topic(Row):
+    name = "topic"
+    LOGS = [Log("orders", p, retain_ms=2 * DAY_MS) for p in range(3)]
+    SETTINGS = {"max.message.bytes": "2000000"}
+
+    def create(self):
+        retention = {} if self.log.is_compacted else {"retention_ms": self.log.retain_ms}
+        self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **retention)
+
+    def write_history(self):
+        """DeleteRecords hides a part of a batch in the last partition."""
+        k, last = self.stage.kafka(), self.logs[-1]
+        for log in self.logs:
+            k.write(self.topic, log.add(mixture() + ODD))
+        equal(k.cut(self.topic, 2, last.partition), (0, 2), "DeleteRecords")
+        last.start = 2
+
+
+class Compacted(Topic):
+    """Its history is compacted, and later records are not yet."""
+
+    name = "compacted"
+    LOGS = [Log("prices", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
+    SETTINGS = {"cleanup.policy": "compact", "delete.retention.ms": str(2 * DAY_MS),
+                "max.compaction.lag.ms": str(HOUR_MS)}
+
+    def write_history(self):
+        """In the second partition, only tombstones stay."""
+        k = self.stage.kafka()
+        histories = mixture() + records("", "") + mixture(), records("b", "a", "-b", "-a")
+        for log, history in zip(self.logs, histories):
+            k.write(self.topic, log.add(history))
+            log.drop_before(log.end)
+        equal(k.set(self.topic, max_compaction_lag_ms=1), 0, "starting the compaction")
+
+    def end_history(self):
+        for log in self.logs:
+            log.settle(self.stage.admin)
+        k = self.stage.kafka()
+        wait(lambda: len(k.read(self.topic, 0, 1)) == 2, 10, "the compaction")
+        equal(k.set(self.topic, max_compaction_lag_ms=HOUR_MS), 0, "ending the compaction")
+
+
+class Queue(Row):
+    """Has finished, pending and waiting jobs, and dead letters."""
+
+    name = "queue"
+    LOGS = [Log("mails", retain_ms=3 * DAY_MS), Log("dead-mails")]
+
+    def native_readers(self):
+        return [Worker(self.client, *self.logs), Follower(self.client, self.logs[1])]
+
+    def write(self):
+        append(self.client, self.log, records("fine"))
+        append(self.client, self.log, records("later"))
+        self.producer.write(self.log, records("fine", "dead"))
+
+    def check(self):
+        super().check()
+        log, handle = self.log, self.log.on(self.stage.admin)
+        for name, position in log.positions.items():
+            equal([(job.seq, job.state, job.attempts, job.reason)
+                   for job in handle.jobs(name) if job.attempts],
+                  [(log.seq(offset), "PENDING", 1, "busy") for offset in log.pending], "the jobs")
+            becomes(lambda: [(c.jobs.waiting + c.jobs.open, c.jobs.parked, c.dead_letter,
+                              c.backoff_ms) for c in handle.list_consumers()],
+                    [(log.end - position + len(log.pending), 0, self.logs[1].name, (DAY_MS,))],
+                    SOON_S, "the numbers of jobs, and the settings of their consumer")
+
+
+class Timers(Row):
+    """The timers of the first log wait for a day. Those of the second fire during the operation."""
+
+    name = "timers"
+    LOGS = [Log("reminders", has_keys=True), Log("alarms", has_keys=True)]
+
+    def write(self):
+        n, alarms = next(_numbers), self.logs[1]
+        self.log.on(self.client).append(replog.put(f"later-{n}", "hidden", delay=86400))
+        append(self.client, self.log, records(f"code-{n}"), ttl=86400)
+        self.log.timers += [("records", b"later-%d" % n), ("expiry", b"code-%d" % n)]
+        self.producer.write(self.log, records("plain"))
+        alarms.settle(self.client)  # or the order of this record and the last expiry is open
+        append(self.client, alarms, records("ring"), delay=0.3, ttl=0.1)
+        alarms.add([Record(b"ring", None, time=None)])
+
+
+class Groups(Topic):
+    """Has a group with a static member, and one that has only offsets. The commands of this row's
+    cells are for the log of all groups."""
+
+    name = "groups"
+    LOGS = [Log("visits", p, retain_ms=2 * DAY_MS) for p in range(2)]
+    MEMBER = {"group_instance_id": "first"}
+    IDLE, NOTE = "idle", "a note"
+
+    def write_history(self):
+        k = self.stage.kafka()
+        for log in self.logs:
+            k.write(self.topic, log.add(mixture()))
+            log.commits[self.IDLE] = 1 + log.partition
+        offsets = {log.partition: log.commits[self.IDLE] for log in self.logs}
+        becomes(lambda: Group(k, self.IDLE).commit(self.topic, offsets, self.NOTE), [0, 0], SOON_S,
+                "the commit")
+
+    def check(self):
+        super().check()
+        self.check_group(self.stage.kafka(), self.IDLE, self.NOTE)
+        lags = [log.end - log.commits[self.IDLE] for log in self.logs if self.IDLE in log.commits]
+        equal([(g["state"], g["lag"]) for g in self.stage.cli("group", "list").ok().json
+               if g["name"] == self.IDLE], [("Empty", sum(lags))] if lags else [], "`group list`")
+
+
+ROWS = [Default, Keyed, Keyless, Topic, Compacted, Queue, Timers, Groups]

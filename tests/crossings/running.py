@@ -1,0 +1,174 @@
+"""The clients that keep running during an operation. Writers add their records to the model.
+`catch_up` of a reader checks that it gets exactly the records after its position in the model."""
+
+import importlib.util
+import logging
+
+from harness import Loss, check, equal, needs, sound, wait
+from kafka_clusters import bootstrap
+from kafka_wire import WAIT_S, Record, dotted
+from model import equal_records, fields_of
+from stage import replog
+
+
+def append(client, log, records, **options):
+    """Appends one batch with replog's client."""
+    def write(r):
+        extras = {"headers": r.headers or None, "event_time_ms": r.time, **options}
+        if r.value is None:
+            return replog.delete(r.key, **extras)
+        return replog.put(r.key or b"", r.value, **extras)
+
+    if not log.name:
+        records = [r._replace(headers=(), time=None) for r in records]
+    log.on(client).append(*map(write, records))
+    log.add(records)
+
+
+class Follower:
+    """A reader of replog's client, with a consumer."""
+
+    NAME = "follower"
+
+    def __init__(self, client, log):
+        log.on(client).create_consumer(self.NAME)
+        log.positions.setdefault(self.NAME, log.first)
+        self.log, self.source = log, log.on(client).read(consumer=self.NAME, follow=True)
+
+    def catch_up(self):
+        wanted, got = self.log.native(self.log.positions[self.NAME]), []
+        while len(got) < len(wanted) and (record := self.source.poll(WAIT_S)):
+            got.append(fields_of(record))
+        equal_records(got, wanted, f"the records of the running reader of {self.log.name!r}")
+        self.source.commit()
+        self.source.flush()
+        self.log.positions[self.NAME] = self.log.end
+
+
+class Worker:
+    """Fails jobs with the key "later" for a day, and "dead" for good. Finishes all others."""
+
+    NAME = "workers"
+
+    def __init__(self, client, log, letters):
+        log.on(client).create_consumer(self.NAME, backoff=[86400], dead_letter=letters.name)
+        log.positions.setdefault(self.NAME, log.first)
+        self.log, self.letters, self.source = log, letters, log.on(client).work(self.NAME)
+
+    def catch_up(self):
+        log = self.log
+        for r in log.records[log.positions[self.NAME]:]:
+            sound(job := self.source.poll(WAIT_S), f"the worker does not get job {r.offset}")
+            equal((fields_of(job), job.attempt), (log.native(r.offset)[0], 1), "the next job")
+            if r.key == b"later":
+                job.fail("busy")
+                log.pending.append(r.offset)
+            elif r.key == b"dead":
+                job.fail("invalid", retry=False)
+                notes = {"log": log.name, "consumer": self.NAME, "seq": job.seq, "id": job.id,
+                         "attempts": 1, "reason": "invalid"}
+                self.letters.add([r._replace(headers=r.headers + tuple(
+                    (f"replog-dead-{name}", str(note).encode()) for name, note in notes.items()))])
+            else:
+                job.done()
+            log.positions[self.NAME] = r.offset + 1
+
+
+# ---- librdkafka
+
+
+def confluent():
+    needs(importlib.util.find_spec("confluent_kafka"), "no python3-confluent-kafka")
+    return importlib.import_module("confluent_kafka")
+
+
+def kafka_settings(stage, user, **own):
+    """Returns the settings of a client. Its pauses are short, to save time."""
+    logger = logging.Logger(user)
+    logger.addHandler(logging.FileHandler(f"{stage.t.dir}/{user}.client"))
+    if stage.keys:
+        own.update(zip(("ssl_ca_location", "ssl_certificate_location", "ssl_key_location"),
+                       stage.files_of(user)), security_protocol="SSL")
+    own.update(bootstrap_servers=bootstrap(stage.c), reconnect_backoff_max_ms=200,
+               allow_auto_create_topics=False)
+    return dict(dotted(own), logger=logger)
+
+
+class Producer:
+    """An idempotent producer."""
+
+    def __init__(self, stage, user):
+        self.client = confluent().Producer(kafka_settings(stage, user, enable_idempotence=True))
+        self.sent, self.reports = [], {}
+
+    def send(self, log, records):
+        for r in records:
+            def report(error, message, i=len(self.sent)):
+                self.reports[i] = error.name() if error else message.offset()
+
+            self.client.produce(log.topic, r.value, r.key, log.partition, on_delivery=report,
+                                timestamp=r.time, headers=list(r.headers))
+            self.sent.append((log, r))
+
+    def results(self):
+        """Waits for the sent records, and returns the offset or error of each."""
+        check(self.client.flush(WAIT_S) == 0, "the producer's records have no result in time")
+        self.sent = []
+        return [self.reports.pop(i) for i in sorted(self.reports)]
+
+    def flush(self):
+        wanted = [log.add([r])[0].offset for log, r in self.sent]
+        equal(self.results(), wanted, "the offsets that the running producer gets")
+
+    def refresh(self, topic):
+        """Asks for metadata, because librdkafka repeats a refusal of the topic until then."""
+        self.client.list_topics(topic, WAIT_S)
+
+    def write(self, log, records):
+        self.send(log, records)
+        self.flush()
+
+
+class Member:
+    """The only member of a group. Its records count as processed once the group accepts their
+    commit. It gets all others again after a rebalance."""
+
+    def __init__(self, stage, user, group, logs, **settings):
+        self.group, self.logs, self.uncommitted, self.errors = group, logs, [], set()
+        self.client = confluent().Consumer(kafka_settings(
+            stage, user, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
+            check_crcs=True, heartbeat_interval_ms=300, fetch_error_backoff_ms=100,
+            topic_metadata_refresh_interval_ms=1000, metadata_max_age_ms=900_000, **settings))
+        self.client.subscribe([logs[0].topic], on_assign=lambda *_: self.uncommitted.clear())
+
+    def poll(self):
+        while (m := self.client.poll(0.01)) is not None:
+            if m.error():
+                self.errors.add(m.error().name())
+                return
+            self.uncommitted.append(Record(m.key(), m.value(), tuple(m.headers() or ()),
+                                           m.timestamp()[1], m.offset(), m.partition()))
+
+    def commit(self, log, offset):
+        """Returns the name of the error, or None."""
+        place = confluent().TopicPartition(log.topic, log.partition, offset)
+        try:
+            self.client.commit(offsets=[place], asynchronous=False)
+        except confluent().KafkaException as e:
+            self.errors.add(e.args[0].name())
+            return e.args[0].name()
+        return None
+
+    def has_caught_up(self):
+        self.poll()
+        for log in self.logs:
+            got = [r for r in self.uncommitted if r.partition == log.partition]
+            if got and not self.commit(log, end := got[-1].offset + 1):
+                log.check_fetched(got, log.commits.get(self.group, 0), end, "the running member")
+                log.commits[self.group] = end
+                self.uncommitted = [r for r in self.uncommitted if r.partition != log.partition]
+        return all(log.commits.get(self.group, log.start) == log.end for log in self.logs)
+
+    def catch_up(self):
+        wait(self.has_caught_up, 15, f"the member of {self.group} commits all records", 0,
+             lambda text: Loss(f"{text}; its errors: {sorted(self.errors)}"))

@@ -1,0 +1,113 @@
+"""The table of crossings: each operation of columns.py with each kind of data of rows.py.
+
+Each column is a test. It names the cell of every row, and has no default for a new one.
+"""
+
+import inspect
+
+import pytest
+
+import cells
+import columns
+from crossing import Crossing
+from harness import equal
+from rows import ROWS, Row
+
+TABLE = {
+    columns.set_retention: {
+        "default": cells.set_refuses_empty_name,
+        "keyed keyless topic queue timers": cells.set_by_both_protocols,
+        "compacted": cells.set_refuses_other_policy,
+        "groups": cells.set_keeps_groups,
+    },
+    columns.truncate: {
+        "default": cells.drops_read_records,
+        "keyed keyless topic timers": cells.drops_by_both_protocols,
+        "compacted": cells.compacts_and_refuses_delete_records,
+        "queue": cells.pending_job_holds_records,
+        "groups": cells.truncate_keeps_groups,
+    },
+    columns.delete_and_create: {
+        "default": cells.delete_refuses_empty_name,
+        "keyed keyless timers": cells.begins_empty,
+        "topic compacted": cells.unhealthy_until_deleted_whole,
+        "queue": cells.refused_without_force,
+        "groups": cells.all_groups_begin_again,
+    },
+    columns.copy: {
+        "default": cells.copied_only_into_named_log,
+        "keyed keyless queue timers": cells.copied,
+        "topic": cells.copied_into_existing_and_new_topic,
+        "compacted": cells.copied_but_refuses_plain_target,
+        "groups": cells.copy_refuses_group_log,
+    },
+    columns.export_and_import: {
+        "default keyed compacted": cells.keys_and_records_imported,
+        "keyless topic queue": cells.records_imported,
+        "timers": cells.only_expiries_imported,
+        "groups": cells.import_refuses_group_log,
+    },
+    columns.backup_and_restore: {
+        "default keyed keyless topic compacted queue timers groups": cells.only_kafka_clients_go_on,
+    },
+    columns.recover: {
+        "default keyed keyless topic compacted queue timers groups": cells.only_kafka_clients_go_on,
+    },
+    columns.archive: {
+        "default": cells.default_records_move,
+        "keyed keyless topic timers groups": cells.records_move,
+        "queue": cells.waiting_jobs_move,
+        "compacted": cells.records_stay_local,
+    },
+    columns.replace_member: {
+        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+    },
+    columns.upgrade: {
+        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+    },
+    columns.fill_disks: {
+        "default keyed keyless compacted timers": cells.only_reads,
+        "topic groups": cells.only_reads_with_new_member,
+        "queue": cells.refuses_leases,
+    },
+    columns.turn_on_tls: {
+        "default keyed keyless topic compacted queue timers groups": cells.refuses_strangers,
+    },
+    columns.revoke_right: {
+        "default keyed keyless queue timers": cells.denies_log,
+        "topic compacted": cells.denies_one_partition,
+        "groups": cells.denies_group,
+    },
+}
+SHORT = [columns.delete_and_create, columns.copy, columns.backup_and_restore]
+
+
+def cells_of(column):
+    pairs = [(name, cell) for names, cell in TABLE[column].items() for name in names.split()]
+    equal(sorted(name for name, _ in pairs), sorted(row.name for row in ROWS),
+          f"the rows with a cell in the column {column.__name__}")
+    return dict(pairs)
+
+
+def kinds_of(row):
+    return {kind for child in row.__subclasses__() for kind in (child, *kinds_of(child))}
+
+
+def test_no_cell_is_missing(t):
+    equal(kinds_of(Row) - set(ROWS), set(), "the rows that ROWS lacks")
+    equal([name for name, function in inspect.getmembers(columns, inspect.isfunction)
+           if function.__module__ == columns.__name__ and name[0] != "_" and function not in TABLE],
+          [], "the columns that TABLE lacks")
+    for column in TABLE:
+        cells_of(column)
+
+
+def as_test(column):
+    def test(t):
+        t.crossing = Crossing(t, cells_of(column))  # so no destructor of a client waits for members
+        t.crossing.run(column)
+
+    return test if column in SHORT else pytest.mark.long(test)
+
+
+globals().update({f"test_{column.__name__}": as_test(column) for column in TABLE})
