@@ -132,6 +132,7 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
     int status = command->run(cli, argc, argv);
     if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
     if (status == CLI_DONE) status = cli_finish_output();
+    if (status == CLI_DONE) cli_check_topic(cli); /* the cluster may have a leader by now */
     return status;
 }
 

@@ -181,15 +181,14 @@ replog_status replog_list_logs(replog_client *client, const char *prefix, uint32
 /* No log has this id. The cluster then reports whether the log or the right to it is missing. */
 #define NO_ID UINT64_MAX
 
-/* Checks the name, and finds its log. A log that is not listed gets NO_ID. */
-static replog_status find_log(replog_client *client, const char *name, uint64_t deadline_ms,
+replog_status client_find_log(replog_client *client, const char *name, uint32_t timeout_ms,
                               struct listed_log *log, replog_error *err) {
+    *log = (struct listed_log){0};
     struct list l = {.request.limit = 1};
     replog_status status = client_check_log_name(name, err);
     if (status) return status;
     snprintf(l.request.prefix, sizeof l.request.prefix, "%s", name);
-    status = add_page(client, &l, deadline_ms, err);
-    *log = (struct listed_log){.info.base.id = NO_ID};
+    status = add_page(client, &l, client_deadline_ms(client, timeout_ms), err);
     if (l.n && strcmp(l.logs[0].info.base.name, name) == 0) *log = l.logs[0];
     free(l.logs);
     return status;
@@ -199,10 +198,9 @@ replog_status replog_count_timers(replog_client *client, const char *name, uint3
                                   uint64_t *timers, uint64_t *timer_bytes, uint64_t *timer_late_ms,
                                   replog_error *err) {
     struct listed_log log;
-    replog_status status =
-        find_log(client, name, client_deadline_ms(client, timeout_ms), &log, err);
+    replog_status status = client_find_log(client, name, timeout_ms, &log, err);
     if (status) return status;
-    if (log.info.base.id == NO_ID)
+    if (!log.info.base.id)
         return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
                             "there is no log %s, or no grant for it: see 'replog log list'", name);
     if (timers) *timers = log.timers.n;
@@ -215,9 +213,10 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
                                 uint32_t timeout_ms, replog_error *err) {
     struct listed_log log;
     uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
-    replog_status status = find_log(client, name, deadline_ms, &log, err);
+    replog_status status = client_find_log(client, name, timeout_ms, &log, err);
     if (status) return status;
-    const struct log_record record = {.change = LOG_DELETE, .id = log.info.base.id};
+    const struct log_record record = {.change = LOG_DELETE,
+                                      .id = log.info.base.id ? log.info.base.id : NO_ID};
     struct buffer request = {0};
     struct client_reply reply = {0};
     change_log_encode_request(&request, &record, force);

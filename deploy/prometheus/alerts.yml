@@ -232,6 +232,16 @@ groups:
           summary: "Records for later, or expiries of keys, are more than 5 seconds late."
           runbook: docs/operate/runbooks.md#timers-are-late
 
+      - alert: ReplogTopicIncomplete
+        expr: >-
+          max by (cluster) (replog_topics_incomplete
+            and on (cluster, instance) replog_role{role="leader"} == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A topic lacks a partition."
+          runbook: docs/operate/runbooks.md#a-topic-lacks-a-partition
+
       - alert: ReplogKafkaGroupStalled
         expr: >-
           max by (cluster, group_id, group) (replog_kafka_group_lag_records > 0

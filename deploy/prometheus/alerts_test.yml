@@ -700,6 +700,27 @@ tests:
               summary: Records for later, or expiries of keys, are more than 5 seconds late.
               runbook: docs/operate/runbooks.md#timers-are-late
 
+  - name: a topic lacks a partition; one that is being deleted does not count
+    interval: 1m
+    input_series:
+      - series: replog_topics_incomplete{cluster="a",instance="a1"}
+        values: 1x30
+      - series: replog_role{cluster="a",instance="a1",role="leader"}
+        values: 1x30
+      - series: replog_topics_incomplete{cluster="b",instance="b1"}
+        values: 1 0x30
+      - series: replog_role{cluster="b",instance="b1",role="leader"}
+        values: 1x30
+    alert_rule_test:
+      - {alertname: ReplogTopicIncomplete, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogTopicIncomplete
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: A topic lacks a partition.
+              runbook: docs/operate/runbooks.md#a-topic-lacks-a-partition
+
   - name: a group stands; one that moves, or has no lag, does not count
     interval: 1m
     input_series:

@@ -244,6 +244,7 @@ static void put_named_logs(struct buffer *out, struct server *s) {
     head(out, "named_logs_timer_late_seconds", "gauge", "For how long the first one has been due.");
     buffer_printf(out, "replog_named_logs_timer_late_seconds %.3f\n",
                   (double)f.all_timers.late_ms / 1000);
+    gauge(out, "topics_incomplete", "Topics that lack a partition.", f.topic_faults.n_topics);
     gauge(out, "carried_bytes", "Size of the default log's part in the store.", f.carried_bytes);
     put_logs_one_by_one(out, &f, s->options.http_log_names);
 }

@@ -1,5 +1,5 @@
 /* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has its own copy of the
- * settings, and those of partition 0 are reported. */
+ * settings, and `replog log set` changes only one copy. */
 #include "server/kafka/apis.h"
 #include "server/kafka/partitions.h"
 #include "server/kafka/request.h"
@@ -7,6 +7,19 @@
 
 enum { TYPE_TOPIC = 2, TYPE_BROKER = 4 };
 enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+
+/* Returns partition 0 of a topic like plan_find, and adds the topic's partitions to *n_partitions.
+ * That bounds the work of a request that names a wide topic again and again. */
+static const struct topic_log *find_topic(struct request *r, struct plan *plan, struct slice name,
+                                          enum role role, size_t *n_partitions) {
+    const struct topic_log *first = plan_find(r, plan, name, role);
+    if (!first || (*n_partitions += topics_count_partitions(first)) <= PORT_MAX_PARTITIONS)
+        return first;
+    (void)plan_refuse(r, plan, KAFKA_INVALID_REQUEST,
+                      "the topics of a request may have %d partitions: split it",
+                      PORT_MAX_PARTITIONS);
+    return NULL;
+}
 
 /* ---- DescribeConfigs */
 
@@ -38,13 +51,14 @@ static enum step describe_all(struct request *r) {
     const struct kafka_describe_configs_request *in = r->in;
     struct kafka_describe_configs_reply *out = r->out;
     if (!KAFKA_FILL(&r->arena, out->resources, in->resources.n)) return STEP_DONE;
-    for (size_t i = 0; i < in->resources.n && !r->arena.failed; i++) {
+    for (size_t i = 0, n_partitions = 0; i < in->resources.n && !r->arena.failed; i++) {
         const struct kafka_resource *asked = &in->resources.items[i];
         struct kafka_described_resource *answer = &out->resources.items[i];
         struct plan plan = {0};
         const struct topic_log *log =
-            asked->type == TYPE_TOPIC ? plan_find(r, &plan, asked->name, ROLE_READ) : NULL;
-        const struct settings s = log ? settings_of(log) : settings_default();
+            asked->type == TYPE_TOPIC ? find_topic(r, &plan, asked->name, ROLE_READ, &n_partitions)
+                                      : NULL;
+        const struct settings s = log ? settings_of_topic(r->topics, log) : settings_default();
         if (asked->type != TYPE_TOPIC && asked->type != TYPE_BROKER)
             (void)plan_refuse(r, &plan, KAFKA_INVALID_REQUEST,
                               "only topics and brokers have settings");
@@ -64,8 +78,26 @@ enum step describe_configs_begin(struct request *r) {
 struct altering {
     struct kafka_edit_configs_request edits;
     struct plans plans;
+    size_t n_partitions;
     bool replaces_all;
 };
+
+/* Returns false if it has refused the plan. The retention of a compacted log only decides when its
+ * compaction begins, so another log would lose records by the same settings. */
+static bool check_policy(struct request *r, struct plan *plan, const struct topic_log *first) {
+    bool compacts = first->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+    for (size_t i = 1; i < topics_count_partitions(first); i++) {
+        const struct topic_log *log = topics_partition(r->topics, first, i);
+        if (log && (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) != compacts)
+            return plan_refuse(
+                r, plan, KAFKA_INVALID_CONFIG,
+                "only one of the logs %s and %s is compacted: replace the wrong one with 'replog log copy'",
+                first->name, log->name);
+    }
+    return !(plan->record.flags & LOG_NO_KV) == compacts ||
+           plan_refuse(r, plan, KAFKA_INVALID_CONFIG,
+                       "cleanup.policy cannot change to or from \"compact\": create another topic");
+}
 
 static void plan_edits(struct request *r, struct plan *plan,
                        const struct kafka_edited_resource *in) {
@@ -77,19 +109,14 @@ static void plan_edits(struct request *r, struct plan *plan,
             "configuration file");
         return;
     }
-    const struct topic_log *log = plan_find(r, plan, in->name, ROLE_ADMIN);
+    const struct topic_log *log = find_topic(r, plan, in->name, ROLE_ADMIN, &x->n_partitions);
     if (!log) return;
-    struct settings s = x->replaces_all ? settings_default() : settings_of(log);
+    struct settings s = x->replaces_all ? settings_default() : settings_of_topic(r->topics, log);
     for (size_t i = 0; i < in->edits.n; i++)
         if (!settings_edit(r, plan, &s, &in->edits.items[i])) return;
     if (!settings_check(r, plan, &s)) return;
     plan->record = settings_record(&s);
-    if (!(plan->record.flags & LOG_NO_KV) != (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)) {
-        (void)plan_refuse(
-            r, plan, KAFKA_INVALID_CONFIG,
-            "cleanup.policy cannot change to or from \"compact\": create another topic");
-        return;
-    }
+    if (!check_policy(r, plan, log)) return;
     plan->record.change = LOG_SET;
     plan->record.flags &= ~(unsigned)LOG_NO_KV;
     plan->last = plan->record;

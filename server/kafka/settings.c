@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "server/kafka/apis.h"
 #include "server/kafka/request.h"
 
 #define DAY_MS INT64_C(86400000)
@@ -80,7 +81,7 @@ static uint64_t to_limit(int64_t value) {
     return value < 0 || value == INT64_MAX ? 0 : max_u64((uint64_t)value, 1);
 }
 
-struct settings settings_of(const struct topic_log *log) {
+static struct settings settings_of(const struct topic_log *log) {
     struct settings s = settings_default();
     s.changed = 0;
     s.values[SETTING_POLICY] = (int64_t)log->topic[TOPIC_POLICY] + 1;
@@ -92,6 +93,23 @@ struct settings settings_of(const struct topic_log *log) {
         if (rows[i].stored != TOPIC_SETTINGS && log->topic[rows[i].stored])
             s.values[i] = (int64_t)(log->topic[rows[i].stored] - 1);
     return s;
+}
+
+/* As unsigned numbers, the limits sort with -1, which means none, after all others. */
+struct settings settings_of_topic(const struct topics *topics, const struct topic_log *first) {
+    static const enum setting limits[] = {SETTING_RETAIN_MS, SETTING_RETAIN_BYTES,
+                                          SETTING_MAX_BYTES, SETTING_TOMBSTONE_MS,
+                                          SETTING_MIN_LAG_MS};
+    struct settings all = settings_of(first);
+    for (size_t i = 1; i < topics_count_partitions(first); i++) {
+        const struct topic_log *log = topics_partition(topics, first, i);
+        if (!log) continue;
+        const struct settings own = settings_of(log);
+        all.values[SETTING_POLICY] |= own.values[SETTING_POLICY];
+        for (const enum setting *k = limits; k < limits + sizeof limits / sizeof *limits; k++)
+            all.values[*k] = (int64_t)min_u64((uint64_t)all.values[*k], (uint64_t)own.values[*k]);
+    }
+    return all;
 }
 
 /* As in Kafka, retention.* does not apply to a topic that is only compacted. The retention of its
@@ -215,9 +233,14 @@ bool settings_check(struct request *r, struct plan *plan, const struct settings 
 bool settings_edit(struct request *r, struct plan *plan, struct settings *s,
                    const struct kafka_edit *edit) {
     const struct word name = word_of(edit->name), value = word_of(edit->value);
-    int64_t operation = edit->value.data ? edit->operation : EDIT_RESET;
+    int64_t operation = edit->operation;
     if (edit->operation < EDIT_SET || edit->operation > EDIT_REMOVE)
         return plan_refuse(r, plan, KAFKA_INVALID_REQUEST, "the operation is unknown");
+    if (!edit->value.data && operation != EDIT_RESET)
+        return plan_refuse(r, plan,
+                           r->api->begin == create_topics_begin ? KAFKA_INVALID_CONFIG
+                                                                : KAFKA_INVALID_REQUEST,
+                           "%s has no value: give one, or remove the setting", name.text);
     for (enum setting i = 0; i < SETTINGS; i++)
         if (strcmp(name.text, rows[i].name) == 0)
             return edit_kept(s, i, operation, value) ||

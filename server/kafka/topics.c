@@ -1,30 +1,6 @@
 #include "server/kafka/topics.h"
 
-#include <stdio.h>
 #include <stdlib.h>
-
-#include "server/kafka/request.h"
-
-_Static_assert(TOPICS_MAX_NAME_BYTES == 122 && REPLOG_MAX_LOGS <= 100000, "see TOPICS_NAME_RULES");
-
-bool topics_is_name(struct slice name) {
-    if (name.size_bytes > TOPICS_MAX_NAME_BYTES || !name_is_valid(name)) return false;
-    for (size_t i = 0; i < name.size_bytes; i++)
-        if (name.data[i] < 'A' && strchr(":/@+=#", name.data[i])) return false;
-    return !slice_is(name, ".") && !slice_is(name, "..");
-}
-
-struct log_name topics_log_name(struct slice topic, uint64_t index) {
-    struct log_name log;
-    memcpy(log.text, topic.data, topic.size_bytes);
-    log.text[topic.size_bytes] = '\0';
-    if (index > 0)
-        (void)snprintf(log.text + topic.size_bytes, sizeof log.text - topic.size_bytes, "#%u",
-                       (unsigned)index);
-    return log;
-}
-
-/* ---- Copies */
 
 void topics_release(struct topics *t) {
     if (t && atomic_fetch_sub(&t->refs, 1) == 1) free(t);
@@ -76,4 +52,9 @@ static int compare(const void *name, const void *log) {
 
 const struct topic_log *topics_find(const struct topics *t, struct slice name) {
     return bsearch(&name, t->logs, t->n, sizeof *t->logs, compare);
+}
+
+const struct topic_log *topics_partition(const struct topics *t, const struct topic_log *first,
+                                         size_t index) {
+    return topics_find(t, slice_of_text(topics_log_name(slice_of_text(first->name), index).text));
 }

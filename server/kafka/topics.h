@@ -1,19 +1,9 @@
-/* topics.h: the names of topics, and a copy of the logs' settings for the port's workers. Partition
- * 0 of the topic `orders` is the log `orders`, and partition 3 is the log `orders#3`. */
+/* topics.h: a copy of the logs' settings for the port's workers. */
 #ifndef SERVER_KAFKA_TOPICS_H
 #define SERVER_KAFKA_TOPICS_H
 
+#include "record/topic_names.h"
 #include "server/kafka/state.h"
-
-enum { TOPICS_MAX_NAME_BYTES = REPLOG_MAX_NAME_BYTES - 6 }; /* leaves room for "#16383" */
-#define TOPICS_NAME_RULES "a topic's name has 1 to 122 letters, digits, '.', '_' or '-'"
-
-bool topics_is_name(struct slice name);
-struct log_name {
-    char text[REPLOG_MAX_NAME_BYTES + 1];
-};
-/* Returns the log of a partition. The name must be valid, and the index below REPLOG_MAX_LOGS. */
-struct log_name topics_log_name(struct slice topic, uint64_t index);
 
 struct topic_log {
     const char *name;
@@ -38,6 +28,9 @@ void topics_release(struct topics *t); /* ignores NULL */
 
 /* Returns the log with that name, or NULL. */
 const struct topic_log *topics_find(const struct topics *t, struct slice name);
+/* Returns the log of a partition, or NULL. `first` is partition 0 of its topic. */
+const struct topic_log *topics_partition(const struct topics *t, const struct topic_log *first,
+                                         size_t index);
 static inline size_t topics_count_partitions(const struct topic_log *first) {
     return first->topic[TOPIC_LAST_PARTITION] + 1;
 }

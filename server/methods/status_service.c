@@ -26,13 +26,17 @@ static void hide_consumers(replog_cluster_status *c, const struct survey *survey
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
 }
 
-/* Returns true if the caller may list all logs of a group. */
-static bool may_see(struct server *s, const struct rpc_call *call, const struct log_group *group) {
-    char grants[GRANTS_BYTES], any[sizeof group->prefix + 1];
+/* Adds to the advice the names of those logs that the caller may list. */
+static void name_logs(struct server *s, const struct rpc_call *call, const struct survey *survey,
+                      replog_cluster_health *health) {
+    char grants[GRANTS_BYTES], any[sizeof survey->group.prefix + 1];
     access_find_grants(s, call, grants);
     /* No grant for a single log, or for a longer prefix, applies to this name. */
-    (void)snprintf(any, sizeof any, "%s?", group->prefix);
-    return grants_level(grants, slice_of_text(any)) != ROLE_NONE;
+    (void)snprintf(any, sizeof any, "%s?", survey->group.prefix);
+    if (grants_level(grants, slice_of_text(any)) != ROLE_NONE)
+        health_name_group(health, &survey->group);
+    if (grants_level(grants, slice_of_text(survey->topic_faults.log.text)) != ROLE_NONE)
+        health_name_partition(health, &survey->topic_faults);
 }
 
 static void answer(struct server *s, void *user, const struct status_reply *reply,
@@ -41,7 +45,7 @@ static void answer(struct server *s, void *user, const struct status_reply *repl
     struct status_reply shown = *reply;
     struct buffer out = {0};
     if (role_of(s, call) < ROLE_READ) hide_consumers(&shown.cluster, survey);
-    if (may_see(s, call, &survey->group)) health_name_group(&shown.cluster.health, &survey->group);
+    name_logs(s, call, survey, &shown.cluster.health);
     status_encode_reply(&out, &shown);
     server_answer(call, &out);
     rpc_call_unref(call);

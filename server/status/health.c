@@ -16,7 +16,8 @@ enum {
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
 
-#define MANY_LOGS "many_logs"
+#define MANY_LOGS         "many_logs"
+#define PARTITION_MISSING "partition_missing"
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -401,6 +402,12 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             h, "kafka_port_missing", "warning",
             "Kafka's clients stop while it leads. Set kafka_listen on every member, or on none.");
         add(h, "Member %" PRIu64 " has no Kafka port", s->lacks_kafka);
+    } else if (s->topic_faults.n_topics) {
+        set_state(
+            h, PARTITION_MISSING, "warning",
+            "Kafka's clients cannot use it. 'replog status' names its log to a caller with a grant for that log.");
+        add(h, "%" PRIu64 " %s a partition", s->topic_faults.n_topics,
+            s->topic_faults.n_topics > 1 ? "topics lack" : "topic lacks");
     } else if (s->timer_late_ms >= VERY_LATE_MS) {
         set_state(
             h, "timers_late", "warning",
@@ -477,4 +484,13 @@ void health_name_group(replog_cluster_health *h, const struct log_group *group) 
         h->advice, sizeof h->advice,
         "The largest group has %zu logs: %s*. Delete unused ones: at the limit, nobody can create a log.",
         group->n, group->prefix);
+}
+
+void health_name_partition(replog_cluster_health *h, const struct topic_faults *faults) {
+    if (strcmp(h->state, PARTITION_MISSING) != 0) return;
+    (void)snprintf(
+        h->advice, sizeof h->advice, "The log %s %s.", faults->log.text,
+        faults->is_stray
+            ? "lies beyond the partitions of its topic. Raise their number with Kafka's tools, or delete that log"
+            : "is missing. Bring it back with 'replog log copy', or delete the rest of its topic");
 }

@@ -16,5 +16,7 @@ const char *health_finding(const struct survey *survey, unsigned index);
 void health_name_holder(replog_cluster_health *health, const replog_holder *holder);
 /* Adds the largest group to a warning about the number of logs. For callers that may see it. */
 void health_name_group(replog_cluster_health *health, const struct log_group *group);
+/* Adds the log to a warning about a topic. For callers that may see that log. */
+void health_name_partition(replog_cluster_health *health, const struct topic_faults *faults);
 
 #endif

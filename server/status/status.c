@@ -252,6 +252,7 @@ static void answer(struct status_op *op) {
                             .config_seq = op->view.config_seq,
                             .n_logs = logs.n_logs,
                             .group = logs.group,
+                            .topic_faults = logs.topic_faults,
                             .timer_late_ms = logs.all_timers.late_ms};
     survey.lacks_kafka = find_without_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;

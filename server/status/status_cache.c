@@ -73,6 +73,8 @@ static void gathered(struct server *s, void *user, const struct status_reply *re
     struct buffer document = {0};
     struct status_reply shown = *reply;
     if (s->options.http_log_names) health_name_group(&shown.cluster.health, &survey->group);
+    if (s->options.http_log_names)
+        health_name_partition(&shown.cluster.health, &survey->topic_faults);
     status_json(&document, s, &shown, survey);
     end_round(user, document);
 }

@@ -3,7 +3,7 @@
 #define SERVER_STATUS_SURVEY_H
 
 #include "record/config.h"
-#include "state/log_table.h"
+#include "state/topic_faults.h"
 #include "wire/status.h"
 
 struct survey {
@@ -16,6 +16,7 @@ struct survey {
     uint64_t lacks_kafka; /* a voter without the Kafka port, which another one has; 0: none */
     uint64_t n_logs;      /* this and the rest: as in the log_figures of the requesting member */
     struct log_group group;
+    struct topic_faults topic_faults;
     uint64_t timer_late_ms;
 };
 

@@ -51,7 +51,9 @@ enum log_flag {
 
 /* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */
 enum topic_setting {
-    TOPIC_LAST_PARTITION,  /* in partition 0: the number of the last one. It never falls */
+    /* In partition 0, the index of the last partition; it never falls. Any other partition has its
+     * own index, which tells it from a plain log with such a name. Version 0.6 wrote 0 there. */
+    TOPIC_LAST_PARTITION,
     TOPIC_START_OFFSET,    /* the records before it count as deleted. It never falls */
     TOPIC_POLICY,          /* enum topic_policy */
     TOPIC_APPEND_TIME,     /* 1: the producer's times are not kept */

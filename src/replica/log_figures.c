@@ -263,6 +263,7 @@ static void renew(struct log_meter *m, const struct log_table *table,
     m->held_bytes = view->logs_held_bytes;
     add_up(table, now_ms, m->held_bytes > 0, &m->fresh, rankings);
     choose(m, rankings, now_ms);
+    if (view->config.level >= LEVEL_TOPICS) m->fresh.topic_faults = topic_faults_find(table);
     if (m->fresh.n_logs > LOG_FIGURES_MANY) m->fresh.group = log_table_largest_group(table);
     m->lacks_lags = m->fresh.n_lagging > 0 || m->fresh.all_timers.n > 0;
     if (!m->lacks_lags) publish(m);

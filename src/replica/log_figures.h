@@ -6,6 +6,7 @@
 #define REPLICA_LOG_FIGURES_H
 
 #include "replica/replica.h"
+#include "state/topic_faults.h"
 #include "wire/logs.h"
 
 enum { LOG_FIGURES_MAX = 32 };
@@ -17,6 +18,7 @@ struct log_figures {
     uint64_t all_key_bytes;
     struct timer_figures all_timers; /* the sums, and the highest lateness */
     struct log_group group; /* the largest one; only with more than LOG_FIGURES_MANY logs */
+    struct topic_faults topic_faults;
     uint64_t carried_bytes; /* of the default log's blocks in the store */
     /* The logs with most lag, held bytes or lateness, the busiest and the largest ones, in equal
      * parts. Sorted by size with keys and timers, the largest first. */

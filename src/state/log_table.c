@@ -342,7 +342,10 @@ void log_state_set(struct log_state *s, const struct log_record *r) {
 }
 
 bool log_state_has_settings(const struct log_state *s, const struct log_record *r) {
-    if ((r->flags & LOG_OF_TOPIC) && memcmp(s->topic, r->topic, sizeof s->topic) != 0) return false;
+    for (unsigned i = 0; i < TOPIC_SETTINGS && (r->flags & LOG_OF_TOPIC); i++) {
+        bool is_own_index = i == TOPIC_LAST_PARTITION && strchr(s->name, '#');
+        if (s->topic[i] != r->topic[i] && !is_own_index) return false;
+    }
     return s->retain_ms == r->retain_ms && s->retain_bytes == r->retain_bytes &&
            s->no_kv == ((r->flags & LOG_NO_KV) != 0);
 }

@@ -193,6 +193,9 @@ def stall_a_kafka_group(t, c, alerts):
     k.write("orders", numbered(2))
     equal(Group(k, "readers").commit("orders", {0: 1}), [0], "the commit")
     yield from alerts.fires("ReplogKafkaGroupStalled", group="readers")
+    k.create("wide", 2)
+    c.cli("log", "delete", "wide#1").ok()
+    yield from alerts.fires("ReplogTopicIncomplete")
 
 
 # With the number of members.

@@ -142,6 +142,7 @@ int cmd_truncate(struct cli *cli, int argc, char **argv) {
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("truncate", "unexpected argument '%s'", argv[optind]);
     if (!upto) return cli_usage("truncate", "missing option: --upto SEQ");
+    cli->if_compacted = "Kafka's clients still get the last record of each key";
     int status = cli_connect(cli, NULL);
     if (!status && asks) status = confirm(cli, upto);
     if (status) return status;

@@ -18,10 +18,12 @@ enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
 extern const char cli_default_endpoints[];
 
 struct cli {
-    const char *endpoints; /* -e, REPLOG_ENDPOINTS, or the default */
-    uint64_t cluster_id;   /* --cluster-id, or REPLOG_CLUSTER_ID; 0: any */
-    const char *log;       /* --log, or REPLOG_LOG; NULL: the default log */
-    bool refuses_log;      /* the running command does not concern a single log */
+    const char *endpoints;    /* -e, REPLOG_ENDPOINTS, or the default */
+    uint64_t cluster_id;      /* --cluster-id, or REPLOG_CLUSTER_ID; 0: any */
+    const char *log;          /* --log, or REPLOG_LOG; NULL: the default log */
+    bool refuses_log;         /* the running command does not concern a single log */
+    const char *if_compacted; /* the running command's warning for a compacted log; NULL: none */
+    bool is_topic_known;      /* cli_check_topic has had its answer */
     bool json;
     uint32_t timeout_ms; /* 0: the library's default */
     /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */
@@ -130,6 +132,9 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
 /* Opens cli->client. Returns CLI_DONE, or the exit status after an error message. `options` may be
  * NULL; their timeout is replaced with cli->timeout_ms. */
 int cli_connect(struct cli *cli, const replog_client_options *options);
+/* Warns once if the command reaches only a part of the topic of cli->log. Waits only briefly, since
+ * some commands work without a leader. cli_connect calls it. */
+void cli_check_topic(struct cli *cli);
 
 struct status_reply;
 /* Asks all endpoints for the state of the cluster, at the same time, and returns the answer of the

@@ -15,6 +15,7 @@
 #include "base/long_options.h"
 #include "base/time_text.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/partition.h"
 #include "client/cli/common/terminal.h"
 #include "client/lib/probe.h"
 #include "wire/consumer.h"
@@ -206,11 +207,26 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
     return status;
 }
 
+void cli_check_topic(struct cli *cli) {
+    enum { WAIT_MS = 1000 };
+    struct partition p;
+    if (!cli->log || !cli->client || cli->is_topic_known) return;
+    uint32_t wait_ms =
+        cli->timeout_ms ? (uint32_t)min_u64(cli->timeout_ms / 10 + 1, WAIT_MS) : WAIT_MS;
+    replog_status status = partition_find(cli->client, cli->log, wait_ms, &p, NULL);
+    cli->is_topic_known = status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED;
+    partition_warn(&p, NULL);
+    if (p.is_compacted && cli->if_compacted)
+        fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,
+                cli->if_compacted);
+}
+
 int cli_connect(struct cli *cli, const replog_client_options *options) {
     replog_error err;
     /* cli_set_log has checked the other source. */
     if (cli->log && !cli_log_name("REPLOG_LOG", cli->log)) return CLI_USAGE;
     replog_status status = cli_open_client(cli, options, &cli->client, &err);
+    if (!status) cli_check_topic(cli);
     if (!status) return CLI_DONE;
     cli_failed(status, err.text);
     return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;

@@ -5,8 +5,10 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/partition.h"
 #include "client/lib/logs.h"
 #include "client/lib/probe.h"
+#include "kafka/group_record.h"
 
 const char help_log[] =
     "usage: replog log create NAME [--retain-ms T] [--retain-bytes SIZE] [--no-kv]\n"
@@ -17,7 +19,8 @@ const char help_log[] =
     "\n"
     "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
     "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
-    "The retention of the default log is a setting of replogd.\n"
+    "The retention of the default log is a setting of replogd. Each partition of a topic is\n"
+    "a log of its own: orders, orders#1, and so on.\n"
     "\n"
     "  create  creates a log, unless it exists with the same settings. The first one needs\n"
     "          all members, and older versions cannot take part afterwards\n"
@@ -62,6 +65,8 @@ const char help_log[] =
     "  timers                   only list: its waiting timers, for records and for expiries\n"
     "  timer_bytes              only list: their size, in addition to bytes\n"
     "  timer_late_ms            only list: for how long the first one has been due\n"
+    "  partitions               only list: for partition 0, those of its topic; otherwise 0\n"
+    "  compacted                only list: true if it also keeps older records of keys\n"
     "  created                  only create: false if the log existed\n"
     "  drops.records            only set: the records that exceed the new retention\n"
     "  drops.bytes              their size\n"
@@ -192,6 +197,18 @@ static void put_timers(struct buffer *b, const struct timer_figures *timers) {
         buffer_printf(b, ", %" PRIu64 " s late", timers->late_ms / 1000);
 }
 
+static uint64_t count_partitions(const struct listed_log *log) {
+    return topics_is_name(slice_of_text(log->info.base.name)) ? log->topic[TOPIC_LAST_PARTITION] + 1
+                                                              : 0;
+}
+
+static void put_topic(struct buffer *b, const struct listed_log *log) {
+    if (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)
+        buffer_printf(b, "; older records are compacted");
+    if (count_partitions(log) > 1)
+        buffer_printf(b, "; first of %" PRIu64 " partitions", count_partitions(log));
+}
+
 static void put_listed_json(struct buffer *b, const struct listed_log *log) {
     begin_json(b, &log->info.base);
     json_number_member(b, "lag", log->info.base.lag);
@@ -201,7 +218,9 @@ static void put_listed_json(struct buffer *b, const struct listed_log *log) {
     json_number_member(b, "timers", log->timers.n);
     json_number_member(b, "timer_bytes", log->timers.bytes);
     json_number_member(b, "timer_late_ms", log->timers.late_ms);
-    buffer_u8(b, '}');
+    json_number_member(b, "partitions", count_partitions(log));
+    buffer_printf(b, ",\"compacted\":%s}",
+                  log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? "true" : "false");
 }
 
 /* ---- Commands */
@@ -226,12 +245,33 @@ static int list_logs(const struct log_cmd *cmd) {
         } else {
             put_row(&line, &logs[i].info, (int)width);
             put_timers(&line, &logs[i].timers);
+            put_topic(&line, &logs[i]);
         }
         if (!cli_print(&line)) break;
     }
     buffer_free(&line);
     free(logs);
     return CLI_DONE;
+}
+
+/* A change does not depend on its warning or its preview. These need a working store, and the
+ * change may have to free a full disk. */
+static uint32_t brief_timeout_ms(const struct cli *cli) {
+    return (cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS) / 4 + 1;
+}
+
+/* Returns false if the cluster has not answered. */
+static bool find_partition(const struct log_cmd *cmd, struct partition *p) {
+    return !partition_find(cmd->cli->client, cmd->name, brief_timeout_ms(cmd->cli), p, NULL);
+}
+
+static void warn_of_topic(const struct partition *p, bool is_known, const char *advice) {
+    partition_warn(p, advice);
+    if (!is_known)
+        fprintf(
+            stderr,
+            "replog: warning: it is unknown whether the log is one of several partitions: see 'replog log list %s'\n",
+            p->topic.text);
 }
 
 static int create_log(const struct log_cmd *cmd) {
@@ -242,11 +282,25 @@ static int create_log(const struct log_cmd *cmd) {
     if (replog_create_log(cli->client, cmd->name, &cmd->settings, cli->timeout_ms, &log, &created,
                           &err))
         return cli_failed(err.status, err.text);
+    struct partition p;
+    if (find_partition(cmd, &p)) partition_warn(&p, NULL);
     return print_changed(cmd, &log, &created, NULL);
 }
 
-/* The change does not depend on its preview, which needs a working store: it may have to free a
- * full disk. */
+static int print_set(const struct log_cmd *cmd, const replog_log_info *log,
+                     const struct log_preview *preview) {
+    struct partition p;
+    bool is_known = find_partition(cmd, &p);
+    warn_of_topic(&p, is_known,
+                  "the others keep their retention. Set each one, or use Kafka's tools");
+    if (p.is_compacted)
+        fprintf(
+            stderr,
+            "replog: warning: log %s is a compacted partition: the last record of each key outlasts its retention\n",
+            cmd->name);
+    return print_changed(cmd, log, NULL, preview);
+}
+
 static int set_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
     const uint64_t *ms = cmd->has_ms ? &cmd->settings.retain_ms : NULL;
@@ -255,29 +309,35 @@ static int set_log(const struct log_cmd *cmd) {
     struct log_preview preview;
     replog_log_info log;
     replog_error why, err;
-    replog_status status =
-        client_preview_set_log(cli->client, cmd->name, ms, bytes,
-                               cmd->is_dry_run ? timeout_ms : timeout_ms / 4 + 1, &preview, &why);
+    replog_status status = client_preview_set_log(
+        cli->client, cmd->name, ms, bytes, cmd->is_dry_run ? timeout_ms : brief_timeout_ms(cli),
+        &preview, &why);
     const char *text = status == REPLOG_UNIMPLEMENTED
                            ? "a preview needs members of version 0.5 or later"
                            : why.text;
     if (cmd->is_dry_run)
-        return status ? cli_failed(status, text)
-                      : print_changed(cmd, &preview.info, NULL, &preview);
+        return status ? cli_failed(status, text) : print_set(cmd, &preview.info, &preview);
     if (replog_set_log(cli->client, cmd->name, ms, bytes, timeout_ms, &log, &err))
         return cli_failed(err.status, err.text);
     if (status)
         fprintf(
             stderr,
             "replog: warning: it is unknown what this drops: 'replog log list' shows what is left\n");
-    return print_changed(cmd, &log, NULL, status ? NULL : &preview);
+    return print_set(cmd, &log, status ? NULL : &preview);
 }
 
 static int delete_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
     replog_error err;
+    struct partition p;
+    bool is_known = find_partition(cmd, &p);
     if (replog_delete_log(cli->client, cmd->name, cmd->force, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
+    warn_of_topic(&p, is_known, "delete each one, or the topic stays incomplete");
+    if (strcmp(cmd->name, GROUP_LOG) == 0)
+        fprintf(
+            stderr,
+            "replog: warning: this has deleted all groups of Kafka's clients, with their offsets\n");
     return cli_print_deleted(cli, cmd->name);
 }
 

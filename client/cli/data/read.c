@@ -297,6 +297,8 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         return cli_usage("read", "--node needs exactly one endpoint (-e HOST:PORT)");
     }
     if (node) o.only_endpoint = cli->endpoints;
+    cli->if_compacted =
+        "this omits the records that compaction has passed; 'replog scan' has their values";
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
