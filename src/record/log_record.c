@@ -49,6 +49,11 @@ bool kept_record_decode(struct slice stored, struct kept_record *r) {
     return block_is_user_record(r->bytes);
 }
 
+bool kept_record_take(struct slice *kept, struct kept_record *r) {
+    struct slice stored;
+    return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
+}
+
 static bool take_kept(const struct cursor *c, struct log_record *r) {
     struct slice rest = r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
     struct slice stored;

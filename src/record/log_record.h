@@ -105,6 +105,8 @@ void kept_record_encode(const struct kept_record *record, struct buffer *out);
 bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored);
 /* Decodes these bytes, except for the offset. Returns false if they are malformed. */
 bool kept_record_decode(struct slice stored, struct kept_record *record);
+/* Does both for a list without removals. Returns false at its end, or at a malformed record. */
+bool kept_record_take(struct slice *kept, struct kept_record *record);
 
 /* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last
  * CARRY has ended before after_seq, the records up to there were dropped. */

@@ -28,6 +28,28 @@ static bool has_empty_key(const replog_record *r) {
     return r->key_bytes == 0 && (block_extras_of(r).flags & EXTRA_EMPTY_KEY);
 }
 
+/* Returns false if the record has no key, not even the empty one. */
+static bool find_key(const struct kept_record *kept, struct slice *key) {
+    replog_record r;
+    (void)block_read_record(kept->bytes.data, &r);
+    *key = (struct slice){r.key, r.key_bytes};
+    return r.key_bytes > 0 || has_empty_key(&r);
+}
+
+/* Maps each key of a list to its last record up to a seq. Returns false if out of memory. */
+static bool map_keys(struct slice kept, uint64_t upto_seq, struct key_offsets *map) {
+    struct slice key;
+    for (struct kept_record r; kept_record_take(&kept, &r) && r.seq <= upto_seq;)
+        if (find_key(&r, &key) && !key_offsets_set(map, key, r.offset)) return false;
+    return true;
+}
+
+static bool has_later(const struct key_offsets *map, const struct kept_record *record) {
+    struct slice key;
+    const uint64_t *offset = find_key(record, &key) ? key_offsets_find(map, key) : NULL;
+    return offset && *offset > record->offset;
+}
+
 void compaction_note(struct store_batch *b, uint64_t log_id, const struct block_header *h,
                      const uint8_t *bytes) {
     struct kept_key key;
@@ -86,28 +108,37 @@ static void list(const struct kept_record *record, struct compaction_budget *bud
     spend(&budget->kept_bytes, KEPT_HEAD_BYTES + record->bytes.size_bytes);
 }
 
-/* Sets *is_last if no later record of the log replaces this record. A DELETE that is followed by
- * another DELETE also counts as last, which does no harm. */
-static replog_status find_is_last(struct store *store, const struct log_state *log,
-                                  const struct kept_record *kept, bool *is_last,
-                                  replog_error *err) {
-    struct kept_key key;
-    replog_record r;
+/* Sets *by_seq to the seq of the newest record that replaces this one: 0 if none does, and
+ * UINT64_MAX for a DELETE, whose seq the view lacks. A record without a key replaces itself. A
+ * DELETE that is followed by another DELETE counts as last, which does no harm. */
+static replog_status find_replacement(struct store *store, const struct log_state *log,
+                                      const struct kept_record *kept, uint64_t *by_seq,
+                                      replog_error *err) {
+    struct kept_key marker;
+    struct slice key;
     uint64_t seq;
-    (void)block_read_record(kept->bytes.data, &r);
-    *is_last = kept->offset + 1 == log->end.records;
-    if (*is_last || (r.key_bytes == 0 && !has_empty_key(&r))) return REPLOG_OK;
+    bool is_end = kept->offset + 1 == log->end.records;
+    *by_seq = is_end ? 0 : kept->seq;
+    if (is_end || !find_key(kept, &key)) return REPLOG_OK;
     replog_status status =
-        r.key_bytes
-            ? history_get(store, log->id, (struct slice){r.key, r.key_bytes}, NULL, &seq, err)
-            : store->ops->get_log(store, make_key(&key, log->id, UINT64_MAX), NULL, &seq, err);
-    *is_last = status == REPLOG_OK ? seq == kept->seq : r.op == REPLOG_OP_DELETE;
+        key.size_bytes
+            ? history_get(store, log->id, key, NULL, &seq, err)
+            : store->ops->get_log(store, make_key(&marker, log->id, UINT64_MAX), NULL, &seq, err);
+    bool is_last = status == REPLOG_OK ? seq == kept->seq : kept->bytes.data[0] == REPLOG_OP_DELETE;
+    *by_seq = is_last ? 0 : status == REPLOG_OK ? seq : UINT64_MAX;
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+static bool must_stay(uint64_t by_seq, uint64_t cleanable_seq) {
+    return by_seq == 0 || by_seq > cleanable_seq;
+}
+
+/* ---- Trims */
+
 static replog_status keep_block(struct store *store, const struct log_state *log,
-                                const struct history_block *block, struct compaction_budget *budget,
-                                struct buffer *kept, replog_error *err) {
+                                uint64_t cleanable_seq, const struct history_block *block,
+                                struct compaction_budget *budget, struct buffer *kept,
+                                replog_error *err) {
     const struct block_header *h = &block->header;
     const uint8_t *at = block->bytes + BLOCK_HEADER_BYTES;
     replog_status status = REPLOG_OK;
@@ -116,18 +147,35 @@ static replog_status keep_block(struct store *store, const struct log_state *log
                                            h->first_seq + i,
                                            h->timestamp_us,
                                            {at, block_read_record(at, &(replog_record){0})}};
-        bool is_last;
-        status = find_is_last(store, log, &record, &is_last, err);
-        if (status == REPLOG_OK && is_last) list(&record, budget, kept);
+        uint64_t by_seq;
+        status = find_replacement(store, log, &record, &by_seq, err);
+        if (status == REPLOG_OK && must_stay(by_seq, cleanable_seq)) list(&record, budget, kept);
         spend(&budget->read_bytes, LOOKUP_BYTES + record.bytes.size_bytes);
         at += record.bytes.size_bytes;
     }
     return status;
 }
 
+/* Removes the records that a cleanable record of the same list replaces. That only saves a pass
+ * some work, so a lack of memory is no error. */
+static void thin_out(struct buffer *kept, uint64_t cleanable_seq) {
+    struct slice rest = {kept->data, kept->size_bytes};
+    struct key_offsets map = {0};
+    struct kept_record record;
+    (void)map_keys(rest, cleanable_seq, &map);
+    kept->size_bytes = 0;
+    for (const uint8_t *begin = rest.data; kept_record_take(&rest, &record); begin = rest.data) {
+        if (has_later(&map, &record)) continue;
+        memmove(kept->data + kept->size_bytes, begin, (size_t)(rest.data - begin));
+        kept->size_bytes += (size_t)(rest.data - begin);
+    }
+    key_offsets_clear(&map);
+}
+
 replog_status compaction_keep(struct store *store, const struct log_state *log,
-                              struct history_place *place, struct compaction_budget *budget,
-                              struct buffer *kept, replog_error *err) {
+                              uint64_t cleanable_seq, struct history_place *place,
+                              struct compaction_budget *budget, struct buffer *kept,
+                              replog_error *err) {
     struct history_place done = {log->first_seq, log->dropped};
     struct history_cursor cursor;
     struct history_block block;
@@ -137,14 +185,17 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
         if (status == REPLOG_OK && block.before.records != done.before.records)
             status = error_set(err, REPLOG_ABORTED, "the log was trimmed meanwhile");
         if (status != REPLOG_OK) break;
-        status = keep_block(store, log, &block, budget, kept, err);
+        status = keep_block(store, log, cleanable_seq, &block, budget, kept, err);
         done.seq = block_last_seq(&block.header) + 1;
         log_mark_add(&done.before, log_mark_of(&block.header));
     }
     history_close(&cursor);
     if (done.before.records < place->before.records) *place = done;
+    if (cleanable_seq != UINT64_MAX && !kept->failed) thin_out(kept, cleanable_seq);
     return kept->failed ? error_no_memory(err, "the records of a compacted log") : status;
 }
+
+/* ---- Passes */
 
 /* Decides about one kept record, and lists it if its entry changes. A reader may have got a PUT
  * just before a pass removed that PUT, and still needs the DELETE. So the lifetime of a DELETE
@@ -164,24 +215,61 @@ static void decide(const struct log_state *log, struct compaction_pass *pass,
     if (!stays || is_new_delete) list(&record, budget, kept);
 }
 
+/* Removes the record that waits for this later record of its key, which then waits in its place.
+ * Returns false if no record has waited. */
+static bool replace_waiting(struct compaction_pass *pass, const struct kept_record *record,
+                            struct compaction_budget *budget, struct buffer *kept) {
+    struct slice key;
+    uint64_t *offset = find_key(record, &key) ? key_offsets_find(&pass->waiting, key) : NULL;
+    if (!offset) return false;
+    list(&(struct kept_record){.offset = *offset}, budget, kept);
+    *offset = record->offset;
+    return true;
+}
+
+static replog_status visit(struct store *store, const struct log_state *log,
+                           struct compaction_pass *pass, const struct kept_record *record,
+                           uint64_t keep_seq, struct compaction_budget *budget, struct buffer *kept,
+                           replog_error *err) {
+    struct slice key;
+    uint64_t by_seq;
+    bool waits = replace_waiting(pass, record, budget, kept);
+    spend(&budget->read_bytes, LOOKUP_BYTES + record->bytes.size_bytes);
+    pass->offset = record->offset + 1;
+    if (pass->lap_offset) return REPLOG_OK;
+    replog_status status = find_replacement(store, log, record, &by_seq, err);
+    if (status != REPLOG_OK) return status;
+    decide(log, pass, *record, keep_seq, must_stay(by_seq, pass->cleanable_seq), budget, kept);
+    if (waits || by_seq <= pass->cleanable_seq || !find_key(record, &key)) return REPLOG_OK;
+    if (!key_offsets_set(&pass->waiting, key, record->offset))
+        return error_no_memory(err, "the keys of a compacted log");
+    if (pass->waiting.size_bytes >= pass->max_waiting_bytes) pass->lap_offset = pass->offset;
+    return REPLOG_OK;
+}
+
 replog_status compaction_continue(struct store *store, const struct log_state *log,
                                   struct compaction_pass *pass, struct compaction_budget *budget,
                                   struct buffer *kept, replog_error *err) {
     struct store_scan *scan;
     struct kept_record record = {0};
     uint64_t keep_seq = 0;
-    bool is_last;
-    replog_status status =
-        compaction_open(store, log->id, pass->offset, pass->end_offset, &scan, err);
+    replog_status status = compaction_open(store, log->id, pass->offset,
+                                           pass->end_offset - pass->young_offsets, &scan, err);
     if (status != REPLOG_OK) return status;
-    while (is_left(budget) && !(status = compaction_next(store, scan, &record, &keep_seq, err)) &&
-           !(status = find_is_last(store, log, &record, &is_last, err))) {
-        decide(log, pass, record, keep_seq, is_last, budget, kept);
-        spend(&budget->read_bytes, LOOKUP_BYTES + record.bytes.size_bytes);
-        pass->offset = record.offset + 1;
+    while (!status && is_left(budget) &&
+           !(status = compaction_next(store, scan, &record, &keep_seq, err))) {
+        if (record.seq > pass->cleanable_seq) {
+            pass->young_offsets = pass->end_offset - record.offset;
+            break;
+        }
+        status = visit(store, log, pass, &record, keep_seq, budget, kept, err);
     }
     store->ops->scan_close(scan);
-    if (status == REPLOG_NOT_FOUND) pass->offset = pass->end_offset;
+    if (status == REPLOG_NOT_FOUND || pass->offset >= pass->end_offset - pass->young_offsets) {
+        key_offsets_clear(&pass->waiting);
+        pass->offset = pass->lap_offset ? pass->lap_offset : pass->end_offset;
+        pass->lap_offset = 0;
+    }
     if (kept->failed) return error_no_memory(err, "the records of a compacted log");
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }

@@ -5,6 +5,10 @@
  * written again, and old DELETEs. The last record of a log always stays, so that a reader arrives
  * at the end.
  *
+ * Only a *cleanable* record replaces an earlier one: a record that is older than the log's
+ * TOPIC_MIN_LAG_MS. So a read up to any younger offset has every key that existed there.
+ * cleanable_seq is the last such seq, or UINT64_MAX without that setting.
+ *
  *   'i' ID OFFSET   a kept record from its seq on (struct kept_record), with the seq of the KEEP
  *   'i' ID 2^64-1   no value. Its seq is that of the last record with EXTRA_EMPTY_KEY
  *
@@ -13,7 +17,9 @@
 #ifndef STATE_COMPACTION_H
 #define STATE_COMPACTION_H
 
+#include "state/ages.h"
 #include "state/history.h"
+#include "state/key_offsets.h"
 #include "state/store_batch.h"
 
 /* Adds the effect of the KEEP at `seq`. */
@@ -33,21 +39,37 @@ replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t off
 replog_status compaction_next(struct store *store, struct store_scan *scan,
                               struct kept_record *record, uint64_t *keep_seq, replog_error *err);
 
+static inline uint64_t compaction_cleanable_seq(const struct log_state *log,
+                                                const struct ages *ages, uint64_t now_ms) {
+    uint64_t lag_ms = log_state_min_lag_ms(log);
+    return lag_ms ? ages_find(ages, lag_ms, now_ms) : UINT64_MAX;
+}
+
 /* The bytes that a worker may still read, and add to KEEP records. One block may exceed them. */
 struct compaction_budget {
     uint64_t read_bytes, kept_bytes;
 };
-/* Appends to `kept` the records before *place that must outlast a trim of `log` to *place. If the
+/* Fills `kept` with the records before *place that must outlast a trim of `log` to *place. If the
  * budget ends earlier, moves *place back to the first block that was not examined. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
-                              struct history_place *place, struct compaction_budget *budget,
-                              struct buffer *kept, replog_error *err);
+                              uint64_t cleanable_seq, struct history_place *place,
+                              struct compaction_budget *budget, struct buffer *kept,
+                              replog_error *err);
 
 /* One pass over the kept records of a log. end_offset is the offset of the log's first block when
  * the pass began. The pass goes in the order of the offsets, so it reaches a DELETE only after it
- * has removed the earlier PUTs of that key. */
+ * has removed the earlier PUTs of that key.
+ *
+ * The key-value view knows only the newest record of a key. If that is not cleanable, an earlier
+ * record waits until the pass meets the next record of its key. When too many wait, the pass runs
+ * to its end only for these keys, and then begins another lap for the rest. */
 struct compaction_pass {
     uint64_t offset, end_offset;
+    uint64_t cleanable_seq;
+    uint64_t young_offsets;     /* at the end, which the pass leaves out as not cleanable */
+    struct key_offsets waiting; /* empty at the end of a pass; otherwise the owner frees it */
+    uint64_t max_waiting_bytes;
+    uint64_t lap_offset; /* at which the next lap begins; 0: `waiting` has room */
     uint64_t old_seq; /* a DELETE is removed if a pass has kept it again in a KEEP up to this seq */
     uint64_t size_bytes; /* of the records that have stayed so far */
     bool has_deletes;    /* a DELETE is among the records that have stayed */

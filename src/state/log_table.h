@@ -70,6 +70,9 @@ static inline uint64_t log_state_archived_bytes(const struct log_state *s) {
 static inline bool log_state_compacts(const struct log_state *s) {
     return s->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
 }
+static inline uint64_t log_state_min_lag_ms(const struct log_state *s) {
+    return max_u64(s->topic[TOPIC_MIN_LAG_MS], 1) - 1;
+}
 /* Returns the first offset that Kafka's clients can read. */
 static inline uint64_t log_state_start_offset(const struct log_state *s) {
     return max_u64(log_state_compacts(s) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
@@ -154,7 +157,7 @@ struct named_log {
      * since. */
     struct log_passes {
         uint64_t term, ended_ms, end_offset, size_bytes, added_bytes;
-        bool has_deletes;
+        bool has_deletes, has_young_records;
     } passes;
     /* compactor.c, for the leader of `term`. A log has a backlog if the budget of its last search
      * did not reach the trim point. was_there and counted_bytes are from the last measurement. */

@@ -17,6 +17,7 @@ void trim_point_prepare(const struct log_state *log, const struct consumer_table
     uint64_t old_seq = log->retain_ms ? ages_find(ages, log->retain_ms, now_ms) : 0;
     uint64_t hold_seq = consumer_table_limit(consumers);
     point->log = *log;
+    point->cleanable_seq = compaction_cleanable_seq(log, ages, now_ms);
     point->settings = (struct retention_settings){log->retain_bytes, log->retain_ms, false};
     point->facts =
         (struct retention_facts){.requested_seq = min_u64(log->drop_upto, log->last_seq),
@@ -105,6 +106,7 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     uint64_t end_offset = point->place.before.records;
     if (err->status || !log_state_compacts(&point->log) || end_offset <= point->log.dropped.records)
         return;
-    err->status = compaction_keep(store, &point->log, &point->place, budget, &point->kept, err);
+    err->status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place, budget,
+                                  &point->kept, err);
     point->is_partial = !err->status && point->place.before.records < end_offset;
 }

@@ -29,6 +29,7 @@ struct trim_point {
     /* The rest is only for trim_point_find_for_leader, and a compacted log. If `pass` has an
      * end_offset, the search continues that pass, and finds no trim point. */
     struct compaction_pass pass;
+    uint64_t cleanable_seq;
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
     bool is_partial;    /* the budget has ended, so `place` lies before the permitted block */
 };

@@ -40,13 +40,15 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
 }
 
 static void create_compacted(struct sim_tenant *t) {
+    bool has_lag = sim_tenant_one_in(t, 2);
     struct kafka_setting settings[] = {
         {slice_of_text("cleanup.policy"), slice_of_text("compact")},
-        {slice_of_text("max.compaction.lag.ms"), slice_of_text("300")},
+        {slice_of_text("min.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "0")},
+        {slice_of_text("max.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "300")},
         {slice_of_text("delete.retention.ms"),
          slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")}};
     struct kafka_new_topic topic = {
-        slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 3}};
+        slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 4}};
     struct sim_kafka k;
     if (sim_oracle_log(t->sim, SIM_OTHER_TOPIC).id) return;
     sim_oracle_create_asked(t->sim);

@@ -35,6 +35,23 @@ static const char *judge(const struct oracle *o, const struct oracle_log *log, u
     return NULL;
 }
 
+/* Checks that the newest removed PUT of a key was replaced by a record that is old enough. */
+static void check_lag(const struct oracle *o, const struct oracle_log *log, unsigned key,
+                      uint64_t seq) {
+    const struct oracle_key *k = &log->keys[key];
+    for (size_t i = k->n; i-- > 1;) {
+        if (k->writes[i - 1].deleted ||
+            !oracle_is_compacted(log, offset_of(log, &k->writes[i - 1])))
+            continue;
+        if (sim_relayed_age_ms(o->sim, k->writes[i].seq) < log->min_lag_ms)
+            sim_fail(o->sim,
+                     "[compaction] after seq %" PRIu64 ", seq %" PRIu64
+                     " has replaced a record before min.compaction.lag.ms",
+                     seq, k->writes[i].seq);
+        return;
+    }
+}
+
 void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uint64_t seq) {
     if (log->records && oracle_is_compacted(log, log->records - 1))
         sim_fail(o->sim, "[compaction] seq %" PRIu64 " removes the last record of a log", seq);
@@ -42,6 +59,7 @@ void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uin
         const struct oracle_key *k = &log->keys[key];
         bool is_gone = k->n && oracle_is_compacted(log, offset_of(log, &k->writes[k->n - 1]));
         const char *why = is_gone ? judge(o, log, key) : NULL;
+        if (log->min_lag_ms) check_lag(o, log, key, seq);
         if (why)
             sim_fail(o->sim,
                      "[compaction] after seq %" PRIu64 ", key %u lacks its last record, but %s",

@@ -369,6 +369,7 @@ static void create(struct oracle *o, unsigned name, uint64_t seq, const struct l
                                .no_kv = r->flags & LOG_NO_KV,
                                .compacts = r->topic[TOPIC_POLICY] == TOPIC_COMPACTS,
                                .tombstone_ms = r->topic[TOPIC_TOMBSTONE_MS] - 1,
+                               .min_lag_ms = max_u64(r->topic[TOPIC_MIN_LAG_MS], 1) - 1,
                                .retain_ms = r->retain_ms,
                                .retain_bytes = r->retain_bytes,
                                .records = r->mark.records,

@@ -118,6 +118,7 @@ static bool is_due(struct core *c, struct named_log *log) {
     if (is_urgent(p)) return true;
     return c->now_ms >= c->compactor.calm_ms &&
            (p->end_offset < s->dropped.records ||
+            (p->has_young_records && c->now_ms - p->ended_ms >= log_state_min_lag_ms(s) / 2) ||
             (p->has_deletes && c->now_ms - p->ended_ms >= tombstone_ms(s)));
 }
 
@@ -129,6 +130,7 @@ static struct named_log *begin_pass(struct core *c) {
         struct named_log *log = log_table_at(c->catalog.table, k->next_log);
         if (!is_due(c, log)) continue;
         k->log_id = log->state.id;
+        compactor_free(c);
         k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records};
         k->is_urgent = is_urgent(&log->passes);
         log->passes.added_bytes = 0;
@@ -139,24 +141,32 @@ static struct named_log *begin_pass(struct core *c) {
 
 bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
-    if (k->term != raft_term(c->raft)) *k = (struct compactor){.term = raft_term(c->raft)};
+    if (k->term != raft_term(c->raft)) {
+        compactor_free(c);
+        *k = (struct compactor){.term = raft_term(c->raft)};
+    }
     measure_growth(c);
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
     k->log_id = log ? k->log_id : 0;
     k->is_busy = false;
     if (!log && !(log = begin_pass(c))) return false;
     k->pass.old_seq = ages_find(&c->times.ages, tombstone_ms(&log->state), c->now_ms);
+    k->pass.cleanable_seq = compaction_cleanable_seq(&log->state, &c->times.ages, c->now_ms);
+    k->pass.max_waiting_bytes = 2 * c->options.pending_bytes;
     *point = (struct trim_point){.log = log->state, .pass = k->pass};
+    /* The step takes the waiting keys with it. If it fails, the pass has to begin again. */
+    if (k->pass.waiting.size_bytes)
+        k->pass = (struct compaction_pass){.end_offset = k->pass.end_offset};
     return true;
 }
 
-uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx) {
+uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point *point,
+                        struct core_effects *fx) {
     struct compactor *k = &c->compactor;
-    struct named_log *log = catalog_find(c, slice_of_text(point->log.name));
-    if (point->error.status != REPLOG_OK || !log || log->state.id != point->log.id) return 0;
     uint64_t seq = c->space.blocks_deletes ? 0 : append(c, point, fx);
     if (!seq) return 0;
     k->pass = point->pass;
+    point->pass.waiting = (struct key_offsets){0};
     k->is_busy = true;
     if (k->pass.offset < k->pass.end_offset) return seq;
     log->passes = (struct log_passes){k->term,
@@ -164,7 +174,8 @@ uint64_t compactor_take(struct core *c, const struct trim_point *point, struct c
                                       k->pass.end_offset,
                                       k->pass.size_bytes,
                                       passes_of(c, log)->added_bytes,
-                                      k->pass.has_deletes};
+                                      k->pass.has_deletes,
+                                      k->pass.young_offsets > 0};
     if (!k->is_urgent) k->calm_ms = c->now_ms + CALM_MS + k->pass.size_bytes / CALM_BYTES_PER_MS;
     k->log_id = 0;
     return seq;
@@ -172,4 +183,8 @@ uint64_t compactor_take(struct core *c, const struct trim_point *point, struct c
 
 bool compactor_is_busy(const struct core *c) {
     return c->compactor.is_busy || c->compactor.has_backlog;
+}
+
+void compactor_free(struct core *c) {
+    key_offsets_clear(&c->compactor.pass.waiting);
 }

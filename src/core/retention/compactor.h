@@ -10,12 +10,13 @@
 bool compactor_choose(struct core *c, struct trim_point *point);
 /* Appends the KEEP records of such a step of a pass. Returns the seq that the store must have
  * applied before the next round; 0 if the step has failed. */
-uint64_t compactor_take(struct core *c, const struct trim_point *point, struct core_effects *fx);
+uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point *point,
+                        struct core_effects *fx);
 /* Notes whether the log of a trim point has a backlog: the round's budget has ended too early. */
 void compactor_note_backlog(struct core *c, const struct trim_point *point);
 /* Notes that no record of a log has to go any more. */
 void compactor_end_backlog(struct named_log *log);
-/* Returns the lag of a store that should slow the appends down as much as the backlog must. */
+/* Converts the growth of the backlog into a lag. The pace of appends treats it like a store's. */
 uint64_t compactor_lag_ms(const struct core *c);
 /* Returns true if the next round should follow soon. */
 bool compactor_is_busy(const struct core *c);
@@ -23,5 +24,6 @@ bool compactor_is_busy(const struct core *c);
  * not, or if the trim would free too little of a low disk. The TRIM must not follow then. */
 bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
                     struct core_effects *fx);
+void compactor_free(struct core *c);
 
 #endif

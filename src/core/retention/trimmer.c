@@ -222,7 +222,8 @@ static struct named_log *find_unchanged(struct core *c, const struct log_state *
     if (asked->id == 0) return log_table_default(c->catalog.table);
     struct named_log *log = catalog_find(c, slice_of_text(asked->name));
     bool is_same = log && log->state.id == asked->id && log->state.retain_ms == asked->retain_ms &&
-                   log->state.retain_bytes == asked->retain_bytes;
+                   log->state.retain_bytes == asked->retain_bytes &&
+                   log_state_min_lag_ms(&log->state) == log_state_min_lag_ms(asked);
     return is_same && log->proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
 }
 
@@ -267,14 +268,24 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
     }
 }
 
+static void free_points(struct core *c) {
+    struct trimmer *k = &c->trimmer;
+    for (; k->n_points > 0; k->n_points--) {
+        buffer_free(&k->points[k->n_points - 1].kept);
+        key_offsets_clear(&k->points[k->n_points - 1].pass.waiting);
+        k->points[k->n_points - 1].pass.end_offset = 0;
+    }
+}
+
 void trimmer_points_found(struct core *c, struct core_effects *fx) {
     struct trimmer *k = &c->trimmer;
     k->kept_bytes = 0;
     for (unsigned i = 0; i < k->n_points && core_may_propose(c) && k->term == raft_term(c->raft);
          i++) {
-        const struct trim_point *point = &k->points[i];
+        struct trim_point *point = &k->points[i];
         if (point->pass.end_offset) {
-            k->record_seq = max_u64(k->record_seq, compactor_take(c, point, fx));
+            struct named_log *log = point->error.status ? NULL : find_unchanged(c, &point->log);
+            if (log) k->record_seq = max_u64(k->record_seq, compactor_take(c, log, point, fx));
         } else {
             take_point(c, point, k->input_hashes[i], fx);
             if (log_state_compacts(&point->log)) compactor_note_backlog(c, point);
@@ -282,13 +293,10 @@ void trimmer_points_found(struct core *c, struct core_effects *fx) {
         k->kept_bytes += point->kept.size_bytes;
     }
     if (!k->compact_ms && compactor_is_busy(c)) k->compact_ms = c->now_ms + EXTRA_MS;
-    trimmer_free(c);
+    free_points(c);
 }
 
 void trimmer_free(struct core *c) {
-    struct trimmer *k = &c->trimmer;
-    for (; k->n_points > 0; k->n_points--) {
-        buffer_free(&k->points[k->n_points - 1].kept);
-        k->points[k->n_points - 1].pass.end_offset = 0;
-    }
+    free_points(c);
+    compactor_free(c);
 }
