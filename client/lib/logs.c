@@ -11,6 +11,7 @@
 #include "client/lib/handle.h"
 #include "client/lib/probe.h"
 #include "replog/logs.h"
+#include "wire/request.h"
 
 /* Makes a call of CreateLog or SetLog. */
 static replog_status change(replog_client *client, const char *method, const char *name,
@@ -227,4 +228,43 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
     if (status != REPLOG_NOT_FOUND) return status;
     if (reply.is_in_doubt && record.id != NO_ID) return REPLOG_OK;
     return error_caused(err, status, REPLOG_CAUSE_NO_LOG, "there is no log %s", name);
+}
+
+/* ---- Copies of partitions */
+
+replog_status client_set_partition(replog_client *client, const replog_log_info *log,
+                                   const uint64_t *topic, replog_error *err) {
+    struct log_record record = {.change = LOG_SET, .id = log->id};
+    memcpy(record.topic, topic, sizeof record.topic);
+    return change(client, "SetLog", log->name, &record, 0, NULL, NULL, err);
+}
+
+replog_status client_export_kept(replog_client *client, const replog_log_info *log,
+                                 struct kept_page *page, replog_error *err) {
+    uint64_t offset = page->record.mark.records;
+    struct buffer request = {0};
+    struct client_reply reply;
+    kept_encode_message(&request, &(struct log_record){.id = log->id, .from_offset = offset});
+    request_encode_log(&request, slice_of_text(log->name));
+    replog_status status = client_unary_recent(client, "Logs/ExportKept", &request, 0, &reply, err);
+    buffer_free(&request);
+    if (status) return status;
+    blob_unref(page->message);
+    page->message = blob_ref(reply.message);
+    bool valid = kept_decode_message((struct slice){reply.message->data, reply.message->size_bytes},
+                                     &page->record);
+    page->record.from_offset = offset;
+    return client_finish_reply(&reply, "ExportKept", valid && log_record_is_import(&page->record),
+                               err);
+}
+
+replog_status client_import_kept(replog_client *client, const char *name,
+                                 const struct log_record *record, replog_error *err) {
+    struct buffer request = {0};
+    struct client_reply reply;
+    kept_encode_message(&request, record);
+    replog_status status =
+        client_unary_in(client, name, "ImportKept", &request, 0, false, &reply, err);
+    buffer_free(&request);
+    return status ? status : client_finish_reply(&reply, "ImportKept", true, err);
 }

@@ -1,4 +1,4 @@
-/* logs.h: all figures of the named logs, for the command line. Not a public interface. */
+/* logs.h: figures and copies of named logs, for the command line. Not a public interface. */
 #ifndef CLIENT_LIB_LOGS_H
 #define CLIENT_LIB_LOGS_H
 
@@ -15,5 +15,20 @@ replog_status client_find_log(replog_client *client, const char *name, uint32_t 
 replog_status client_create_copy(replog_client *client, const char *name,
                                  const replog_log_settings *settings, const uint64_t *topic,
                                  uint64_t first_offset, bool *created, replog_error *err);
+/* Raises TOPIC_LAST_PARTITION and TOPIC_START_OFFSET of a log to those in `topic`. */
+replog_status client_set_partition(replog_client *client, const replog_log_info *log,
+                                   const uint64_t *topic, replog_error *err);
+
+/* Some kept records of a compacted log. Begins as zeros; release `message` at the end. */
+struct kept_page {
+    struct log_record record; /* a valid LOG_IMPORT without an id, which points into `message` */
+    struct blob *message;
+};
+/* Replaces *page by the one that begins at its end, which is record.mark.records. The new page has
+ * no offsets if the log's blocks begin there. UNIMPLEMENTED: the members are older than 0.7. */
+replog_status client_export_kept(replog_client *client, const replog_log_info *log,
+                                 struct kept_page *page, replog_error *err);
+replog_status client_import_kept(replog_client *client, const char *name,
+                                 const struct log_record *record, replog_error *err);
 
 #endif

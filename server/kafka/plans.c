@@ -114,9 +114,22 @@ static void log_plan(const struct request *r, const struct plan *plan) {
               log_text("request", topics_log_name(plan->topic, 0).text));
 }
 
+/* Returns true if a log, which may be NULL, was made or copied as the partition that `record` would
+ * create. A growing topic takes such a log with its records. */
+static bool is_partition(const struct topic_log *log, const struct log_record *record) {
+    return log && log->topic[TOPIC_LAST_PARTITION] == record->topic[TOPIC_LAST_PARTITION] &&
+           log->topic[TOPIC_POLICY] == record->topic[TOPIC_POLICY];
+}
+
 static void begin(struct request *r, struct plan *plan, size_t index, struct log_record record) {
     struct planning *x = r->planning;
     const struct log_name name = topics_log_name(plan->topic, index);
+    if (record.change == LOG_CREATE && index > 0) {
+        log_record_set_topic(&record, TOPIC_LAST_PARTITION, index);
+        if (plan->last.change == LOG_SET &&
+            is_partition(topics_find(r->topics, slice_of_text(name.text)), &record))
+            return;
+    }
     if (record.change != LOG_CREATE && !record.id) {
         const struct topic_log *log = topics_find(r->topics, slice_of_text(name.text));
         if (!log) return;

@@ -23,6 +23,7 @@ void services_free(struct server *s);
 /* ---- get_many_service.c */
 
 extern const struct rpc_handlers get_many_handlers;
+extern const struct rpc_handlers export_kept_handlers, import_kept_handlers;
 
 /* ---- basic_service.c, append.c */
 

@@ -82,6 +82,8 @@ static const struct method table[] = {
      &set_consumer_handlers, NULL},
     {LOGS "ListTimers", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &list_timers_handlers, NULL},
     {LOGS "CancelTimer", ROLE_APPEND, METHOD_LEADER | METHOD_OF_LOGS, &cancel_timer_handlers, NULL},
+    {LOGS "ExportKept", ROLE_READ, METHOD_READS | METHOD_OF_LOGS, &export_kept_handlers, NULL},
+    {LOGS "ImportKept", ROLE_ADMIN, METHOD_LEADER | METHOD_OF_LOGS, &import_kept_handlers, always},
 
     {ADMIN "InitCluster", ROLE_ADMIN, METHOD_PRIVILEGED, &init_cluster_handlers, NULL},
     {ADMIN "ChangeMember", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &change_member_handlers,

@@ -28,6 +28,7 @@ static const struct level levels[] = {
     [LEVEL_REWRITES] = {"0.6.0", REPLOG_OP_ARCHIVE, WORK_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_EXTRAS] = {"0.6.0", REPLOG_OP_ARCHIVE, EXTRAS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
     [LEVEL_TOPICS] = {"0.6.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
+    [LEVEL_IMPORTS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TOPICS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false},

@@ -43,7 +43,8 @@ enum {
                            first use of any */
     LEVEL_TOPICS = 10,  /* the settings of topics, producers and compaction; at the first write
                            through the Kafka port */
-    LEVEL_LAST = LEVEL_TOPICS,
+    LEVEL_IMPORTS = 11, /* LOG_IMPORT; at the first copy of a compacted log's kept records */
+    LEVEL_LAST = LEVEL_IMPORTS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 

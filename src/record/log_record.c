@@ -12,6 +12,10 @@ size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_
     out[0] = (uint8_t)r->change;
     out[1] = (uint8_t)r->flags;
     for (size_t i = 0; i < sizeof numbers / 8; i++) put_u64(out + 2 + 8 * i, numbers[i]);
+    if (r->change == LOG_IMPORT) {
+        put_u64(out + LOG_RECORD_BYTES, r->from_offset);
+        return LOG_RECORD_BYTES + 8;
+    }
     if (!(r->flags & LOG_OF_TOPIC)) return LOG_RECORD_BYTES;
     size_t size_bytes = LOG_RECORD_BYTES + 2;
     put_u16(out + LOG_RECORD_BYTES, (uint16_t)r->topic_mask);
@@ -54,6 +58,24 @@ bool kept_record_take(struct slice *kept, struct kept_record *r) {
     return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
 }
 
+bool log_record_is_import(const struct log_record *r) {
+    uint64_t offset = r->from_offset;
+    for (struct slice rest = r->kept; rest.size_bytes > 0;) {
+        struct kept_record record;
+        if (!kept_record_take(&rest, &record) || record.offset < offset ||
+            record.offset >= r->mark.records)
+            return false;
+        offset = record.offset + 1;
+    }
+    return offset <= r->mark.records && r->flags == 0;
+}
+
+static bool take_import(struct cursor *c, struct log_record *r) {
+    r->from_offset = cursor_u64(c);
+    r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    return !c->failed && log_record_is_import(r);
+}
+
 static bool take_kept(const struct cursor *c, struct log_record *r) {
     struct slice rest = r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
     struct slice stored;
@@ -66,6 +88,7 @@ static bool take_kept(const struct cursor *c, struct log_record *r) {
 /* Returns true if the rest of the value is valid. */
 static bool take_rest(struct cursor *c, struct log_record *r) {
     if (r->change == LOG_KEEP) return take_kept(c, r);
+    if (r->change == LOG_IMPORT) return take_import(c, r);
     if (!(r->flags & LOG_OF_TOPIC)) return c->offset == c->size_bytes;
     const uint8_t *mask = cursor_bytes(c, 2);
     r->topic_mask = mask ? get_u16(mask) : 0;
@@ -82,7 +105,7 @@ static replog_status malformed_change(struct slice value, replog_error *err) {
 
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_KEEP ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_IMPORT ||
         (at[1] & ~ALL_FLAGS))
         return malformed_change(value, err);
     *r = (struct log_record){.change = (enum log_change)at[0],

@@ -6,6 +6,7 @@
  *          with LOG_OF_TOPIC: topic_mask (2), and 8 bytes for each setting in it
  *          with LOG_KEEP, for each record: offset (8), size of the rest (4), and unless that is 0,
  *          seq (8), time_us (8), and the record as in its block
+ *          with LOG_IMPORT: from_offset (8), and records as with LOG_KEEP
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -38,7 +39,10 @@ enum log_change {
     LOG_DELETE = 3,   /* the log with `id` */
     LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */
     LOG_TRIM = 5,     /* by the leader: the log with `id` begins at `seq`, after `mark` */
-    LOG_KEEP = 6      /* by the leader: changes the kept records of the log with `id` */
+    LOG_KEEP = 6,     /* by the leader: changes the kept records of the log with `id` */
+    /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it had
+     * compacted them already. `kept` has their records, whose seqs are not used. */
+    LOG_IMPORT = 7
 };
 enum log_flag {
     LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
@@ -79,7 +83,8 @@ struct log_record {
     struct log_mark mark;
     unsigned topic_mask; /* has the bit 1 << setting for each one that the record sets */
     uint64_t topic[TOPIC_SETTINGS];
-    struct slice kept; /* LOG_KEEP: points into the decoded value. The encoder's caller adds it */
+    uint64_t from_offset;
+    struct slice kept; /* points into the decoded value. The encoder's caller adds it */
 };
 enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };
 static inline void log_record_set_topic(struct log_record *record, enum topic_setting setting,
@@ -107,6 +112,8 @@ bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored
 bool kept_record_decode(struct slice stored, struct kept_record *record);
 /* Does both for a list without removals. Returns false at its end, or at a malformed record. */
 bool kept_record_take(struct slice *kept, struct kept_record *record);
+/* Returns true if the records of an IMPORT are valid, and ascend within its offsets. */
+bool log_record_is_import(const struct log_record *record);
 
 /* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last
  * CARRY has ended before after_seq, the records up to there were dropped. */

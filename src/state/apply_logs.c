@@ -61,14 +61,8 @@ static void put_block(struct store_batch *b, uint64_t id, struct log_mark before
 static void put_keys(struct store_batch *b, uint64_t id, const struct block_header *h,
                      const uint8_t *bytes) {
     replog_record r;
-    for (struct block_walk walk = {0}; block_next(bytes, h, &walk, &r);) {
-        if (r.key_bytes == 0) continue;
-        struct buffer *key =
-            store_batch_key(b, r.op == REPLOG_OP_PUT ? STORE_LOG_PUT : STORE_LOG_DELETE, r.seq);
-        history_put_prefix(key, HISTORY_KEYS, id);
-        buffer_append(key, r.key, r.key_bytes);
-        buffer_append(store_batch_value(b), r.value, r.value_bytes);
-    }
+    for (struct block_walk walk = {0}; block_next(bytes, h, &walk, &r);)
+        if (r.key_bytes) history_put_key(b, id, &r);
 }
 
 static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
@@ -178,6 +172,7 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
     if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
     if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
+    if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
     touch(a, log ? log : log_table_find(a->table, name));
     return REPLOG_OK;

@@ -273,3 +273,56 @@ replog_status compaction_continue(struct store *store, const struct log_state *l
     if (kept->failed) return error_no_memory(err, "the records of a compacted log");
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
+
+/* ---- Copies */
+
+replog_status compaction_export(struct store *store, const struct log_state *log, uint64_t *offset,
+                                size_t max_bytes, struct buffer *kept, replog_error *err) {
+    struct store_scan *scan;
+    struct kept_record record;
+    uint64_t by_seq;
+    if (*offset >= log->dropped.records) return REPLOG_OK;
+    replog_status status =
+        compaction_open(store, log->id, *offset, log->dropped.records, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while (!(status = compaction_next(store, scan, &record, &(uint64_t){0}, err)) &&
+           (kept->size_bytes == 0 || kept->size_bytes + record.bytes.size_bytes < max_bytes) &&
+           !(status = find_replacement(store, log, &record, &by_seq, err)) && !kept->failed) {
+        if (by_seq) record.seq = 0;
+        kept_record_encode(&record, kept);
+        *offset = record.offset + 1;
+    }
+    store->ops->scan_close(scan);
+    if (status == REPLOG_NOT_FOUND) *offset = log->dropped.records;
+    if (kept->failed) return error_no_memory(err, "the records of a compacted log");
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static void import_key(struct store_batch *b, uint64_t log_id, uint64_t seq,
+                       const struct kept_record *kept) {
+    struct kept_key marker;
+    replog_record r;
+    (void)block_read_record(kept->bytes.data, &r);
+    r.seq = seq;
+    if (r.key_bytes) history_put_key(b, log_id, &r);
+    if (has_empty_key(&r))
+        store_batch_add(b, STORE_LOG_PUT, seq, make_key(&marker, log_id, UINT64_MAX),
+                        (struct slice){0});
+}
+
+/* A kept record is the last of its key if the view has its seq. So a record that the same IMPORT
+ * replaces gets a lower seq than the others. */
+void compaction_import(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept) {
+    struct key_offsets map = {0};
+    struct buffer stored = {0};
+    bool is_mapped = map_keys(kept, UINT64_MAX, &map);
+    for (struct kept_record record; kept_record_take(&kept, &record);) {
+        record.seq = has_later(&map, &record) ? seq - 1 : seq;
+        if (record.seq == seq) import_key(b, log_id, seq, &record);
+        kept_record_encode(&record, &stored);
+    }
+    compaction_apply(b, log_id, seq, (struct slice){stored.data, stored.size_bytes});
+    b->bytes.failed |= !is_mapped || stored.failed;
+    buffer_free(&stored);
+    key_offsets_clear(&map);
+}

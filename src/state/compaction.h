@@ -24,6 +24,8 @@
 
 /* Adds the effect of the KEEP at `seq`. */
 void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
+/* Adds the records of the IMPORT at `seq`, and their keys. */
+void compaction_import(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
 /* Notes the records of a new block that have an empty key. The key-value view lacks that key. */
 void compaction_note(struct store_batch *b, uint64_t log_id, const struct block_header *h,
                      const uint8_t *bytes);
@@ -38,6 +40,10 @@ replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t off
 /* Returns the next kept record, and the seq of its KEEP. NOT_FOUND: no record is left. */
 replog_status compaction_next(struct store *store, struct store_scan *scan,
                               struct kept_record *record, uint64_t *keep_seq, replog_error *err);
+/* Lists the kept records from *offset on, for an IMPORT, and moves *offset past them. Only the first
+ * record may exceed max_bytes. A record that a later one replaces has the seq 0. */
+replog_status compaction_export(struct store *store, const struct log_state *log, uint64_t *offset,
+                                size_t max_bytes, struct buffer *kept, replog_error *err);
 
 static inline uint64_t compaction_cleanable_seq(const struct log_state *log,
                                                 const struct ages *ages, uint64_t now_ms) {

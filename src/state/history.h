@@ -21,7 +21,7 @@
 
 #include "base/cause.h"
 #include "state/log_table.h"
-#include "store/store.h"
+#include "state/store_batch.h"
 
 /* The text of errors about a log that keeps no keys, with the arguments of HISTORY_NO_LOG. */
 #define HISTORY_NO_KV "log %.*s was created with no_kv, and keeps no keys: read its records instead"
@@ -41,6 +41,14 @@ void history_put_block(struct buffer *out, struct log_mark before, struct slice 
 /* Appends the key of a log's state, or that of one of its consumers unless `consumer` is NULL. */
 void history_put_name(struct buffer *out, struct slice name, const char *consumer);
 void history_put_state(struct buffer *out, const struct log_state *state);
+/* Adds the effect of a PUT or DELETE with a key to a batch. Inline: appends pass here. */
+static inline void history_put_key(struct store_batch *b, uint64_t id, const replog_record *r) {
+    struct buffer *key =
+        store_batch_key(b, r->op == REPLOG_OP_PUT ? STORE_LOG_PUT : STORE_LOG_DELETE, r->seq);
+    history_put_prefix(key, HISTORY_KEYS, id);
+    buffer_append(key, r->key, r->key_bytes);
+    buffer_append(store_batch_value(b), r->value, r->value_bytes);
+}
 
 /* ---- Logs and keys */
 

@@ -330,6 +330,24 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
     return LOG_DONE;
 }
 
+bool log_state_takes_import(const struct log_state *s, const struct log_record *r) {
+    return log_state_compacts(s) && s->end.bytes == 0 && r->from_offset == s->end.records &&
+           r->mark.records > r->from_offset;
+}
+
+/* Applies the IMPORT at `seq`, whose records count as written and dropped at that seq. */
+static enum log_verdict import_offsets(struct named_log *log, uint64_t seq,
+                                       const struct log_record *r) {
+    struct log_state *s = &log->state;
+    if (!log_state_takes_import(s, r)) return LOG_UNCHANGED;
+    s->first_seq = seq + 1;
+    s->last_seq = seq;
+    s->dropped = s->end = (struct log_mark){.data_seq = seq, .records = r->mark.records};
+    log->samples[0].records = log->samples[1].records = s->end.records;
+    bound_consumers(log);
+    return LOG_DONE;
+}
+
 void log_state_set(struct log_state *s, const struct log_record *r) {
     if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
     if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
@@ -373,6 +391,8 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
         break;
     case LOG_TRIM:
         return trim(log, r);
+    case LOG_IMPORT:
+        return import_offsets(log, seq, r);
     case LOG_KEEP:
         break;
     }

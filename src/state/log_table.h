@@ -231,6 +231,8 @@ void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
                    struct log_mark part);
 /* Returns true if a log has the settings of a CREATE. */
 bool log_state_has_settings(const struct log_state *s, const struct log_record *record);
+/* Returns true if an IMPORT continues a compacted log that has never had a block. */
+bool log_state_takes_import(const struct log_state *s, const struct log_record *record);
 /* Takes over the settings of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
@@ -239,7 +241,7 @@ bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_recor
 
 enum log_verdict {
     LOG_DONE,
-    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM: it is outdated, or held */
+    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM, IMPORT: it has no effect */
     LOG_UNKNOWN,   /* there is no log with this name and id */
     LOG_DIFFERS,   /* CREATE: it exists with other settings */
     LOG_COLLIDES,  /* CREATE: another name has the same hash */

@@ -82,7 +82,9 @@ void change_log_encode_request(struct buffer *out, const struct log_record *r, b
     if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
     if (r->change != LOG_SET) return;
     Replog__V1__SetLogRequest m =
-        MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes);
+        MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes,
+                .id = r->id, .last_partition = r->topic[TOPIC_LAST_PARTITION],
+                .start_offset = r->topic[TOPIC_START_OFFSET]);
     if (r->flags & LOG_SETS_MS)
         m.time_limit_case = REPLOG__V1__SET_LOG_REQUEST__TIME_LIMIT_RETAIN_MS;
     if (r->flags & LOG_SETS_BYTES)
@@ -112,6 +114,11 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->retain_bytes = m->retain_bytes;
         r->flags =
             (m->time_limit_case ? LOG_SETS_MS : 0u) | (m->size_limit_case ? LOG_SETS_BYTES : 0u);
+        r->id = m->id;
+        if (m->id || m->last_partition || m->start_offset) {
+            log_record_set_topic(r, TOPIC_LAST_PARTITION, m->last_partition);
+            log_record_set_topic(r, TOPIC_START_OFFSET, m->start_offset);
+        }
     } else {
         const Replog__V1__DeleteLogRequest *m =
             MESSAGE_UNPACK(&u, delete_log_request, bytes, size_bytes);
@@ -151,6 +158,35 @@ bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log
         if (f.number == PB_CREATE_LOG_REPLY_CREATED) ok = pb_get_bool(&f, is_created);
     }
     return ok && has_info && !r.failed;
+}
+
+/* ---- ExportKept and ImportKept */
+
+_Static_assert(+PB_EXPORT_KEPT_REQUEST_ID == +PB_IMPORT_KEPT_REQUEST_ID &&
+                   +PB_EXPORT_KEPT_REQUEST_FROM_OFFSET == +PB_IMPORT_KEPT_REQUEST_FROM_OFFSET &&
+                   +PB_EXPORT_KEPT_REPLY_END_OFFSET == +PB_IMPORT_KEPT_REQUEST_END_OFFSET &&
+                   +PB_EXPORT_KEPT_REPLY_RECORDS == +PB_IMPORT_KEPT_REQUEST_RECORDS,
+               "one codec serves the three messages");
+
+void kept_encode_message(struct buffer *out, const struct log_record *r) {
+    pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_ID, r->id);
+    pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_FROM_OFFSET, r->from_offset);
+    pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_END_OFFSET, r->mark.records);
+    if (r->kept.size_bytes)
+        pb_put_bytes(out, PB_IMPORT_KEPT_REQUEST_RECORDS, r->kept.data, r->kept.size_bytes);
+}
+
+bool kept_decode_message(struct slice message, struct log_record *r) {
+    struct pb_reader at = pb_read(message.data, message.size_bytes);
+    bool ok = true;
+    *r = (struct log_record){.change = LOG_IMPORT};
+    for (struct pb_field f; ok && pb_next(&at, &f);) {
+        if (f.number == PB_IMPORT_KEPT_REQUEST_ID) ok = pb_get_u64(&f, &r->id);
+        if (f.number == PB_IMPORT_KEPT_REQUEST_FROM_OFFSET) ok = pb_get_u64(&f, &r->from_offset);
+        if (f.number == PB_IMPORT_KEPT_REQUEST_END_OFFSET) ok = pb_get_u64(&f, &r->mark.records);
+        if (f.number == PB_IMPORT_KEPT_REQUEST_RECORDS) ok = pb_get_bytes(&f, &r->kept);
+    }
+    return ok && !at.failed;
 }
 
 /* ---- PreviewSetLog */

@@ -99,6 +99,7 @@ static void describe_field(const ProtobufCFieldDescriptor *type, const struct pb
         type->type == PROTOBUF_C_TYPE_ENUM
             ? protobuf_c_enum_descriptor_get_value(type->descriptor, (int)f->value)
             : NULL;
+    if (type->type == PROTOBUF_C_TYPE_BYTES) return; /* a user's records */
     if (f->wire_type == PB_BYTES)
         (void)snprintf(text + n, size - n, "%s%s=%.*s", space, type->name, (int)f->bytes.size_bytes,
                        (const char *)f->bytes.data);

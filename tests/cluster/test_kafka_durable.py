@@ -189,15 +189,6 @@ def test_producers_cannot_outrun_the_compaction(t):
     equal(consumed(c, "a", "-f", "%k\n").split(), [*map(str, range(first + count))], "the keys")
 
 
-def test_the_copy_of_a_compacted_topic_is_compacted(t):
-    c = kafka_cluster(t)
-    compact(k := connect(c), "a")
-    c.cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").ok()
-    equal(k.settings("b"), k.settings("a"), "the settings of the copy")
-    wait(lambda: c.cli("log", "list").ok().json[1]["records"] == 0, 20, "the trim of the copy")
-    equal({r.key: r.value for r in k.read("b")}, {b"a": b"3", b"once": b"1"}, "its values")
-
-
 def test_new_members_get_kept_records_and_groups(t):
     c = kafka_cluster(t, 1, SMALL_WAL)
     kept = compact(k := connect(c), "a")

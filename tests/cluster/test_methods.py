@@ -143,6 +143,9 @@ def test_a_follower_accepts_every_method_for_a_named_log(t):
     equal([(x.name, x.retain_bytes) for x in call("ListLogs").logs], [("orders", 1 << 30)], "logs")
     call("Truncate", upto=seq)
     call("DeleteLog")
+    compacted = call("CreateLog", topic_settings=[0, 0, 1]).info.id
+    call("ImportKept", id=compacted, end_offset=5)
+    equal(call("ExportKept", id=compacted).end_offset, 5, "ExportKept")
     equal(set(call.methods) - call.succeeded, set(), "methods that this test must also call")
     check({"CreateLog", "Append"} <= call.forwarded and "Get" not in call.forwarded,
           f"forwarded: {call.forwarded}")

@@ -13,7 +13,7 @@ ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
 LOGS = ["Status", "ListLogs"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
-        "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers"]
+        "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers", "ExportKept"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
           "CreateConsumer", "SetConsumer", "DeleteConsumer", "CancelTimer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")

@@ -28,6 +28,7 @@ REQUESTS = {
     "DeleteConsumer": {"name": "mailer"}, "Truncate": {"upto": 1}, "Checkpoint": {},
     "CreateLog": {}, "SetLog": {"retain_ms": 1 << 40}, "DeleteLog": {"force": True},
     "PreviewSetLog": {"retain_ms": 1}, "GetMany": {"keys": [b"k"]},
+    "ExportKept": {}, "ImportKept": {},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},

@@ -4,7 +4,8 @@
 #include "fuzz.h"
 #include "kafka/batch.h"
 #include "kafka/group.h"
-#include "record/log_record.h"
+#include "state/compaction.h"
+#include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
 
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
@@ -55,6 +56,14 @@ static void try_stored(struct slice value) {
     keep.data[0] = LOG_KEEP;
     buffer_append(&keep, value.data, value.size_bytes);
     (void)log_record_decode(kafka_stage_slice(&keep), &(struct log_record){0}, NULL);
+    keep.data[0] = LOG_IMPORT;
+    put_u64(keep.data + LOG_RECORD_BYTES - 8, UINT32_MAX); /* its end offset */
+    struct log_record import;
+    struct store_batch batch = {0};
+    if (log_record_decode(kafka_stage_slice(&keep), &import, NULL) == REPLOG_OK ||
+        (kept_decode_message(value, &import) && log_record_is_import(&import)))
+        compaction_import(&batch, 1, 2, import.kept);
+    store_batch_free(&batch);
     buffer_free(&keep);
 }
 

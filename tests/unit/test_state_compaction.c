@@ -128,9 +128,62 @@ static void passes_leave_the_last_cleanable_record_of_each_key(void **state) {
     }
 }
 
+/* Copies the kept records in pages of random sizes. Some arrive twice. */
+static void copy_kept(const struct history *from, struct history *to) {
+    const struct log_state log = state_of(from->s, from->log);
+    for (struct log_record page = {.change = LOG_IMPORT}; page.mark.records < from->n;) {
+        struct buffer kept = {0};
+        page.from_offset = page.mark.records;
+        assert_int_equal(compaction_export(from->s->store, &log, &page.mark.records,
+                                           rng_between(&to->rng, 1, 1500), &kept, NULL),
+                         REPLOG_OK);
+        append_kept(to, page, &kept);
+        uint64_t seq = state_of(to->s, to->log).last_seq;
+        if (rng_between(&to->rng, 0, 1)) append_kept(to, page, &kept);
+        assert_int_equal(state_of(to->s, to->log).last_seq, seq);
+        buffer_free(&kept);
+    }
+}
+
+static void expect_keys(const struct history *h) {
+    for (unsigned i = 0; i < h->n; i++) {
+        struct buffer value = {0};
+        if (h->records[i].key == 0 || is_replaced(h, i, UINT64_MAX)) continue;
+        assert_int_equal(history_get_named(h->s->store, slice_of_text(h->log),
+                                           (struct slice){&h->records[i].key, 1}, &value,
+                                           &(uint64_t){0}, NULL),
+                         h->records[i].is_delete ? REPLOG_NOT_FOUND : REPLOG_OK);
+        if (!h->records[i].is_delete) assert_int_equal(value.data[0], i);
+        buffer_free(&value);
+    }
+}
+
+static void a_copy_has_the_kept_records_and_goes_on_compacting(void **state) {
+    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+        struct history from = {.s = *state};
+        begin(&from, "a", seed);
+        while (from.n < RECORDS - KEYS) write_one(&from);
+        uint64_t cleanable_seq = from.records[rng_between(&from.rng, 0, from.n - 1u)].seq;
+        trim_all(&from, cleanable_seq);
+        pass_over(&from, cleanable_seq);
+        struct history to = from;
+        begin(&to, "b", seed);
+        copy_kept(&from, &to);
+        expect_kept(&to, cleanable_seq);
+        expect_keys(&to);
+        while (to.n < RECORDS) write_one(&to);
+        trim_all(&to, UINT64_MAX);
+        pass_over(&to, UINT64_MAX);
+        expect_kept(&to, UINT64_MAX);
+        expect_keys(&to);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(passes_leave_the_last_cleanable_record_of_each_key, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_copy_has_the_kept_records_and_goes_on_compacting, setup,
                                         teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -401,6 +401,24 @@ class DeleteLogRequest(_message.Message):
     log: str
     def __init__(self, id: _Optional[int] = ..., force: bool = ..., log: _Optional[str] = ...) -> None: ...
 
+class ExportKeptReply(_message.Message):
+    __slots__ = ["end_offset", "records"]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    end_offset: int
+    records: bytes
+    def __init__(self, end_offset: _Optional[int] = ..., records: _Optional[bytes] = ...) -> None: ...
+
+class ExportKeptRequest(_message.Message):
+    __slots__ = ["from_offset", "id", "log"]
+    FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    from_offset: int
+    id: int
+    log: str
+    def __init__(self, id: _Optional[int] = ..., from_offset: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
 class GetManyReply(_message.Message):
     __slots__ = ["as_of_seq", "seqs", "values"]
     AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -460,6 +478,24 @@ class Holder(_message.Message):
     consumer: str
     id: int
     def __init__(self, id: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., consumer: _Optional[str] = ...) -> None: ...
+
+class ImportKeptReply(_message.Message):
+    __slots__ = []
+    def __init__(self) -> None: ...
+
+class ImportKeptRequest(_message.Message):
+    __slots__ = ["end_offset", "from_offset", "id", "log", "records"]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    RECORDS_FIELD_NUMBER: _ClassVar[int]
+    end_offset: int
+    from_offset: int
+    id: int
+    log: str
+    records: bytes
+    def __init__(self, id: _Optional[int] = ..., from_offset: _Optional[int] = ..., end_offset: _Optional[int] = ..., records: _Optional[bytes] = ..., log: _Optional[str] = ...) -> None: ...
 
 class InitClusterReply(_message.Message):
     __slots__ = ["cluster_id"]
@@ -1004,14 +1040,20 @@ class SetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ...) -> None: ...
 
 class SetLogRequest(_message.Message):
-    __slots__ = ["log", "retain_bytes", "retain_ms"]
+    __slots__ = ["id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
+    ID_FIELD_NUMBER: _ClassVar[int]
+    LAST_PARTITION_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
+    START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    id: int
+    last_partition: int
     log: str
     retain_bytes: int
     retain_ms: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    start_offset: int
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class SkipJobReply(_message.Message):
     __slots__ = ["skipped"]

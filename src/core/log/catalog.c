@@ -131,6 +131,11 @@ const struct log_proposed *catalog_proposed(struct core *c, struct named_log *lo
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq) {
     if (record->change == LOG_SET) log->proposed.changed_seq = seq;
     if (record->change == LOG_DELETE) log->proposed.is_deleted = true;
+    if (record->change != LOG_IMPORT || record->id != log->state.id ||
+        !log_state_takes_import(&log->state, record))
+        return;
+    log->proposed.end_offset = record->mark.records;
+    log->proposed.data_seq = seq;
 }
 
 struct named_log *catalog_find(struct core *c, struct slice name) {

@@ -336,9 +336,17 @@ uint64_t local_log_append_named(struct core *c, const char *log, replog_op op, s
 
 uint64_t local_log_append_change(struct core *c, const char *log, const struct log_record *record,
                                  struct core_effects *fx) {
-    uint8_t value[LOG_RECORD_MAX_BYTES];
-    size_t size_bytes = log_record_encode(record, value);
-    return local_log_append_named(c, log, REPLOG_OP_LOG, (struct slice){value, size_bytes}, fx);
+    uint8_t head[LOG_RECORD_MAX_BYTES];
+    struct slice value = {head, log_record_encode(record, head)};
+    struct buffer whole = {0};
+    if (record->kept.size_bytes) {
+        buffer_append(&whole, value.data, value.size_bytes);
+        buffer_append(&whole, record->kept.data, record->kept.size_bytes);
+        value = (struct slice){whole.data, whole.size_bytes};
+    }
+    uint64_t seq = whole.failed ? 0 : local_log_append_named(c, log, REPLOG_OP_LOG, value, fx);
+    buffer_free(&whole);
+    return seq;
 }
 
 uint64_t local_log_append_consumer(struct core *c, const char *log,

@@ -183,6 +183,14 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
     return true;
 }
 
+/* Returns true for a LOG_IMPORT. The index leaves its keys to the store. */
+static bool is_import(const uint8_t *bytes) {
+    replog_record record;
+    if (block_first_op(bytes) != REPLOG_OP_LOG) return false;
+    (void)block_read_record(bytes + BLOCK_HEADER_BYTES, &record);
+    return *(const uint8_t *)record.value == LOG_IMPORT;
+}
+
 /* Adds the records of a slice of blocks. Returns false if the index cannot take them. */
 static bool index_blocks(struct recent_keys *recent, const struct blob_slice *blocks) {
     struct block_header h;
@@ -191,6 +199,7 @@ static bool index_blocks(struct recent_keys *recent, const struct blob_slice *bl
         struct block_walk walk = {0};
         replog_record record;
         CHECK(block_peek(bytes, blocks->size_bytes - at, &h, NULL) == REPLOG_OK);
+        if (is_import(bytes)) return false;
         if (!(h.flags & BLOCK_KEYED)) continue;
         if (!index_parts(recent, bytes, &h)) return false;
         while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))

@@ -1,7 +1,7 @@
 /* Creates, changes, truncates and deletes named logs at the request of clients.
  *
  * The leader appends a LOG record for each request, and every member applies it to its table when
- * it is committed (log_table.h). The answer follows from the table's verdict. Four requests need
+ * it is committed (log_table.h). The answer follows from the table's verdict. Five requests need
  * more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
@@ -9,6 +9,7 @@
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
+ * - The leader also decides about an IMPORT, because it moves the offsets of later appends.
  * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the leader's store has
  *   applied the TRIM records for all that can go (retention/trimmer.c), but at most 5 s. */
 #include "core/requests/logs.h"
@@ -70,6 +71,45 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
     return !holder;
 }
 
+/* Returns false, after failing the request, if an IMPORT is not possible. One whose offsets the log
+ * has already is a retry: its record changes nothing. */
+static bool may_import(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct log_record *record = event->log.record;
+    if (upgrade_gate(c, LEVEL_IMPORTS, "the first copy of a compacted partition", event->token,
+                     NULL, fx) != GATE_OPEN)
+        return false;
+    struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
+    if (!log || log->state.id != record->id) {
+        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id},
+                     fx);
+    } else if (catalog_last_data_seq(c, log) > raft_commit(c->raft)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
+                  "earlier records of the log wait for their commit: retry");
+    } else if (!log_state_takes_import(&log->state, record) &&
+               (!log_state_compacts(&log->state) || log->state.end.bytes ||
+                record->mark.records > log->state.end.records)) {
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "kept records need a compacted log without appends that ends at offset %" PRIu64
+                  ": copy to a new log",
+                  record->from_offset);
+    } else {
+        return admission_has_space(c, event->token, record->kept.size_bytes, true, fx);
+    }
+    return false;
+}
+
+/* Returns false, after failing the request, if a SET would hide records that are still to come. */
+static bool may_set(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
+    uint64_t offset = event->log.record->topic[TOPIC_START_OFFSET];
+    if (!log || log->state.id != event->log.record->id || offset <= log->state.end.records)
+        return true;
+    fx_refuse(c, fx, event->token, REPLOG_OUT_OF_RANGE,
+              "start_offset %" PRIu64 " lies above the end of the log, %" PRIu64, offset,
+              log->state.end.records);
+    return false;
+}
+
 /* Returns the existing log of a CREATE that gets no record; NULL for any other request. */
 static const struct named_log *find_created(struct core *c, const struct core_event *event) {
     if (event->log.record->change != LOG_CREATE || !c->space.blocks_appends) return NULL;
@@ -81,6 +121,7 @@ static const struct named_log *find_created(struct core *c, const struct core_ev
 static bool is_possible(struct core *c, const struct core_event *event, struct log_record *record,
                         struct core_effects *fx) {
     if (!admission_leads(c, event->token, fx)) return false;
+    if (record->change == LOG_IMPORT && !may_import(c, event, fx)) return false;
     if (record->change != LOG_CREATE && !core_has_logs(c)) {
         reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
         return false;
@@ -92,6 +133,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
         return false;
     }
     if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
+    if (record->change == LOG_SET && !may_set(c, event, fx)) return false;
     /* Other changes are always possible: they free a full disk. */
     if (record->change == LOG_CREATE && !find_created(c, event) &&
         !admission_has_space(c, event->token, 0, true, fx))
@@ -137,7 +179,8 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
     (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
     if (!is_possible(c, event, &w.log.record, fx)) return;
     /* An existing log keeps its offsets, so its CREATE must not raise the level. */
-    if (catalog_find(c, slice_of_text(w.name))) w.log.record.mark.records = 0;
+    if (w.log.record.change == LOG_CREATE && catalog_find(c, slice_of_text(w.name)))
+        w.log.record.mark.records = 0;
     const struct named_log *log = find_created(c, event);
     bool has_level = upgrade_has_level(c, needed_level(&w));
     if (log ? !confirm(c, &w, &log->state, fx) : has_level && !append(c, &w, fx)) return;

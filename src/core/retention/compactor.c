@@ -26,22 +26,15 @@ _Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPL
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
  * 0 if out of memory. */
 static uint64_t append(struct core *c, const struct trim_point *point, struct core_effects *fx) {
-    const struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
-    uint8_t head[LOG_RECORD_MAX_BYTES];
+    struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
     uint64_t seq = 1, offset;
     for (struct slice rest = {point->kept.data, point->kept.size_bytes}; rest.size_bytes && seq;) {
         const uint8_t *begin = rest.data;
-        struct buffer value = {0};
         while (rest.data - begin < RECORD_BYTES &&
                kept_record_next(&rest, &offset, &(struct slice){0}))
             continue;
-        buffer_append(&value, head, log_record_encode(&record, head));
-        buffer_append(&value, begin, (size_t)(rest.data - begin));
-        seq = value.failed
-                  ? 0
-                  : local_log_append_named(c, point->log.name, REPLOG_OP_LOG,
-                                           (struct slice){value.data, value.size_bytes}, fx);
-        buffer_free(&value);
+        record.kept = (struct slice){begin, (size_t)(rest.data - begin)};
+        seq = local_log_append_change(c, point->log.name, &record, fx);
     }
     return seq;
 }

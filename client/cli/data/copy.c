@@ -1,0 +1,536 @@
+/* A copy is a fixed sequence of records: a PUT for each old key, in the order of the keys, and then
+ * the records of the source. An old key is one whose last record the source has dropped. No later
+ * record has such a key. The target drops these PUTs before it gets the first record.
+ *
+ * To keep the offsets, a new target begins at the source's first offset minus its old keys. A scan
+ * counts these beforehand. Empty PUTs stand in for those that are written again before the copy.
+ *
+ * The target always holds a prefix of that sequence, so no position is saved. Each run compares as
+ * many records as the target has ever had, and appends the others. A named session ends the appends
+ * of earlier runs before that.
+ *
+ * A compacted partition begins with its kept records instead of these PUTs (copy_kept.h). */
+#include "client/cli/data/copy.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "client/cli/data/copy_kept.h"
+#include "client/lib/halt.h"
+#include "client/lib/probe.h"
+#include "replog/logs.h"
+
+enum {
+    WINDOW_BYTES = 8 << 20,
+    KEY_BATCH_BYTES = 256 << 10, /* also keeps a batch below REPLOG_MAX_BATCH_RECORDS */
+    CHECK_MS = 500,              /* interval of the search for other writers */
+    SCAN_HOLD_MS = 12000,        /* a finished scan still delays the truncation of all logs */
+    ATTEMPTS = 5, /* to begin the read before the source has compacted its first records */
+    POLL_MS = 50
+};
+
+static void digest_add(struct digest *d, uint64_t kind, const void *key, size_t key_bytes,
+                       const void *value, size_t value_bytes) {
+    const uint64_t parts[] = {d->hash, kind, hash64(key, key_bytes), hash64(value, value_bytes)};
+    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts)};
+}
+
+static void digest_pair(struct digest *d, const replog_pair *p) {
+    digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
+}
+
+/* Adds the last record of a reader, without its TTL. */
+static void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e) {
+    const replog_extras *extras = replog_reader_extras(reader);
+    digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
+    if (!extras) return;
+    struct digest all = *d;
+    replog_header h;
+    int64_t time_ms = 0;
+    for (size_t at = 0; replog_extras_next_header(extras, &at, &h);)
+        digest_add(&all, !h.value, h.name, h.name_bytes, h.value, h.value_bytes);
+    uint64_t flags = 2u * replog_extras_event_time(extras, &time_ms) +
+                     4u * replog_extras_empty_key(extras) + 8u * replog_extras_null_value(extras);
+    if (flags) digest_add(&all, flags, "", 0, &time_ms, sizeof time_ms);
+    d->hash = all.hash;
+}
+
+/* ---- Opening */
+
+/* Finds the first record of the source's default log, which no list describes. */
+static replog_status find_default_log(struct copy *c) {
+    replog_reader *reader = NULL;
+    replog_entry entry;
+    uint64_t end = 0;
+    replog_status status = replog_committed(c->source, 0, &end, &c->err);
+    if (!status) status = replog_reader_open(c->source, NULL, &reader, &c->err);
+    if (!status) status = replog_reader_next(reader, 0, &entry, &c->err);
+    c->original.first_seq = status ? end + 1 : entry.seq;
+    replog_reader_close(reader);
+    return copy_explain_end(c, c->source, status);
+}
+
+static replog_status open_source(struct copy *c) {
+    replog_status status = replog_client_open(c->from, &c->from_options, &c->source, &c->err);
+    if (status) return copy_explain(c, c->source, status);
+    if (!c->from_log) return find_default_log(c);
+    client_use_log(c->source, c->from_log);
+    status = copy_find_log(c, c->source, c->from_log, &c->original);
+    if (!status)
+        status = copy_explain(c, c->source,
+                              partition_find(c->source, c->from_log, 0, &c->partition, &c->err));
+    if (status) return status;
+    if (c->original.id)
+        return copy_explain(
+            c, c->source,
+            replog_count_timers(c->source, c->from_log, 0, &c->timers, NULL, NULL, &c->err));
+    return error_set(&c->err, REPLOG_NOT_FOUND,
+                     "source: there is no log %s, or the caller has no grant for it", c->from_log);
+}
+
+static replog_status connect_target(struct copy *c, const struct cli *cli) {
+    char session[REPLOG_MAX_NAME_BYTES + 1];
+    if (snprintf(session, sizeof session, "log-copy/%s", c->name) >= (int)sizeof session)
+        snprintf(session, sizeof session, "log-copy/%.100s#%016" PRIx64, c->name,
+                 hash64(c->name, strlen(c->name)));
+    const replog_client_options options = {
+        .session_name = session, .window = REPLOG_MAX_INFLIGHT, .window_bytes = UINT64_MAX};
+    replog_status status = cli_open_client(cli, &options, &c->target, &c->err);
+    if (status) return copy_explain(c, c->target, status);
+    client_use_log(c->target, c->name);
+    client_halt_at_failure(c->target);
+    return REPLOG_OK;
+}
+
+/* Returns the offset at which a copy of a log begins: start_of it, minus its old keys. */
+static replog_status find_first_offset(struct copy *c, replog_client *client,
+                                       const replog_log_info *log, uint64_t *offset) {
+    *offset = start_of(log);
+    bool may_have_old_keys = has_dropped(log) || (log == &c->original && has_kept_records(c));
+    if (!may_have_old_keys || log->settings.no_kv) return REPLOG_OK;
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = replog_scan_open(client, NULL, &scan, &c->err);
+    for (uint64_t n = 0; !status; n++) {
+        status = replog_scan_next(scan, &pair, &c->err);
+        if (!status && pair.seq < log->first_seq && *offset) --*offset;
+        copy_show(c, "counting keys", n, 0);
+    }
+    replog_scan_close(scan);
+    return copy_explain_end(c, client, status);
+}
+
+/* Returns TOPIC_LAST_PARTITION for the target. Under another name, partition 0 is a topic of its
+ * own, and another partition stays one if the name has its index. */
+static uint64_t last_partition(const struct copy *c) {
+    const struct partition *p = &c->partition;
+    struct slice topic;
+    uint64_t index;
+    if (!topics_split_name(c->name, &topic, &index) || index != p->index) return 0;
+    if (index > 0 && p->n_partitions > 0) return index;
+    return strcmp(c->name, c->original.name) == 0 ? c->topic[TOPIC_LAST_PARTITION] : 0;
+}
+
+/* Creates the target at that offset, or at 0 if a member is old or absent. */
+static replog_status create_target(struct copy *c, const replog_log_settings *settings,
+                                   uint64_t offset) {
+    bool is_new = false;
+    if (last_partition(c) != c->topic[TOPIC_LAST_PARTITION]) c->topic[TOPIC_LAST_PARTITION] = 0;
+    replog_status status =
+        client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
+    if (!status && is_new && !c->imports) c->counted_keys = start_of(&c->original) - offset;
+    /* Without its policy, the retention of a compacted log would drop the last values. */
+    if (!status || !offset || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS) return status;
+    c->is_offset_refused = status == REPLOG_FAILED_PRECONDITION ||
+                           replog_error_cause(&c->err) == REPLOG_CAUSE_UNKNOWN_FIELD;
+    if (!c->is_offset_refused) return status;
+    return replog_create_log(c->target, c->name, settings, 0, NULL, NULL, &c->err);
+}
+
+/* Sets c->first_offset. After a trim, it can only be derived: it is then `wanted`, or else 0. */
+static replog_status locate_target(struct copy *c, uint64_t wanted) {
+    replog_status status = copy_find_log(c, c->target, c->name, &c->found);
+    if (status || c->imports || (has_dropped(&c->found) && !wanted)) return status;
+    status = find_first_offset(c, c->target, &c->found, &c->first_offset);
+    if (has_dropped(&c->found) && c->first_offset != wanted) c->first_offset = 0;
+    return status;
+}
+
+/* Creates the target if necessary, and ends the appends of earlier runs. */
+static replog_status claim_target(struct copy *c) {
+    replog_log_settings settings = c->original.settings;
+    if (exceeds(c, &settings)) settings.retain_bytes = 0;
+    replog_log_info log;
+    uint64_t offset = 0;
+    replog_status status = copy_find_log(c, c->target, c->name, &log);
+    if (status) return status;
+    if (log.id && log.id == c->original.id &&
+        replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
+        return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
+                         "source and target are the same log: check --from and --endpoints");
+    if (log.id && log.settings.no_kv != settings.no_kv)
+        return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                         "only the %s log has --no-kv: " START_AGAIN,
+                         settings.no_kv ? "source" : "target");
+    status = copy_kept_prepare(c, &log);
+    if (!status && !c->imports) status = find_first_offset(c, c->source, &c->original, &offset);
+    if (status) return status;
+    if (!log.id) status = create_target(c, &settings, offset);
+    if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
+    return status ? copy_explain(c, c->target, status) : locate_target(c, offset);
+}
+
+/* ---- Appending */
+
+static void on_answer(void *user, replog_status status, const replog_append_result *result,
+                      const replog_error *error) {
+    struct window *w = user;
+    (void)result;
+    mutex_lock(&w->mu);
+    w->size_bytes -= w->sizes_bytes[w->answered++ % REPLOG_MAX_INFLIGHT];
+    if (status && !w->failure.status) w->failure = *error;
+    if (status || w->sent - w->answered <= REPLOG_MAX_INFLIGHT / 2) cond_signal(&w->answer);
+    mutex_unlock(&w->mu);
+}
+
+/* Waits until at most `appends` are in flight, with at most WINDOW_BYTES. */
+static replog_status await_answers(struct copy *c, uint64_t appends) {
+    struct window *w = &c->window;
+    bool in_time = true;
+    mutex_lock(&w->mu);
+    while (in_time && !w->failure.status &&
+           (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
+        uint64_t before = w->answered;
+        in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + c->timeout_ms) ||
+                  w->answered > before;
+    }
+    replog_status status = w->failure.status;
+    if (status) c->err = w->failure;
+    mutex_unlock(&w->mu);
+    if (!in_time) {
+        replog_error last = client_last_failure(c->target);
+        status = error_set(&c->err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s",
+                           c->timeout_ms, last.text[0] ? "; last failure: " : "", last.text);
+    }
+    return status == REPLOG_ABORTED ? copy_report_writer(c) : copy_explain(c, c->target, status);
+}
+
+/* Completes all appends, and checks that the target got no others. Returns its state in *log. */
+static replog_status check_target(struct copy *c, replog_log_info *log) {
+    replog_status status = await_answers(c, 0);
+    if (!status) status = copy_find_log(c, c->target, c->name, log);
+    if (status) return status;
+    c->next_check_ms = clock_mono_ms() + CHECK_MS;
+    if (log->id == c->found.id &&
+        log->appended_records == c->found.appended_records + c->appended_records)
+        return REPLOG_OK;
+    /* The records of a later run are no reason to delete the target. */
+    replog_session *all;
+    size_t n;
+    bool is_owner = false;
+    status = replog_list_sessions(c->target, 0, &all, &n, &c->err);
+    if (status) return copy_explain(c, c->target, status);
+    for (size_t i = 0; i < n; i++) is_owner |= all[i].session == c->session.session;
+    free(all);
+    if (is_owner) return copy_report_writer(c);
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION, "another copy into this log has begun");
+}
+
+/* Appends c->batch, and clears it. Only the first append has a condition: later ones are sent
+ * before the seq of their predecessor is known. */
+static replog_status send_batch(struct copy *c, bool single) {
+    struct window *w = &c->window;
+    const replog_condition unchanged = {.seq = c->found.last_seq};
+    const replog_append_options options = {.timeout_ms = UINT32_MAX,
+                                           .single = single,
+                                           .conditions = &unchanged,
+                                           .n_conditions = w->sent == 0};
+    size_t size_bytes = replog_batch_bytes(c->batch);
+    mutex_lock(&w->mu);
+    w->sizes_bytes[w->sent++ % REPLOG_MAX_INFLIGHT] = size_bytes;
+    w->size_bytes += size_bytes;
+    mutex_unlock(&w->mu);
+    if (replog_append_async(c->target, c->batch, &options, on_answer, w, &c->err)) {
+        (void)replog_flush(c->target, 0, NULL); /* an earlier append may report the cause */
+        on_answer(w, c->err.status, NULL, &c->err);
+    }
+    c->appended_records += replog_batch_count(c->batch);
+    replog_batch_clear(c->batch);
+    replog_log_info log;
+    if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return check_target(c, &log);
+    return await_answers(c, REPLOG_MAX_INFLIGHT - 1);
+}
+
+/* ---- Old keys */
+
+/* A scan of the target that keeps pace with that of the source. */
+struct follower {
+    replog_scan *scan;
+    replog_pair pair;
+};
+
+/* Advances to a key of the source. The target must have the same value if the key is old. */
+static replog_status compare_key(struct copy *c, struct follower *f, const replog_pair *p,
+                                 bool is_old) {
+    replog_status status = REPLOG_OK;
+    int order = -1;
+    if (!f->scan) status = replog_scan_open(c->target, NULL, &f->scan, &c->err);
+    while (!status) {
+        order = slice_compare((struct slice){f->pair.key, f->pair.key_bytes},
+                              (struct slice){p->key, p->key_bytes});
+        if (order >= 0) break;
+        f->pair = (replog_pair){0};
+        status = replog_scan_next(f->scan, &f->pair, &c->err);
+    }
+    status = copy_explain_end(c, c->target, status);
+    if (status || !is_old) return status;
+    if (order || slice_compare((struct slice){f->pair.value, f->pair.value_bytes},
+                               (struct slice){p->value, p->value_bytes}) != 0)
+        return copy_refuse_target(c, "its keys differ from those of the source");
+    return REPLOG_OK;
+}
+
+/* Checks that the target may be truncated: all its records are old keys of an unfinished copy. */
+static replog_status check_droppable(struct copy *c) {
+    if (c->found.records && c->session.last_seq != c->found.last_seq + 1) /* the COMMIT */
+        return copy_refuse_target(c, "it has records that the source has dropped");
+    if (!c->found.consumers) return REPLOG_OK;
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                     "the consumers of log %s would read keys whose records were dropped: delete "
+                     "them, and create them after the copy",
+                     c->name);
+}
+
+static replog_status append_key(struct copy *c, const replog_pair *p) {
+    size_t size_bytes = replog_batch_bytes(c->batch);
+    replog_status status = check_droppable(c);
+    if (!status && size_bytes && size_bytes + p->key_bytes + p->value_bytes > KEY_BATCH_BYTES)
+        status = send_batch(c, false);
+    if (status) return status;
+    return replog_batch_put(c->batch, p->key, p->key_bytes, p->value, p->value_bytes, &c->err);
+}
+
+/* Copies the old keys, unless kept records have brought them. Fixes the seq as of which the source
+ * is copied. */
+static replog_status copy_keys(struct copy *c) {
+    if (c->original.settings.no_kv)
+        return copy_explain(c, c->source, replog_committed(c->source, 0, &c->as_of_seq, &c->err));
+    struct follower follower = {0};
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = REPLOG_OK, end = replog_scan_open(c->source, NULL, &scan, &c->err);
+    while (!status && !end) {
+        end = replog_scan_next(scan, &pair, &c->err);
+        if (end) break;
+        bool is_old = pair.seq < c->original.first_seq;
+        if (!c->imports && c->first_offset + c->old_keys < c->found.appended_records)
+            status = compare_key(c, &follower, &pair, is_old);
+        else if (!c->imports && is_old)
+            status = append_key(c, &pair);
+        c->old_keys += is_old;
+        digest_pair(&c->keys, &pair);
+        copy_show(c, "reading keys", c->keys.count, 0);
+    }
+    if (!status) status = copy_explain_end(c, c->source, end);
+    if (!status) c->as_of_seq = replog_scan_as_of(scan);
+    replog_scan_close(scan);
+    replog_scan_close(follower.scan);
+    for (uint64_t n = c->old_keys; !status && n < c->counted_keys; n++)
+        status = append_key(c, &(replog_pair){0});
+    return status || !replog_batch_count(c->batch) ? status : send_batch(c, false);
+}
+
+/* Drops the PUTs of the old keys, so that readers get only the records of the source. */
+static replog_status drop_key_records(struct copy *c) {
+    if (start_of(&c->found) == start_of_copy(c)) return REPLOG_OK;
+    if (c->found.appended_records > start_of_copy(c))
+        return copy_refuse_target(c, "it has dropped other records than the source");
+    replog_log_info log;
+    replog_status status = check_droppable(c);
+    if (!status) status = check_target(c, &log);
+    if (status) return status;
+    status = replog_truncate(c->target, log.last_seq + 1, 0, NULL, &c->err);
+    if (status) return copy_explain(c, c->target, status);
+    uint64_t until_ms = clock_mono_ms() + SCAN_HOLD_MS + c->timeout_ms;
+    while (clock_mono_ms() < until_ms) {
+        status = check_target(c, &log);
+        if (status || !log.records) return status;
+        copy_show(c, "dropping the records of old keys", log.records, 0);
+        thread_sleep_ms(POLL_MS);
+    }
+    return error_set(&c->err, REPLOG_DEADLINE_EXCEEDED,
+                     "log %s has not dropped the records that carried its old keys. That waits "
+                     "for absent members and open scans: see 'replog status', and run the same "
+                     "command again to continue",
+                     c->name);
+}
+
+/* ---- Records */
+
+/* Opens a reader for all records of the target in the state `log`. */
+static replog_status read_target(struct copy *c, const replog_log_info *log,
+                                 replog_reader **reader) {
+    const replog_read_options options = {.from_seq = log->first_seq};
+    return replog_reader_open(c->target, &options, reader, &c->err);
+}
+
+/* Adds the next record of the target to `seen`, which must then equal the digest of the source. */
+static replog_status compare_record(struct copy *c, replog_reader **reader, struct digest *seen) {
+    replog_entry entry;
+    replog_status status = *reader ? REPLOG_OK : read_target(c, &c->found, reader);
+    if (!status) status = replog_reader_next(*reader, 0, &entry, &c->err);
+    if (status) return copy_explain(c, c->target, status);
+    digest_entry(seen, *reader, &entry);
+    copy_show(c, "comparing records", seen->count, found_records(c));
+    if (seen->hash == c->records.hash) return REPLOG_OK;
+    char reason[80];
+    snprintf(reason, sizeof reason, "its record at seq %" PRIu64 " differs from the source",
+             entry.seq);
+    return copy_refuse_target(c, reason);
+}
+
+/* Omits the TTL: if it has ended, the source also has its DELETE. */
+static replog_status append_record(struct copy *c, const replog_entry *e,
+                                   const replog_extras *extras) {
+    if (replog_extras_ttl(extras)) {
+        if (replog_extras_copy(c->extras, extras, &c->err)) return c->err.status;
+        replog_extras_clear_ttl(c->extras);
+        extras = c->extras;
+    }
+    replog_status status =
+        e->op == REPLOG_OP_DELETE
+            ? replog_batch_delete_with(c->batch, e->key, e->key_bytes, extras, &c->err)
+            : replog_batch_put_with(c->batch, e->key, e->key_bytes, e->value, e->value_bytes,
+                                    extras, &c->err);
+    if (status || !e->ends_batch) return status;
+    copy_show(c, "copying records", c->records.count, c->original.records);
+    return send_batch(c, replog_batch_count(c->batch) == 1);
+}
+
+/* Copies the records up to as_of_seq. A second call adds those that have come since the first. */
+static replog_status copy_records(struct copy *c) {
+    const replog_read_options range = {.from_seq = max_u64(c->next_seq, c->original.first_seq),
+                                       .to_seq = c->as_of_seq};
+    replog_reader *reader = NULL, *target = NULL;
+    replog_entry entry;
+    struct digest seen = c->records;
+    replog_status status = REPLOG_OK, end = REPLOG_NOT_FOUND;
+    if (range.from_seq <= range.to_seq)
+        end = replog_reader_open(c->source, &range, &reader, &c->err);
+    while (!status && !end) {
+        end = replog_reader_next(reader, 0, &entry, &c->err);
+        if (end) break;
+        digest_entry(&c->records, reader, &entry);
+        status = seen.count < found_records(c)
+                     ? compare_record(c, &target, &seen)
+                     : append_record(c, &entry, replog_reader_extras(reader));
+    }
+    replog_reader_close(reader);
+    replog_reader_close(target);
+    if (!status) status = copy_explain_end(c, c->source, end);
+    if (!status) c->next_seq = range.to_seq + 1;
+    if (status || seen.count >= found_records(c)) return status;
+    return copy_refuse_target(c, "it has more records than the source");
+}
+
+/* ---- Verifying */
+
+static replog_status digest_target_records(struct copy *c, const replog_log_info *log,
+                                           struct digest *d) {
+    replog_reader *reader = NULL;
+    replog_entry entry;
+    replog_status status = read_target(c, log, &reader);
+    while (!status) {
+        status = replog_reader_next(reader, 0, &entry, &c->err);
+        if (!status) digest_entry(d, reader, &entry);
+        copy_show(c, "verifying records", d->count, log->records);
+    }
+    replog_reader_close(reader);
+    return status == REPLOG_OUT_OF_RANGE ? REPLOG_OK : copy_explain_end(c, c->target, status);
+}
+
+static replog_status digest_target_keys(struct copy *c, struct digest *d) {
+    replog_scan *scan = NULL;
+    replog_pair pair;
+    replog_status status = replog_scan_open(c->target, NULL, &scan, &c->err);
+    while (!status) {
+        status = replog_scan_next(scan, &pair, &c->err);
+        if (!status) digest_pair(d, &pair);
+        copy_show(c, "verifying keys", d->count, c->keys.count);
+    }
+    replog_scan_close(scan);
+    return copy_explain_end(c, c->target, status);
+}
+
+/* Reads the target back. If its retention has dropped records, only their number is compared. */
+static replog_status verify(struct copy *c) {
+    struct digest records = {0}, keys = {0};
+    replog_log_info log;
+    replog_status status = check_target(c, &log);
+    if (!status && log.records && log.records == c->records.count)
+        status = digest_target_records(c, &log, &records);
+    if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
+    if (!status) status = check_target(c, &log);
+    if (status) return status;
+    c->dropped_records = start_of(&log) - start_of_copy(c);
+    bool has_records = c->records.count >= c->original.records &&
+                       log.appended_records == start_of_copy(c) + c->records.count &&
+                       (c->dropped_records || records.hash == c->records.hash);
+    if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
+    return error_set(&c->err, REPLOG_DATA_LOSS,
+                     "the %s of log %s differ from the source after the copy: run 'replog verify' "
+                     "in both clusters",
+                     has_records ? "keys" : "records", c->name);
+}
+
+/* ---- The steps */
+
+/* Copies the records before the scan of the keys, during which the source could compact them. */
+static replog_status begin_compacted(struct copy *c) {
+    replog_status status = REPLOG_OUT_OF_RANGE;
+    for (int i = 0; i < ATTEMPTS && status == REPLOG_OUT_OF_RANGE && !c->records.count; i++) {
+        status = copy_kept_records(c);
+        if (!status)
+            status =
+                copy_explain(c, c->source, replog_committed(c->source, 0, &c->as_of_seq, &c->err));
+        if (!status) status = copy_records(c);
+    }
+    return status;
+}
+
+/* Gives the target its place in the topic, and hides the records that the source hides from Kafka's
+ * clients. A copy is also possible without the grant or the version for that. */
+static replog_status finish_partition(struct copy *c) {
+    uint64_t topic[TOPIC_SETTINGS] = {[TOPIC_LAST_PARTITION] = last_partition(c)};
+    if (c->topic[TOPIC_START_OFFSET] > start_of(&c->original))
+        topic[TOPIC_START_OFFSET] =
+            start_of_copy(c) + c->topic[TOPIC_START_OFFSET] - start_of(&c->original);
+    if (topic[TOPIC_LAST_PARTITION] > c->found_topic[TOPIC_LAST_PARTITION] ||
+        topic[TOPIC_START_OFFSET] > c->found_topic[TOPIC_START_OFFSET])
+        c->unset.status = client_set_partition(c->target, &c->found, topic, &c->unset);
+    return copy_explain(c, c->target,
+                        partition_find(c->target, c->name, 0, &c->target_partition, &c->err));
+}
+
+replog_status copy_run(struct copy *c, const struct cli *cli) {
+    replog_status status =
+        c->batch && c->extras ? open_source(c) : error_no_memory(&c->err, "a batch");
+    if (!status) status = connect_target(c, cli);
+    if (!status) status = claim_target(c);
+    if (status) return status;
+    if (c->imports) status = begin_compacted(c);
+    if (!status) status = copy_keys(c);
+    if (!status) status = drop_key_records(c);
+    if (!status) status = copy_records(c);
+    if (!status) status = verify(c);
+    if (!status && c->imports) status = copy_kept_verify(c);
+    if (!status) status = finish_partition(c);
+    /* Names of sessions are limited, so only an unfinished copy keeps its own. */
+    if (!status || (!c->window.sent && c->session.last_seq < c->found.id))
+        (void)replog_delete_session(c->target, c->session.name, 0, NULL);
+    return status;
+}

@@ -1,0 +1,136 @@
+#include "client/cli/data/copy_kept.h"
+
+#include "base/error.h"
+
+/* ---- Preparing */
+
+static replog_status check_target(struct copy *c, const replog_log_info *target) {
+    if (c->found_topic[TOPIC_POLICY] != TOPIC_COMPACTS)
+        return error_set(
+            &c->err, REPLOG_FAILED_PRECONDITION,
+            "the source is a compacted partition, and log %s cannot hold its older records: " START_AGAIN,
+            c->name);
+    if (!target->consumers || target->appended_records >= start_of(&c->original)) return REPLOG_OK;
+    return error_set(
+        &c->err, REPLOG_FAILED_PRECONDITION,
+        "the consumers of log %s would miss the older records of the source: delete them, and create them after the copy",
+        c->name);
+}
+
+replog_status copy_kept_prepare(struct copy *c, const replog_log_info *target) {
+    struct kept_page page = {0};
+    if (!has_kept_records(c)) return REPLOG_OK;
+    if (target->id && check_target(c, target)) return c->err.status;
+    replog_status status = client_export_kept(c->source, &c->original, &page, &c->err);
+    blob_unref(page.message);
+    if (status)
+        return status == REPLOG_UNIMPLEMENTED ? REPLOG_OK : copy_explain(c, c->source, status);
+    /* No log has this id, so the call only raises the feature level. */
+    status =
+        client_import_kept(c->target, c->name, &(struct log_record){.id = UINT64_MAX}, &c->err);
+    bool is_old =
+        status == REPLOG_UNIMPLEMENTED || (status == REPLOG_FAILED_PRECONDITION &&
+                                           replog_error_cause(&c->err) == REPLOG_CAUSE_OLD_MEMBERS);
+    c->imports = !is_old;
+    return is_old ? REPLOG_OK : copy_explain_end(c, c->target, status);
+}
+
+/* ---- Comparing */
+
+struct kept_reader {
+    replog_client *client;
+    const replog_log_info *log;
+    struct kept_page page;
+    struct kept_record record; /* its offset is UINT64_MAX after the last one */
+};
+
+/* Moves to the first record with at least that offset. */
+static replog_status advance(struct copy *c, struct kept_reader *r, uint64_t offset) {
+    struct log_record *page = &r->page.record;
+    while (!r->page.message || r->record.offset < offset) {
+        while (!kept_record_take(&page->kept, &r->record)) {
+            replog_status status = client_export_kept(r->client, r->log, &r->page, &c->err);
+            r->record.offset = UINT64_MAX;
+            if (status || page->mark.records == page->from_offset)
+                return copy_explain(c, r->client, status);
+        }
+    }
+    return REPLOG_OK;
+}
+
+/* Returns true if the target has a record of the source, or its compaction may have removed it. */
+static bool matches(const struct kept_record *source, const struct kept_record *target) {
+    if (target->offset == source->offset) return slice_compare(source->bytes, target->bytes) == 0;
+    return source->seq == 0 || source->bytes.data[0] == REPLOG_OP_DELETE;
+}
+
+/* Compares the records below end_offset, and counts them. A further record in the target is either
+ * replaced, or shows in the comparison of the keys. */
+static replog_status compare(struct copy *c, uint64_t end_offset, bool *is_equal) {
+    struct kept_reader source = {.client = c->source, .log = &c->original},
+                       target = {.client = c->target, .log = &c->found};
+    replog_status status = advance(c, &source, 0);
+    *is_equal = true;
+    for (c->kept_records = 0; !status && *is_equal && source.record.offset < end_offset;
+         c->kept_records++) {
+        status = advance(c, &target, source.record.offset);
+        if (status) break;
+        *is_equal = matches(&source.record, &target.record);
+        copy_show(c, "comparing older offsets", source.record.offset, end_offset);
+        status = advance(c, &source, source.record.offset + 1);
+    }
+    blob_unref(source.page.message);
+    blob_unref(target.page.message);
+    return status;
+}
+
+replog_status copy_kept_verify(struct copy *c) {
+    bool is_equal;
+    replog_status status = compare(c, c->first_offset, &is_equal);
+    if (status || is_equal) return status;
+    return error_set(
+        &c->err, REPLOG_DATA_LOSS,
+        "the older records of log %s differ from the source after the copy: run 'replog verify' in both clusters",
+        c->name);
+}
+
+/* ---- Importing */
+
+/* Renews the state of a log, which must still have its id. The target's answer waits for its store,
+ * so that sets the pace of the import. */
+static replog_status renew(struct copy *c, replog_client *client, replog_log_info *log) {
+    const replog_log_info before = *log;
+    replog_status status = copy_find_log(c, client, before.name, log);
+    if (status || log->id == before.id) return status;
+    return copy_explain(
+        c, client,
+        error_set(&c->err, REPLOG_NOT_FOUND, "log %s was deleted during the copy", before.name));
+}
+
+static replog_status import_page(struct copy *c) {
+    struct kept_page page = {.record.mark.records = c->found.appended_records};
+    replog_status status =
+        copy_explain(c, c->source, client_export_kept(c->source, &c->original, &page, &c->err));
+    page.record.id = c->found.id;
+    if (!status)
+        status = copy_explain(c, c->target,
+                              client_import_kept(c->target, c->name, &page.record, &c->err));
+    blob_unref(page.message);
+    if (!status) status = renew(c, c->target, &c->found);
+    if (!status) status = renew(c, c->source, &c->original);
+    copy_show(c, "copying older offsets", c->found.appended_records, start_of(&c->original));
+    return status;
+}
+
+replog_status copy_kept_records(struct copy *c) {
+    bool is_equal;
+    replog_status status = compare(c, start_of(&c->found), &is_equal);
+    if (!status && !is_equal)
+        return copy_refuse_target(c, "its older records differ from the source");
+    if (!status) status = renew(c, c->source, &c->original);
+    while (!status && !c->found.appended_bytes && start_of(&c->found) < start_of(&c->original))
+        status = import_page(c);
+    c->first_offset = start_of(&c->original);
+    if (status || start_of(&c->found) == c->first_offset) return status;
+    return copy_refuse_target(c, "it has compacted other records than the source");
+}

@@ -1,0 +1,98 @@
+/* copy_state.h: the state of `replog log copy`, and the errors that its steps share. */
+#ifndef CLIENT_CLI_DATA_COPY_STATE_H
+#define CLIENT_CLI_DATA_COPY_STATE_H
+
+#include "base/thread.h"
+#include "client/cli/common/cli.h"
+#include "client/cli/common/partition.h"
+#include "client/lib/logs.h"
+#include "replog/records.h"
+
+#define START_AGAIN "copy to another name, or delete the target log and begin again"
+#define HOLD_SOURCE "A consumer with --hold keeps the records of the source"
+
+/* The number and the hash of a sequence of records or keys. */
+struct digest {
+    uint64_t count, hash;
+};
+
+/* The appends in flight. They have no deadlines, which could leave a gap (halt.h). */
+struct window {
+    struct mutex mu; /* guards the rest; only the main thread changes `sent` */
+    struct cond answer;
+    size_t sizes_bytes[REPLOG_MAX_INFLIGHT];
+    uint64_t sent, answered, size_bytes;
+    replog_error failure; /* the first one; status 0: none */
+};
+
+struct copy {
+    const char *name, *from, *from_log; /* from_log NULL: the default log */
+    replog_client_options from_options;
+    uint32_t timeout_ms;
+    replog_client *source, *target;
+    replog_log_info original, found;      /* source and target at the start of this run */
+    uint64_t topic[TOPIC_SETTINGS];       /* of the source */
+    uint64_t found_topic[TOPIC_SETTINGS]; /* of the target */
+    struct partition partition, target_partition;
+    bool imports;          /* the kept records of the source are copied */
+    uint64_t kept_records; /* their number */
+    uint64_t next_seq;     /* of the source's first record that is not copied yet */
+    replog_error
+        unset; /* why the target lacks the settings of a partition; status 0: it has them */
+    replog_session session; /* as the last run has left it */
+    uint64_t as_of_seq, old_keys, dropped_records;
+    uint64_t first_offset;  /* of the target's first old key, or after its kept records */
+    uint64_t counted_keys;  /* the old keys that this run has left offsets for */
+    uint64_t timers;        /* that wait in the source */
+    bool is_offset_refused; /* the target's cluster cannot begin a log at an offset */
+    replog_extras *extras;
+    struct digest keys, records; /* of the source, so far */
+    replog_batch *batch;
+    struct window window;
+    uint64_t appended_records; /* by this run */
+    uint64_t next_check_ms;
+    struct progress progress;
+    replog_error err;
+};
+
+/* Returns the offset of the first record that a log still has. */
+static inline uint64_t start_of(const replog_log_info *log) {
+    return log->appended_records - log->records;
+}
+
+static inline bool has_dropped(const replog_log_info *log) {
+    return log->appended_bytes > log->bytes;
+}
+
+static inline bool has_kept_records(const struct copy *c) {
+    return c->topic[TOPIC_POLICY] == TOPIC_COMPACTS && start_of(&c->original) > 0;
+}
+
+/* Returns the offset that the first record of the source has in the target. */
+static inline uint64_t start_of_copy(const struct copy *c) {
+    return c->first_offset + (c->imports ? 0 : max_u64(c->old_keys, c->counted_keys));
+}
+
+/* Returns true if a log with these settings would drop records that consumers may still need. */
+static inline bool exceeds(const struct copy *c, const replog_log_settings *settings) {
+    return settings->retain_bytes && c->original.bytes > settings->retain_bytes;
+}
+
+/* Returns the number of the source's records that the target had before this run. */
+static inline uint64_t found_records(const struct copy *c) {
+    return max_u64(c->found.appended_records, start_of_copy(c)) - start_of_copy(c);
+}
+
+/* Shows the progress of a step. `total` is 0 if it is unknown. */
+void copy_show(struct copy *c, const char *step, uint64_t done, uint64_t total);
+/* Adds the cluster and the next step to the error of a call, if that has failed. */
+replog_status copy_explain(struct copy *c, const replog_client *client, replog_status status);
+/* Does the same for the last call of a read or a scan. */
+replog_status copy_explain_end(struct copy *c, const replog_client *client, replog_status status);
+replog_status copy_refuse_target(struct copy *c, const char *reason);
+replog_status copy_report_writer(struct copy *c);
+/* Returns a log in *info, whose id is 0 if it does not exist. Also sets `topic` or found_topic. */
+replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,
+                            replog_log_info *info);
+
+#endif
