@@ -309,8 +309,8 @@ def records_stay_local(row):
 
 def check_writes_lack_space(row):
     """The running producer repeats its records until the column has made room."""
-    with refused("RESOURCE_EXHAUSTED"):
-        row.log.on(row.client).append(replog.put("refused", "value"), timeout=2)
+    leader = Logs(row.stage.t, row.stage.c.leader())  # the library would retry until its deadline
+    fails(lambda: leader.put(row.log.name, b"refused"), "RESOURCE_EXHAUSTED")
     if row.topic:
         equal(row.stage.kafka().produce(row.topic, batch(records("refused"))), (wire.STORAGE, -1),
               "Kafka's refusal")
