@@ -147,7 +147,8 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
         return refuse_as_full(r);
     for (size_t i = 0; i < in->protocols.n; i++)
         kafka_encode(&kafka_named_bytes_type, 0, &in->protocols.items[i], &protocols);
-    const struct group_join j = describe_join(r, &protocols, t->cluster_id);
+    struct group_join j = describe_join(r, &protocols, t->cluster_id);
+    j.skips_delay = r->c->now_ms < g->guarded_ms; /* after a restore, members return one by one */
     int32_t generation = g->group.generation;
     enum kafka_error error = protocols.failed || r->arena.failed
                                  ? KAFKA_COORDINATOR_NOT_AVAILABLE

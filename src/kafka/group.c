@@ -266,6 +266,7 @@ enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join
     kafka_group_set_waiter(m, j->waiter, now_ms);
     m->is_joining = !goes_on;
     m->is_new |= !goes_on && j->is_id_new;
+    if (j->skips_delay && g->state == GROUP_EMPTY) enter(g, GROUP_PREPARING, now_ms);
     if (!goes_on) rebalance(g, now_ms);
     return KAFKA_OK;
 }

@@ -74,6 +74,7 @@ struct group_join {
     bool is_id_new;                    /* the owner has made up its id */
     struct slice type;
     struct group_waiter *waiter;
+    bool skips_delay; /* an empty group does not wait for further members */
 };
 /* Adds or changes a member, which gets the waiter. Its result is ready when is_joining is false. */
 enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join *join,

@@ -45,7 +45,8 @@ static enum kafka_error join(struct kafka_group *g, struct client *c, const char
                                   .protocols = {protocols.data, protocols.size_bytes}},
                                  is_new,
                                  slice_of_text("test"),
-                                 &c->waiter};
+                                 &c->waiter,
+                                 false};
     enum kafka_error error = kafka_group_join(g, &j, now_ms);
     buffer_free(&protocols);
     return error;
