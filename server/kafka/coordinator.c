@@ -110,6 +110,7 @@ static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_e
         k->term = k->term ? k->term : k->index_term;
         k->log_id = log ? log->id : 0;
         group_table_prune(&k->table, k->topics, k->index_seq);
+        group_table_review(&k->table, k->topics, now_ms);
         wake_visits_locked(k);
     }
     mutex_unlock(&k->lock);
@@ -219,13 +220,14 @@ static void run(struct chore *chore) {
         group_table_tick(&k->table, now_ms);
         k->ticked_ms = now_ms;
     }
-    bool has_records = k->table.queue.size_bytes > 0;
+    bool has_records = k->table.queue.size_bytes > 0, needs_review = k->table.needs_review;
     mutex_unlock(&k->lock);
     chore_plan(chore, k->term ? READ_KAFKA : READ_BULK,
                now_ms + (k->retry_ms > now_ms ? RETRY_MS : TICK_MS));
     if (k->question || !term || now_ms < k->retry_ms) return;
-    k->needs_index |= k->log_id && now_ms >= k->pruned_ms + PRUNE_MS &&
-                      replica_topics(k->port->s->replica).logs_version != k->logs_version;
+    k->needs_index |=
+        k->log_id && now_ms >= k->pruned_ms + PRUNE_MS &&
+        (needs_review || replica_topics(k->port->s->replica).logs_version != k->logs_version);
     const struct core_event index = {.type = CORE_EV_READ_INDEX,
                                      .read_index = {.needs_names = true, .wait_applied = !k->term}};
     if (!k->term || k->needs_index)

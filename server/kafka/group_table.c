@@ -185,6 +185,7 @@ void group_table_note(struct group_table *t, struct named_group *g) {
     size_t size_bytes = g->group.size_bytes;
     t->size_bytes += size_bytes - g->counted_bytes;
     g->counted_bytes = size_bytes;
+    t->needs_review |= g->group.has_resumed;
     if (!g->group.is_dirty) return;
     size_t at = begin_record(t, g, (struct slice){0});
     kafka_group_encode(&g->group, &t->queue);
@@ -242,6 +243,19 @@ void group_table_prune(struct group_table *t, const struct topics *topics, uint6
             uint64_t id = (uint64_t)o->is.log_id;
             if (id <= seq && (!log || log->id != id)) group_table_forget(t, t->groups[i], o->log);
         }
+}
+
+static size_t count_partitions(const void *topics, struct slice name) {
+    const struct topic_log *first = topics_is_name(name) ? topics_find(topics, name) : NULL;
+    return first ? topics_count_partitions(first) : 0;
+}
+
+void group_table_review(struct group_table *t, const struct topics *topics, uint64_t now_ms) {
+    t->needs_review = false;
+    for (size_t i = 0; i < t->n; i++) {
+        kafka_group_review(&t->groups[i]->group, count_partitions, topics, now_ms);
+        group_table_note(t, t->groups[i]);
+    }
 }
 
 /* ---- Loading */

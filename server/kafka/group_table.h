@@ -46,6 +46,7 @@ struct group_table {
     struct buffer queue;      /* of the records that are not committed; `failed`: drop the table */
     uint64_t committed_bytes; /* of all records that have left the queue */
     struct group_marks deleted; /* the highest marks of all deleted groups */
+    bool needs_review;          /* a static member has resumed */
 };
 /* Frees the groups, and wakes their waiters. */
 void group_table_free(struct group_table *t);
@@ -76,6 +77,9 @@ void group_table_tick(struct group_table *t, uint64_t now_ms);
 /* Deletes the offsets of deleted logs. `topics` has the logs as of `seq`, so the offsets of logs
  * that were created after `seq` stay. */
 void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq);
+
+/* Calls kafka_group_review for all groups, and clears needs_review. */
+void group_table_review(struct group_table *t, const struct topics *topics, uint64_t now_ms);
 
 /* Returns the marks of a group, which need not exist. */
 struct group_marks group_table_marks(const struct group_table *t, struct slice name);

@@ -74,7 +74,7 @@ static bool takes_empty_assignment(struct slice protocol) {
 static bool join_interim(struct request *r, struct group_table *t) {
     const struct kafka_join_group_request *in = r->in;
     if (!group_table_guard(t, in->group, in->member, r->c->now_ms) ||
-        !slice_is(in->type, GROUP_OF_CONSUMERS) || in->protocols.n == 0 ||
+        !group_has_consumers(in->type) || in->protocols.n == 0 ||
         !takes_empty_assignment(in->protocols.items->name))
         return false;
     *(struct kafka_join_group_reply *)r->out =

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "kafka/assignment.h"
 #include "kafka/member_id.h"
 
 enum { FIRST_DELAY_MS = 300 }; /* members that start together get into one generation */
@@ -38,50 +39,92 @@ struct slice kafka_group_metadata(const struct kafka_group *g, const struct grou
     return find_protocol(m->is.protocols, group_text_slice(&g->protocol));
 }
 
-/* Returns the first of the protocols that all members except one have; a NULL pointer if none. */
-static struct slice find_common(const struct kafka_group *g, struct slice protocols,
-                                const struct group_member *except) {
+/* Lists those of the protocols that all members except one have, and returns their number. */
+static size_t list_common(const struct kafka_group *g, struct slice protocols,
+                          const struct group_member *except,
+                          struct slice names[GROUP_MAX_PROTOCOLS]) {
     struct kafka_named_bytes p;
-    for (struct cursor c = cursor_of(protocols); next_protocol(&c, &p);) {
-        const struct group_member *m = g->members, *end = m + g->n;
-        while (m < end && (m == except || find_protocol(m->is.protocols, p.name).data)) m++;
-        if (m == end) return p.name;
+    size_t n = 0;
+    for (struct cursor c = cursor_of(protocols);
+         n < GROUP_MAX_PROTOCOLS && next_protocol(&c, &p);) {
+        size_t i = 0;
+        while (i < g->n &&
+               (&g->members[i] == except || find_protocol(g->members[i].is.protocols, p.name).data))
+            i++;
+        if (i == g->n) names[n++] = p.name;
     }
-    return (struct slice){0};
+    return n;
 }
 
-/* A consumer's metadata begins with a version and its topics. Returns true if they include `topic`,
- * or are unknown. Sets *all to their bytes. */
-static bool read_topics(const struct kafka_group *g, struct slice metadata, struct slice topic,
-                        struct slice *all) {
-    struct cursor c = cursor_of(metadata);
-    const uint8_t *head = cursor_bytes(&c, 6);
-    struct kafka_name name;
-    bool is_included = false;
-    *all = (struct slice){0};
-    if (!head || !is_equal(group_text_slice(&g->type), slice_of_text("consumer"))) return true;
-    for (int64_t left = kafka_get(head + 2, 4); left > 0; left--) {
-        if (!kafka_decode(&kafka_name_type, 0, &c, NULL, &name)) return true;
-        is_included |= is_equal(name.name, topic);
-    }
-    *all = (struct slice){head + 2, c.offset - 2};
-    return is_included;
+/* Returns the index of the name that a member prefers; n: it has none of them. */
+static size_t vote(const struct group_member *m, const struct slice *names, size_t n) {
+    struct kafka_named_bytes p;
+    for (struct cursor c = cursor_of(m->is.protocols); next_protocol(&c, &p);)
+        for (size_t i = 0; i < n; i++)
+            if (is_equal(names[i], p.name)) return i;
+    return n;
+}
+
+/* Returns the common protocol that most members prefer. The leader's order breaks a tie. */
+static struct slice elect_protocol(const struct kafka_group *g) {
+    struct slice names[GROUP_MAX_PROTOCOLS] = {0};
+    size_t votes[GROUP_MAX_PROTOCOLS + 1] = {0}, best = 0;
+    size_t n = list_common(g, g->members[0].is.protocols, NULL, names);
+    for (size_t i = 0; i < g->n; i++) votes[vote(&g->members[i], names, n)]++;
+    for (size_t i = 1; i < n; i++)
+        if (votes[i] > votes[best]) best = i;
+    return names[best];
+}
+
+/* ---- Subscriptions. A consumer's metadata begins with a version and its topics. */
+
+struct subscription {
+    struct cursor at;
+    int64_t n_left; /* of the topics; not 0 at the end: they are unknown */
+};
+
+static struct subscription subscription_of(const struct kafka_group *g,
+                                           const struct group_member *m) {
+    struct subscription s = {cursor_of(kafka_group_metadata(g, m)), -1};
+    const uint8_t *head = cursor_bytes(&s.at, 6);
+    if (head && group_has_consumers(group_text_slice(&g->type))) s.n_left = kafka_get(head + 2, 4);
+    return s;
+}
+
+static bool next_topic(struct subscription *s, struct kafka_name *topic) {
+    if (s->n_left <= 0 || !kafka_decode(&kafka_name_type, 0, &s->at, NULL, topic)) return false;
+    s->n_left--;
+    return true;
 }
 
 bool kafka_group_may_read(const struct kafka_group *g, struct slice topic) {
-    for (size_t i = 0; i < g->n; i++)
-        if (read_topics(g, kafka_group_metadata(g, &g->members[i]), topic, &(struct slice){0}))
-            return true;
+    for (size_t i = 0; i < g->n; i++) {
+        struct subscription s = subscription_of(g, &g->members[i]);
+        for (struct kafka_name own; next_topic(&s, &own);)
+            if (is_equal(own.name, topic)) return true;
+        if (s.n_left != 0) return true;
+    }
     return false;
 }
 
-/* Returns true if a static member that has restarted can go on with its old assignment. */
-static bool may_resume(const struct kafka_group *g, const struct group_member *m,
-                       struct slice protocols) {
-    struct slice before, after, metadata = find_protocol(protocols, group_text_slice(&g->protocol));
-    (void)read_topics(g, kafka_group_metadata(g, m), slice_of_text(""), &before);
-    (void)read_topics(g, metadata, slice_of_text(""), &after);
-    return g->state == GROUP_STABLE && metadata.data && is_equal(before, after);
+/* Returns true if it is certain that the last partition of a subscribed topic has no member. */
+static bool misses_partition(const struct kafka_group *g, count_partitions_fn *count,
+                             const void *user) {
+    struct assignments all = {0};
+    bool is_known = false, misses = false;
+    for (size_t i = 0; i < g->n; i++)
+        is_known |= assignments_add(&all, g->members[i].is.assignment);
+    assignments_sort(&all);
+    for (size_t i = 0; i < g->n && is_known && !all.failed; i++) {
+        struct subscription s = subscription_of(g, &g->members[i]);
+        for (struct kafka_name topic; !misses && next_topic(&s, &topic);) {
+            size_t n = count(user, topic.name);
+            misses =
+                n > 0 && !assignments_find(&all, (struct assigned_partition){topic.name, n - 1});
+        }
+    }
+    free(all.items);
+    return misses;
 }
 
 /* ---- Members */
@@ -175,6 +218,7 @@ enum kafka_error kafka_group_hear(struct kafka_group *g, struct slice id, struct
 static void enter(struct kafka_group *g, enum group_state state, uint64_t now_ms) {
     g->state = state;
     g->is_dirty = true;
+    g->is_unwatched = g->has_resumed = false;
     g->deadline_ms = now_ms;
     for (size_t i = 0; i < g->n; i++) {
         g->deadline_ms = max_u64(g->deadline_ms, now_ms + (uint64_t)g->members[i].is.rebalance_ms);
@@ -193,7 +237,7 @@ static void begin_generation(struct kafka_group *g, size_t leader, uint64_t now_
     const struct group_member first = g->members[0];
     g->members[0] = g->members[leader];
     g->members[leader] = first;
-    set_text(&g->protocol, find_common(g, g->members[0].is.protocols, NULL));
+    set_text(&g->protocol, elect_protocol(g));
     for (struct group_member *m = g->members; m < g->members + g->n; m++) {
         m->is_joining = m->is_new = false;
         m->is.assignment.size_bytes = 0;
@@ -237,13 +281,22 @@ static enum kafka_error check_join(struct kafka_group *g, const struct group_joi
     bool has_others = g->n > (*member != NULL);
     if (j->type.size_bytes == 0 || j->type.size_bytes > GROUP_MAX_NAME_BYTES ||
         (has_others && !is_equal(j->type, group_text_slice(&g->type))) ||
-        !find_common(g, is->protocols, *member).data)
+        list_common(g, is->protocols, *member, (struct slice[GROUP_MAX_PROTOCOLS]){0}) == 0)
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     size_t before_bytes = *member ? (*member)->size_bytes - (*member)->is.assignment.size_bytes : 0;
     if (g->size_bytes - before_bytes + size_of(is) > GROUP_MAX_BYTES ||
         (!*member && g->n == GROUP_MAX_MEMBERS))
         return KAFKA_GROUP_MAX_SIZE_REACHED;
     return KAFKA_OK;
+}
+
+/* Returns true if a static member that has restarted goes on with its old assignment. As in Kafka,
+ * only a change of the group's protocol prevents that. */
+static bool resume(struct kafka_group *g, struct group_member *m) {
+    if (!is_equal(elect_protocol(g), group_text_slice(&g->protocol))) return false;
+    g->is_dirty = g->has_resumed = true;
+    g->is_unwatched |= m == g->members;
+    return true;
 }
 
 enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join *j,
@@ -254,7 +307,7 @@ enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join
     if (error) return error;
     /* The leader joins again to have the assignments changed. Another member has missed a reply. */
     bool goes_on = m && g->state != GROUP_PREPARING &&
-                   (j->is_id_new ? may_resume(g, m, is.protocols)
+                   (j->is_id_new ? g->state == GROUP_STABLE
                                  : is_equal(m->is.protocols, is.protocols) &&
                                        (m != g->members || g->state == GROUP_COMPLETING));
     if (m) is.assignment = m->is.assignment;
@@ -262,7 +315,7 @@ enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join
     if (!m && !(m = add_member(g, &is))) return KAFKA_COORDINATOR_NOT_AVAILABLE;
     set_text(&g->type, j->type);
     g->idle_hours = 0;
-    g->is_dirty |= goes_on && j->is_id_new;
+    if (goes_on && j->is_id_new) goes_on = resume(g, m);
     kafka_group_set_waiter(m, j->waiter, now_ms);
     m->is_joining = !goes_on;
     m->is_new |= !goes_on && j->is_id_new;
@@ -308,6 +361,13 @@ enum kafka_error kafka_group_leave(struct kafka_group *g, struct slice id, struc
     return KAFKA_OK;
 }
 
+void kafka_group_review(struct kafka_group *g, count_partitions_fn *count, const void *user,
+                        uint64_t now_ms) {
+    if ((g->is_unwatched || g->has_resumed) && misses_partition(g, count, user))
+        rebalance(g, now_ms);
+    g->has_resumed = false;
+}
+
 void kafka_group_tick(struct kafka_group *g, uint64_t now_ms) {
     size_t n = g->n;
     if (g->state == GROUP_COMPLETING && now_ms >= g->deadline_ms) remove_member(g, g->members);
@@ -350,6 +410,7 @@ bool kafka_group_load(struct kafka_group *g, const struct kafka_stored_group *st
     }
     enter(g, g->n ? (enum group_state)stored->state : GROUP_EMPTY, now_ms);
     g->is_dirty = false;
+    g->is_unwatched = g->state == GROUP_STABLE && g->members[0].is.instance.size_bytes > 0;
     return true;
 }
 

@@ -47,6 +47,10 @@ struct kafka_group {
     uint64_t earliest_ms, deadline_ms; /* for the end of PREPARING or COMPLETING */
     uint16_t idle_hours;               /* for the owner; a member resets it */
     bool is_dirty;
+    /* A static leader that resumes does not learn that it leads, and so does not watch the topics.
+     * This is not stored: after a load, it is assumed for each static leader. */
+    bool is_unwatched;
+    bool has_resumed; /* a static member has, since the last kafka_group_review */
 };
 /* Frees the members, and wakes their waiters. */
 void kafka_group_free(struct kafka_group *g);
@@ -90,6 +94,12 @@ void kafka_group_abandon(struct kafka_group *g, struct group_member *m, uint64_t
 /* Removes a member. With an empty id, the instance names it. Has the errors of group_find. */
 enum kafka_error kafka_group_leave(struct kafka_group *g, struct slice id, struct slice instance,
                                    uint64_t now_ms);
+/* Returns the number of partitions of a topic; 0: it does not exist. */
+typedef size_t count_partitions_fn(const void *user, struct slice topic);
+/* Begins a rebalance if a subscribed topic has grown or appeared, and the leader would not notice.
+ * Call it after a load, after a change of the topics, and when has_resumed is set. */
+void kafka_group_review(struct kafka_group *g, count_partitions_fn *count, const void *user,
+                        uint64_t now_ms);
 /* Checks the timers. */
 void kafka_group_tick(struct kafka_group *g, uint64_t now_ms);
 

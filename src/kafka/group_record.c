@@ -13,6 +13,10 @@ bool group_is_name(struct slice name) {
            !memchr(name.data, 0, name.size_bytes);
 }
 
+bool group_has_consumers(struct slice type) {
+    return slice_compare(type, slice_of_text("consumer")) == 0;
+}
+
 void group_record_put_key(struct buffer *out, struct slice name, struct slice log) {
     buffer_append(out, name.data, name.size_bytes);
     buffer_u8(out, 0);

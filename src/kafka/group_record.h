@@ -10,8 +10,7 @@
 
 #include "kafka/messages.h"
 
-#define GROUP_LOG          "#kafka"   /* no topic can have this name */
-#define GROUP_OF_CONSUMERS "consumer" /* the type of a group that reads topics */
+#define GROUP_LOG "#kafka" /* no topic can have this name */
 
 enum {
     GROUP_MAX_NAME_BYTES = 255, /* also of an instance, a protocol and its type */
@@ -22,6 +21,8 @@ enum group_state { GROUP_EMPTY, GROUP_PREPARING, GROUP_COMPLETING, GROUP_STABLE 
 /* Returns Kafka's name for a state. */
 const char *group_state_name(enum group_state state);
 bool group_is_name(struct slice name);
+/* Returns true if the members of a group with this type subscribe to topics. */
+bool group_has_consumers(struct slice type);
 
 struct group_record {
     struct slice name, log; /* with an empty log, `group` is valid; otherwise `offset` */

@@ -1,0 +1,56 @@
+#include "kafka/assignment.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "kafka/messages.h"
+#include "record/topic_names.h"
+
+static bool take_number(struct cursor *c, struct kafka_int32 *number) {
+    return kafka_decode(&kafka_int32_type, 0, c, NULL, number);
+}
+
+static bool add_topic(struct assignments *all, struct cursor *c) {
+    struct kafka_name topic;
+    struct kafka_int32 left, index;
+    if (!kafka_decode(&kafka_name_type, 0, c, NULL, &topic) || !take_number(c, &left)) return false;
+    bool is_topic = topics_is_name(topic.name);
+    while (left.value-- > 0) {
+        all->failed |= !ARRAY_GROW(all->items, all->n, all->capacity);
+        if (all->failed || !take_number(c, &index)) return false;
+        if (is_topic && index.value >= 0 && index.value < REPLOG_MAX_LOGS)
+            all->items[all->n++] = (struct assigned_partition){topic.name, (uint64_t)index.value};
+    }
+    return true;
+}
+
+/* An assignment begins with a version, and an array of topics with their partitions. */
+bool assignments_add(struct assignments *all, struct slice assignment) {
+    struct cursor c = {.data = assignment.data, .size_bytes = assignment.size_bytes};
+    struct kafka_int32 left = {0};
+    size_t n = all->n;
+    bool is_valid = cursor_bytes(&c, 2) && take_number(&c, &left);
+    while (is_valid && left.value-- > 0) is_valid = add_topic(all, &c);
+    if (!is_valid) all->n = n;
+    return is_valid;
+}
+
+static int compare(const void *left, const void *right) {
+    const struct assigned_partition *a = left, *b = right;
+    int order = slice_compare(a->topic, b->topic);
+    return order ? order : (a->index > b->index) - (a->index < b->index);
+}
+
+void assignments_sort(struct assignments *all) {
+    if (all->n == 0) return;
+    qsort(all->items, all->n, sizeof *all->items, compare);
+    size_t n = 1;
+    for (size_t i = 1; i < all->n; i++)
+        if (compare(&all->items[n - 1], &all->items[i]) != 0) all->items[n++] = all->items[i];
+    all->n = n;
+}
+
+const struct assigned_partition *assignments_find(const struct assignments *all,
+                                                  struct assigned_partition wanted) {
+    return all->n ? bsearch(&wanted, all->items, all->n, sizeof wanted, compare) : NULL;
+}

@@ -1,0 +1,27 @@
+/* assignment.h: reads the assignments in a group of consumers. The group's leader has written them,
+ * so they may have any bytes. */
+#ifndef KAFKA_ASSIGNMENT_H
+#define KAFKA_ASSIGNMENT_H
+
+#include "base/bytes.h"
+
+struct assigned_partition {
+    struct slice topic; /* points into an assignment */
+    uint64_t index;
+};
+
+/* The partitions of several assignments. Begins as zeros; the owner frees `items`. */
+struct assignments {
+    struct assigned_partition *items;
+    size_t n, capacity;
+    bool failed; /* out of memory */
+};
+/* Adds the partitions of one assignment, except those that no topic can have. Returns false, and adds none, if that is malformed. */
+bool assignments_add(struct assignments *all, struct slice assignment);
+/* Sorts the partitions, and removes repeated ones. */
+void assignments_sort(struct assignments *all);
+/* Returns a partition of a sorted list, or NULL. */
+const struct assigned_partition *assignments_find(const struct assignments *all,
+                                                  struct assigned_partition wanted);
+
+#endif
