@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "kafka/group_lag.h"
 #include "server/kafka/chore.h"
 #include "server/status/group_figures.h"
 #include "state/history.h"
@@ -43,40 +44,42 @@ replog_status group_store_each(struct store *store,
 struct measuring {
     struct store *store;
     struct group_figures *all;
-    struct group_figure group; /* whose entries are being read; id 0: none */
-    uint64_t n_entries;
+    struct lag_walk walk;
+    uint64_t n_entries; /* groups and partitions that were measured */
 };
 
-static void end_group(struct measuring *m) {
-    struct group_figures *all = m->all;
-    if (!m->group.id) return;
+static void add_group(void *user, const struct group_lag *g) {
+    struct group_figures *all = ((struct measuring *)user)->all;
+    struct group_figure figure = {.id = hash64(g->name, strlen(g->name)) >> 16 | 1,
+                                  .members = g->n_members,
+                                  .lag = g->lag,
+                                  .position = g->position};
+    _Static_assert(sizeof figure.name == sizeof g->name, "room for a name");
+    memcpy(figure.name, g->name, sizeof figure.name);
     all->n_groups++;
-    all->members += m->group.members;
-    all->lag += m->group.lag;
+    all->members += figure.members;
+    all->lag += figure.lag;
     unsigned at = all->n < GROUP_FIGURES_MAX ? all->n++ : GROUP_FIGURES_MAX;
-    for (; at > 0 && all->groups[at - 1].lag < m->group.lag; at--)
+    for (; at > 0 && all->groups[at - 1].lag < figure.lag; at--)
         if (at < GROUP_FIGURES_MAX) all->groups[at] = all->groups[at - 1];
-    if (at < GROUP_FIGURES_MAX) all->groups[at] = m->group;
+    if (at < GROUP_FIGURES_MAX) all->groups[at] = figure;
 }
 
-static replog_status measure(void *user, const struct group_record *r, replog_error *err) {
-    _Static_assert(sizeof(struct group_figure){0}.name > GROUP_MAX_NAME_BYTES, "room for a name");
+static replog_status find_log(void *user, struct slice name, struct lag_log *found,
+                              replog_error *err) {
     struct measuring *m = user;
     struct log_state log;
     m->n_entries++;
-    if (slice_compare(r->name, slice_of_text(m->group.name)) != 0) {
-        end_group(m);
-        m->group = (struct group_figure){.id = hash64(r->name.data, r->name.size_bytes) >> 16 | 1};
-        memcpy(m->group.name, r->name.data, r->name.size_bytes);
-    }
-    m->group.members += r->group.members.n;
-    replog_status status =
-        r->log.size_bytes ? history_find_log(m->store, r->log, &log, err) : REPLOG_NOT_FOUND;
-    if (status != REPLOG_OK || log.id != (uint64_t)r->offset.log_id)
-        return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
-    m->group.lag += group_lag(r->offset.offset, log.end.records);
-    m->group.position += r->offset.offset > 0 ? (uint64_t)r->offset.offset : 0;
-    return REPLOG_OK;
+    replog_status status = history_find_log(m->store, name, &log, err);
+    if (status == REPLOG_OK)
+        *found = (struct lag_log){log.id, log_state_start_offset(&log), log.end.records};
+    return status;
+}
+
+static replog_status measure(void *user, const struct group_record *r, replog_error *err) {
+    struct measuring *m = user;
+    m->n_entries += r->log.size_bytes == 0;
+    return lag_walk_take(&m->walk, r, err);
 }
 
 struct group_meter {
@@ -89,15 +92,17 @@ static void run(struct chore *chore) {
     struct group_board *board = &((struct group_meter *)(void *)chore)->board;
     struct replica *replica = chore->port->s->replica;
     struct group_figures figures = {0};
-    struct measuring m = {.all = &figures};
+    struct measuring m = {.all = &figures,
+                          .walk = {.find_log = find_log, .on_group = add_group, .user = &m}};
     struct log_state log;
     replog_error err;
     replog_status status = replica_find_store(replica, &m.store, &err);
     if (!status) status = history_find_log(m.store, slice_of_text(GROUP_LOG), &log, &err);
     if (!status && log.topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS)
         status = group_store_each(m.store, measure, &m, &err);
+    if (!status) status = lag_walk_finish(&m.walk, &err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(replica, &err);
-    end_group(&m);
+    lag_walk_free(&m.walk);
     mutex_lock(&board->lock);
     if (status == REPLOG_OK || status == REPLOG_NOT_FOUND) board->figures = figures;
     mutex_unlock(&board->lock);

@@ -35,9 +35,4 @@ void group_record_put_key(struct buffer *out, struct slice name, struct slice lo
 bool group_record_decode(struct slice key, struct slice value, struct kafka_arena *arena,
                          struct group_record *record);
 
-/* Returns the number of records in a log from a committed offset on. */
-static inline uint64_t group_lag(int64_t offset, uint64_t end_offset) {
-    return end_offset - min_u64((uint64_t)offset, end_offset);
-}
-
 #endif

@@ -6,7 +6,8 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/terminal.h"
-#include "kafka/group_record.h"
+#include "client/lib/logs.h"
+#include "kafka/group_lag.h"
 
 const char help_group[] =
     "usage: replog group list\n"
@@ -16,9 +17,11 @@ const char help_group[] =
     "caller needs the right to read the log " GROUP_LOG ", and the logs of the partitions.\n"
     "\n"
     "  list  prints NAME<TAB>STATE<TAB>MEMBERS<TAB>LAG for each group. The lag counts the\n"
-    "        records after its committed offsets\n"
+    "        records after its committed offsets, and all records of assigned partitions\n"
+    "        without one\n"
     "  show  prints member<TAB>ID<TAB>CLIENT<TAB>HOST for each member, and\n"
-    "        offset<TAB>LOG<TAB>OFFSET<TAB>END<TAB>LAG for each committed offset\n"
+    "        offset<TAB>LOG<TAB>OFFSET<TAB>END<TAB>LAG for each partition that has a\n"
+    "        committed offset or is assigned. Without a commit, OFFSET is -1\n"
     "\n"
     "JSON:\n"
     "list prints one object for each group. A text that is not UTF-8 is in base64, in a\n"
@@ -34,13 +37,10 @@ const char help_group[] =
 struct listing {
     const struct cli *cli;
     const char *wanted; /* NULL: all groups are listed */
-    replog_log_info *logs;
+    struct listed_log *logs;
     size_t n_logs;
     struct buffer line;
-    /* The group whose keys are being read; an empty name: none yet. */
-    char name[GROUP_MAX_NAME_BYTES + 1];
-    enum group_state state;
-    uint64_t n_members, lag;
+    bool has_group; /* at least one was found */
 };
 
 /* Begins a line, with a label unless it is JSON. */
@@ -72,19 +72,19 @@ static void end_line(struct listing *l) {
     (void)cli_print(&l->line);
 }
 
-static void end_group(struct listing *l) {
-    if (l->wanted || !l->name[0]) return;
+static void print_group(void *user, const struct group_lag *g) {
+    struct listing *l = user;
+    l->has_group = true;
+    if (l->wanted) return;
     begin_line(l, "");
-    add_text(l, "name", slice_of_text(l->name));
-    add_text(l, "state", slice_of_text(group_state_name(l->state)));
-    add_number(l, "members", (int64_t)l->n_members);
-    add_number(l, "lag", (int64_t)l->lag);
+    add_text(l, "name", slice_of_text(g->name));
+    add_text(l, "state", slice_of_text(group_state_name(g->state)));
+    add_number(l, "members", (int64_t)g->n_members);
+    add_number(l, "lag", (int64_t)g->lag);
     end_line(l);
 }
 
-static void take_members(struct listing *l, const struct kafka_stored_group *g) {
-    l->n_members = g->members.n;
-    l->state = g->members.n ? (enum group_state)g->state : GROUP_EMPTY;
+static void print_members(struct listing *l, const struct kafka_stored_group *g) {
     for (size_t i = 0; l->wanted && i < g->members.n; i++) {
         begin_line(l, "member");
         add_text(l, "member", g->members.items[i].id);
@@ -96,35 +96,32 @@ static void take_members(struct listing *l, const struct kafka_stored_group *g) 
 
 static int compare(const void *name, const void *log) {
     return slice_compare(*(const struct slice *)name,
-                         slice_of_text(((const replog_log_info *)log)->name));
+                         slice_of_text(((const struct listed_log *)log)->info.base.name));
 }
 
-static void take_offset(struct listing *l, const struct group_record *r) {
-    const replog_log_info *log =
-        l->n_logs ? bsearch(&r->log, l->logs, l->n_logs, sizeof *l->logs, compare) : NULL;
-    if (!log || log->id != (uint64_t)r->offset.log_id) return;
-    uint64_t lag = group_lag(r->offset.offset, log->appended_records);
-    l->lag += lag;
+static replog_status find_log(void *user, struct slice name, struct lag_log *found,
+                              replog_error *err) {
+    const struct listing *l = user;
+    const struct listed_log *log =
+        l->n_logs ? bsearch(&name, l->logs, l->n_logs, sizeof *l->logs, compare) : NULL;
+    if (!log) return error_set(err, REPLOG_NOT_FOUND, "there is no such log");
+    const replog_log_info *info = &log->info.base;
+    uint64_t dropped =
+        log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? 0 : info->appended_records - info->records;
+    *found = (struct lag_log){info->id, max_u64(dropped, log->topic[TOPIC_START_OFFSET]),
+                              info->appended_records};
+    return REPLOG_OK;
+}
+
+static void print_partition(void *user, const struct partition_lag *p) {
+    struct listing *l = user;
     if (!l->wanted) return;
     begin_line(l, "offset");
-    add_text(l, "log", r->log);
-    add_number(l, "offset", r->offset.offset);
-    add_number(l, "end", (int64_t)log->appended_records);
-    add_number(l, "lag", (int64_t)lag);
+    add_text(l, "log", p->log);
+    add_number(l, "offset", p->offset);
+    add_number(l, "end", (int64_t)p->end_offset);
+    add_number(l, "lag", (int64_t)p->lag);
     end_line(l);
-}
-
-static void take(struct listing *l, const struct group_record *r) {
-    if (slice_compare(r->name, slice_of_text(l->name)) != 0) {
-        end_group(l);
-        (void)snprintf(l->name, sizeof l->name, "%.*s", (int)r->name.size_bytes, r->name.data);
-        l->state = GROUP_EMPTY;
-        l->n_members = l->lag = 0;
-    }
-    if (r->log.size_bytes)
-        take_offset(l, r);
-    else
-        take_members(l, &r->group);
 }
 
 static replog_status read_groups(struct listing *l, replog_client *log, replog_error *err) {
@@ -134,6 +131,8 @@ static replog_status read_groups(struct listing *l, replog_client *log, replog_e
     replog_scan_options options = {0};
     replog_scan *scan = NULL;
     replog_pair pair;
+    struct lag_walk walk = {
+        .find_log = find_log, .on_partition = print_partition, .on_group = print_group, .user = l};
     if (l->wanted)
         options = (replog_scan_options){.from_key = l->wanted,
                                         .from_key_bytes = strlen(l->wanted),
@@ -143,15 +142,18 @@ static replog_status read_groups(struct listing *l, replog_client *log, replog_e
     replog_status status = replog_scan_open(log, &options, &scan, err);
     while (!status && !(status = replog_scan_next(scan, &pair, err))) {
         if (group_record_decode((struct slice){pair.key, pair.key_bytes},
-                                (struct slice){pair.value, pair.value_bytes}, &arena, &record))
-            take(l, &record);
+                                (struct slice){pair.value, pair.value_bytes}, &arena, &record)) {
+            print_members(l, &record.group);
+            status = lag_walk_take(&walk, &record, err);
+        }
         if (arena.failed) status = error_no_memory(err, "a group");
     }
     replog_scan_close(scan);
     kafka_arena_free(&arena);
-    if (status != REPLOG_NOT_FOUND && replog_error_cause(err) != REPLOG_CAUSE_NO_LOG) return status;
-    end_group(l);
-    if (l->name[0] || !l->wanted) return REPLOG_OK;
+    if (status == REPLOG_NOT_FOUND || replog_error_cause(err) == REPLOG_CAUSE_NO_LOG)
+        status = lag_walk_finish(&walk, err);
+    lag_walk_free(&walk);
+    if (status || l->has_group || !l->wanted) return status;
     return error_set(err, REPLOG_NOT_FOUND, "there is no such group: see 'replog group list'");
 }
 
@@ -168,7 +170,7 @@ int cmd_group(struct cli *cli, int argc, char **argv) {
         return cli_usage(NULL, "the name of a group has 1 to 255 bytes");
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
-    replog_status status = replog_list_logs(cli->client, NULL, 0, &l.logs, &l.n_logs, &err);
+    replog_status status = client_list_logs(cli->client, NULL, 0, &l.logs, &l.n_logs, &err);
     if (!status) status = replog_client_log(cli->client, GROUP_LOG, &log, &err);
     if (!status) status = read_groups(&l, log, &err);
     replog_client_close(log);

@@ -1,0 +1,88 @@
+#include "kafka/group_lag.h"
+
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "record/topic_names.h"
+
+void lag_walk_free(struct lag_walk *w) {
+    buffer_free(&w->bytes);
+    free(w->assigned.items);
+    free(w->is_counted);
+    w->assigned = (struct assignments){0};
+    w->is_counted = NULL;
+    w->group = (struct group_lag){0};
+}
+
+static void count(struct lag_walk *w, struct slice name, const struct lag_log *log, int64_t offset,
+                  bool is_assigned) {
+    uint64_t next = offset >= 0   ? (uint64_t)offset
+                    : is_assigned ? log->start_offset
+                                  : log->end_offset;
+    const struct partition_lag p = {name, offset, log->end_offset,
+                                    log->end_offset - min_u64(next, log->end_offset)};
+    w->group.lag += p.lag;
+    w->group.position += offset > 0 ? (uint64_t)offset : 0;
+    if (w->on_partition) w->on_partition(w->user, &p);
+}
+
+replog_status lag_walk_finish(struct lag_walk *w, replog_error *err) {
+    for (size_t i = 0; i < w->assigned.n; i++) {
+        if (w->is_counted[i]) continue;
+        const struct log_name name =
+            topics_log_name(w->assigned.items[i].topic, w->assigned.items[i].index);
+        struct lag_log log;
+        replog_status status = w->find_log(w->user, slice_of_text(name.text), &log, err);
+        if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+        if (status == REPLOG_OK) count(w, slice_of_text(name.text), &log, -1, true);
+    }
+    if (w->group.name[0]) w->on_group(w->user, &w->group);
+    lag_walk_free(w);
+    return REPLOG_OK;
+}
+
+/* Returns false if out of memory. */
+static bool take_members(struct lag_walk *w, const struct kafka_stored_group *g) {
+    w->group.n_members = g->members.n;
+    w->group.state = g->members.n ? (enum group_state)g->state : GROUP_EMPTY;
+    if (!group_has_consumers(g->type)) return true;
+    for (size_t i = 0; i < g->members.n; i++) {
+        const struct slice bytes = g->members.items[i].assignment;
+        if (bytes.size_bytes) buffer_append(&w->bytes, bytes.data, bytes.size_bytes);
+    }
+    if (w->bytes.failed) return false;
+    for (size_t i = 0, at = 0; at < w->bytes.size_bytes; i++) {
+        const struct slice bytes = {w->bytes.data + at, g->members.items[i].assignment.size_bytes};
+        (void)assignments_add(&w->assigned, bytes);
+        at += bytes.size_bytes;
+    }
+    assignments_sort(&w->assigned);
+    w->is_counted = calloc(w->assigned.n + 1, sizeof *w->is_counted);
+    return w->is_counted && !w->assigned.failed;
+}
+
+static replog_status take_offset(struct lag_walk *w, const struct group_record *r,
+                                 replog_error *err) {
+    struct log_name name = {0};
+    struct assigned_partition p;
+    struct lag_log log;
+    replog_status status = w->find_log(w->user, r->log, &log, err);
+    if (status != REPLOG_OK || log.id != (uint64_t)r->offset.log_id)
+        return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    memcpy(name.text, r->log.data, r->log.size_bytes);
+    const struct assigned_partition *assigned =
+        topics_split_name(name.text, &p.topic, &p.index) ? assignments_find(&w->assigned, p) : NULL;
+    if (assigned) w->is_counted[assigned - w->assigned.items] = true;
+    count(w, r->log, &log, r->offset.offset, assigned != NULL);
+    return REPLOG_OK;
+}
+
+replog_status lag_walk_take(struct lag_walk *w, const struct group_record *r, replog_error *err) {
+    if (!r->log.size_bytes || slice_compare(r->name, slice_of_text(w->group.name)) != 0) {
+        replog_status status = lag_walk_finish(w, err);
+        if (status != REPLOG_OK) return status;
+        memcpy(w->group.name, r->name.data, r->name.size_bytes);
+    }
+    if (r->log.size_bytes) return take_offset(w, r, err);
+    return take_members(w, &r->group) ? REPLOG_OK : error_no_memory(err, "a group's assignments");
+}
