@@ -2,6 +2,7 @@
  * gives the ids of the logs: an offset never applies to a later topic with the same name. */
 #include <stdlib.h>
 
+#include "kafka/text.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/coordinator.h"
 #include "server/kafka/partitions.h"
@@ -74,7 +75,7 @@ static enum step serve_commit(struct request *r, struct group_table *t) {
         if (!find_log(r, p)) continue;
         const struct kafka_stored_offset offset = {(int64_t)p->log_id, given->offset,
                                                    given->metadata};
-        if (offset.metadata.size_bytes > GROUPS_MAX_METADATA_BYTES) {
+        if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
         } else if ((!g && !(g = group_table_add(t, in->group, r->c->now_ms))) ||
                    !group_table_commit(t, g, slice_of_text(p->log), &offset, r->c->now_ms)) {
@@ -119,7 +120,7 @@ static struct kafka_committed_partition describe(struct request *r, uint64_t ind
                                                  const struct group_offset *o) {
     return (struct kafka_committed_partition){
         (int64_t)index, o ? o->is.offset : -1, -1,
-        o ? request_copy(r, o->is.metadata) : (struct slice){0}, KAFKA_OK};
+        o ? kafka_text_copy(&r->arena, o->is.metadata, INT16_MAX) : (struct slice){0}, KAFKA_OK};
 }
 
 /* The logs of a topic are neighbours, because '#' sorts before all characters of its name. */

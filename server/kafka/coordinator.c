@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "kafka/text.h"
 #include "replica/peer/log_change.h"
 #include "server/kafka/chore.h"
 #include "server/kafka/request.h"
@@ -261,6 +262,10 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms) {
 }
 
 /* ---- Requests */
+
+struct slice coordinator_copy_name(struct request *r, struct slice name) {
+    return kafka_text_copy(&r->arena, name, GROUP_MAX_NAME_BYTES);
+}
 
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
     const struct access_client *client = &r->c->client;

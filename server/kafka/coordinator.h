@@ -36,6 +36,8 @@ struct group_waiter *coordinator_waiter(struct request *r);
 /* Holds the reply back until the table's committed_bytes have reached this value. For `serve`. */
 void coordinator_await(struct request *r, uint64_t committed_bytes);
 
+/* Returns a copy of a stored name that every client can decode, and can send in a request. */
+struct slice coordinator_copy_name(struct request *r, struct slice name);
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);
 

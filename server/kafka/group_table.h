@@ -9,8 +9,8 @@
 enum {
     GROUPS_MAX = 16384,
     GROUPS_MAX_BYTES = 64 << 20,
-    GROUPS_OFFSETS_BYTES = 48 << 20,  /* above it, only members are added, so that groups go on */
-    GROUPS_MAX_METADATA_BYTES = 4096, /* of an offset */
+    GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, only members are added, so that groups go on */
+    GROUPS_MAX_METADATA_LENGTH = 4096, /* of an offset, in characters */
     GROUPS_MAX_IDLE_HOURS = 7 * 24,
     GROUPS_GUARD_MS = 45000 /* the usual session of a member */
 };

@@ -27,15 +27,15 @@ static void refuse_describe(struct request *r, enum kafka_error error) {
 static void describe(struct request *r, const struct kafka_group *g,
                      struct kafka_described_group *out) {
     bool is_stable = g->state == GROUP_STABLE;
-    out->type = request_copy(r, group_text_slice(&g->type));
-    if (is_stable) out->protocol = request_copy(r, group_text_slice(&g->protocol));
+    out->type = coordinator_copy_name(r, group_text_slice(&g->type));
+    if (is_stable) out->protocol = coordinator_copy_name(r, group_text_slice(&g->protocol));
     if (!KAFKA_FILL(&r->arena, out->members, g->n)) return;
     for (size_t i = 0; i < g->n; i++) {
         const struct kafka_stored_member *m = &g->members[i].is;
         struct kafka_described_member *to = &out->members.items[i];
         to->member = request_copy(r, m->id);
-        to->instance = request_copy(r, m->instance);
-        to->client = request_copy(r, m->client);
+        to->instance = coordinator_copy_name(r, m->instance);
+        to->client = coordinator_copy_name(r, m->client);
         to->host = request_copy(r, m->host);
         if (is_stable) to->metadata = request_copy(r, kafka_group_metadata(g, &g->members[i]));
         if (is_stable) to->assignment = request_copy(r, m->assignment);
@@ -81,8 +81,9 @@ static enum step serve_list(struct request *r, struct group_table *t) {
     for (size_t i = 0; i < t->n; i++) {
         const struct named_group *g = t->groups[i];
         if (access_client_role(&r->c->client, g->name) < ROLE_READ) continue;
-        out->groups.items[out->groups.n++] = (struct kafka_listed_group){
-            request_copy(r, g->name), request_copy(r, group_text_slice(&g->group.type))};
+        out->groups.items[out->groups.n++] =
+            (struct kafka_listed_group){coordinator_copy_name(r, g->name),
+                                        coordinator_copy_name(r, group_text_slice(&g->group.type))};
     }
     return STEP_DONE;
 }

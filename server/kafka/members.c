@@ -4,6 +4,7 @@
  * to end. */
 #include "base/clock.h"
 #include "kafka/member_id.h"
+#include "kafka/text.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/coordinator.h"
 #include "server/kafka/request.h"
@@ -114,11 +115,10 @@ static struct group_join describe_join(struct request *r, const struct buffer *p
     const struct kafka_join_group_request *in = r->in;
     struct slice client = r->header.client_id,
                  name = in->instance.size_bytes ? in->instance : client;
-    client.size_bytes = min_u64(client.size_bytes, GROUP_MAX_NAME_BYTES);
     struct group_join j = {
         .member = {.id = in->member,
                    .instance = in->instance.size_bytes ? in->instance : (struct slice){0},
-                   .client = client,
+                   .client = kafka_text_cut(client, GROUP_MAX_NAME_BYTES),
                    .host = host_of(r),
                    .session_ms = in->session_ms,
                    .rebalance_ms = in->rebalance_ms > 0 ? in->rebalance_ms : in->session_ms,
@@ -176,9 +176,10 @@ static void answer_join(struct request *r, const struct kafka_group *g,
     out->member = w->id;
     if (!leads || w->has_resumed || !KAFKA_FILL(&r->arena, out->members, g->n)) return;
     for (size_t i = 0; i < g->n; i++)
-        out->members.items[i] = (struct kafka_joined_member){
-            request_copy(r, g->members[i].is.id), request_copy(r, g->members[i].is.instance),
-            request_copy(r, kafka_group_metadata(g, &g->members[i]))};
+        out->members.items[i] =
+            (struct kafka_joined_member){request_copy(r, g->members[i].is.id),
+                                         coordinator_copy_name(r, g->members[i].is.instance),
+                                         request_copy(r, kafka_group_metadata(g, &g->members[i]))};
 }
 
 static enum step serve_join(struct request *r, struct group_table *t) {

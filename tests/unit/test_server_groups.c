@@ -162,7 +162,7 @@ static void offsets_expire_after_seven_idle_days_of_running(void **state) {
 }
 
 static void the_table_has_limits(void **state) {
-    static const uint8_t note[GROUPS_MAX_METADATA_BYTES];
+    static const uint8_t note[GROUPS_MAX_METADATA_LENGTH];
     struct kafka_stored_offset offset = {5, 7, {note, sizeof note}};
     struct group_table t = {0};
     size_t n_offsets = 0;
