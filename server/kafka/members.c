@@ -242,6 +242,7 @@ static enum step serve_sync(struct request *r, struct group_table *t) {
     if (!error &&
         (g->group.state == GROUP_PREPARING || (has_waited && m->waiter != coordinator_waiter(r))))
         error = KAFKA_REBALANCE_IN_PROGRESS;
+    if (!error && m != g->group.members) m->owes_sync = false;
     if (!error && g->group.state == GROUP_COMPLETING && m != g->group.members) {
         kafka_group_set_waiter(m, coordinator_waiter(r), r->c->now_ms);
         return STEP_WAIT;

@@ -219,10 +219,12 @@ static void enter(struct kafka_group *g, enum group_state state, uint64_t now_ms
     g->state = state;
     g->is_dirty = true;
     g->is_unwatched = g->has_resumed = false;
+    for (size_t i = 0; i < g->n; i++) wake(&g->members[i]);
+    if (state == GROUP_STABLE) return; /* the deadline for SyncGroup stays */
     g->deadline_ms = now_ms;
     for (size_t i = 0; i < g->n; i++) {
         g->deadline_ms = max_u64(g->deadline_ms, now_ms + (uint64_t)g->members[i].is.rebalance_ms);
-        wake(&g->members[i]);
+        g->members[i].owes_sync = state == GROUP_COMPLETING;
     }
 }
 
@@ -296,6 +298,7 @@ static bool resume(struct kafka_group *g, struct group_member *m) {
     if (!is_equal(elect_protocol(g), group_text_slice(&g->protocol))) return false;
     g->is_dirty = g->has_resumed = true;
     g->is_unwatched |= m == g->members;
+    m->owes_sync = false;
     return true;
 }
 
@@ -338,6 +341,7 @@ enum kafka_error kafka_group_assign(struct kafka_group *g,
         is.assignment = assignments[i].bytes;
         if (m && !set_member(g, m, is)) error = KAFKA_COORDINATOR_NOT_AVAILABLE;
     }
+    g->members[0].owes_sync = false;
     enter(g, error ? GROUP_PREPARING : GROUP_STABLE, now_ms);
     return error;
 }
@@ -370,10 +374,11 @@ void kafka_group_review(struct kafka_group *g, count_partitions_fn *count, const
 
 void kafka_group_tick(struct kafka_group *g, uint64_t now_ms) {
     size_t n = g->n;
-    if (g->state == GROUP_COMPLETING && now_ms >= g->deadline_ms) remove_member(g, g->members);
-    for (size_t i = g->n; i-- > 0;)
-        if (!g->members[i].waiter && now_ms >= g->members[i].deadline_ms)
-            remove_member(g, &g->members[i]);
+    for (size_t i = g->n; i-- > 0;) {
+        struct group_member *m = &g->members[i];
+        if ((m->owes_sync && now_ms >= g->deadline_ms) || (!m->waiter && now_ms >= m->deadline_ms))
+            remove_member(g, m);
+    }
     (g->n < n ? rebalance : end_preparing_if_due)(g, now_ms);
 }
 

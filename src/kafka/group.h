@@ -27,7 +27,9 @@ struct group_member {
     uint64_t deadline_ms;        /* of its session, which does not end while it has a waiter */
     struct group_waiter *waiter; /* NULL: none */
     bool is_joining;
-    bool is_new; /* it does not know its id yet */
+    bool
+        owes_sync; /* no SyncGroup has come in this generation; the owner clears it for followers */
+    bool is_new;   /* it does not know its id yet */
 };
 
 struct group_text {
@@ -44,7 +46,7 @@ struct kafka_group {
     struct group_text type, protocol;
     struct group_member *members; /* the first one leads */
     size_t n, capacity, size_bytes;
-    uint64_t earliest_ms, deadline_ms; /* for the end of PREPARING or COMPLETING */
+    uint64_t earliest_ms, deadline_ms; /* for the end of PREPARING, or for each SyncGroup */
     uint16_t idle_hours;               /* for the owner; a member resets it */
     bool is_dirty;
     /* A static leader that resumes does not learn that it leads, and so does not watch the topics.
