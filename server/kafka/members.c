@@ -9,6 +9,8 @@
 #include "server/kafka/coordinator.h"
 #include "server/kafka/request.h"
 
+enum { REVIEW_MS = 1000 }; /* between two checks of the rights of a request that waits */
+
 /* The member for which a request waits. */
 struct waiting {
     struct slice group, id, instance;
@@ -28,6 +30,25 @@ static void leave_waiting(struct request *r, struct group_table *t) {
     if (!r->state || find(r, t, &g, &m) || m->waiter != coordinator_waiter(r)) return;
     kafka_group_abandon(&g->group, m, r->c->now_ms);
     group_table_note(t, g);
+}
+
+static enum step wait_for_group(struct request *r) {
+    r->due_ms = r->c->now_ms + REVIEW_MS;
+    return STEP_WAIT;
+}
+
+/* Checks the rights of a request that has waited. If they were revoked, removes its member. */
+static enum kafka_error review_rights(struct request *r, struct group_table *t) {
+    const struct waiting *w = r->state;
+    struct named_group *g;
+    struct group_member *m;
+    replog_error err;
+    (void)access_review_client(r->s, &r->c->client, &err);
+    enum kafka_error error = coordinator_permit(r, w->group, ROLE_READ);
+    if (!error || find(r, t, &g, &m) || m->waiter != coordinator_waiter(r)) return error;
+    (void)kafka_group_leave(&g->group, w->id, w->instance, r->c->now_ms);
+    group_table_note(t, g);
+    return error;
 }
 
 static enum step begin(struct request *r, struct slice group, const struct group_handler *handler) {
@@ -186,7 +207,7 @@ static enum step serve_join(struct request *r, struct group_table *t) {
     struct named_group *g = NULL;
     struct group_member *m = NULL;
     if (join_interim(r, t)) return STEP_DONE;
-    enum kafka_error error = r->state ? KAFKA_OK : join(r, t);
+    enum kafka_error error = r->state ? review_rights(r, t) : join(r, t);
     if (!error) error = find(r, t, &g, &m);
     if (!error && m->waiter != coordinator_waiter(r)) error = KAFKA_REBALANCE_IN_PROGRESS;
     if (error) {
@@ -195,7 +216,7 @@ static enum step serve_join(struct request *r, struct group_table *t) {
     }
     /* The next rebalance may have begun before this request was served again. */
     m->is_joining |= g->group.state == GROUP_PREPARING;
-    if (m->is_joining) return STEP_WAIT;
+    if (m->is_joining) return wait_for_group(r);
     answer_join(r, &g->group, m);
     kafka_group_set_waiter(m, NULL, r->c->now_ms);
     return STEP_DONE;
@@ -236,16 +257,18 @@ static enum step serve_sync(struct request *r, struct group_table *t) {
     if (sync_interim(r, t)) return STEP_DONE;
     if (!has_waited && !(r->state = REQUEST_NEW(r, struct waiting))) return STEP_DONE;
     *(struct waiting *)r->state = (struct waiting){in->group, in->member, in->instance, false};
-    enum kafka_error error =
-        g ? kafka_group_hear(&g->group, in->member, in->instance, in->generation, r->c->now_ms, &m)
-          : KAFKA_UNKNOWN_MEMBER_ID;
+    enum kafka_error error = has_waited ? review_rights(r, t) : KAFKA_OK;
+    if (!error)
+        error = g ? kafka_group_hear(&g->group, in->member, in->instance, in->generation,
+                                     r->c->now_ms, &m)
+                  : KAFKA_UNKNOWN_MEMBER_ID;
     if (!error &&
         (g->group.state == GROUP_PREPARING || (has_waited && m->waiter != coordinator_waiter(r))))
         error = KAFKA_REBALANCE_IN_PROGRESS;
     if (!error && m != g->group.members) m->owes_sync = false;
     if (!error && g->group.state == GROUP_COMPLETING && m != g->group.members) {
         kafka_group_set_waiter(m, coordinator_waiter(r), r->c->now_ms);
-        return STEP_WAIT;
+        return wait_for_group(r);
     }
     if (!error && g->group.state == GROUP_COMPLETING) error = assign(r, t, g);
     refuse_sync(r, error);
