@@ -77,6 +77,8 @@ static enum step serve_commit(struct request *r, struct group_table *t) {
                                                    given->metadata};
         if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
+            request_log_refusal(
+                r, p->log, "the metadata of an offset has more than 4096 characters: shorten it");
         } else if ((!g && !(g = group_table_add(t, in->group, r->c->now_ms))) ||
                    !group_table_commit(t, g, slice_of_text(p->log), &offset, r->c->now_ms)) {
             p->error = KAFKA_INVALID_COMMIT_OFFSET_SIZE;

@@ -65,6 +65,12 @@ static enum kafka_error explain(struct request *r, enum kafka_error error) {
                             "and assignments: divide it");
     if (error == KAFKA_INVALID_SESSION_TIMEOUT)
         request_log_refusal(r, NULL, "session.timeout.ms must be between 1000 and 1800000");
+    if (error == KAFKA_INCONSISTENT_GROUP_PROTOCOL)
+        request_log_refusal(
+            r, NULL,
+            "a member needs the type of its group, and 1 to 16 assignors with names of up to 255 bytes: set one that all other members have");
+    if (error == KAFKA_INVALID_REQUEST)
+        request_log_refusal(r, NULL, "group.instance.id has more than 255 bytes: shorten it");
     return error;
 }
 
@@ -157,10 +163,11 @@ static enum kafka_error join(struct request *r, struct group_table *t) {
     struct waiting *w = r->state = REQUEST_NEW(r, struct waiting);
     struct buffer protocols = {0};
     if (!w) return KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (in->instance.size_bytes > GROUP_MAX_NAME_BYTES) return KAFKA_INVALID_REQUEST;
-    if (in->protocols.n > GROUP_MAX_PROTOCOLS) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    if (in->instance.size_bytes > GROUP_MAX_NAME_BYTES) return explain(r, KAFKA_INVALID_REQUEST);
+    if (in->protocols.n > GROUP_MAX_PROTOCOLS) return explain(r, KAFKA_INCONSISTENT_GROUP_PROTOCOL);
     for (size_t i = 0; i < in->protocols.n; i++)
-        if (!group_is_name(in->protocols.items[i].name)) return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+        if (!group_is_name(in->protocols.items[i].name))
+            return explain(r, KAFKA_INCONSISTENT_GROUP_PROTOCOL);
     struct named_group *g = group_table_find(t, in->group);
     bool is_new = !g;
     if (!g && in->member.size_bytes) return KAFKA_UNKNOWN_MEMBER_ID;
@@ -329,6 +336,8 @@ static enum step serve_leave(struct request *r, struct group_table *t) {
         out->error = KAFKA_INVALID_REQUEST;
     else if (!KAFKA_FILL(&r->arena, out->members, in->members.n))
         return STEP_DONE;
+    if (out->error == KAFKA_INVALID_REQUEST)
+        request_log_refusal(r, NULL, "the request names more than 2048 members: split it");
     for (size_t i = 0; i < out->members.n; i++) {
         const struct kafka_leaving_member *m = &in->members.items[i];
         out->members.items[i] = (struct kafka_left_member){
