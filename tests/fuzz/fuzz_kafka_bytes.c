@@ -2,8 +2,12 @@
  * encoding and decoding the result must not change it. A batch gets a valid header, except for the
  * fields that the input changes. */
 #include "fuzz.h"
+#include "base/json.h"
 #include "kafka/batch.h"
 #include "kafka/group.h"
+#include "kafka/group_lag.h"
+#include "kafka/member_id.h"
+#include "kafka/text.h"
 #include "state/compaction.h"
 #include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
@@ -38,6 +42,55 @@ static void try_batch(struct fuzz *f) {
     free(exact);
     buffer_free(&batch);
     buffer_free(&packed);
+}
+
+static void try_text(struct slice text, size_t limit_bytes) {
+    struct kafka_arena arena = {.limit_bytes = 1 << 16};
+    const struct slice copy = kafka_text_copy(&arena, text, limit_bytes);
+    CHECK(copy.size_bytes <= limit_bytes && json_is_utf8(copy.data, copy.size_bytes));
+    CHECK(kafka_text_cut(text, limit_bytes).size_bytes <= limit_bytes);
+    CHECK(kafka_text_length(text) <= text.size_bytes);
+    const struct member_id id = member_id_make(text, 1, 2);
+    CHECK(!member_id_is_foreign(slice_of_text(id.text), 2));
+    CHECK(member_id_is_foreign(slice_of_text(id.text), 3));
+    (void)member_id_is_foreign(text, 2);
+    kafka_arena_free(&arena);
+}
+
+static replog_status find_log(void *user, struct slice name, struct lag_log *log,
+                              replog_error *err) {
+    (void)user;
+    (void)err;
+    CHECK(name_is_valid(name));
+    *log = (struct lag_log){.end_offset = 1};
+    return REPLOG_OK;
+}
+
+static void check_lag(void *assignment, const struct group_lag *g) {
+    CHECK(g->lag <= ((const struct slice *)assignment)->size_bytes / 4);
+}
+
+static size_t count_partitions(const void *user, struct slice topic) {
+    (void)user;
+    return topic.size_bytes;
+}
+
+/* The bytes are the subscription and the assignment of a static consumer. */
+static void try_consumer(struct slice bytes) {
+    const struct slice name = slice_of_text("a");
+    struct buffer protocols = {0};
+    kafka_encode(&kafka_named_bytes_type, 0, &(struct kafka_named_bytes){name, bytes}, &protocols);
+    struct kafka_stored_member m = {
+        .instance = name, .protocols = kafka_stage_slice(&protocols), .assignment = bytes};
+    const struct group_record r = {
+        .name = name, .group = {GROUP_STABLE, 1, 0, slice_of_text("consumer"), name, {&m, 1}}};
+    struct lag_walk walk = {.find_log = find_log, .on_group = check_lag, .user = &bytes};
+    struct kafka_group g = {0};
+    CHECK(!lag_walk_take(&walk, &r, NULL) && !lag_walk_finish(&walk, NULL));
+    CHECK(kafka_group_load(&g, &r.group, 1));
+    kafka_group_review(&g, count_partitions, NULL, 1);
+    kafka_group_free(&g);
+    buffer_free(&protocols);
 }
 
 /* The stored forms of a group, and of the records that compaction keeps. */
@@ -78,6 +131,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint8_t *exact = fuzz_exact(f.data, f.left);
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});
+    try_consumer((struct slice){exact, f.left});
+    try_text((struct slice){exact, f.left}, (size_t)version);
     free(exact);
     return 0;
 }

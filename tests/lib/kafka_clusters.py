@@ -79,3 +79,12 @@ def debian_python():
     spec = importlib.util.find_spec("kafka")
     needs(spec and spec.origin, "no python3-kafka")  # tests/kafka has no origin
     return importlib.import_module("kafka")
+
+
+def restore_in_place(c, backup):
+    """Returns a cluster of one member to a backup, at the same addresses, and connects to it."""
+    c[1].kill()
+    shutil.rmtree(c[1].dir)
+    c.test.run(c.test.replog, "restore", backup, "--dir", c[1].dir, "--id", 1).ok()
+    c.start().ready()
+    return connect(c)

@@ -15,6 +15,14 @@ SUBSCRIPTION = pack("h[s]y", 0, ["a"], None)
 HOSTILE = '"\\\n\t\x1b[2J<img src=x>\udcff'
 
 
+def subscription(*topics):
+    return pack("h[s]y", 0, topics, b"")
+
+
+def assignment(**partitions):
+    return pack("h[s[i]]y", 0, list(partitions.items()), b"")
+
+
 def listed(k):
     _, error, found = k.send(LIST, 2).receive("ih[ss]")
     equal(error, 0, "the error of ListGroups")

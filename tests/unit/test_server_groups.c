@@ -143,6 +143,36 @@ static void a_late_member_is_removed_unless_it_is_static(void **state) {
     kafka_group_free(&g);
 }
 
+static void a_follower_without_sync_is_removed(void **state) {
+    struct client a = {0}, b = {0}, c = {0};
+    struct kafka_group g = {0};
+    (void)state;
+    assert_int_equal(join(&g, &a, "x", 1) | join(&g, &b, "x", 1) | join(&g, &c, "x", 1), KAFKA_OK);
+    kafka_group_tick(&g, 1000);
+    assert_int_equal(kafka_group_assign(&g, NULL, 0, 1500), KAFKA_OK);
+    find(&g, &b)->owes_sync = false;
+    kafka_group_tick(&g, 999 + REBALANCE_MS);
+    assert_int_equal(g.state, GROUP_STABLE);
+    kafka_group_tick(&g, 1000 + REBALANCE_MS);
+    assert_true(g.state == GROUP_PREPARING && find(&g, &a) && find(&g, &b) && !find(&g, &c));
+    kafka_group_free(&g);
+}
+
+static void static_members_rebalance_when_most_prefer_another_protocol(void **state) {
+    struct client clients[] = {{.instance = "a"}, {.instance = "b"}, {.instance = "c"}};
+    struct kafka_group g = {0};
+    (void)state;
+    for (size_t i = 0; i < 3; i++) assert_int_equal(join(&g, &clients[i], "xy", 1), KAFKA_OK);
+    kafka_group_tick(&g, 1000);
+    assert_int_equal(kafka_group_assign(&g, NULL, 0, 1000), KAFKA_OK);
+    for (size_t i = 0; i < 2; i++) {
+        clients[i].id[0] = '\0';
+        assert_int_equal(join(&g, &clients[i], "yx", 1000), KAFKA_OK);
+        assert_int_equal(g.state, i == 0 ? GROUP_STABLE : GROUP_PREPARING);
+    }
+    kafka_group_free(&g);
+}
+
 static void offsets_expire_after_seven_idle_days_of_running(void **state) {
     const struct slice name = slice_of_text("g"), log = slice_of_text("a");
     const struct kafka_stored_offset offset = {5, 7, {0}};
@@ -204,6 +234,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_members_keep_the_rules_and_a_silent_group_empties),
         cmocka_unit_test(a_late_member_is_removed_unless_it_is_static),
+        cmocka_unit_test(a_follower_without_sync_is_removed),
+        cmocka_unit_test(static_members_rebalance_when_most_prefer_another_protocol),
         cmocka_unit_test(offsets_expire_after_seven_idle_days_of_running),
         cmocka_unit_test(a_read_waits_only_for_the_records_of_its_group),
         cmocka_unit_test(the_table_has_limits)};
