@@ -8,6 +8,7 @@
 #include "kafka/batch.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
+#include "sim_node.h"
 #include "sim_oracle_kafka.h"
 
 enum { WINDOW = 5, REPLY_MS = 3000, MOST_SKEW_MS = 20000 };
