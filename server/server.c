@@ -93,6 +93,7 @@ static void on_tick(void *user) {
 static void on_fitness(void *user) {
     needs_review(user);
     reads_review(user);
+    kafka_review(user);
 }
 
 static replog_status open_store(void *ctx, const char *dir, struct store **store,

@@ -199,6 +199,7 @@ static uint64_t check_end(struct connection *c) {
 static bool serve(struct connection *c) {
     bool has_moved = true;
     if (atomic_load(&c->eviction)) connection_drop(c, atomic_load(&c->eviction));
+    if (atomic_load(&c->port->is_closed)) connection_reset(c, NULL);
     if (atomic_load(&c->port->is_draining)) connection_close_soon(c);
     while (has_moved && !c->is_over && c->work_bytes < RUN_BYTES) {
         has_moved = c->n_requests > 1 && advance(STAILQ_FIRST(&c->requests));

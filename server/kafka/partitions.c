@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "server/kafka/entrance.h"
 #include "server/kafka/request.h"
 #include "server/kafka/watches.h"
 
@@ -149,13 +150,15 @@ enum step partitions_index(struct request *r, struct partitions list, unsigned f
 static enum step check_topics(struct request *r) {
     struct indexing *x = r->indexing;
     struct connection *c = r->c;
+    if (!r->topics && c->now_ms >= r->began_ms + ELECTION_MS / 2)
+        entrance_note_delay(c->port->entrance);
     if (!r->topics && c->now_ms < r->began_ms + x->patience_ms && !c->closing_ms && !c->has_ended) {
         x->retry_ms =
             c->now_ms + (c->now_ms < r->began_ms + ELECTION_MS ? RETRY_MS : 10 * RETRY_MS);
         return request_continue(r, ask);
     }
     if (r->topics || x->patience_ms == ELECTION_MS) return request_continue(r, x->after);
-    connection_drop(c, NULL);
+    connection_reset(c, NULL);
     return STEP_DONE;
 }
 

@@ -52,7 +52,7 @@ enum step partitions_index(struct request *r, struct partitions list, unsigned f
 /* Does the same for a request that only needs `topics`. Outlasts an election. */
 enum step partitions_await_topics(struct request *r, step_fn *next);
 /* Likewise, but waits longer, and then closes the connection, so that its client asks another
- * member. If that happened at once, franz-go would assume that SASL is missing, and give up. */
+ * member. A member that knows that it cannot serve closes it much earlier (entrance.h). */
 enum step partitions_index_topics(struct request *r, step_fn *next);
 
 #endif

@@ -7,6 +7,7 @@
 #include "server/kafka/apis.h"
 #include "server/kafka/connection.h"
 #include "server/kafka/coordinator.h"
+#include "server/kafka/entrance.h"
 #include "server/kafka/group_store.h"
 #include "server/kafka/request.h"
 #include "server/kafka/topics.h"
@@ -95,8 +96,14 @@ void kafka_tick(struct server *s) {
         held_bytes -= min_u64(freed_bytes, held_bytes);
     }
     mutex_unlock(&port->lock);
+    entrance_tick(port->entrance, now_ms);
     coordinator_tick(port->coordinator, now_ms);
     group_meter_tick(port->meter, now_ms);
+}
+
+void kafka_review(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (port) entrance_review(port->entrance);
 }
 
 void kafka_log_changed(struct server *s, uint64_t id) {
@@ -117,7 +124,6 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
         free(port);
         return error_no_memory(err, "the Kafka port");
     }
-    port->transport = transport;
     gate_init(&port->frames, FRAMES_BYTES);
     gate_init(&port->lookups, LOOKUPS);
     gate_init(&port->changes, CHANGES);
@@ -128,8 +134,7 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
     TAILQ_INIT(&port->connections);
     s->kafka = port;
     kafka_set_limit(s);
-    return transport->listen(transport, s->options.kafka_listen, on_accepted, port, &port->listener,
-                             &(uint16_t){0}, err);
+    return entrance_start(port, transport, on_accepted, err);
 }
 
 void kafka_set_limit(struct server *s) {
@@ -137,16 +142,11 @@ void kafka_set_limit(struct server *s) {
     if (port) atomic_store(&port->max_connections, s->options.max_connections);
 }
 
-static void stop_listening(struct kafka_port *port) {
-    if (port->listener) port->transport->stop(port->listener);
-    port->listener = NULL;
-}
-
 void kafka_drain(struct server *s, uint32_t timeout_ms) {
     struct kafka_port *port = s->kafka;
     if (!port) return;
     uint64_t until_ms = clock_mono_ms() + timeout_ms;
-    stop_listening(port);
+    entrance_stop(port->entrance);
     atomic_store(&port->is_draining, true);
     mutex_lock(&port->lock);
     for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
@@ -159,7 +159,7 @@ void kafka_drain(struct server *s, uint32_t timeout_ms) {
 void kafka_stop(struct server *s) {
     struct kafka_port *port = s->kafka;
     if (!port) return;
-    stop_listening(port);
+    entrance_stop(port->entrance);
     atomic_store(&port->is_stopped, true);
     for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
         connection_close(c);
@@ -174,6 +174,7 @@ void kafka_free(struct server *s) {
         connection_free(c);
     }
     coordinator_free(port->coordinator);
+    entrance_free(port->entrance);
     group_meter_free(port->meter);
     topics_release(port->topics);
     cond_destroy(&port->is_empty);

@@ -13,6 +13,8 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
 void kafka_set_limit(struct server *s);
 /* Checks timers and memory. Called in each tick of the replica. */
 void kafka_tick(struct server *s);
+/* Closes the port while the member cannot serve. Called when its fitness may have changed. */
+void kafka_review(struct server *s);
 /* Wakes the fetches that wait for a log. Called by the applier. */
 void kafka_log_changed(struct server *s, uint64_t id);
 /* Stops listening, and waits until the connections have sent their replies and have closed. Follows

@@ -8,6 +8,12 @@
 void connection_wake(struct connection *c);
 /* Closes the connection at once. Logs `reason`, unless it is NULL. */
 void connection_drop(struct connection *c, const char *reason);
+/* Does the same for a client that should try again. If its first request met an orderly end,
+ * franz-go would assume that TLS or SASL is missing, and give up. */
+static inline void connection_reset(struct connection *c, const char *reason) {
+    c->stream->resets = true;
+    connection_drop(c, reason);
+}
 /* Brings `client` up to date. Returns false if it has no role, or has not completed SASL. */
 bool connection_has_rights(struct connection *c, replog_error *err);
 /* Closes it after its replies, when the client has paused. */

@@ -23,6 +23,7 @@ enum {
 
 struct connection;
 struct coordinator;
+struct entrance;
 struct group_meter;
 struct indexing;
 struct planning;
@@ -155,12 +156,12 @@ struct watch {
 
 struct kafka_port {
     struct server *s;
-    const struct transport *transport;
-    struct listener *listener;
+    struct entrance *entrance;
     struct coordinator *coordinator;
     struct group_meter *meter;
     _Atomic uint64_t max_connections;
     atomic_bool is_draining, is_stopped;
+    atomic_bool is_closed; /* while the member cannot serve (entrance.h) */
 
     /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
      * of the loop looks up, and the LOG records in flight. */

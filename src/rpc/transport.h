@@ -39,6 +39,9 @@ struct byte_stream {
     /* Set by `read`: more bytes have arrived, or the stream has ended, and `ready` will not be
      * called for that. The owner must read again, now or later. */
     bool has_more;
+    /* Set by the owner before `close`: the peer gets a reset instead of the end of the stream.
+     * Written bytes may be lost. */
+    bool resets;
     /* ---- TLS: set before the first byte is read */
     bool is_encrypted;
     const struct rpc_identity *identity; /* of the other side; NULL: it has no certificate */

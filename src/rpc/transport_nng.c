@@ -557,6 +557,9 @@ static void tcp_close(struct byte_stream *stream) {
     struct tcp_stream *s = (struct tcp_stream *)stream;
     if (s->dialling) stop_dialling(s->dialling);
     if (s->fd >= 0) stop_polling(s);
+    /* SO_LINGER would come too late, because nng shuts the socket down before it closes it. */
+    const struct sockaddr nobody = {.sa_family = AF_UNSPEC};
+    if (s->fd >= 0 && stream->resets) (void)connect(s->fd, &nobody, sizeof nobody);
     if (s->nng) nng_stream_close(s->nng); /* waits until nng has left `receive` and `send` */
     if (s->nng) nng_stream_free(s->nng);
     if (is_nng_lost && s->fd >= 0) (void)close(s->fd);

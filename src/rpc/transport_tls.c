@@ -491,7 +491,8 @@ static void tls_wait(struct byte_stream *stream, unsigned events) {
 
 static void tls_close(struct byte_stream *stream) {
     struct tls_stream *s = (struct tls_stream *)stream;
-    if (tls_enter()) {
+    if (s->inner) s->inner->resets = stream->resets;
+    if (!stream->resets && tls_enter()) {
         if (s->inner && s->is_open && !s->base.error && flush(s) == 0) {
             (void)SSL_shutdown(s->ssl); /* sends the end of the stream, and does not wait */
             (void)flush(s);

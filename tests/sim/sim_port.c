@@ -93,8 +93,12 @@ void sim_port_accept(struct sim_conn *conn, uint64_t member, const char *units) 
                                                stream_close};
     static const struct sim_conn_ops conn_ops = {.bytes = on_bytes, .down = on_down};
     struct listener *l = &listeners[member];
+    if (!l->accepted) { /* the member cannot serve */
+        sim_conn_hang_up(conn);
+        return;
+    }
     struct stream *s = calloc(1, sizeof *s);
-    CHECK(s && l->accepted);
+    CHECK(s);
     s->base = (struct byte_stream){.ops = &ops, .peer = "client:1", .is_encrypted = true};
     s->listener = l;
     s->conn = conn;

@@ -1,0 +1,76 @@
+"""Tests that a member that cannot serve looks like a stopped one to Kafka's clients."""
+
+import shutil
+import socket
+
+import pytest
+
+import kafka_wire as wire
+from harness import check, equal, paused, wait
+from kafka_clusters import add_port, connect, consumed, kafka_cluster, kcat
+from kafka_wire import Connection
+
+ALL_TOPICS = (wire.METADATA, 0, bytes(4))
+
+
+def is_refused(node):
+    try:
+        Connection(node.kafka_port).close()
+    except ConnectionError:
+        return True
+    return False
+
+
+def wait_closed(node, reason):
+    wait(lambda: is_refused(node) and f'kafka_port_closed reason="{reason}' in node.log(), 10,
+         f"the port is closed, because {reason}")
+
+
+def wait_serving(node, topics):
+    wait(lambda: not is_refused(node), 20, "the port is open")
+    equal(Connection(node.kafka_port).topics(), topics, "the topics")
+
+
+def test_the_port_is_closed_until_the_cluster_exists(t):
+    c = t.cluster(3, start=False)
+    add_port(c[1]).start()
+    wait_closed(c[1], "this member belongs to no cluster")
+    with socket.create_server(("127.0.0.1", c[1].kafka_port)):
+        for node in c.others(c[1]):
+            node.start()
+        c.create()
+        wait(lambda: "cannot listen" in c[1].log(), 20, "the log reports the address in use")
+    wait_serving(c[1], {})
+
+
+def test_an_emptied_or_removed_member_refuses_connections(t):
+    c = kafka_cluster(t, 3, calm=True)
+    connect(c).create("a")
+    lost = c.others(c.leader())[0]
+    lost.stop()
+    shutil.rmtree(lost.dir)
+    lost.start()
+    wait_closed(lost, "")
+    kcat(c, "-P", "-t", "a", stdin="v\n").ok()
+    equal(consumed(c, "a"), "v\n", "the records")
+    c.cli("member", "replace", str(lost.id)).ok()
+    wait_serving(lost, {"a": (0, 1)})
+    wait(lambda: c.cli("member", "remove", str(lost.id)).rc == 0, 20, "the removal")
+    wait_closed(lost, "this member was removed")
+
+
+def test_clients_wait_for_an_election_but_not_for_a_majority(t):
+    c = kafka_cluster(t, 3, ["--election-ms", "1000"])
+    leader = c.leader()
+    node, other = c.others(leader)
+    k = Connection(node.kafka_port).create("a")
+    leader.kill()
+    equal(k.topics(), {"a": (0, 1)}, "the topics, asked during the election")
+    c.append("after", "the election")
+    check('kafka_port_closed reason="no leader' not in node.log(), "the port stayed open")
+    with paused([other]):
+        k.send(*ALL_TOPICS)
+        wait_closed(node, "no leader")
+        with pytest.raises(ConnectionResetError):
+            k.input.read(1)
+    wait_serving(node, {"a": (0, 1)})
