@@ -3,6 +3,8 @@
 #include <string.h>
 #include <sys/resource.h>
 
+#include "rpc/admission.h"
+
 struct rpc_client_limits limits_of_clients(const struct options *o) {
     return (struct rpc_client_limits){.max_connections = (uint32_t)o->max_connections,
                                       .max_calls = (uint32_t)o->max_calls,
@@ -24,8 +26,10 @@ bool limits_is_visitor(const struct method *method, const char *path) {
 void limits_raise_files(struct server *s) {
     struct rlimit files;
     rlim_t needed = options_needed_files(&s->options);
-    if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= needed) return;
-    files.rlim_cur = needed < files.rlim_max ? needed : files.rlim_max;
+    rlim_t wanted = needed;
+    if (s->options.kafka_listen[0]) wanted += ADMISSION_FEWEST_NEW + ADMISSION_MAX_PRIVILEGED;
+    if (getrlimit(RLIMIT_NOFILE, &files) != 0 || files.rlim_cur >= wanted) return;
+    files.rlim_cur = wanted < files.rlim_max ? wanted : files.rlim_max;
     (void)setrlimit(RLIMIT_NOFILE, &files);
     if (files.rlim_cur < needed)
         log_event(&s->log, LOG_WARN, "file_limit_low", log_u64("limit", files.rlim_cur),

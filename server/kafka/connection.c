@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "server/kafka/apis.h"
+#include "server/kafka/crowd.h"
 #include "server/kafka/frames.h"
 #include "server/kafka/request.h"
 #include "server/kafka/topics.h"
@@ -107,16 +108,19 @@ static bool has_room(const struct connection *c) {
            c->request_bytes + c->out.size_bytes < BACKLOG_BYTES;
 }
 
-static bool is_admitted(struct connection *c) {
+/* Returns false, after dropping the connection, if it lacks rights or a place. A client without
+ * rights takes no place from others. */
+static bool admit(struct connection *c, const struct api *api) {
     replog_error err;
+    bool is_public = api->flags & API_PUBLIC;
     if (!connection_has_rights(c, &err)) {
-        connection_drop(c, err.text);
-        return false;
+        if (!is_public) connection_drop(c, err.text);
+        return is_public;
     }
-    if (c->port->s->access && !c->client.identity && !c->authorization)
+    if (!is_public && c->port->s->access && !c->client.identity && !c->authorization)
         access_log_anonymous(c->port->s, c->peer);
-    atomic_store(&c->is_admitted, true);
-    return true;
+    c->is_admitted = true;
+    return crowd_begin(c);
 }
 
 static void decode(struct request *r) {
@@ -174,7 +178,7 @@ static bool begin_next(struct connection *c) {
         char text[80];
         (void)snprintf(text, sizeof text, "requests with the API key %d are not offered", (int)key);
         connection_drop(c, text);
-    } else if ((api->flags & API_PUBLIC) || is_admitted(c)) {
+    } else if (admit(c, api)) {
         stats_add(&c->port->n_requests[i], 1);
         begin_request(c, api);
     }
@@ -183,11 +187,23 @@ static bool begin_next(struct connection *c) {
 
 /* ---- The task */
 
+/* Closes a connection that has no rights after handshake_ms. Returns when to look again. */
+static uint64_t check_handshake(struct connection *c) {
+    uint64_t end_ms = c->opened_ms + c->port->s->options.handshake_ms;
+    replog_error err;
+    if (c->is_admitted) return UINT64_MAX;
+    if (c->now_ms < end_ms) return end_ms;
+    c->is_admitted = connection_has_rights(c, &err);
+    if (!c->is_admitted)
+        connection_drop(c, "it has shown no valid certificate or token within handshake_ms");
+    return UINT64_MAX;
+}
+
 /* Closes the connection if its time has come. Otherwise returns when to look again. */
 static uint64_t check_end(struct connection *c) {
     bool has_no_work = !c->newest && c->out.size_bytes == 0;
-    uint64_t end_ms = c->moved_ms + IDLE_MS;
-    if (!atomic_load(&c->is_admitted)) end_ms = c->opened_ms + c->port->s->options.handshake_ms;
+    uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
+    if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
         end_ms = min_u64(max_u64(c->moved_ms, c->closing_ms) + PAUSE_MS, c->closing_ms + LINGER_MS);
     if (c->now_ms >= end_ms || (has_no_work && c->has_ended && !frames_is_complete(c)))
@@ -229,12 +245,8 @@ void connection_close(struct connection *c) {
 }
 
 void connection_free(struct connection *c) {
-    struct kafka_port *port = c->port;
     while (c->n_requests > 0) free_oldest(c);
-    mutex_lock(&port->lock);
-    TAILQ_REMOVE(&port->connections, c, of_port);
-    if (--port->n_connections == 0) cond_broadcast(&port->is_empty);
-    mutex_unlock(&port->lock);
+    crowd_remove(c);
     mutex_destroy(&c->lock);
     free(c->client.grants);
     free(c->authorization);

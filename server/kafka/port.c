@@ -7,6 +7,7 @@
 #include "server/kafka/apis.h"
 #include "server/kafka/connection.h"
 #include "server/kafka/coordinator.h"
+#include "server/kafka/crowd.h"
 #include "server/kafka/entrance.h"
 #include "server/kafka/group_store.h"
 #include "server/kafka/request.h"
@@ -27,43 +28,13 @@ enum {
 
 /* ---- Connections */
 
-static void evict_locked(struct connection *c, const char *reason) {
-    atomic_store(&c->eviction, reason);
-    connection_wake(c);
-}
-
-/* Returns false if every connection has shown credentials. Up to a sixteenth more may be on their
- * way out. */
-static bool make_room_locked(struct kafka_port *port, uint64_t limit) {
-    if (port->n_connections > limit + limit / 16) return false;
-    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {
-        if (atomic_load(&c->is_admitted) || atomic_load(&c->eviction)) continue;
-        evict_locked(c,
-                     "it has sent no request, and another one needs its place (max_connections)");
-        return true;
-    }
-    return false;
-}
-
 static uint32_t on_accepted(void *user, struct byte_stream *stream) {
     struct kafka_port *port = user;
-    uint64_t limit = atomic_load(&port->max_connections);
-    mutex_lock(&port->lock);
-    bool is_full = port->n_connections >= limit;
-    struct connection *c =
-        !is_full || make_room_locked(port, limit) ? connection_new(port, stream) : NULL;
-    if (c) {
-        TAILQ_INSERT_TAIL(&port->connections, c, of_port);
-        port->n_connections++;
-        connection_wake(c);
-    }
-    mutex_unlock(&port->lock);
-    if (!c) {
-        stats_add(&port->dropped, 1);
-        log_limit(&port->s->log, "max_connections", limit, stream->peer);
-        stream->ops->close(stream);
-    }
-    return is_full; /* a pause of 1 ms */
+    struct connection *c = connection_new(port, stream);
+    if (c) return crowd_add(c);
+    stats_add(&port->dropped, 1);
+    stream->ops->close(stream);
+    return 0;
 }
 
 /* Closes the connection that has held memory for the longest time, and returns that memory. */
@@ -76,7 +47,9 @@ static size_t evict_slowest_locked(struct kafka_port *port, uint64_t before_ms) 
         slowest = c;
     }
     size_t size_bytes = slowest ? slowest->held_bytes : 0;
-    if (slowest) evict_locked(slowest, "it sends or reads too slowly, and others need the memory");
+    if (slowest)
+        connection_evict_locked(slowest,
+                                "it sends or reads too slowly, and others need the memory");
     return size_bytes;
 }
 
@@ -139,7 +112,7 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
 
 void kafka_set_limit(struct server *s) {
     struct kafka_port *port = s->kafka;
-    if (port) atomic_store(&port->max_connections, s->options.max_connections);
+    if (port) crowd_set_limit(port, (uint32_t)s->options.max_connections);
 }
 
 void kafka_drain(struct server *s, uint32_t timeout_ms) {

@@ -6,6 +6,11 @@
 
 /* Has the connection's task run soon. Any thread. */
 void connection_wake(struct connection *c);
+/* Has its task close it, and log that constant text. Any thread, under the port's lock. */
+static inline void connection_evict_locked(struct connection *c, const char *reason) {
+    atomic_store(&c->eviction, reason);
+    connection_wake(c);
+}
 /* Closes the connection at once. Logs `reason`, unless it is NULL. */
 void connection_drop(struct connection *c, const char *reason);
 /* Does the same for a client that should try again. If its first request met an orderly end,

@@ -7,6 +7,7 @@
 
 #include "kafka/errors.h"
 #include "kafka/messages.h"
+#include "rpc/admission.h"
 #include "rpc/transport.h"
 #include "server/call/access.h"
 #include "server/methods/gate.h"
@@ -103,7 +104,10 @@ struct connection {
     struct byte_stream *stream; /* NULL: the connection is closed */
     char peer[64];
     uint64_t opened_ms;
-    TAILQ_ENTRY(connection) of_port; /* under the port's lock */
+    TAILQ_ENTRY(connection) of_port;  /* under the port's lock */
+    struct admission_entry admission; /* likewise */
+    bool is_busy;                     /* see crowd_begin */
+    bool is_admitted;                 /* it has had rights, so handshake_ms no longer applies */
 
     struct mutex lock; /* guards the next two fields */
     enum run_state run;
@@ -112,7 +116,6 @@ struct connection {
     /* For the port's tick. */
     _Atomic uint64_t due_ms, moved_ms; /* moved_ms: when a frame was last completed or sent */
     atomic_size_t held_bytes;          /* memory that only its client can free */
-    atomic_bool is_admitted;           /* it has sent a request that needs credentials */
     const char *_Atomic eviction;      /* why it has to close; NULL: it need not */
 
     uint8_t size[4]; /* of the next frame */
@@ -159,7 +162,6 @@ struct kafka_port {
     struct entrance *entrance;
     struct coordinator *coordinator;
     struct group_meter *meter;
-    _Atomic uint64_t max_connections;
     atomic_bool is_draining, is_stopped;
     atomic_bool is_closed; /* while the member cannot serve (entrance.h) */
 
@@ -167,9 +169,10 @@ struct kafka_port {
      * of the loop looks up, and the LOG records in flight. */
     struct gate frames, lookups, changes;
 
-    struct mutex lock; /* guards the next three fields; taken before that of a connection */
+    struct mutex lock; /* guards the next four fields; taken before that of a connection */
     TAILQ_HEAD(, connection) connections;
     size_t n_connections;
+    struct admission admission;
     struct topics *topics; /* the newest copy of the logs; NULL: none was made yet */
     struct cond is_empty;
 
