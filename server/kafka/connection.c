@@ -16,6 +16,7 @@ enum {
     RUN_BYTES = 1 << 20, /* of work_bytes; then other connections have their turn */
     STEP_BYTES = 2048,
     ARENA_BYTES = 16 << 20,
+    SMALL_READ_BYTES = 256, /* of a frame that passes the gate `reads` */
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,
@@ -39,6 +40,7 @@ static void free_oldest(struct connection *c) {
     c->n_requests--;
     c->n_refusals = 0;
     c->request_bytes -= r->counted_bytes;
+    frames_unpark(r);
     if (r->release) r->release(r);
     topics_release(r->topics);
     buffer_free(&r->frame);
@@ -63,7 +65,7 @@ static void reply(struct request *r) {
 /* ---- Steps */
 
 static void count(struct request *r) {
-    size_t size_bytes = sizeof *r + r->frame.size_bytes + r->arena.size_bytes + r->own_bytes;
+    size_t size_bytes = request_size_bytes(r);
     r->c->request_bytes += size_bytes - r->counted_bytes;
     r->counted_bytes = size_bytes;
 }
@@ -85,6 +87,7 @@ static bool advance(struct request *r) {
         c->work_bytes = RUN_BYTES; /* the next run is in that pool */
         return true;
     }
+    if (r->needs_answers && r->awaits_index) request_resume(r);
     r->needs_answers = false;
     r->due_ms = 0;
     c->work_bytes += STEP_BYTES;
@@ -156,7 +159,7 @@ static void begin_request(struct connection *c, const struct api *api) {
     STAILQ_INSERT_TAIL(&c->requests, r, link);
     c->newest = r;
     c->n_requests++;
-    c->reads_store = api->flags & API_READS_STORE;
+    r->awaits_index = c->reads_store = api->flags & API_READS_STORE;
     decode(r);
     count(r);
 }
@@ -174,6 +177,9 @@ static bool begin_next(struct connection *c) {
     int64_t key = get_u32(c->size) && c->frame.size_bytes >= 2 ? kafka_get(c->frame.data, 2) : -1;
     const struct api *api = apis_find(key, &i);
     if (c->newest && !(api && (api->flags & API_OVERLAPS))) return false;
+    if (api && (api->flags & API_READS_STORE) && c->frame.size_bytes > SMALL_READ_BYTES &&
+        (!admit(c, api) || turn_waits(&c->request_turn, &c->port->reads)))
+        return false;
     if (!api) {
         char text[80];
         (void)snprintf(text, sizeof text, "requests with the API key %d are not offered", (int)key);
@@ -186,6 +192,10 @@ static bool begin_next(struct connection *c) {
 }
 
 /* ---- The task */
+
+static bool is_muted(const struct connection *c) {
+    return c->now_ms < c->muted_ms && !c->closing_ms;
+}
 
 /* Closes a connection that has no rights after handshake_ms. Returns when to look again. */
 static uint64_t check_handshake(struct connection *c) {
@@ -201,13 +211,14 @@ static uint64_t check_handshake(struct connection *c) {
 
 /* Closes the connection if its time has come. Otherwise returns when to look again. */
 static uint64_t check_end(struct connection *c) {
-    bool has_no_work = !c->newest && c->out.size_bytes == 0;
+    bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c);
     uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
     if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
         end_ms = min_u64(max_u64(c->moved_ms, c->closing_ms) + PAUSE_MS, c->closing_ms + LINGER_MS);
     if (c->now_ms >= end_ms || (has_no_work && c->has_ended && !frames_is_complete(c)))
         connection_drop(c, NULL);
+    if (is_muted(c)) return min_u64(end_ms, c->muted_ms);
     return c->newest && c->newest->due_ms ? min_u64(end_ms, c->newest->due_ms) : end_ms;
 }
 
@@ -220,6 +231,7 @@ static bool serve(struct connection *c) {
     while (has_moved && !c->is_over && c->work_bytes < RUN_BYTES) {
         has_moved = c->n_requests > 1 && advance(STAILQ_FIRST(&c->requests));
         has_moved |= c->newest && advance(c->newest);
+        if (is_muted(c)) continue;
         has_moved |= begin_next(c);
         if (!has_moved && !c->is_over) has_moved = frames_read(c, has_room(c));
     }

@@ -5,6 +5,7 @@
  * The reply has the session 0, which declines fetch sessions. */
 #include "kafka/batch.h"
 #include "server/kafka/apis.h"
+#include "server/kafka/frames.h"
 #include "server/kafka/reader.h"
 #include "server/kafka/request.h"
 #include "server/kafka/watches.h"
@@ -13,6 +14,7 @@ enum {
     FIRST_VERSION = 4, /* with batches of format 2 */
     MOST_WAIT_MS = 60000,
     STORE_WAIT_MS = 500,
+    MUTE_MS = 1000,
     LATE_MS = 1000, /* a longer pass over the partitions ends as soon as it has records */
     REPLY_BYTES = 4 << 20,
     SCARCE_REPLY_BYTES = 128 << 10 /* while many replies wait for their clients */
@@ -136,7 +138,7 @@ static void read_partition(struct request *r, struct partition *p, struct fetche
 }
 
 /* Returns the time at which the fetch is answered, unless more records arrive. */
-static uint64_t end_ms(const struct request *r) {
+static uint64_t end_ms(const struct request *r, bool may_wait) {
     const struct kafka_fetch_request *in = r->in;
     const struct fetch *x = r->state;
     uint64_t wait_ms = in->max_wait_ms > 0 ? min_u64((uint64_t)in->max_wait_ms, MOST_WAIT_MS) : 0;
@@ -148,8 +150,15 @@ static uint64_t end_ms(const struct request *r) {
         is_enough |= f->is_full;
         is_owed |= !f->is_full && f->offset < f->owed_offset;
     }
-    if (is_enough) wait_ms = 0;
+    if (is_enough || !may_wait) wait_ms = 0;
     return r->began_ms + (is_owed ? max_u64(wait_ms, STORE_WAIT_MS) : wait_ms);
+}
+
+/* Answers a fetch that has no memory to wait in. Its client asks again at once, so that request
+ * spends a part of the remaining time in the socket. */
+static enum step finish_early(struct request *r) {
+    r->c->muted_ms = min_u64(end_ms(r, true), r->c->now_ms + MUTE_MS);
+    return finish(r);
 }
 
 static enum step read_next(struct request *r) {
@@ -162,14 +171,17 @@ static enum step read_next(struct request *r) {
         struct fetched *f = &x->fetched[x->next];
         if (p->error || f->is_full || !(f->is_due || atomic_load(&p->watch.has_changed))) continue;
         atomic_store(&p->watch.has_changed, false);
+        request_resume(r);
         read_partition(r, p, f);
         x->next++;
         return STEP_AGAIN;
     }
     x->next = 0;
     r->c->work_bytes += 4 * x->list.n;
-    r->due_ms = end_ms(r);
+    r->due_ms = end_ms(r, true);
     if (r->c->now_ms >= r->due_ms) return finish(r);
+    if (!frames_park(r)) r->due_ms = end_ms(r, false);
+    if (r->c->now_ms >= r->due_ms) return finish_early(r);
     if (!r->c->follows_logs) replica_follow_logs(r->s->replica, 1);
     r->c->follows_logs = true;
     /* A partition may have changed after its turn, in an earlier run. */

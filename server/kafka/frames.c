@@ -1,5 +1,6 @@
-/* Memory has two kinds. A Produce frees its frame by itself, so the gate `frames` lets new large
- * frames wait. Only clients can free the rest, so the port closes those that hold it too long.
+/* Memory has three kinds. A Produce frees its frame by itself, and a read index arrives by itself,
+ * so the gates `frames` and `reads` let new large requests wait. Fetches that wait for records have
+ * a budget. Only clients can free the rest, so the port closes those that hold it too long.
  *
  * A size alone claims nothing: a frame counts at the gate as it arrives, and only for a second. */
 #include "server/kafka/frames.h"
@@ -111,17 +112,49 @@ bool frames_write(struct connection *c) {
     return true;
 }
 
+/* ---- Memory */
+
+bool frames_park(struct request *r) {
+    atomic_size_t *all_bytes = &r->c->port->parked_bytes;
+    size_t size_bytes = request_size_bytes(r);
+    if (size_bytes <= max_u64(r->parked_bytes, PORT_FREE_BYTES)) return true;
+    size_t more_bytes = size_bytes - r->parked_bytes;
+    if (atomic_load(all_bytes) + more_bytes > PORT_PARKED_BYTES) return false;
+    (void)atomic_fetch_add(all_bytes, more_bytes);
+    r->parked_bytes = size_bytes;
+    return true;
+}
+
+void frames_unpark(struct request *r) {
+    if (r->parked_bytes) (void)atomic_fetch_sub(&r->c->port->parked_bytes, r->parked_bytes);
+    r->parked_bytes = 0;
+}
+
+static void set_share(struct gate *gate, size_t *share_bytes, size_t size_bytes) {
+    if (size_bytes > *share_bytes) gate_enter(gate, size_bytes - *share_bytes);
+    if (size_bytes < *share_bytes) gate_leave(gate, *share_bytes - size_bytes);
+    *share_bytes = size_bytes;
+}
+
 uint64_t frames_count(struct connection *c) {
     const struct request *r = c->newest;
-    bool is_fresh = c->frame.size_bytes > 0 && c->now_ms < c->frame_ms + CLAIM_MS;
-    size_t draining_bytes = r && (r->api->flags & API_OVERLAPS) ? r->frame.size_bytes : 0;
-    size_t gate_bytes = draining_bytes;
-    size_t held_bytes = c->frame.size_bytes + c->request_bytes - draining_bytes + c->out.size_bytes;
+    bool is_queued = frames_is_complete(c) && c->out.size_bytes == 0; /* it waits for the member */
+    bool is_fresh = !is_queued && c->frame.size_bytes > 0 && c->now_ms < c->frame_ms + CLAIM_MS;
+    size_t gate_bytes = r && (r->api->flags & API_OVERLAPS) ? r->frame.size_bytes : 0;
+    size_t held_bytes = c->out.size_bytes, read_bytes = 0;
+    if (r && c->request_bytes > PORT_FREE_BYTES) {
+        read_bytes = r->awaits_index ? r->counted_bytes : 0;
+        held_bytes +=
+            c->request_bytes - min_u64(c->request_bytes, gate_bytes + read_bytes + r->parked_bytes);
+    }
+    if (!is_queued)
+        held_bytes += c->frame.size_bytes;
+    else if (frame_bytes(c) > FRAMES_SMALL_BYTES)
+        gate_bytes += c->frame.size_bytes;
     if (is_fresh) gate_bytes += min_u64(frame_bytes(c), CLAIM_TIMES * c->frame.size_bytes);
-    if (c->is_over) gate_bytes = held_bytes = 0;
-    if (gate_bytes > c->gate_bytes) gate_enter(&c->port->frames, gate_bytes - c->gate_bytes);
-    if (gate_bytes < c->gate_bytes) gate_leave(&c->port->frames, c->gate_bytes - gate_bytes);
-    c->gate_bytes = gate_bytes;
+    if (c->is_over) gate_bytes = held_bytes = read_bytes = 0;
+    set_share(&c->port->frames, &c->gate_bytes, gate_bytes);
+    set_share(&c->port->reads, &c->read_bytes, read_bytes);
     size_t before_bytes = atomic_exchange(&c->held_bytes, held_bytes);
     (void)atomic_fetch_add(&c->port->held_bytes, held_bytes - before_bytes);
     return is_fresh ? c->frame_ms + CLAIM_MS : UINT64_MAX;

@@ -17,5 +17,9 @@ bool frames_write(struct connection *c);
 /* Updates the connection's share of the port's memory. Returns the time at which that changes by
  * itself; UINT64_MAX: never. */
 uint64_t frames_count(struct connection *c);
+/* Returns true if a request may keep its memory while it waits for records. */
+bool frames_park(struct request *r);
+/* Ends that, if it has begun. */
+void frames_unpark(struct request *r);
 
 #endif

@@ -17,6 +17,7 @@
 
 enum {
     FRAMES_BYTES = 32 << 20,
+    READS_BYTES = 16 << 20,
     LOOKUPS = 8192,
     CHANGES = 128, /* a leader takes 1024, from all members together */
     /* A connection that holds scarce memory for this time is closed. With twice that memory, the
@@ -98,6 +99,7 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
         return error_no_memory(err, "the Kafka port");
     }
     gate_init(&port->frames, FRAMES_BYTES);
+    gate_init(&port->reads, READS_BYTES);
     gate_init(&port->lookups, LOOKUPS);
     gate_init(&port->changes, CHANGES);
     mutex_init(&port->lock);
@@ -163,8 +165,8 @@ struct kafka_figures kafka_figures(struct server *s) {
     mutex_lock(&port->lock);
     size_t n = port->n_connections;
     mutex_unlock(&port->lock);
-    return (struct kafka_figures){n, port->held_bytes, port->dropped, port->bytes_in,
-                                  port->bytes_out};
+    return (struct kafka_figures){n, port->held_bytes + port->parked_bytes, port->dropped,
+                                  port->bytes_in, port->bytes_out};
 }
 
 const char *kafka_requests(struct server *s, size_t i, uint64_t *n) {

@@ -51,6 +51,15 @@ static inline enum step request_continue(struct request *r, step_fn *next) {
     return STEP_AGAIN;
 }
 
+static inline size_t request_size_bytes(const struct request *r) {
+    return sizeof *r + r->frame.size_bytes + r->arena.size_bytes + r->own_bytes;
+}
+/* Notes that the request reads now. The client has not caused the wait before that. */
+static inline void request_resume(struct request *r) {
+    r->awaits_index = false;
+    if (r->c->out.size_bytes == 0) r->c->moved_ms = r->c->now_ms;
+}
+
 /* Returns one item that is all zero; NULL: the arena has failed. */
 #define REQUEST_NEW(r, type) ((type *)kafka_allocate(&(r)->arena, 1, sizeof(type)))
 /* Returns a text of up to 511 bytes in the arena, which is followed by a NUL. */

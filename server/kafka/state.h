@@ -19,7 +19,9 @@ enum {
     PORT_PLACES = 65536,
     /* Above this, the memory that waits for clients is scarce: see kafka_tick. */
     PORT_HELD_BYTES = 64 << 20,
-    PORT_MAX_PARTITIONS = 20000 /* of one request */
+    PORT_PARKED_BYTES = 64 << 20, /* of all fetches that wait for records */
+    PORT_FREE_BYTES = 16 << 10,   /* of a connection's requests; max_connections limits their sum */
+    PORT_MAX_PARTITIONS = 20000   /* of one request */
 };
 
 struct connection;
@@ -70,6 +72,8 @@ struct request {
     uint64_t began_ms, due_ms; /* due_ms 0: none */
     size_t own_bytes;          /* memory of the handler outside the arena */
     size_t counted_bytes;      /* its part of the connection's request_bytes */
+    size_t parked_bytes;       /* the part of those that frames_park has granted */
+    bool awaits_index;         /* it has API_READS_STORE, and has not begun to read */
     atomic_uint n_awaited;     /* answers of other threads; falls under the connection's lock */
     bool needs_answers;        /* `step` is not called while any are awaited */
     bool is_submitted;         /* it only waits for its answers */
@@ -129,6 +133,8 @@ struct connection {
     size_t n_requests, request_bytes;
     unsigned n_refusals; /* that were logged since a request has ended */
     size_t gate_bytes;   /* its part of the port's gate `frames` */
+    size_t read_bytes;   /* and of its gate `reads` */
+    uint64_t muted_ms;   /* until then, no request is read or begun */
     struct turn frame_turn, request_turn;
 
     uint64_t now_ms;     /* at the beginning of this run */
@@ -168,6 +174,7 @@ struct kafka_port {
     /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
      * of the loop looks up, and the LOG records in flight. */
     struct gate frames, lookups, changes;
+    struct gate reads; /* limits the memory of large requests with awaits_index */
 
     struct mutex lock; /* guards the next four fields; taken before that of a connection */
     TAILQ_HEAD(, connection) connections;
@@ -184,7 +191,7 @@ struct kafka_port {
         uint64_t log_id, offset, seq;
     } places[PORT_PLACES];
 
-    atomic_size_t held_bytes; /* of all connections */
+    atomic_size_t held_bytes, parked_bytes; /* of all connections */
     _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
 };
 
