@@ -2,13 +2,15 @@
 
 import shutil
 import socket
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
 import kafka_wire as wire
+from drivers import Confluent, Franz, KafkaJS, KafkaPython
 from harness import check, equal, paused, wait
-from kafka_clusters import add_port, connect, consumed, kafka_cluster, kcat
-from kafka_wire import Connection
+from kafka_clusters import add_port, connect, kafka_cluster
+from kafka_wire import Connection, numbered
 
 ALL_TOPICS = (wire.METADATA, 0, bytes(4))
 
@@ -47,12 +49,13 @@ def test_an_emptied_or_removed_member_refuses_connections(t):
     c = kafka_cluster(t, 3, calm=True)
     connect(c).create("a")
     lost = c.others(c.leader())[0]
+    c.nodes.sort(key=lambda node: node is not lost)  # its address is the first one
     lost.stop()
     shutil.rmtree(lost.dir)
     lost.start()
     wait_closed(lost, "")
-    kcat(c, "-P", "-t", "a", stdin="v\n").ok()
-    equal(consumed(c, "a"), "v\n", "the records")
+    for client, record in zip((Confluent, KafkaPython, Franz, KafkaJS), numbered(4)):
+        equal(client(c).write("a", [record]), [record], f"the record of {client.__name__}")
     c.cli("member", "replace", str(lost.id)).ok()
     wait_serving(lost, {"a": (0, 1)})
     wait(lambda: c.cli("member", "remove", str(lost.id)).rc == 0, 20, "the removal")
@@ -74,3 +77,17 @@ def test_clients_wait_for_an_election_but_not_for_a_majority(t):
         with pytest.raises(ConnectionResetError):
             k.input.read(1)
     wait_serving(node, {"a": (0, 1)})
+
+
+@pytest.mark.parametrize("client", [Confluent, Franz])
+def test_a_new_producer_outlasts_a_lost_majority(t, client):
+    c = kafka_cluster(t, 3)
+    wait(lambda: connect(c).topics(["a"], True) == {"a": (0, 1)}, 20, "the topic")
+    client(c).write("a", numbered(1))
+    for node in c.others(c[1]):
+        node.kill()
+    with ThreadPoolExecutor() as pool:
+        written = pool.submit(client(c).write, "a", numbered(1, 1))
+        wait_closed(c[1], "no leader")
+        c[2].start()
+        equal(written.result(), numbered(1, 1), "the record")
