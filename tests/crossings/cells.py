@@ -21,7 +21,7 @@ GROUP_LOG = "#kafka"
 
 def check_warning(row, result):
     """Checks that a command succeeds, and warns exactly if it reaches only a part of a topic."""
-    sound(("partition" in result.ok().text) == (len(row.partitions) > 1),
+    sound(("only partition" in result.ok().text) == (len(row.partitions) > 1),
           f"the warning is wrong for a topic of {len(row.partitions)} logs: {result}")
     return result
 
@@ -235,8 +235,11 @@ def copy_refuses_group_log(row, twins):
 
 
 def pipe(row, twins, name, command):
-    export = row.stage.cli(command, log=name).ok().out
-    return twins[row].stage.cli("append", "--file", "-", "--format", "json", log=name, stdin=export)
+    export = row.stage.cli(command, log=name).ok()
+    if name != GROUP_LOG:
+        check_warning(row, export)
+    return twins[row].stage.cli("append", "--file", "-", "--format", "json", log=name,
+                                stdin=export.out)
 
 
 def records_imported(row, twins, with_keys=False):

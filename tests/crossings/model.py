@@ -95,11 +95,12 @@ class Log:
     def settle(self, client):
         """Waits for the cluster's own changes: timers, dead letters and truncations."""
         def extent():
+            if not self.name:
+                return self.end - len(list(client.read())), self.end
             info = self.info(client)
             return info.appended_records - info.records, info.appended_records
 
-        if self.name:
-            becomes(extent, (self.first, self.end), 10, f"the first and next offset of {self.name}")
+        becomes(extent, (self.first, self.end), 15, f"the first and next offset of {self.name!r}")
 
     def check_native(self, client):
         self.settle(client)

@@ -139,7 +139,7 @@ class Member:
             stage, user, group_id=group, auto_offset_reset="earliest", enable_auto_commit=False,
             check_crcs=True, heartbeat_interval_ms=300, fetch_error_backoff_ms=100,
             topic_metadata_refresh_interval_ms=1000, metadata_max_age_ms=900_000, **settings))
-        self.client.subscribe([logs[0].topic], on_assign=lambda *_: self.uncommitted.clear())
+        self.client.subscribe([logs[0].topic], on_revoke=lambda *_: self.uncommitted.clear())
 
     def poll(self):
         while (m := self.client.poll(0.01)) is not None:
