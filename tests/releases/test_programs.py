@@ -148,6 +148,14 @@ def check_service(c, path, env):
     equal(c.read("--consumer", "billing"), [], "the records after its stored position")
 
 
+def check_runner(path, env, wanted):
+    """Runs the program of the README that works on jobs until SIGTERM."""
+    runner = spawn(["node", path], stdout=subprocess.PIPE, env=env, text=True)
+    equal([runner.stdout.readline().rstrip() for _ in wanted], wanted, "the output of the runner")
+    runner.terminate()
+    equal((runner.wait(60), runner.stdout.read()), (0, ""), "its exit status and further output")
+
+
 @for_releases(min_level=2)
 def node_programs_of(t, old):
     for name, modules in (("old", old_node_modules(t, old)), ("new", node_client.installed(t))):
@@ -158,8 +166,11 @@ def node_programs_of(t, old):
         env = {**os.environ, "REPLOG_ENDPOINTS": c.endpoints}
         for program in old.examples("client/node/README.md", "js"):
             (project / "main.mjs").write_text(program)
+            wanted = re.findall("// prints: (.*)", program)
             if "follow: true" in program and "SIGTERM" in program:
                 check_service(c, project / "main.mjs", env)
-                continue
-            equal(lines_of(t.run("node", project / "main.mjs", env=env)),
-                  re.findall("// prints: (.*)", program), f"the output with the {name} package")
+            elif ".run(" in program:
+                check_runner(project / "main.mjs", env, wanted)
+            else:
+                equal(lines_of(t.run("node", project / "main.mjs", env=env)), wanted,
+                      f"the output with the {name} package")

@@ -18,8 +18,9 @@ KEPT, RECENT = [PRICES[i] for i in (1, 3, 5, 6)], PRICES[7:]
 
 
 def only_member(k: wire.Connection, group: str, topic: str) -> tuple[Group, bytes]:
-    """Returns a static member that reads partitions 0 and 1, and its assignment."""
-    g, assignment = Group(k, group, "instance"), pack("h[s[i]]y", 0, [(topic, [0, 1])], None)
+    """Returns a static member that reads all partitions, and its assignment."""
+    owned = [(topic, range(k.topics([topic])[topic][1]))]
+    g, assignment = Group(k, group, "instance"), pack("h[s[i]]y", 0, owned, None)
     becomes(lambda: g.join(pack("h[s]y", 0, [topic], None))[0], 0, 20, "joining")
     equal(g.sync({g.id: assignment}), (0, assignment), "the assignment")
     return g, assignment
