@@ -15,7 +15,7 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 /* The queued records whose commit a reply waits for. */
 enum group_wait {
     WAITS_FOR_ALL, /* the handler may change the table */
-    WAITS_FOR_READ, /* it queues no record, and names those that it has read with coordinator_await */
+    WAITS_FOR_READ, /* the handler only reads, and names these records with coordinator_await */
 };
 
 /* The work of one API. `serve` and `leave` run under the coordinator's lock, so a reply must have

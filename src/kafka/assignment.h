@@ -16,7 +16,8 @@ struct assignments {
     size_t n, capacity;
     bool failed; /* out of memory */
 };
-/* Adds the partitions of one assignment, except those that no topic can have. Returns false, and adds none, if that is malformed. */
+/* Adds the partitions of one assignment, except those that no topic can have. Returns false, and
+ * adds none, if the assignment is malformed. */
 bool assignments_add(struct assignments *all, struct slice assignment);
 /* Sorts the partitions, and removes repeated ones. */
 void assignments_sort(struct assignments *all);

@@ -52,7 +52,7 @@ struct kafka_group {
     /* A static leader that resumes does not learn that it leads, and so does not watch the topics.
      * This is not stored: after a load, it is assumed for each static leader. */
     bool is_unwatched;
-    bool has_resumed; /* a static member has, since the last kafka_group_review */
+    bool has_resumed; /* a static member has resumed since the last kafka_group_review */
 };
 /* Frees the members, and wakes their waiters. */
 void kafka_group_free(struct kafka_group *g);

@@ -1,5 +1,5 @@
-/* text.h: the strings of Kafka's protocol are UTF-8. A client may send other bytes, but some clients
- * fail when they receive them. */
+/* text.h: the strings of Kafka's protocol are UTF-8. A client may send other bytes, but some
+ * clients fail when they receive them. */
 #ifndef KAFKA_TEXT_H
 #define KAFKA_TEXT_H
 
