@@ -40,8 +40,8 @@ enum log_change {
     LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */
     LOG_TRIM = 5,     /* by the leader: the log with `id` begins at `seq`, after `mark` */
     LOG_KEEP = 6,     /* by the leader: changes the kept records of the log with `id` */
-    /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it had
-     * compacted them already. `kept` has their records, whose seqs are not used. */
+    /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it
+     * had compacted them already. `kept` has their records, whose seqs are not used. */
     LOG_IMPORT = 7
 };
 enum log_flag {
@@ -56,7 +56,7 @@ enum log_flag {
 /* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */
 enum topic_setting {
     /* In partition 0, the index of the last partition; it never falls. Any other partition has its
-     * own index, which tells it from a plain log with such a name. Version 0.6 wrote 0 there. */
+     * own index, unlike a plain log with such a name. Version 0.6 wrote 0 there. */
     TOPIC_LAST_PARTITION,
     TOPIC_START_OFFSET,    /* the records before it count as deleted. It never falls */
     TOPIC_POLICY,          /* enum topic_policy */

@@ -26,7 +26,7 @@ bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log
 /* ---- ExportKept and ImportKept. Each of their messages has some fields of a LOG_IMPORT. */
 
 void kept_encode_message(struct buffer *out, const struct log_record *record);
-/* `kept` points into the message, and is not checked. */
+/* Decodes any of them. `kept` points into the message, and is not checked. */
 bool kept_decode_message(struct slice message, struct log_record *record);
 
 /* ---- PreviewSetLog, with the request of SetLog */
