@@ -7,8 +7,6 @@
 #include "state/compaction.h"
 #include "wire/logs.h"
 
-enum { PAGE_BYTES = 256 << 10 };
-
 /* Copies the request into u->items, and decodes it into u->change. Returns false if it has refused
  * the call. */
 static bool take_request(struct unary *u, const uint8_t *bytes, size_t size_bytes) {
@@ -28,13 +26,16 @@ static replog_status export_page(const struct unary *u, uint64_t *offset, struct
                                  replog_error *err) {
     struct log_state log = {.id = u->change.id};
     struct store *store;
+    size_t max_bytes = min_u64(u->change.mark.bytes, KEPT_PAGE_BYTES);
     memcpy(log.name, u->log, sizeof log.name);
     replog_status status = replica_find_store(u->s->replica, &store, err);
     if (!status) status = history_refresh(store, &log, err);
     if (!status && !log_state_compacts(&log))
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "log %s is not compacted: read its records instead", u->log);
-    if (!status) status = compaction_export(store, &log, offset, PAGE_BYTES, kept, err);
+    if (!status)
+        status = compaction_export(store, &log, offset, max_bytes ? max_bytes : KEPT_PAGE_BYTES,
+                                   kept, err);
     /* A log that was deleted meanwhile would seem to have no further records. */
     return status ? status : history_refresh(store, &log, err);
 }

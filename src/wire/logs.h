@@ -23,8 +23,10 @@ void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bo
 bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
                              bool *is_created);
 
-/* ---- ExportKept and ImportKept. Each of their messages has some fields of a LOG_IMPORT. */
+/* ---- ExportKept and ImportKept. Each of their messages has some fields of a LOG_IMPORT, whose
+ * mark.bytes stands for max_bytes. */
 
+enum { KEPT_PAGE_BYTES = 2 << 20 }; /* the default and the limit of max_bytes */
 void kept_encode_message(struct buffer *out, const struct log_record *record);
 /* Decodes any of them. `kept` points into the message, and is not checked. */
 bool kept_decode_message(struct slice message, struct log_record *record);

@@ -88,12 +88,12 @@ def test_a_target_that_cannot_hold_the_older_records_is_refused(t):
 
 
 def test_an_interrupted_copy_continues_with_another_leader(t):
-    c = kafka_cluster(t, 3)
+    c = kafka_cluster(t, 3, ["--max-message-bytes", "450K"])
     k = compacted(c, "a", *(f"{i}=old {i}={'v' * 100_000}" for i in range(6)))
     k.create("b", cleanup_policy="compact")
     logs = Logs(t, leader := c.leader())
     copy(c, "whole").ok()
-    page = logs("ExportKept", log="a", id=logs.info("a").id)
+    page = logs("ExportKept", log="a", id=logs.info("a").id, max_bytes=250_000)
     equal(page.end_offset, 4, "the end of the first page")
 
     def send(log="b", **fields):
@@ -122,3 +122,9 @@ def test_below_its_level_a_copy_has_the_values_and_warns(t):
     check("lost their order" in copy(c, "b").ok().text, "no warning")
     equal({r.key: r.value for r in k.read("b")}, {b"a": b"2", b"z": b"1"}, "its values")
     equal(view(c, "b")[1:], view(c, "a")[1:], "its end, settings and keys")
+
+
+def test_a_copy_warns_that_append_times_change(t):
+    c = kafka_cluster(t)
+    write(connect(c).create("a", message_timestamp_type="LogAppendTime"), "a", "k=v")
+    check("the time of the copy" in copy(c, "b").ok().text, "no warning")

@@ -2,6 +2,11 @@
 
 #include "base/error.h"
 
+enum {
+    PACE_PAGES = 8, /* between two waits for the target's store */
+    ROUNDS = 16     /* to catch up with the source's compaction */
+};
+
 /* ---- Preparing */
 
 static replog_status check_target(struct copy *c, const replog_log_info *target) {
@@ -18,7 +23,7 @@ static replog_status check_target(struct copy *c, const replog_log_info *target)
 }
 
 replog_status copy_kept_prepare(struct copy *c, const replog_log_info *target) {
-    struct kept_page page = {0};
+    struct kept_page page = {.max_bytes = 1};
     if (!has_kept_records(c)) return REPLOG_OK;
     if (target->id && check_target(c, target)) return c->err.status;
     replog_status status = client_export_kept(c->source, &c->original, &page, &c->err);
@@ -96,8 +101,7 @@ replog_status copy_kept_verify(struct copy *c) {
 
 /* ---- Importing */
 
-/* Renews the state of a log, which must still have its id. The target's answer waits for its store,
- * so that sets the pace of the import. */
+/* Renews the state of a log, which must still have its id. The answer waits for the store. */
 static replog_status renew(struct copy *c, replog_client *client, replog_log_info *log) {
     const replog_log_info before = *log;
     replog_status status = copy_find_log(c, client, before.name, log);
@@ -107,30 +111,50 @@ static replog_status renew(struct copy *c, replog_client *client, replog_log_inf
         error_set(&c->err, REPLOG_NOT_FOUND, "log %s was deleted during the copy", before.name));
 }
 
-static replog_status import_page(struct copy *c) {
-    struct kept_page page = {.record.mark.records = c->found.appended_records};
-    replog_status status =
-        copy_explain(c, c->source, client_export_kept(c->source, &c->original, &page, &c->err));
-    page.record.id = c->found.id;
-    if (!status)
-        status = copy_explain(c, c->target,
-                              client_import_kept(c->target, c->name, &page.record, &c->err));
+/* Imports the page after *page. Prepares a smaller one instead if it exceeds the target's limit. */
+static replog_status import_page(struct copy *c, struct kept_page *page) {
+    replog_status status = client_export_kept(c->source, &c->original, page, &c->err);
+    if (status) return copy_explain(c, c->source, status);
+    page->record.id = c->found.id;
+    status = client_import_kept(c->target, c->name, &page->record, &c->err);
+    if (!status || replog_error_cause(&c->err) != REPLOG_CAUSE_MESSAGE_TOO_LARGE ||
+        page->max_bytes == 1)
+        return copy_explain(c, c->target, status);
+    page->max_bytes /= 2;
+    page->record.mark.records = page->record.from_offset;
+    return REPLOG_OK;
+}
+
+/* Imports pages up to the first block of c->original, which may move on meanwhile. */
+static replog_status import_round(struct copy *c) {
+    struct kept_page page = {.record.mark.records = c->found.appended_records,
+                             .max_bytes = KEPT_PAGE_BYTES};
+    replog_status status = REPLOG_OK;
+    for (uint64_t n = 1; !status && page.record.mark.records < start_of(&c->original); n++) {
+        copy_show(c, "copying older offsets", page.record.mark.records, start_of(&c->original));
+        status = import_page(c, &page);
+        if (!status && n % PACE_PAGES == 0) status = renew(c, c->target, &c->found);
+    }
     blob_unref(page.message);
-    if (!status) status = renew(c, c->target, &c->found);
-    if (!status) status = renew(c, c->source, &c->original);
-    copy_show(c, "copying older offsets", c->found.appended_records, start_of(&c->original));
-    return status;
+    return status ? status : renew(c, c->target, &c->found);
 }
 
 replog_status copy_kept_records(struct copy *c) {
-    bool is_equal;
-    replog_status status = compare(c, start_of(&c->found), &is_equal);
+    bool is_equal = true;
+    bool is_compared = c->first_offset == start_of(&c->found); /* or there is nothing to compare */
+    replog_status status = is_compared ? REPLOG_OK : compare(c, start_of(&c->found), &is_equal);
     if (!status && !is_equal)
         return copy_refuse_target(c, "its older records differ from the source");
-    if (!status) status = renew(c, c->source, &c->original);
-    while (!status && !c->found.appended_bytes && start_of(&c->found) < start_of(&c->original))
-        status = import_page(c);
-    c->first_offset = start_of(&c->original);
-    if (status || start_of(&c->found) == c->first_offset) return status;
-    return copy_refuse_target(c, "it has compacted other records than the source");
+    for (int round = 0; !status && round < ROUNDS; round++) {
+        status = renew(c, c->source, &c->original);
+        c->first_offset = start_of(&c->original);
+        if (status || start_of(&c->found) == c->first_offset) return status;
+        if (c->found.appended_bytes || start_of(&c->found) > c->first_offset)
+            return copy_refuse_target(c, "it has compacted other records than the source");
+        status = import_round(c);
+    }
+    if (status) return status;
+    return error_set(&c->err, REPLOG_ABORTED,
+                     "source: its compaction is faster than the copy. " HOLD_SOURCE
+                     ": create one, and run the same command again");
 }

@@ -67,6 +67,10 @@ static void warn_of_topic(const struct copy *c) {
             stderr,
             "replog: warning: only the source is a compacted partition: a retention of log %s also drops the last record of a key\n",
             c->name);
+    if (c->topic[TOPIC_APPEND_TIME] && c->records.count)
+        fprintf(
+            stderr,
+            "replog: warning: the partition has LogAppendTime, so Kafka's clients see the time of the copy in its records\n");
     if (c->unset.status)
         fprintf(
             stderr,
