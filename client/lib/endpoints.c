@@ -148,7 +148,7 @@ void client_note_failure_locked(replog_client *c, int endpoint, replog_status st
     bool is_down = status == REPLOG_UNAVAILABLE && !is_connected;
     uint64_t now_ms = clock_mono_ms();
     client_endpoint_noted_locked(e, !is_down);
-    e->is_silent = is_down && e->channel && (strstr(text, "timed out") || strstr(text, "in time"));
+    e->is_silent = is_down && e->channel && rpc_channel_timed_out(e->channel);
     for (int i = 0; i < c->n_endpoints && !e->is_far; i++) c->endpoints[i].is_far = false;
     enum client_cause cause = is_down ? CAUSE_UNREACHABLE : CAUSE_REPLY;
     if (code == REPLOG_CAUSE_OLD_MEMBERS) cause = CAUSE_OLD_MEMBERS;

@@ -32,6 +32,7 @@ struct rpc_channel {
     uint32_t failures;        /* successive connections that ended before the server's SETTINGS
                                  arrived */
     uint64_t jitter;
+    bool previous_timed_out; /* the connection before `current` */
     bool closing;
 };
 
@@ -88,6 +89,7 @@ static struct rpc_conn *add_conn_locked(struct rpc_channel *channel) {
 static struct rpc_conn *replace_conn(struct rpc_channel *channel) {
     struct rpc_conn *old = channel->current;
     if (old) channel->failures = atomic_load(&old->greeted) ? 0 : channel->failures + 1;
+    channel->previous_timed_out = old && atomic_load(&old->timed_out);
     struct rpc_conn *conn = add_conn_locked(channel);
     if (!conn) return NULL;
     bool without_tls = old && old->is_not_tls && channel->tls_is_optional;
@@ -243,6 +245,15 @@ bool rpc_channel_connected(const struct rpc_channel *channel) {
         connected = atomic_load(&conn->greeted) && takes_calls(conn);
     mutex_unlock(&c->mu);
     return connected;
+}
+
+bool rpc_channel_timed_out(struct rpc_channel *channel) {
+    mutex_lock(&channel->mu);
+    const struct rpc_conn *conn = channel->current;
+    bool timed_out =
+        conn && !takes_calls(conn) ? atomic_load(&conn->timed_out) : channel->previous_timed_out;
+    mutex_unlock(&channel->mu);
+    return timed_out;
 }
 
 /* Returns the connection for new calls with a reference, or NULL. */

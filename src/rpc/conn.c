@@ -571,7 +571,10 @@ static void measure(struct rpc_conn *conn, uint64_t now) {
 static void check_handshake(struct rpc_conn *conn, uint64_t now) {
     if (now < conn->handshake_due_ms) {
         conn_due(conn, conn->handshake_due_ms);
-    } else if (conn->state == CONN_OPEN) {
+        return;
+    }
+    atomic_store(&conn->timed_out, true);
+    if (conn->state == CONN_OPEN) {
         conn_fail(conn, REPLOG_UNAVAILABLE, "the peer did not send HTTP/2 SETTINGS in time");
     } else {
         char text[420];

@@ -319,6 +319,8 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
 void rpc_channel_close(struct rpc_channel *channel);
 const char *rpc_channel_address(const struct rpc_channel *channel);
 bool rpc_channel_connected(const struct rpc_channel *channel);
+/* Returns true if the last connection that has ended was not established within connect_ms. */
+bool rpc_channel_timed_out(struct rpc_channel *channel);
 /* Returns true if calls wait for a connection of which nothing has been sent yet. */
 bool rpc_channel_is_dialling(struct rpc_channel *channel);
 /* Ends such a connection. Its calls fail with UNAVAILABLE, and are unprocessed. */

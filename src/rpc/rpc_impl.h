@@ -153,10 +153,11 @@ struct rpc_conn {
 
     bool was_open; /* the stream was connected */
     bool draining, goaway_seen;
-    bool is_spare;        /* client: a further connection of its channel; ends when it is idle */
-    bool submit_failed;   /* nghttp2 could not allocate a frame: the connection ends */
-    _Atomic bool retired; /* client: accepts no more calls */
-    _Atomic bool greeted; /* the peer's SETTINGS have arrived */
+    bool is_spare;          /* client: a further connection of its channel; ends when it is idle */
+    bool submit_failed;     /* nghttp2 could not allocate a frame: the connection ends */
+    _Atomic bool retired;   /* client: accepts no more calls */
+    _Atomic bool greeted;   /* the peer's SETTINGS have arrived */
+    _Atomic bool timed_out; /* the connection has ended because they were late */
     bool ping_out;
     bool is_flooded; /* session_take_token has failed */
     uint64_t last_rx_ms, ping_at_ms, handshake_due_ms, dial_at_ms, close_at_ms;

@@ -54,6 +54,9 @@ replog_status rpc_channel_open(const struct rpc_channel_options *options,
 bool rpc_channel_connected(const struct rpc_channel *channel) {
     return channel->connected;
 }
+bool rpc_channel_timed_out(struct rpc_channel *channel) {
+    return !channel->connected;
+}
 bool rpc_channel_is_dialling(struct rpc_channel *channel) {
     return !channel->connected;
 }

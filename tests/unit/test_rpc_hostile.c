@@ -668,6 +668,8 @@ static int outcome_within(uint32_t patience_ms, const void *answer, size_t size_
     send_all(fd, answer, size_bytes);
     uint64_t begun = clock_mono_ms();
     while (outcome < 0 && clock_mono_ms() - begun < PATIENT_MS) sleep_ms(5);
+    if (size_bytes == 0) assert_true(rpc_channel_timed_out(c));
+    if (patience_ms > SHORT_MS) assert_false(rpc_channel_timed_out(c));
     rpc_call_unref(call);
     close(fd);
     close(listener);
