@@ -14,7 +14,7 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
 /* The queued records whose commit a reply waits for. */
 enum group_wait {
-    WAITS_FOR_ALL, /* the handler may change the table */
+    WAITS_FOR_ALL,  /* the handler may change the table */
     WAITS_FOR_READ, /* the handler only reads, and names these records with coordinator_await */
 };
 
