@@ -19,8 +19,17 @@ struct members_view {
     size_t n_brokers, n_all, n_connected;
     int64_t leader; /* -1: unknown, or without a port. Otherwise it is first in each list */
     uint64_t cluster_id;
-    bool has_absent; /* they count as connected */
 };
+
+/* Returns false for a member that is absent, or is still being filled and has closed its port.
+ * Tools that ask every broker would wait for it. */
+static bool can_serve(const struct replica_view *view, const struct replica_member *member) {
+    const struct config_member *listed = config_find_directory(&view->config, member->incarnation);
+    bool is_filling = listed && (listed->needed_seq || listed->is_released);
+    if (is_filling && member->incarnation != view->leader_incarnation) return false;
+    /* Followers send each other no messages. */
+    return member->online || (view->role != RAFT_LEADER && member->stream);
+}
 
 static void add_member(struct request *r, struct members_view *m, const struct replica_view *view,
                        const struct replica_member *member) {
@@ -31,8 +40,7 @@ static void add_member(struct request *r, struct members_view *m, const struct r
         if (m->all[i].value == id) return; /* it is being replaced */
     if (member->id > INT32_MAX) return;
     m->all[m->n_all++].value = id;
-    /* Followers send each other no messages. */
-    if (!member->online && (view->role == RAFT_LEADER || !member->stream) && !m->has_absent) return;
+    if (!can_serve(view, member)) return;
     m->connected[m->n_connected++].value = id;
     (void)replica_kafka_address(r->s->replica, member->incarnation, address);
     if (!options_split_address(address, host, &port)) return;
@@ -41,13 +49,12 @@ static void add_member(struct request *r, struct members_view *m, const struct r
 }
 
 /* Returns NULL if the arena has failed. */
-static struct members_view *list_members(struct request *r, bool with_absent) {
+static struct members_view *list_members(struct request *r) {
     struct members_view *m = REQUEST_NEW(r, struct members_view);
     struct replica_view view;
     if (!m) return NULL;
     replica_view(r->s->replica, &view);
     m->leader = -1;
-    m->has_absent = with_absent;
     m->cluster_id = view.cluster_id;
     for (unsigned i = 0; i < view.n_peers; i++)
         if (view.peers[i].incarnation == view.leader_incarnation)
@@ -114,32 +121,12 @@ static void describe_named(struct request *r, struct members_view *m) {
     }
 }
 
-/* Clients forget the brokers that a reply omits. So a member without a leader replies only if it
- * can name all. Otherwise it waits, and continues with `next`. */
-static enum step answer_without_leader(struct request *r, step_fn *next) {
-    const struct kafka_metadata_request *in = r->in;
-    struct kafka_metadata_reply *out = r->out;
-    struct members_view *m = list_members(r, true);
-    if (!m) return STEP_DONE;
-    if (m->n_brokers == 0 || m->n_brokers < m->n_all) return partitions_index_topics(r, next);
-    *out =
-        (struct kafka_metadata_reply){.brokers = {m->brokers, m->n_brokers},
-                                      .cluster_id = request_text(r, "%016" PRIx64, m->cluster_id),
-                                      .controller = -1,
-                                      .rights = UNKNOWN_RIGHTS};
-    if (!KAFKA_FILL(&r->arena, out->topics, in->topics.n)) return STEP_DONE;
-    for (size_t i = 0; i < in->topics.n; i++)
-        out->topics.items[i] = (struct kafka_metadata_topic){.error = KAFKA_LEADER_NOT_AVAILABLE,
-                                                             .name = in->topics.items[i].name,
-                                                             .rights = UNKNOWN_RIGHTS};
-    connection_close_soon(r->c);
-    return STEP_DONE;
-}
-
+/* A member without a leader waits instead. An error for an existing topic would end librdkafka's
+ * subscription, and a stale number of partitions would misplace keys. */
 static enum step answer(struct request *r) {
     struct kafka_metadata_reply *out = r->out;
-    if (!r->topics) return answer_without_leader(r, answer);
-    struct members_view *m = list_members(r, false);
+    if (!r->topics) return partitions_index_topics(r, answer);
+    struct members_view *m = list_members(r);
     if (!m) return STEP_DONE;
     out->brokers.items = m->brokers;
     out->brokers.n = m->n_brokers;
@@ -159,7 +146,6 @@ static bool is_internal(struct slice name) {
 
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
-    if (!r->topics) return answer_without_leader(r, create_missing);
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
     const struct settings usual = settings_default();
     if (!plans || !KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;
@@ -183,15 +169,14 @@ static enum step create_missing(struct request *r) {
 enum step metadata_begin(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     bool wants_all = !in->topics.items || (r->version == 0 && in->topics.n == 0);
-    if (wants_all) return partitions_index_topics(r, answer); /* an empty list would be wrong */
-    return partitions_await_topics(r, create_missing);
+    return partitions_index_topics(r, wants_all ? answer : create_missing);
 }
 
 /* ---- FindCoordinator */
 
 static enum step name_coordinator(struct request *r) {
     struct kafka_find_coordinator_reply *out = r->out;
-    const struct members_view *m = r->refusal.status ? NULL : list_members(r, false);
+    const struct members_view *m = r->refusal.status ? NULL : list_members(r);
     if (!m) connection_close_soon(r->c);
     if (!m || m->leader < 0) {
         out->error = KAFKA_COORDINATOR_NOT_AVAILABLE;

@@ -71,11 +71,14 @@ def test_clients_wait_for_an_election_but_not_for_a_majority(t):
     equal(k.topics(), {"a": (0, 1)}, "the topics, asked during the election")
     c.append("after", "the election")
     check('kafka_port_closed reason="no leader' not in node.log(), "the port stayed open")
+    subscriber = Connection(node.kafka_port)
     with paused([other]):
         k.send(*ALL_TOPICS)
+        subscriber.send(wire.METADATA, 0, wire.pack("[s]", ["a"]))
         wait_closed(node, "no leader")
-        with pytest.raises(ConnectionResetError):
-            k.input.read(1)
+        for waiting in (k, subscriber):
+            with pytest.raises(ConnectionResetError):
+                waiting.input.read(1)
     wait_serving(node, {"a": (0, 1)})
 
 
