@@ -106,9 +106,9 @@ def test_groups_commit_on_a_full_disk(t):
     add_port(c[1]).dir = os.path.join(disk, "data")
     c.start().ready()
     k, data = connect(c).create("a"), batch(numbered(1, size=10_000))
-    g = Group(connect(c), "g").enter()  # a refused batch closes its connection
     fill_disk(disk, 10)
     wait(lambda: k.produce("a", data)[0] == wire.STORAGE, 20, "a refusal")
+    g = Group(connect(c), "g").enter()  # the first group of the cluster
     equal([g.commit("a", {0: n}) for n in range(100)], [[0]] * 100, "the commits")
     equal((g.leave(), Group(g.k, "g").enter().offsets(), connect(c).produce("a", data)[0]),
           (0, {"a": 99}, wire.STORAGE), "the next member, and a batch")

@@ -134,8 +134,10 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
     }
     if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
     if (record->change == LOG_SET && !may_set(c, event, fx)) return false;
-    /* Other changes are always possible: they free a full disk. */
+    /* Other changes are always possible: they free a full disk. So is the one log of Kafka's
+     * groups, which have to work off their backlog. */
     if (record->change == LOG_CREATE && !find_created(c, event) &&
+        record->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS &&
         !admission_has_space(c, event->token, 0, true, fx))
         return false;
     if (waits_reserve(c, WAIT_LOG)) return true;
