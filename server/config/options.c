@@ -153,7 +153,7 @@ static const struct spec specs[] = {
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
      "size of the metadata of one call"},
     {"handshake_ms", KIND_DURATION, AT(handshake_ms), 0, 100, 600000, "DURATION", "120000",
-     "time of a new connection for TLS and the preface of HTTP/2"},
+     "time of a new connection for TLS, and HTTP/2's preface or a login"},
     {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
      "check the log and the store for damage in the background"},
     {"scrub_start_ms", KIND_DURATION, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "DURATION", "60000",

@@ -425,13 +425,13 @@ static void put_group_name(struct buffer *out, const char *name) {
 static void put_groups(struct buffer *out, struct server *s) {
     static const char *const families[][2] = {
         {"kafka_group_members", "Members of one of the groups with most lag."},
-        {"kafka_group_lag_records", "Records after its committed offsets."},
-        {"kafka_group_position", "The sum of these offsets."}};
+        {"kafka_group_lag_records", "Records after its commits, or assigned without one."},
+        {"kafka_group_position", "The sum of its committed offsets."}};
     struct group_figures f;
     group_board_read(s->group_board, &f);
     gauge(out, "kafka_groups", "Groups of Kafka's clients.", f.n_groups);
     gauge(out, "kafka_groups_members", "Their members.", f.members);
-    gauge(out, "kafka_groups_lag_records", "Records after their committed offsets.", f.lag);
+    gauge(out, "kafka_groups_lag_records", "The lag of all groups.", f.lag);
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
         head(out, families[i][0], "gauge", families[i][1]);
         for (const struct group_figure *g = f.groups; g < f.groups + f.n; g++) {
