@@ -173,13 +173,15 @@ static struct batch *decode(struct request *r, struct partition *p) {
         blob_unref(intake.block);
         if (!log->id) error = KAFKA_UNKNOWN_TOPIC;
         refuse(r, p, error, intake.text);
+        r->c->has_refused_batch = true;
         if (cuts(error)) cut(r->c, error);
         return NULL;
     }
     b->request.done = appended;
     b->r = r;
     b->p = p;
-    b->core = (struct core_batch){.log_id = log->id, .numbers = intake.numbers};
+    b->core = (struct core_batch){
+        .log_id = log->id, .numbers = intake.numbers, .follows_refusal = r->c->has_refused_batch};
     b->block = intake.block;
     b->n_records = intake.n_records;
     b->flags = intake.flags;

@@ -151,6 +151,7 @@ struct connection {
 
     struct pace_flow flow;
     bool is_aborted;            /* see struct core_append */
+    bool has_refused_batch;     /* for its content; the client may split it, and send it again */
     enum kafka_error cut_error; /* the answer to all further batches; OK: none */
     bool follows_logs;          /* see replica_follow_logs */
 };

@@ -46,3 +46,10 @@ def test_a_producer_skips_only_the_batches_that_a_restore_has_undone(t):
     equal(send(k, 1, 5, 6, 5, 6, 5), [(0, 1), AGAIN, AGAIN, *at(2, 3, 2)], "after the restore")
     c.stop()
     equal(send(connect(c.start()), 4, 9, 9, 6, 7), [GAP] * 3 + at(3, 4), "after a restart")
+
+
+def test_no_batch_overtakes_a_first_one_that_is_split(t):
+    k = connect(kafka_cluster(t)).create("a", max_message_bytes=500)
+    equal(k.produce("a", batch(numbered(2, size=400), producer=(7, 0, 0)))[0], wire.TOO_LARGE,
+          "the large batch")
+    equal(send(k, 2, 0, 1, 2), [AGAIN, *at(0, 1, 2)], "the next batch, and both halves")

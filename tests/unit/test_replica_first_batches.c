@@ -25,8 +25,11 @@ static void only_the_repeated_batch_begins(void **state) {
 static void no_producer_waits_for_ever(void **state) {
     static struct first_batches f;
     (void)state;
-    for (uint64_t id = 0; id <= FIRST_BATCHES_MAX; id++)
-        assert_int_equal(admit(&f, id, 5, 1), id == FIRST_BATCHES_MAX);
+    for (uint64_t id = 0; id <= FIRST_BATCHES_MAX; id++) assert_false(admit(&f, id, 5, 1));
+    const struct producer_batch second = {.producer_id = FIRST_BATCHES_MAX, .first_sequence = 6};
+    first_batches_forget(&f, slice_of_text("a"), &(struct producer_batch){.producer_id = 0});
+    assert_false(first_batches_admit(&f, slice_of_text("a"), &second, false, 2));
+    assert_true(admit(&f, FIRST_BATCHES_MAX, 5, 3));
     assert_false(admit(&f, 1, 6, 1 + FIRST_BATCH_WAIT_MS));
     assert_true(admit(&f, 1, 6, 1 + FIRST_BATCH_WAIT_MS));
 }

@@ -218,6 +218,7 @@ struct core_batch {
     uint64_t log_id;
     struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
     uint64_t term;                 /* not 0: the append is valid only in this term */
+    bool follows_refusal;          /* the port has refused an earlier batch of its connection */
     bool uses_reserve; /* it is taken on full disks, because readers need it for their backlog */
 };
 

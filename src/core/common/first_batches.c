@@ -13,28 +13,30 @@ static struct first_batch *find(struct first_batches *f, uint64_t key) {
     return NULL;
 }
 
-bool first_batches_refuse(struct first_batches *f, struct slice log,
+void first_batches_refuse(struct first_batches *f, struct slice log,
                           const struct producer_batch *batch, uint64_t now_ms) {
     uint64_t key = key_of(log, batch);
     struct first_batch *first = find(f, key);
     if (first && now_ms < first->until_ms &&
         producer_is_after(batch->first_sequence, first->sequence))
-        return true;
+        return;
     for (size_t i = 0; i < FIRST_BATCHES_MAX && !first; i++)
         if (now_ms >= f->items[i].until_ms) first = &f->items[i];
-    if (!first) return false;
-    *first = (struct first_batch){key, now_ms + FIRST_BATCH_WAIT_MS, batch->first_sequence};
-    return true;
+    if (first)
+        *first = (struct first_batch){key, now_ms + FIRST_BATCH_WAIT_MS, batch->first_sequence};
+    else
+        f->incomplete_ms = now_ms + FIRST_BATCH_WAIT_MS;
 }
 
 bool first_batches_admit(struct first_batches *f, struct slice log,
-                         const struct producer_batch *batch, bool had_other_leader,
-                         uint64_t now_ms) {
+                         const struct producer_batch *batch, bool may_overtake, uint64_t now_ms) {
     if (batch->first_sequence == 0) return true;
     const struct first_batch *first = find(f, key_of(log, batch));
     if (first && !producer_is_after(batch->first_sequence, first->sequence)) return true;
     if (first && now_ms < first->until_ms) return false;
-    return !had_other_leader || !first_batches_refuse(f, log, batch, now_ms);
+    if (!may_overtake && now_ms >= f->incomplete_ms) return true;
+    first_batches_refuse(f, log, batch, now_ms);
+    return false;
 }
 
 void first_batches_forget(struct first_batches *f, struct slice log,

@@ -4,7 +4,7 @@
  * was refused, or was sent to an earlier leader. After a refusal, a client repeats its oldest batch
  * first. So the leader remembers the lowest refused sequence, and lets only that batch begin.
  *
- * Without room for a refusal, any batch may begin, as in Kafka. */
+ * Without room for a refusal, the producer repeats its batches until others have begun. */
 #ifndef CORE_COMMON_FIRST_BATCHES_H
 #define CORE_COMMON_FIRST_BATCHES_H
 
@@ -22,15 +22,15 @@ struct first_batches {
         uint64_t until_ms;
         uint32_t sequence;
     } items[FIRST_BATCHES_MAX];
+    uint64_t incomplete_ms; /* until this time, `items` may lack a refusal */
 };
 
 /* Returns true if the batch may begin the producer's sequence. Otherwise the caller must refuse it.
- * `had_other_leader`: an earlier leader may have received batches for this log. */
+ * `may_overtake`: the port or an earlier leader may have refused an earlier batch. */
 bool first_batches_admit(struct first_batches *f, struct slice log,
-                         const struct producer_batch *batch, bool had_other_leader,
-                         uint64_t now_ms);
-/* Remembers a batch that is refused, and will be repeated. Returns false if there is no room. */
-bool first_batches_refuse(struct first_batches *f, struct slice log,
+                         const struct producer_batch *batch, bool may_overtake, uint64_t now_ms);
+/* Remembers a batch that is refused, and will be repeated. */
+void first_batches_refuse(struct first_batches *f, struct slice log,
                           const struct producer_batch *batch, uint64_t now_ms);
 /* Forgets the refusal, after the producer has begun. */
 void first_batches_forget(struct first_batches *f, struct slice log,

@@ -101,9 +101,10 @@ static void refuse_sequence(struct core *c, const struct batch_candidate *k, rep
 /* Returns true if the batch may begin the sequence of its producer. Otherwise refuses it. */
 static bool may_begin(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
-    bool had_other_leader = k->log->state.id <= c->batches.inherited_seq;
+    bool may_overtake =
+        k->log->state.id <= c->batches.inherited_seq || k->event->append.batch->follows_refusal;
     k->is_first =
-        first_batches_admit(&c->batches.first, k->part.log, numbers, had_other_leader, c->now_ms);
+        first_batches_admit(&c->batches.first, k->part.log, numbers, may_overtake, c->now_ms);
     if (k->is_first) return true;
     fx_refuse_caused(c, fx, k->event->token, REPLOG_FAILED_PRECONDITION,
                      (struct cause){CAUSE_PRODUCER_UNKNOWN, 0},
@@ -216,8 +217,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     if (!k.log || k.log->state.id != a->batch->log_id) {
         const struct refusal why = {.verdict = SESSION_NO_LOG, .expected = a->batch->log_id};
         if (k.part.producer)
-            (void)first_batches_refuse(&c->batches.first, k.part.log, &a->batch->numbers,
-                                       c->now_ms);
+            first_batches_refuse(&c->batches.first, k.part.log, &a->batch->numbers, c->now_ms);
         reads_refuse(c, event, &why, fx);
         return true;
     }
