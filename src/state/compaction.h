@@ -41,7 +41,7 @@ replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t off
 replog_status compaction_next(struct store *store, struct store_scan *scan,
                               struct kept_record *record, uint64_t *keep_seq, replog_error *err);
 /* Lists the kept records from *offset on, for an IMPORT, and moves *offset past them. Only the
- * first record may exceed max_bytes. A record that a later one replaces has the seq 0. */
+ * first record may exceed max_bytes. A PUT that compaction may remove has the seq 0. */
 replog_status compaction_export(struct store *store, const struct log_state *log, uint64_t *offset,
                                 size_t max_bytes, struct buffer *kept, replog_error *err);
 

@@ -15,6 +15,8 @@ static replog_status check_target(struct copy *c, const replog_log_info *target)
             &c->err, REPLOG_FAILED_PRECONDITION,
             "the source is a compacted partition, and log %s cannot hold its older records: " START_AGAIN,
             c->name);
+    if (target->records && start_of(target) == 0)
+        return copy_refuse_target(c, "it lacks the older records of the source");
     if (!target->consumers || target->appended_records >= start_of(&c->original)) return REPLOG_OK;
     return error_set(
         &c->err, REPLOG_FAILED_PRECONDITION,

@@ -107,6 +107,7 @@ static bool is_urgent(const struct log_passes *p) {
 static bool is_due(struct core *c, struct named_log *log) {
     const struct log_state *s = &log->state;
     if (!log_state_compacts(s) || s->dropped.records == 0) return false;
+    if (c->replay.applied_seq < s->dropped.data_seq) return false; /* the store lacks an IMPORT */
     const struct log_passes *p = passes_of(c, log);
     if (is_urgent(p)) return true;
     return c->now_ms >= c->compactor.calm_ms &&
