@@ -92,6 +92,9 @@ static struct settings settings_of(const struct topic_log *log) {
     for (size_t i = 0; i < SETTINGS; i++)
         if (rows[i].stored != TOPIC_SETTINGS && log->topic[rows[i].stored])
             s.values[i] = (int64_t)(log->topic[rows[i].stored] - 1);
+    int64_t history_ms = log->retain_ms ? from_limit(log->retain_ms) : INT64_MAX;
+    if (!deletes && history_ms > s.values[SETTING_MAX_LAG_MS])
+        s.values[SETTING_MAX_LAG_MS] = history_ms; /* after `replog log set` */
     return s;
 }
 
@@ -106,6 +109,8 @@ struct settings settings_of_topic(const struct topics *topics, const struct topi
         if (!log) continue;
         const struct settings own = settings_of(log);
         all.values[SETTING_POLICY] |= own.values[SETTING_POLICY];
+        if (own.values[SETTING_MAX_LAG_MS] > all.values[SETTING_MAX_LAG_MS])
+            all.values[SETTING_MAX_LAG_MS] = own.values[SETTING_MAX_LAG_MS];
         for (const enum setting *k = limits; k < limits + sizeof limits / sizeof *limits; k++)
             all.values[*k] = (int64_t)min_u64((uint64_t)all.values[*k], (uint64_t)own.values[*k]);
     }

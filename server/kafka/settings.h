@@ -23,8 +23,8 @@ struct settings {
 
 /* Returns those of a new topic, which all count as changed. */
 struct settings settings_default(void);
-/* Returns the settings that every partition of a topic fulfils: the lowest of each limit, and all
- * their policies. `first` is partition 0. */
+/* Returns the settings that every partition of a topic fulfils: the lowest of each limit, the
+ * latest compaction, and all their policies. `first` is partition 0. */
 struct settings settings_of_topic(const struct topics *topics, const struct topic_log *first);
 /* Returns a record with the changed ones, without its `change`. */
 struct log_record settings_record(const struct settings *s);

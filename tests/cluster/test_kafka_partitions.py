@@ -56,8 +56,12 @@ def test_a_topic_reports_the_shortest_retention_of_its_partitions(t):
 def test_a_plain_log_in_a_compacted_topic_gets_no_setting_of_the_compaction(t):
     c = kafka_cluster(t)
     k = connect(c).create("a", 2, cleanup_policy="compact")
+    equal(k.set("a", max_compaction_lag_ms=1000), 0, "the lag")
+    c.cli("log", "set", "a#1", "--retain-ms", "1m").ok()
+    equal(k.settings("a")[1]["max.compaction.lag.ms"], "60000", "the lag in effect")
     c.cli("log", "delete", "a#1").ok()
-    c.cli("log", "create", "a#1", "--no-kv", "--retain-ms", "1d").ok()
+    done = c.cli("log", "create", "a#1", "--no-kv", "--retain-ms", "1d").ok()
+    check("this partition is not" in done.text, str(done))
     equal(k.settings("a")[1], {"cleanup.policy": "compact,delete", "retention.ms": "86400000"},
           "the settings")
     equal(k.set("a", cleanup_policy="compact", max_compaction_lag_ms=1), INVALID_CONFIG,

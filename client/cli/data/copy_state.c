@@ -42,9 +42,10 @@ replog_status copy_refuse_target(struct copy *c, const char *reason) {
 }
 
 replog_status copy_report_writer(struct copy *c) {
-    return error_set(&c->err, REPLOG_ABORTED,
-                     "another client has changed log %s during the copy: stop it, then %s", c->name,
-                     START_AGAIN);
+    return error_set(
+        &c->err, REPLOG_ABORTED,
+        "another client has changed log %s during the copy: stop it, save its records, then %s",
+        c->name, START_AGAIN);
 }
 
 replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,

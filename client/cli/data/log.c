@@ -204,7 +204,7 @@ static uint64_t count_partitions(const struct listed_log *log) {
 
 static void put_topic(struct buffer *b, const struct listed_log *log) {
     if (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS)
-        buffer_printf(b, "; older records are compacted");
+        buffer_printf(b, "; compacted, older records not counted");
     if (count_partitions(log) > 1)
         buffer_printf(b, "; first of %" PRIu64 " partitions", count_partitions(log));
 }
@@ -284,6 +284,10 @@ static int create_log(const struct log_cmd *cmd) {
         return cli_failed(err.status, err.text);
     struct partition p;
     if (find_partition(cmd, &p)) partition_warn(&p, NULL);
+    if (created && p.is_compacted)
+        fprintf(
+            stderr,
+            "replog: warning: the topic is compacted, and this partition is not: delete it, and use 'replog log copy'\n");
     return print_changed(cmd, &log, &created, NULL);
 }
 
@@ -296,7 +300,7 @@ static int print_set(const struct log_cmd *cmd, const replog_log_info *log,
     if (p.is_compacted)
         fprintf(
             stderr,
-            "replog: warning: log %s is a compacted partition: the last record of each key outlasts its retention\n",
+            "replog: warning: log %s is a compacted partition: its retention only decides when compaction begins, in place of max.compaction.lag.ms\n",
             cmd->name);
     return print_changed(cmd, log, NULL, preview);
 }
