@@ -53,3 +53,9 @@ def test_no_batch_overtakes_a_first_one_that_is_split(t):
     equal(k.produce("a", batch(numbered(2, size=400), producer=(7, 0, 0)))[0], wire.TOO_LARGE,
           "the large batch")
     equal(send(k, 2, 0, 1, 2), [AGAIN, *at(0, 1, 2)], "the next batch, and both halves")
+
+
+def test_a_producer_that_gives_a_refused_batch_up_goes_on(t):
+    k = connect(kafka_cluster(t)).create("b")
+    equal(send(k, 3), [(wire.UNKNOWN_TOPIC, -1)], "no topic")
+    equal(send(k.create("a"), 4, 5, 4, 5), [AGAIN, AGAIN, *at(0, 1)], "the next batches")

@@ -17,7 +17,7 @@ static void only_the_repeated_batch_begins(void **state) {
     (void)state;
     assert_false(admit(&f, 1, INT32_MAX, 1));
     assert_false(admit(&f, 1, 3, 1));
-    assert_false(admit(&f, 1, 3, 1));
+    assert_false(admit(&f, 1, 4, 1));
     assert_true(admit(&f, 1, INT32_MAX, 1));
     assert_true(admit(&f, 2, 0, 1));
 }

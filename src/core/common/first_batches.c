@@ -23,7 +23,7 @@ void first_batches_refuse(struct first_batches *f, struct slice log,
     for (size_t i = 0; i < FIRST_BATCHES_MAX && !first; i++)
         if (now_ms >= f->items[i].until_ms) first = &f->items[i];
     if (first)
-        *first = (struct first_batch){key, now_ms + FIRST_BATCH_WAIT_MS, batch->first_sequence};
+        *first = (struct first_batch){key, now_ms + FIRST_BATCH_WAIT_MS, batch->first_sequence, 0};
     else
         f->incomplete_ms = now_ms + FIRST_BATCH_WAIT_MS;
 }
@@ -31,9 +31,16 @@ void first_batches_refuse(struct first_batches *f, struct slice log,
 bool first_batches_admit(struct first_batches *f, struct slice log,
                          const struct producer_batch *batch, bool may_overtake, uint64_t now_ms) {
     if (batch->first_sequence == 0) return true;
-    const struct first_batch *first = find(f, key_of(log, batch));
-    if (first && !producer_is_after(batch->first_sequence, first->sequence)) return true;
-    if (first && now_ms < first->until_ms) return false;
+    struct first_batch *first = find(f, key_of(log, batch));
+    uint32_t sequence = batch->first_sequence;
+    if (first && (sequence == first->rival || !producer_is_after(sequence, first->sequence))) {
+        *first = (struct first_batch){first->key, first->until_ms, sequence, 0};
+        return true;
+    }
+    if (first && now_ms < first->until_ms) {
+        if (!first->rival || producer_is_after(first->rival, sequence)) first->rival = sequence;
+        return false;
+    }
     if (!may_overtake && now_ms >= f->incomplete_ms) return true;
     first_batches_refuse(f, log, batch, now_ms);
     return false;

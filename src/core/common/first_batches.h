@@ -3,6 +3,7 @@
  * Such a producer may begin at any sequence. But its batch must not overtake an earlier one that
  * was refused, or was sent to an earlier leader. After a refusal, a client repeats its oldest batch
  * first. So the leader remembers the lowest refused sequence, and lets only that batch begin.
+ * A client that repeats a later batch instead has given that batch up.
  *
  * Without room for a refusal, the producer repeats its batches until others have begun. */
 #ifndef CORE_COMMON_FIRST_BATCHES_H
@@ -21,6 +22,7 @@ struct first_batches {
         uint64_t key; /* a hash of the producer, its epoch and the log's name; 0: unused */
         uint64_t until_ms;
         uint32_t sequence;
+        uint32_t rival; /* the lowest later sequence that was refused since; 0: none */
     } items[FIRST_BATCHES_MAX];
     uint64_t incomplete_ms; /* until this time, `items` may lack a refusal */
 };
