@@ -23,7 +23,8 @@ struct cli {
     const char *log;          /* --log, or REPLOG_LOG; NULL: the default log */
     bool refuses_log;         /* the running command does not concern a single log */
     const char *if_compacted; /* the running command's warning for a compacted log; NULL: none */
-    bool is_topic_known;      /* cli_check_topic has had its answer */
+    bool is_topic_known;      /* cli_check_topic asks no more */
+    bool needs_no_leader;     /* the running command reads what one member has */
     bool json;
     uint32_t timeout_ms; /* 0: the library's default */
     /* --tls-ca and so on, or the variables REPLOG_TLS_CA and so on; NULL: none */

@@ -208,13 +208,15 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
 }
 
 void cli_check_topic(struct cli *cli) {
-    enum { WAIT_MS = 1000 };
+    enum { WAIT_MS = 1000, LEADERLESS_MS = 100 };
     struct partition p;
     if (!cli->log || !cli->client || cli->is_topic_known) return;
     uint32_t wait_ms =
         cli->timeout_ms ? (uint32_t)min_u64(cli->timeout_ms / 10 + 1, WAIT_MS) : WAIT_MS;
+    if (cli->needs_no_leader) wait_ms = LEADERLESS_MS;
     replog_status status = partition_find(cli->client, cli->log, wait_ms, &p, NULL);
-    cli->is_topic_known = status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED;
+    cli->is_topic_known = cli->needs_no_leader ||
+                          (status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED);
     partition_warn(&p, NULL);
     if (p.is_compacted && cli->if_compacted)
         fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,

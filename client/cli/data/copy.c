@@ -481,6 +481,11 @@ static replog_status verify(struct copy *c) {
                        log.appended_records == start_of_copy(c) + c->records.count &&
                        (c->dropped_records || records.hash == c->records.hash);
     if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
+    if (has_records && c->imports)
+        return error_set(
+            &c->err, REPLOG_FAILED_PRECONDITION,
+            "the keys of log %s differ from the source, whose compaction may have removed a tombstone since the copy began (delete.retention.ms): " START_AGAIN,
+            c->name);
     return error_set(&c->err, REPLOG_DATA_LOSS,
                      "the %s of log %s differ from the source after the copy: run 'replog verify' "
                      "in both clusters",

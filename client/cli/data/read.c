@@ -297,6 +297,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         return cli_usage("read", "--node needs exactly one endpoint (-e HOST:PORT)");
     }
     if (node) o.only_endpoint = cli->endpoints;
+    cli->needs_no_leader = node;
     cli->if_compacted =
         "this omits the records that compaction has passed; 'replog scan' has their values";
     int status = cli_connect(cli, NULL);
@@ -358,6 +359,7 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     if (n == 0 || (n > 1 && (raw || !cli->log)))
         return cli_usage("get", "expected one KEY, got %d arguments%s", n,
                          n ? ": several keys need --log, and exclude --raw" : "");
+    cli->needs_no_leader = stale;
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
     if (n > 1) return get_many(cli, argv + optind, (size_t)n, stale);

@@ -88,6 +88,7 @@ int cmd_scan(struct cli *cli, int argc, char **argv) {
     if (o.prefix) o.prefix_bytes = strlen(o.prefix);
     if (o.from_key) o.from_key_bytes = strlen(o.from_key);
     if (o.to_key) o.to_key_bytes = strlen(o.to_key);
+    cli->needs_no_leader = o.stale;
     int status = cli_connect(cli, NULL);
     return status ? status : scan_store(cli, &(replog_scan_options_v2){o, limit, reverse});
 }
