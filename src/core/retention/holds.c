@@ -27,6 +27,15 @@ static uint64_t first_needed(const struct core *c, const struct core_event *even
     return event->hold.seq ? event->hold.seq : c->log.base.seq + 1;
 }
 
+/* Lets no further trim follow the running one for some time. While one trim follows the other, each
+ * retry of a backup would be refused, too. */
+static void pause_trims(struct core *c) {
+    enum { PAUSE_ID = 0, PAUSE_MS = 2000 };
+    if (c->holds.n == HOLDS_MAX || find_hold(c, PAUSE_ID)) return;
+    c->holds.items[c->holds.n++] = (struct hold){
+        .id = PAUSE_ID, .seq = c->checkpoints.trim_ordered + 1, .until_ms = c->now_ms + PAUSE_MS};
+}
+
 void holds_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct holds *h = &c->holds;
     uint64_t first_seq = c->log.base.seq + 1, seq = first_needed(c, event);
@@ -43,6 +52,7 @@ void holds_request(struct core *c, const struct core_event *event, struct core_e
     }
     if (c->checkpoints.trim_ordered != c->checkpoints.trim_done &&
         seq <= c->checkpoints.trim_ordered) {
+        pause_trims(c);
         fx_fail(c, fx, event->token, REPLOG_UNAVAILABLE, "the log is being truncated: retry");
         return;
     }
