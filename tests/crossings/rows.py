@@ -117,6 +117,9 @@ class Row:
         if not self.log.is_compacted:
             wanted["retention.ms"] = str(min(
                 (log.retain_ms for log in self.partitions if log.retain_ms), default=-1))
+        else:  # no limit is the default, which is not reported
+            lags = [HOUR_MS, *(log.retain_ms for log in self.partitions)]
+            wanted["max.compaction.lag.ms"] = str(max(lags)) if all(lags) else None
         error, got = k.settings(self.topic)
         equal((error, {name: got.get(name) for name in wanted}), (0, wanted), "the settings")
 
