@@ -137,6 +137,9 @@ class KafkaPython(Client):
         return written
 
     def read(self, topic, count, group=None, **settings):
+        # If this client subscribes while its first Metadata is in flight, it asks for the topic
+        # only at the next refresh.
+        settings.setdefault("metadata_max_age_ms", 10_000)
         consumer = clients.module("kafka").KafkaConsumer(
             topic, bootstrap_servers=bootstrap(self.c), auto_offset_reset="earliest",
             consumer_timeout_ms=LIMIT_S * 1000, group_id=group, **settings)
