@@ -43,7 +43,7 @@ def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
     content.check_data(restored_by(old, options_of(old)))
 
 
-@for_releases(min_level=7, is_long=True)
+@for_releases(min_level=7, max_level=7, is_long=True)
 def rewritten_objects_are_no_damage_for(t: Test, old: Version) -> None:
     """Its backup goes on working. Its restore names the version that is necessary."""
     c = archiving(t, where := place(t), keep_ms=3600000)

@@ -8,7 +8,6 @@ import subprocess
 
 import pytest
 
-from content import goes_on
 from harness import Test, check, equal, spawn, wait
 from many_logs import carry, check_content, content
 from named_logs import SMALL_WAL, Logs
@@ -35,7 +34,7 @@ def test_named_calls_fail_until_all_members_are_upgraded(t: Test) -> None:
     old, new = release(t, "0_3"), current(t)
     c = old.cluster(3, SMALL_WAL, calm=True)
     path = os.path.join(t.dir, "backup")
-    with old_clients(t, old, c) as load:
+    with old_clients(t, old, c) as await_progress:
         leader = c.leader()
         first, last = c.others(leader)
         for node in (first, leader, last):  # new members have an old leader, then a new one
@@ -50,7 +49,7 @@ def test_named_calls_fail_until_all_members_are_upgraded(t: Test) -> None:
                 check(result.rc and named, f"the error names an old member: {result}")
             install(node, new)
             takes_part(c, node)
-            goes_on(load)
+            await_progress()
         old.client_of(c).cli("backup", path).ok()
         equal([r for r in c.read() if not r["key"].startswith("load") and r["value"] != "ready"],
               [], "other records in the default log")

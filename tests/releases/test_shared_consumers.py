@@ -1,6 +1,5 @@
 """Tests the first shared consumer during and after an upgrade from a release."""
 
-from content import goes_on
 from harness import Test, equal, sound
 from jobs import Jobs
 from named_logs import Logs
@@ -14,7 +13,7 @@ from versions import Version, current, for_releases, install
 def jobs_wait_for_members_but_not_for_clients_of(t: Test, old: Version) -> None:
     new, refusal = current(t), "INVALID_ARGUMENT" if old.level >= 4 else "UNIMPLEMENTED"
     c = old.cluster(3, calm=True)
-    with old_clients(t, old, c) as load:
+    with old_clients(t, old, c) as await_progress:
         for node in c.nodes:
             for asked in c.nodes:
                 fails(Jobs(Logs(t, asked), "").create, f"{refusal}|FAILED_PRECONDITION")
@@ -26,7 +25,7 @@ def jobs_wait_for_members_but_not_for_clients_of(t: Test, old: Version) -> None:
         finished, parked = jobs.one(), jobs.one()
         jobs.work(release=[parked])
         result = logs.put("", b"result", job=jobs.lease(finished))
-        goes_on(load)
+        await_progress()
     seen = old.client_of(c).read("--markers")
     sound(any(r["seq"] == result and r["key"] == "result" for r in seen), "the old reader")
     old.client_of(c).cli("read", "--consumer", "w").fails("is shared")
