@@ -114,11 +114,18 @@ static void log_plan(const struct request *r, const struct plan *plan) {
               log_text("request", topics_log_name(plan->topic, 0).text));
 }
 
+/* Compares two limits of a retention, of which 0 means none. */
+static bool keeps_as_much(uint64_t limit, uint64_t wanted) {
+    return limit == 0 || (wanted != 0 && limit >= wanted);
+}
+
 /* Returns true if a log, which may be NULL, was made or copied as the partition that `record` would
- * create. A growing topic takes such a log with its records. */
+ * create, and has no shorter retention. A growing topic takes such a log with its records. */
 static bool is_partition(const struct topic_log *log, const struct log_record *record) {
     return log && log->topic[TOPIC_LAST_PARTITION] == record->topic[TOPIC_LAST_PARTITION] &&
-           log->topic[TOPIC_POLICY] == record->topic[TOPIC_POLICY];
+           log->topic[TOPIC_POLICY] == record->topic[TOPIC_POLICY] &&
+           keeps_as_much(log->retain_ms, record->retain_ms) &&
+           keeps_as_much(log->retain_bytes, record->retain_bytes);
 }
 
 static void begin(struct request *r, struct plan *plan, size_t index, struct log_record record) {

@@ -101,6 +101,9 @@ def test_a_topic_that_lacks_a_partition_is_not_healthy(t):
     check(k.try_create("a", 12)[0], "a new topic has got old records")
     k.create("a")
     expect_health(c, "partition_missing", "a#11 lies beyond")
+    c.cli("log", "set", "a#11", "--retain-ms", "1d").ok()
+    check(k.grow("a", 12), "the topic has taken a log with a shorter retention")
+    c.cli("log", "set", "a#11", "--retain-ms", "0").ok()
     equal((k.grow("a", 12), k.read("a", 0, 11)), (0, records), "the partition that was added")
     expect_health(c, "healthy")
 
