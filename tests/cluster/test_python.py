@@ -44,7 +44,7 @@ def programs_of(t, document):
 
 
 def readme_programs(t):
-    documents = "client/python/README.md", "README.md", "docs/use/throughput.md"
+    documents = "client/python/README.md", "docs/use/throughput.md"
     documents += "docs/use/records.md", "docs/use/timers.md"
     return [path for document in documents for path in programs_of(t, document)]
 
@@ -82,7 +82,8 @@ def test_the_ported_producer_and_consumer_group_run(t):
 def test_types_are_strict(t):
     t.run(sys.executable, "-m", "mypy", "--strict", "--no-warn-unused-ignores",
           f"--cache-dir={os.devnull}", f"{MODULE}/replog", JOB_QUEUE, *readme_programs(t),
-          f"{ROOT}/docs/examples/webhooks.py", *programs_of(t, PORTING)).ok()
+          f"{ROOT}/docs/examples/webhooks.py", *programs_of(t, PORTING),
+          *programs_of(t, "docs/tutorial.md")).ok()
 
 
 def test_threads_futures_and_readers(t):
