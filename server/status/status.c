@@ -140,7 +140,7 @@ static void fill_addresses(replog_member_status *m, const struct config_member *
 static void fill_member(replog_member_status *m, const struct config_member *member,
                         const struct member_report *r, const struct member_view *known) {
     m->id = member->id;
-    static const char *const roles[] = {"voter", "learner", "joining", "voter", "leaving"};
+    static const char *const roles[] = {"voter", "learner", "joining", "joining", "leaving"};
     (void)snprintf(m->role, sizeof m->role, "%s", roles[member->role]);
     const char *absent = member->is_released ? "released" : "unreachable";
     (void)snprintf(m->state, sizeof m->state, "%s", m->online ? r->state : absent);

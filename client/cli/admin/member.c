@@ -208,7 +208,8 @@ static int wait_for(struct cli *cli, const replog_change *change, uint64_t confi
             progress_end(&progress);
             return cli_failed(REPLOG_ABORTED, "another command has removed the member");
         }
-        bool is_changing = false; /* the member may vote already while another one still leaves */
+        bool is_changing = s.commit_seq < s.config_seq;
+        /* Before version 0.7, the member counts as a voter while another one still leaves. */
         for (uint32_t i = 0; i < s.n_members; i++)
             if (strcmp(s.members[i].role, "leaving") == 0) is_changing = true;
         bool has_role = strcmp(m->role, "joining") != 0;
