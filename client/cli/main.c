@@ -33,6 +33,7 @@ static const char usage[] =
     "  health      checks that one member can serve requests\n"
     "  init        creates the cluster, once, from the members that --cluster names\n"
     "  member      lists, adds, replaces and removes members\n"
+    "  upgrade     raises the feature level, after all members have a new version\n"
     "  bench       measures appends or reads\n"
     "  moved       accepts the directory of a member that was moved to another disk\n"
     "  backup      copies the log and the store to a file, and verifies such files\n"
@@ -103,6 +104,7 @@ static const struct command commands[] = {
     {"health", cmd_health, help_health, WHOLE_CLUSTER},
     {"init", cmd_init, help_init, WHOLE_CLUSTER},
     {"member", cmd_member, help_member, WHOLE_CLUSTER},
+    {"upgrade", cmd_upgrade, help_upgrade, WHOLE_CLUSTER},
     {"bench", cmd_bench, help_bench, ONE_LOG},
     {"moved", cmd_moved, help_moved, WHOLE_CLUSTER},
     {"backup", cmd_backup, help_backup, WHOLE_CLUSTER},

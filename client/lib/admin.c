@@ -151,6 +151,19 @@ replog_status replog_verify(replog_client *client, uint64_t seq, uint32_t timeou
     return finish_large(&reply, "Verify", valid, err);
 }
 
+replog_status client_upgrade(replog_client *client, struct upgrade_request request,
+                             uint32_t timeout_ms, struct upgrade_reply *result, replog_error *err) {
+    struct buffer bytes = {0};
+    struct client_reply reply;
+    upgrade_encode_request(&bytes, request);
+    replog_status status =
+        client_unary(client, "Admin/Upgrade", &bytes, timeout_ms, false, &reply, err);
+    buffer_free(&bytes);
+    if (status) return status;
+    bool valid = upgrade_decode_reply(reply.message->data, reply.message->size_bytes, result);
+    return finish_large(&reply, "Upgrade", valid, err);
+}
+
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result,
                              replog_error *err) {

@@ -5,6 +5,7 @@
 #include "replog/worker.h"
 #include "wire/logs.h"
 #include "wire/status.h"
+#include "wire/upgrade.h"
 
 enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
 
@@ -21,6 +22,9 @@ replog_status client_preview_set_log(replog_client *client, const char *name,
                                      const uint64_t *retain_ms, const uint64_t *retain_bytes,
                                      uint32_t timeout_ms, struct log_preview *preview,
                                      replog_error *err);
+/* Calls Admin.Upgrade. */
+replog_status client_upgrade(replog_client *client, struct upgrade_request request,
+                             uint32_t timeout_ms, struct upgrade_reply *result, replog_error *err);
 /* Calls Admin.Archive. */
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result, replog_error *err);

@@ -50,6 +50,10 @@ extern const struct rpc_handlers append_handlers, append_stream_handlers;
 extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint_handlers,
     truncate_handlers, init_cluster_handlers, change_member_handlers, move_leader_handlers;
 
+/* ---- upgrade_service.c */
+
+extern const struct rpc_handlers upgrade_handlers;
+
 /* ---- consumer_service.c */
 
 extern const struct rpc_handlers create_consumer_handlers, set_consumer_handlers,

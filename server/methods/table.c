@@ -94,6 +94,7 @@ static const struct method table[] = {
     {ADMIN "Backup", ROLE_ADMIN, METHOD_STREAM_OUT | METHOD_PRIVILEGED | METHOD_READS,
      &backup_handlers, NULL},
     {ADMIN "Archive", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &archive_handlers, always},
+    {ADMIN "Upgrade", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &upgrade_handlers, always},
     {ADMIN "SetLogLevel", ROLE_ADMIN, METHOD_PRIVILEGED | METHOD_ALWAYS, &log_level_handlers, NULL},
 
     /* The replica and rpc provide the remaining methods. Their rows only control the access. */

@@ -23,6 +23,7 @@ export function showHealth(status) {
   show(status.health);
   update(byId("source"),
     status.cluster_id && el("span", {}, "cluster ", el("code", {}, status.cluster_id)),
+    status.feature_level && el("span", {}, `feature level ${status.feature_level}`),
     el("span", {}, `live from member ${status.answered_by} · ${clock(status.time_ms)}`));
 }
 

@@ -222,6 +222,8 @@ static void compose(const struct status_op *op, const struct survey *survey,
     fill_consumers(c, op->s->replica);
     c->cluster_id = op->view.cluster_id;
     c->config_seq = op->view.config_seq;
+    if (op->view.bootstrap == WAL_BOOTSTRAPPED && op->view.config.n_members)
+        reply->feature_level = op->view.config.level ? op->view.config.level : 1;
     health_judge(survey, &c->health);
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
     c->n_latency_bounds = STATS_BUCKETS - 1;

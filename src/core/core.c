@@ -12,6 +12,7 @@
 #include "core/cluster/changes.h"
 #include "core/cluster/copies.h"
 #include "core/cluster/peers.h"
+#include "core/cluster/pledging.h"
 #include "core/cluster/seeding.h"
 #include "core/cluster/succession.h"
 #include "core/cluster/upgrade.h"
@@ -99,6 +100,7 @@ static replog_status load(struct core *c, const struct applier *applier, replog_
     c->options.ages = NULL; /* only valid during core_open */
     replog_status status = local_log_load(c, applier, err);
     if (status != REPLOG_OK) return status;
+    pledging_load(c);
     replay_load(c, apply_seq(applier));
     checkpoint_load(c, apply_durable_seq(applier));
     status = seeding_load(c, err);
@@ -145,6 +147,7 @@ void core_close(struct core *c) {
 
 static void tick(struct core *c, const struct core_event *event, struct core_effects *fx) {
     peers_tick(c, fx);
+    pledging_tick(c, fx);
     bootstrap_tick(c, fx);
     times_tick(c);
     if (!c->successor) consensus_tick(c, fx); /* otherwise it never campaigns again */
@@ -264,6 +267,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_LEVEL_SAVED:
         upgrade_saved(c, event->level_saved, fx);
         break;
+    case CORE_EV_PLEDGES_SAVED:
+        pledging_saved(c, event->level_saved, fx);
+        break;
     case CORE_EV_BOOTSTRAP_SAVED:
         bootstrap_saved(c, event->bootstrap_saved.state, fx);
         break;
@@ -358,6 +364,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         break;
     case CORE_EV_CHANGE_MEMBER:
         changes_request(c, event, fx);
+        break;
+    case CORE_EV_UPGRADE:
+        upgrade_request(c, event, fx);
         break;
     case CORE_EV_MOVE_LEADER:
         leadership_move(c, event, fx);

@@ -10,6 +10,8 @@
 #include "core/cluster/bootstrap.h"
 #include "core/cluster/copies.h"
 #include "core/cluster/peers.h"
+#include "core/cluster/pledging.h"
+#include "core/cluster/upgrade.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/common/times.h"
@@ -98,9 +100,9 @@ static bool incoming_parse(struct incoming *in, const struct blob_slice *blocks,
     return true;
 }
 
-/* Adds the members to entries that contain a CONFIG, which must be valid. Returns false if out of
- * memory. */
-static bool incoming_find_members(struct incoming *in) {
+/* Adds the members to entries that contain a CONFIG, which must be valid. Raises *level to the
+ * feature levels of these CONFIGs. Returns false if out of memory. */
+static bool incoming_find_members(struct incoming *in, uint32_t *level) {
     size_t n = 0;
     for (size_t i = 0; i < in->n; i++) n += (in->headers[i].flags & BLOCK_CONTROL) != 0;
     if (n == 0) return true;
@@ -111,6 +113,7 @@ static bool incoming_find_members(struct incoming *in) {
         struct config config;
         if (!config_find_in_block(in->blob->data + in->offsets[i], &in->headers[i], &config))
             continue;
+        if (config.level > *level) *level = config.level;
         members_to_raft(&config, &in->members[n]);
         in->entries[i].members = &in->members[n++];
     }
@@ -140,7 +143,9 @@ static bool take_raft_message(struct core *c, const struct core_peer *p, const s
     raft.to = c->bootstrap.incarnation;
     bool parsed = !msg->blocks.blob || incoming_parse(&in, &msg->blocks, &raft, violation);
     bool valid = parsed ? validate_blocks(c, &raft, &in, violation) : !violation->text[0];
-    if (parsed && valid && incoming_find_members(&in)) {
+    uint32_t level = 0;
+    if (parsed && valid && incoming_find_members(&in, &level)) {
+        if (level) upgrade_save(c, level, fx); /* it may have risen without this member */
         raft.entries = in.entries;
         raft.n_entries = in.n;
         consensus_message(c, &raft, &in, fx);
@@ -238,6 +243,7 @@ static void take_hello(struct core *c, const struct core_event *event, struct co
     p->report.room = (struct peer_room){0};
     p->report.heard_ms = c->now_ms;
     times_received(c, p, msg);
+    pledging_learn(c, fx);
     bootstrap_advance(c, fx);
 }
 

@@ -6,7 +6,7 @@
  * The leader raises the level by itself, when every member supports the next one
  * (core/cluster/upgrade.c). Before that, every member has stored the level in its manifest, so that
  * an older version refuses to start with the directory. A level that older clients or backups could
- * not follow waits for the first use of its feature.
+ * not follow waits for the first use of its feature, or for `replog upgrade`.
  *
  * To add a feature that earlier versions cannot read:
  *   1. Add a row to the table in levels.c, unless the last one is not released yet.
@@ -44,6 +44,7 @@ enum {
     LEVEL_TOPICS = 10,  /* the settings of topics, producers and compaction; at the first write
                            through the Kafka port */
     LEVEL_IMPORTS = 11, /* LOG_IMPORT; at the first copy of a compacted log's kept records */
+    LEVEL_PLEDGES = 11, /* the lowest pledge (pledges.h): older programs cannot read one */
     LEVEL_LAST = LEVEL_IMPORTS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
@@ -60,6 +61,7 @@ struct level {
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */
     bool is_on_demand;         /* it is not raised before its feature is used */
+    const char *features;      /* what it permits, for `replog upgrade` */
 };
 
 /* Returns the highest level that this program supports. */

@@ -51,6 +51,9 @@ void peer_encode_hello(struct buffer *out, const struct peer_hello *h) {
     pb_put_varint(out, PB_HELLO_LEVEL_NEEDED, h->level_needed);
     pb_put_varint(out, PB_HELLO_LEVEL_STORED, h->level_stored);
     if (h->kafka_address) pb_put_text(out, PB_HELLO_KAFKA_ADDRESS, h->kafka_address);
+    pb_put_varint(out, PB_HELLO_LEVEL_PLEDGED, h->level_pledged);
+    pb_put_varint(out, PB_HELLO_COMMON_PLEDGE, h->common_pledge);
+    pb_put_fixed64(out, PB_HELLO_MEMBERS_ID, h->members_id);
 }
 
 void peer_encode(struct buffer *out, const struct peer_msg *msg) {
@@ -156,6 +159,12 @@ static bool take_hello_field(const struct pb_field *f, struct peer_hello *h,
         return pb_get_u32(f, &h->level_needed);
     case PB_HELLO_LEVEL_STORED:
         return pb_get_u32(f, &h->level_stored);
+    case PB_HELLO_LEVEL_PLEDGED:
+        return pb_get_u32(f, &h->level_pledged);
+    case PB_HELLO_COMMON_PLEDGE:
+        return pb_get_u32(f, &h->common_pledge);
+    case PB_HELLO_MEMBERS_ID:
+        return pb_get_fixed64(f, &h->members_id);
     case PB_HELLO_PROCESS:
         return pb_get_fixed64(f, &h->process);
     case PB_HELLO_REPLACES:

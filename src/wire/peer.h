@@ -33,6 +33,8 @@ struct peer_hello {
     uint64_t replaces;  /* the damaged directory whose place the sender's takes; 0: none */
     uint32_t bootstrap; /* enum wal_bootstrap */
     uint32_t version, level, level_needed, level_stored;
+    uint32_t level_pledged, common_pledge;
+    uint64_t members_id;
     const char *address;        /* of the sender; borrowed; NULL: unknown */
     const char *client_address; /* the same for clients; NULL: no other one */
     const char *kafka_address;  /* the same for Kafka's clients; NULL: none */

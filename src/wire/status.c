@@ -117,6 +117,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         MESSAGE(status_reply, .answered_by = reply->answered_by, .members = member_list,
                 .waiting = waiting_list, .health = put_health(&health, &c->health));
     m.held_by = holders_to_messages(&holders, c->held_by, c->n_held_by);
+    m.feature_level = reply->feature_level;
     put_cluster(&m, c);
     message_pack(out, &m.base);
 }
@@ -136,6 +137,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
     replog_cluster_status *to = &reply->cluster;
     memset(reply, 0, sizeof *reply);
     reply->answered_by = from->answered_by;
+    reply->feature_level = from->feature_level;
     TAKE(CLUSTER);
     to->n_latency_bounds =
         take_numbers(to->latency_bounds_us, from->latency_bounds_us,

@@ -138,6 +138,7 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
     json_number_member(b, "commit_seq", c->commit_seq);
     json_number_member(b, "last_seq", c->last_seq);
     put_hex(b, "cluster_id", c->cluster_id || !details, c->cluster_id);
+    json_optional_member(b, "feature_level", reply->feature_level, reply->feature_level);
     status_health_json(b, &c->health);
     put_literal(b, "members", "[");
     for (uint32_t i = 0; i < c->n_members; i++) {

@@ -72,6 +72,7 @@ def records(c, run):
     run("status", at=c.endpoints + ",127.0.0.1:1")
     run("consumer", "delete", "c")
     run("log-level", "info")
+    run("upgrade", "--dry-run")
     for line in ("create a", "set a --retain-ms 1d", "list", "delete a"):
         run("log", *line.split())
     run("log copy", "b", "--from", c.endpoints, "--from-default-log")

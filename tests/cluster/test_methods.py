@@ -104,6 +104,7 @@ def administer(t, c, call, seq):
     check_hashes(call("Verify"), 3)
     check(call.stream("Backup"), "Backup has replies")
     call("SetLogLevel", level="info")
+    equal(call("Upgrade").level, call("Upgrade", dry_run=True).previous_level, "the level")
     equal(call("Archive").condition, 0, "the archive is off")
     call("MoveLeader", id=call("Status").leader)
     check(call("Checkpoint").seq > seq, "Checkpoint appends a record")

@@ -33,7 +33,7 @@ REQUESTS = {
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
-    "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {},
+    "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {}, "Upgrade": {},
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions"}

@@ -7,7 +7,7 @@ import archives
 import cells
 from harness import equal, wait
 from named_logs import SMALL_WAL
-from operations import change, waits_at
+from operations import LAST_LEVEL, change, waits_at
 from rows import records
 from running import append
 from small_disks import MIB, SMALL, free_mib, healthy_disk, small_disk
@@ -150,7 +150,7 @@ def _restart_in_turn(x):
 
 
 def upgrade(x):
-    """Begins with the newest release."""
+    """Begins with the newest release, and ends with `replog upgrade`."""
     old = release(x.t, NEWEST)
     for node in x.stage.c.nodes:
         node.program = old.replogd
@@ -159,6 +159,9 @@ def upgrade(x):
     for node in x.stage.c.nodes:
         node.program = None
     _restart_in_turn(x)
+    with x.traffic():
+        done = x.stage.cli("upgrade").ok().json[0]
+    equal((done["previous_level"], done["feature_level"]), (old.level, LAST_LEVEL), "the levels")
     x.cross()
 
 

@@ -59,7 +59,7 @@ def use_all(client: Driver) -> list[str]:
 def check_refusal(result: Result) -> None:
     sound(not re.search("DATA_LOSS|damage|corrupt", result.text + result.out.decode(), re.I),
           f"the level is taken for damage: {result}")
-    result.fails(r"use replog 0\.6\.0|(use|with) a later version")
+    result.fails(r"use replog 0\.[67]\.0|(use|with) a later version")
 
 
 def check_files_refused(t: Test, old: Version, c: Cluster) -> None:
@@ -74,7 +74,7 @@ def check_files_refused(t: Test, old: Version, c: Cluster) -> None:
 
 @for_releases(min_level=4, max_level=LEVEL - 1)
 def the_level_is_refused_by(t: Test, old: Version) -> None:
-    c = t.cluster(1)
+    c = t.cluster(1, ["--feature-level", str(LEVEL)])  # without a pledge
     client, followed = two_logs(Driver(t, "c", c.endpoints)), f"{t.dir}/followed"
     seq = appended(client, put())
     # A version without runs refuses the directory from the first named log on.

@@ -129,6 +129,8 @@ def settings_and_details_are_in_the_backups_of(t: Test, old: Version) -> None:
         equal((jobs.finish(1), jobs.take()), ([records[3]], []), "the waiting jobs")
         copy.cli("verify").ok()
         copy.stop()
+        copy[1].dir += "-unstarted"  # a start adds a pledge
+        t.run(t.replog, "restore", path, "--dir", copy[1].dir, "--id", 1).ok()
         t.run(old.replogd, *copy[1].argv()[1:]).fails(f"feature level {LEVEL}")
 
 

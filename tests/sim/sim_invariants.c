@@ -73,6 +73,7 @@ static void remember(const struct core *c, struct core_before *b) {
     b->allowed.sessions = max_u64(sessions->limits.sessions, count_unnamed(sessions));
     b->allowed.results = max_u64(sessions->limits.results, sessions->n_results);
     b->stored_level = c->upgrade.stored;
+    b->config_level = c->members.current.config.level;
     b->was_seeding = c->seeding.is_needed;
 }
 

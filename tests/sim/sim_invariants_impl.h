@@ -39,7 +39,7 @@ struct core_before {
     uint64_t timestamp_us, cluster_id;
     struct checkpoint_record committed;
     struct session_limits allowed; /* each limit, or the use if that is higher */
-    uint32_t stored_level;
+    uint32_t stored_level, config_level;
     enum raft_role role;
     bool was_seeding;
 };

@@ -240,7 +240,7 @@ void sim_jobs_main(void *arg) {
     struct sim *sim = c->sim;
     struct sim_tenant t;
     c->doing = "using shared consumers";
-    /* The first shared consumer needs all members, which is more likely before the faults. */
+    /* The first shared consumer may need all members, which is more likely before the faults. */
     if (rng_between(&c->rng, 1, 6) == 1)
         sim_thread_sleep(rng_between(&c->rng, 0, sim->quiet_us - sim->now_us));
     sim_tenant_start(c, manage, 300000);

@@ -240,7 +240,7 @@ void sim_logs_main(void *arg) {
     struct sim_client *c = arg;
     struct sim *sim = c->sim;
     c->doing = "using named logs";
-    /* The first log needs all members, which is more likely before the faults. */
+    /* The first log may need all members, which is more likely before the faults. */
     if (rng_between(&c->rng, 1, 4) == 1)
         sim_thread_sleep(rng_between(&c->rng, 0, sim->quiet_us - sim->now_us));
     sim_tenant_start(c, manage, 400000);

@@ -724,6 +724,9 @@ void sim_watch_turn(struct sim_member *m) {
     sim_note(m->sim, (unsigned)m->id, "commit, term", s.commit_seq, s.term);
     note_voters(m->sim, &s);
     r->config_seq = s.config_seq;
+    if (s.role == RAFT_LEADER && r->leader_term == s.term && s.config.level > r->level)
+        watch_check_rise(m, &s.config);
+    r->level = s.config.level;
     uint64_t durable = watch_durable_of(m);
     if (s.durable_seq > durable)
         sim_fail(m->sim,

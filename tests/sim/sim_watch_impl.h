@@ -60,6 +60,7 @@ struct record {
     uint64_t base_seq;                       /* as reported by the writer */
     uint64_t again_seq;                      /* its log begins again after this seq; 0: never */
     uint64_t config_seq;                     /* of the members after the last turn */
+    uint32_t level;                          /* the feature level of that CONFIG */
 };
 
 struct slot { /* An entry of the model of the store: the hash of a key, and that of its content. */
@@ -139,6 +140,8 @@ void watch_check_version(const struct sim_member *m);
 /* Checks that the levels of named logs, shared consumers and the archive wait for their first
  * use. */
 void watch_check_level(const struct sim_member *m, uint32_t level);
+/* Checks that a leader raises the level only if older programs refuse every member's directory. */
+void watch_check_rise(const struct sim_member *leader, const struct config *config);
 
 /* Checks that a stream was not refused because the cluster has excluded the version of a member. A
  * member with a new disk may need a newer version. */

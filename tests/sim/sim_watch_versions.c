@@ -7,6 +7,7 @@
 #include "sim_watch_impl.h"
 #include "record/control_record.h"
 #include "record/levels.h"
+#include "wal/manifest.h"
 
 static uint32_t level_of_record(const replog_record *r) {
     if (r->op == (replog_op)LEVEL_TEST_OP) return LEVEL_TEST;
@@ -73,6 +74,23 @@ void watch_check_level(const struct sim_member *m, uint32_t level) {
                  "[version] member %" PRIu64 " stores feature level %" PRIu32 ", but nobody "
                  "has asked for its feature",
                  m->id, level);
+}
+
+void watch_check_rise(const struct sim_member *leader, const struct config *config) {
+    for (uint64_t id = 1; id <= leader->sim->n_nodes; id++) {
+        const struct sim_member *m = sim_member(leader->sim, id);
+        struct manifest found;
+        sim_member_observe(m, true);
+        replog_status status =
+            manifest_load(disk_mem_table(m->disk.mem), SIM_LOG_DIR, &found, NULL);
+        sim_member_observe(m, false);
+        if (status || !config_find_directory(config, found.identity.incarnation)) continue;
+        if (found.level < config->level && found.pledges.own < config->level)
+            sim_fail(leader->sim,
+                     "[version] member %" PRIu64 " raises the feature level to %" PRIu32
+                     ", but an older program can open the directory of member %" PRIu64,
+                     leader->id, config->level, id);
+    }
 }
 
 void watch_check_not_excluded(const struct sim_member *m, const char *text) {

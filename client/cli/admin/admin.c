@@ -32,6 +32,7 @@ const char help_status[] =
     "  health.available                     the number of members that work fully\n"
     "  health.can_lose                      how many may fail without stopping appends\n"
     "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
+    "  feature_level                        see 'replog upgrade'; null: unknown\n"
     "  leader, term                         the leader (0: none is known) and its term\n"
     "  first_seq, last_seq                  the first and the last record\n"
     "  commit_seq                           the last committed record\n"
@@ -140,6 +141,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
                       m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
                       m->checkpoint_seq, m->lag_bytes, chain);
     }
+    if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
     places_text(b, reply);
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);

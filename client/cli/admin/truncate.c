@@ -2,11 +2,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
-#include <strings.h>
-#include <unistd.h>
 
 #include "base/clock.h"
 #include "base/json.h"
+#include "client/cli/admin/confirm.h"
 #include "client/cli/common/cli.h"
 
 const char help_truncate[] =
@@ -50,16 +49,6 @@ static replog_status warn_of_consumers(const struct cli *cli, uint64_t first_seq
     }
     free(all);
     return REPLOG_OK;
-}
-
-static bool answers_yes(void) {
-    char answer[64];
-    if (!fgets(answer, sizeof answer, stdin)) {
-        fputc('\n', stderr);
-        return false;
-    }
-    answer[strcspn(answer, "\r\n")] = '\0';
-    return strcasecmp(answer, "y") == 0 || strcasecmp(answer, "yes") == 0;
 }
 
 /* The records that a truncation concerns. */
@@ -125,14 +114,14 @@ static int confirm(const struct cli *cli, uint64_t upto) {
             "Truncate up to seq %" PRIu64 "? [y/N] ",
             has_more ? "at least " : "", n_dropped, n_records, cli->log ? "log " : "the log",
             cli->log ? cli->log : "", upto);
-    if (answers_yes()) return CLI_DONE;
+    if (confirm_answer()) return CLI_DONE;
     return cli_failed(REPLOG_CANCELLED, "nothing was truncated: answer y, or use --yes");
 }
 
 int cmd_truncate(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {
         {"upto", required_argument, NULL, 'u'}, {"yes", no_argument, NULL, 'y'}, {0}};
-    bool asks = isatty(STDIN_FILENO) && isatty(STDERR_FILENO);
+    bool asks = confirm_is_possible();
     uint64_t upto = 0;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;

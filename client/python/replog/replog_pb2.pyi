@@ -1076,12 +1076,13 @@ class SkipJobRequest(_message.Message):
     def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., parked: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
+    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "feature_level", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONFIG_SEQ_FIELD_NUMBER: _ClassVar[int]
     DROP_UPTO_FIELD_NUMBER: _ClassVar[int]
+    FEATURE_LEVEL_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
     HEALTH_FIELD_NUMBER: _ClassVar[int]
     HELD_BY_FIELD_NUMBER: _ClassVar[int]
@@ -1097,6 +1098,7 @@ class StatusReply(_message.Message):
     commit_seq: int
     config_seq: int
     drop_upto: int
+    feature_level: int
     first_seq: int
     health: ClusterHealth
     held_by: _containers.RepeatedCompositeFieldContainer[Holder]
@@ -1107,7 +1109,7 @@ class StatusReply(_message.Message):
     safe_seq: int
     term: int
     waiting: _containers.RepeatedCompositeFieldContainer[Member]
-    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = []
@@ -1146,6 +1148,28 @@ class TruncateRequest(_message.Message):
     log: str
     upto: int
     def __init__(self, upto: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
+class UpgradeReply(_message.Message):
+    __slots__ = ["backup_version", "features", "level", "member_version", "previous_level"]
+    BACKUP_VERSION_FIELD_NUMBER: _ClassVar[int]
+    FEATURES_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    MEMBER_VERSION_FIELD_NUMBER: _ClassVar[int]
+    PREVIOUS_LEVEL_FIELD_NUMBER: _ClassVar[int]
+    backup_version: str
+    features: _containers.RepeatedScalarFieldContainer[str]
+    level: int
+    member_version: str
+    previous_level: int
+    def __init__(self, previous_level: _Optional[int] = ..., level: _Optional[int] = ..., member_version: _Optional[str] = ..., backup_version: _Optional[str] = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class UpgradeRequest(_message.Message):
+    __slots__ = ["dry_run", "level"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    LEVEL_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    level: int
+    def __init__(self, dry_run: bool = ..., level: _Optional[int] = ...) -> None: ...
 
 class VerifyReply(_message.Message):
     __slots__ = ["members", "seq"]

@@ -263,11 +263,16 @@ static void advance(struct core *c, struct core_effects *fx) {
                    has_moved(c);
         if (!any) return;
     }
+    bool is_rise = next.level > current->config.level;
     uint64_t seq = append_config(c, &next, fx);
     if (!seq) return;
     c->changes.end_due = false;
     c->changes.pair_ms = 0;
-    log_members(c, seq);
+    if (is_rise)
+        log_event(c->options.log, LOG_INFO, "feature_level_raised",
+                  log_u64("feature_level", next.level));
+    else
+        log_members(c, seq);
 }
 
 void changes_end(struct core *c) {
@@ -291,11 +296,11 @@ static bool may_change(struct core *c, const struct core_event *event, struct co
                   old->id);
         return false;
     }
-    if (based_on && based_on != current->seq) {
+    if (based_on && (based_on < c->members.changed_seq || based_on > current->seq)) {
         fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
                   "the members have changed at seq %" PRIu64
                   ", and the command is based on seq %" PRIu64 ": list them again",
-                  current->seq, based_on);
+                  c->members.changed_seq, based_on);
         return false;
     }
     if (core_can_serve(c) && members_committed(c) == current && !c->consensus.in_step &&
@@ -362,6 +367,7 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
 
 void changes_leader_lost(struct core *c, struct core_effects *fx) {
     waits_leader_lost(c, WAIT_MEMBERS, fx);
+    waits_leader_lost(c, WAIT_UPGRADE, fx);
     c->changes.end_due = false;
 }
 

@@ -7,6 +7,7 @@
 
 #include "base/error.h"
 #include "base/logger.h"
+#include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/common/upcalls.h"
@@ -60,6 +61,7 @@ void seeding_tick(struct core *c, struct core_effects *fx) {
     if (!s->is_needed || s->is_running || !c->raft || c->now_ms < s->retry_ms) return;
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     if (!leader || !leader->link.up) return;
+    if (c->upgrade.saving) return; /* the store of the leader may need that feature level */
     if (leader->report.room.base_seq > tail_end(&c->log.tail).seq) return; /* it needs an ADMIT */
     struct core_effect *e = fx_add(fx, CORE_FX_SEED);
     e->seed.peer = leader->incarnation;
@@ -79,6 +81,7 @@ void seeding_done(struct core *c, const struct core_event *event, struct core_ef
         return;
     }
     c->seeding.is_needed = false;
+    upgrade_save(c, upgrade_needed(c), fx);
     replay_load(c, state->seq);
     checkpoint_seeded(c, state->seq);
     c->publish = true;

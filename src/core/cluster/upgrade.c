@@ -9,6 +9,9 @@
  * Without step 2, a member could be downgraded at the moment of step 3. It could not read the log,
  * and after the loss of another member, the cluster would have no majority.
  *
+ * A member that has pledged the level (pledging.c) cannot be downgraded, and may be absent. It stores
+ * the level when it returns, before it writes the CONFIG.
+ *
  * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
  * LEVEL_LOGS, or as soon after it as all members support it.
  *
@@ -19,11 +22,12 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "base/logger.h"
 #include "core/cluster/peers.h"
+#include "core/cluster/pledging.h"
 #include "core/common/effects.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
+#include "core/common/waits.h"
 #include "core/log/local_log.h"
 #include "record/levels.h"
 
@@ -98,6 +102,7 @@ void upgrade_save_common(struct core *c, const struct config *members, struct co
         const struct core_peer *p = core_find_peer(c, members->members[i].incarnation);
         if (p && p->link.hello.level < level) level = p->link.hello.level;
     }
+    pledging_give(c, level, fx);
     level = level_automatic(level);
     if (level > 1) upgrade_save(c, level, fx);
 }
@@ -123,8 +128,12 @@ const struct core_peer *upgrade_find_old(struct core *c) {
     return NULL;
 }
 
+static bool is_present(const struct core *c, const struct core_peer *p) {
+    return p && p->link.greeted && core_peer_online(c, p);
+}
+
 /* Returns true if all members support the level, according to the hellos of their present
- * connections. Sets *is_stored if their directories permit it, too. */
+ * connections or to their pledges. Sets *is_stored if the present members permit it, too. */
 static bool is_supported(struct core *c, const struct config *config, uint32_t level,
                          bool *is_stored) {
     *is_stored = c->upgrade.stored >= level;
@@ -132,9 +141,10 @@ static bool is_supported(struct core *c, const struct config *config, uint32_t l
         uint64_t incarnation = config->members[i].incarnation;
         const struct core_peer *p = core_find_peer(c, incarnation);
         if (incarnation == c->bootstrap.incarnation) continue;
-        if (!p || !p->link.greeted || !core_peer_online(c, p) || p->link.hello.level < level ||
-            raft_match(c->raft, incarnation) < c->members.current.seq)
-            return false;
+        bool has_pledged = pledging_level(c, incarnation) >= level;
+        if (has_pledged && !is_present(c, p)) continue;
+        if (!is_present(c, p) || p->link.hello.level < level) return false;
+        if (!has_pledged && raft_match(c->raft, incarnation) < c->members.current.seq) return false;
         if (p->link.hello.level_stored < level) *is_stored = false;
     }
     return level <= c->options.max_level;
@@ -147,7 +157,7 @@ static void demand(struct core *c, uint32_t level) {
     c->upgrade.demanded_ms = c->now_ms + DEMAND_MS;
 }
 
-/* Returns the number of a member that is absent, or does not support the level; 0: none. */
+/* Returns the number of a member that does not support the level, or is absent and has not pledged it; 0: none. */
 static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
     const struct config *config = &c->members.current.config;
     *is_absent = false;
@@ -156,8 +166,9 @@ static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
         const struct config_member *m = &config->members[i];
         const struct core_peer *p = core_find_peer(c, m->incarnation);
         if (m->incarnation == c->bootstrap.incarnation) continue;
-        *is_absent = !p || !p->link.greeted || !core_peer_online(c, p);
-        if (*is_absent || p->link.hello.level < level) return m->id;
+        *is_absent = !is_present(c, p);
+        uint32_t supported = *is_absent ? pledging_level(c, m->incarnation) : p->link.hello.level;
+        if (supported < level) return m->id;
     }
     return 0;
 }
@@ -166,6 +177,32 @@ bool upgrade_invite(struct core *c, uint32_t level) {
     if (upgrade_has_level(c, level) || find_lacking(c, level, &(bool){0})) return false;
     demand(c, level);
     return true;
+}
+
+/* Returns GATE_OPEN if no member prevents the level. The arguments are those of upgrade_gate. */
+static enum upgrade_gate check_members(struct core *c, uint32_t level, const char *feature,
+                                       uint64_t token, const struct wait *w,
+                                       struct core_effects *fx) {
+    bool is_absent;
+    uint64_t id = find_lacking(c, level, &is_absent);
+    /* Appends need the cause: without a cause, FAILED_PRECONDITION means that the session is
+     * lost. */
+    const struct cause cause = level >= LEVEL_JOBS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
+    if (!id) return GATE_OPEN;
+    if (is_absent) {
+        if (w && c->now_ms < min_u64(w->started_ms + ABSENT_MS, w->deadline_ms)) return GATE_WAIT;
+        fx_refuse_caused(c, fx, token, w ? REPLOG_FAILED_PRECONDITION : REPLOG_UNAVAILABLE, cause,
+                         "%s needs all members, and member %" PRIu64
+                         " is absent: start or remove it, then retry",
+                         feature, id);
+    } else {
+        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, cause,
+                         "%s needs all members, and member %" PRIu64
+                         " does not support %s: install this "
+                         "version there, without the setting feature_level, then retry",
+                         feature, id, level == LEVEL_LOGS ? "named logs" : "it");
+    }
+    return GATE_REFUSED;
 }
 
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
@@ -179,28 +216,11 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
             feature);
         return GATE_REFUSED;
     }
-    bool is_absent;
-    uint64_t id = find_lacking(c, level, &is_absent);
-    /* Appends need the cause: without a cause, FAILED_PRECONDITION means that the session is
-     * lost. */
-    const struct cause cause = level >= LEVEL_JOBS ? CAUSE(OLD_MEMBERS) : CAUSE(NONE);
-    if (!id) {
-        demand(c, level);
-        if (w) return GATE_WAIT;
-        fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the members prepare for %s: retry", feature);
-    } else if (is_absent) {
-        if (w && c->now_ms < min_u64(w->started_ms + ABSENT_MS, w->deadline_ms)) return GATE_WAIT;
-        fx_refuse_caused(c, fx, token, w ? REPLOG_FAILED_PRECONDITION : REPLOG_UNAVAILABLE, cause,
-                         "%s needs all members, and member %" PRIu64
-                         " is absent: start or remove it, then retry",
-                         feature, id);
-    } else {
-        fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, cause,
-                         "%s needs all members, and member %" PRIu64
-                         " does not support %s: install this "
-                         "version there, without the setting feature_level, then retry",
-                         feature, id, level == LEVEL_LOGS ? "named logs" : "it");
-    }
+    enum upgrade_gate gate = check_members(c, level, feature, token, w, fx);
+    if (gate != GATE_OPEN) return gate;
+    demand(c, level);
+    if (w) return GATE_WAIT;
+    fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the members prepare for %s: retry", feature);
     return GATE_REFUSED;
 }
 
@@ -220,9 +240,55 @@ bool upgrade_raise(struct core *c, struct config *next) {
     u->wanted = is_supported(c, next, level, &is_stored) ? level : 0;
     if (!u->wanted || !is_stored) return false;
     next->level = level;
-    log_event(c->options.log, LOG_INFO, "feature_level_raised", log_u64("feature_level", level));
     return true;
 }
+
+/* ---- replog upgrade */
+
+/* Returns true if the leader and all present members have pledged the level. */
+static bool is_pledged(struct core *c, uint32_t level) {
+    const struct config *config = &c->members.current.config;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
+        if (is_present(c, p) && p->link.hello.level_pledged < level) return false;
+    }
+    return core_pledge(c) >= level;
+}
+
+/* The pledges follow the rise, so that a refused upgrade leaves the way back. */
+static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
+    const struct core_upgrade *request = &w->upgrade.request;
+    if (!core_can_serve(c)) return wait_expire(c, w, fx);
+    if (!w->upgrade.previous_level)
+        w->upgrade.previous_level = level_of(&members_committed(c)->config);
+    if (!upgrade_has_level(c, request->level)) {
+        enum upgrade_gate gate = check_members(c, request->level, "the upgrade", w->token, w, fx);
+        if (gate != GATE_OPEN) return gate == GATE_REFUSED;
+        if (!request->is_dry_run) {
+            demand(c, request->level);
+            return wait_expire(c, w, fx);
+        }
+    } else if (!request->is_dry_run) {
+        pledging_give(c, request->level, fx);
+        if (!is_pledged(c, request->level)) return wait_expire(c, w, fx);
+    }
+    fx_reply(fx, w->token)->upgrade.previous_level = w->upgrade.previous_level;
+    return true;
+}
+
+void upgrade_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct wait w = wait_of(c, event);
+    w.upgrade.request = event->upgrade;
+    w.upgrade.previous_level = 0;
+    if (!core_is_leader(c))
+        core_not_leader(c, fx, event->token);
+    else if (waits_reserve(c, WAIT_UPGRADE))
+        waits_add(c, WAIT_UPGRADE, &w);
+    else
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "too many upgrades wait: retry");
+}
+
+/* ---- Time */
 
 #ifdef REPLOG_TEST_LEVEL
 enum { TEST_EVERY_MS = 200 };
@@ -248,6 +314,7 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     struct upgrade *u = &c->upgrade;
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     if (!core_is_leader(c)) u->wanted = 0;
+    waits_advance(c, WAIT_UPGRADE, settle, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
     upgrade_save(c, upgrade_needed(c), fx);

@@ -15,8 +15,8 @@ void upgrade_tick(struct core *c, struct core_effects *fx);
 void upgrade_saved(struct core *c, uint32_t level, struct core_effects *fx);
 /* Permits records up to that level in this directory, unless they are permitted already. */
 void upgrade_save(struct core *c, uint32_t level, struct core_effects *fx);
-/* Permits records up to the highest level that all these members support. Called before they create
- * a cluster. */
+/* Pledges the highest level that all these members support, and permits the records of a new
+ * cluster. Called before they create it. */
 void upgrade_save_common(struct core *c, const struct config *members, struct core_effects *fx);
 /* Returns the feature level for the first CONFIG of a new cluster: the highest level that all
  * `members` permit. */
@@ -24,8 +24,8 @@ uint32_t upgrade_first_level(const struct core *c, const struct config *members)
 /* Returns a connected member whose version knows no changes of the members, or NULL. */
 const struct core_peer *upgrade_find_old(struct core *c);
 
-/* Starts raising the cluster to a level that is on demand, if all members are present and support
- * it. Returns true while that is under way. Use it for a feature that can do without the level. */
+/* Starts raising the cluster to a level that is on demand, if that is possible with all members.
+ * Returns true while that is under way. Use it for a feature that can do without the level. */
 bool upgrade_invite(struct core *c, uint32_t level);
 
 enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
@@ -34,10 +34,13 @@ enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
  * "the first named log" for a level on demand.
  *
  * A request with a wait `w` gets GATE_WAIT while the members prepare, and for some seconds while a
- * member is absent: ask again at the next tick. If `w` is NULL, the request fails with UNAVAILABLE
- * in these cases, and its client retries. */
+ * member without a pledge is absent: ask again at the next tick. If `w` is NULL, the request fails
+ * with UNAVAILABLE in these cases, and its client retries. */
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx);
+
+/* Carries out CORE_EV_UPGRADE. */
+void upgrade_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 
 /* Raises the level in `next` by one if all members are ready for it. Otherwise returns false, and
  * prepares them if possible. Also returns true if the CONFIG has to be written again. */

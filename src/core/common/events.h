@@ -146,6 +146,7 @@ enum core_event_type {
     CORE_EV_SYNCED,    /* with --sync none: all WRITEs up to seq are durable */
     CORE_EV_VOTE_SAVED,
     CORE_EV_LEVEL_SAVED,
+    CORE_EV_PLEDGES_SAVED, /* `level_saved` is the pledge of this directory */
     CORE_EV_TAIL_TRUNCATED,
     CORE_EV_BOOTSTRAP_SAVED,
     CORE_EV_HEAD_TRIMMED,
@@ -187,6 +188,7 @@ enum core_event_type {
     CORE_EV_INIT,           /* unite the members that --cluster names into a new cluster */
     CORE_EV_CHANGE_MEMBER,  /* add, replace, remove, promote or release a member */
     CORE_EV_MOVE_LEADER,    /* let the member `transfer.id` lead, without a failed append */
+    CORE_EV_UPGRADE,        /* raise the feature level without a use of its features */
     CORE_EV_CHECKPOINT_NOW, /* append a CHECKPOINT record at once, without a flush */
     CORE_EV_HOLD,           /* keep this member's log, because somebody reads it */
 
@@ -288,6 +290,11 @@ enum member_change {
     MEMBER_REMOVE = 3,
     MEMBER_PROMOTE = 4,
     MEMBER_RELEASE = 5
+};
+
+struct core_upgrade {
+    uint32_t level;
+    bool is_dry_run;
 };
 
 /* Fields of ChangeMemberRequest in proto/replog.proto. */
@@ -427,6 +434,7 @@ struct core_event {
             uint64_t id; /* number of the member; 0: any */
         } transfer;
         struct core_change change_member;
+        struct core_upgrade upgrade;
         struct core_limits limits;
         struct {
             uint64_t id; /* identifies the hold: random, not 0 */
@@ -451,6 +459,7 @@ enum core_effect_type {
     CORE_FX_SYNC,          /* with --sync none: sync all written blocks, then SYNCED */
     CORE_FX_SAVE_VOTE,     /* wal_save_vote, then VOTE_SAVED */
     CORE_FX_SAVE_LEVEL,    /* wal_save_level, then LEVEL_SAVED */
+    CORE_FX_SAVE_PLEDGES,  /* wal_save_pledges, then PLEDGES_SAVED */
     CORE_FX_TRUNCATE_TAIL, /* wal_truncate_tail, then TAIL_TRUNCATED */
     CORE_FX_BOOTSTRAP,     /* wal_save_bootstrap, then BOOTSTRAP_SAVED */
     CORE_FX_TRIM_HEAD,     /* wal_trim_head, then HEAD_TRIMMED */
@@ -554,6 +563,9 @@ struct replica_reply {
             uint64_t config_seq; /* of the CONFIG record that made the change */
         } change_member;
         struct {
+            uint32_t previous_level;
+        } upgrade;
+        struct {
             struct wal_pos base; /* the log begins after this position */
         } hold;
         struct {
@@ -587,6 +599,7 @@ struct core_effect {
         } write;
         struct wal_vote save_vote;
         uint32_t save_level;
+        const struct pledges *save_pledges; /* belongs to the core */
         struct {
             uint64_t keep_seq, epoch;
         } truncate_tail;

@@ -52,6 +52,10 @@ void members_set_address(struct core *c, uint64_t incarnation, const char *addre
 void members_added(struct core *c, uint64_t seq, const struct config *config) {
     struct members *m = &c->members;
     if (seq > 0 && seq <= m->current.seq) return; /* known already */
+    /* A CONFIG that raises the level keeps the members and their roles. */
+    bool is_rise = m->changed_seq && config->level > m->current.config.level &&
+                   config_cluster_id(config) == config_cluster_id(&m->current.config);
+    if (!is_rise) m->changed_seq = seq;
     m->previous = m->current;
     m->current = (struct config_at){.seq = seq, .config = *config};
     m->current.config.is_adoption = false; /* applies only to the record itself */
@@ -69,6 +73,7 @@ void members_truncated(struct core *c, uint64_t keep_seq) {
     struct members *m = &c->members;
     if (m->current.seq <= keep_seq) return;
     m->current = m->previous;
+    if (m->changed_seq > m->current.seq) m->changed_seq = m->current.seq;
     members_to_raft(&m->current.config, &m->raft);
 }
 

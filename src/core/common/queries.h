@@ -60,5 +60,7 @@ const struct consumer_record *core_next_consumer_change(const struct core *c, ui
 /* Returns true if a leader may let a member replace its store that has a gap: no voter with a lower
  * id waits for the same, and a majority with stores remains. Two voters cannot avoid a pause. */
 bool core_can_spare_store(struct core *c, const struct core_peer *p);
+/* Returns the pledge that this member announces (record/pledges.h); 0: none. */
+uint32_t core_pledge(const struct core *c);
 
 #endif

@@ -56,6 +56,7 @@ struct members {
     bool is_filling;          /* a member in `current` or `previous` has needed_seq */
     /* Since then an address in `current` differs from the log; 0: no address does. */
     uint64_t moved_ms;
+    uint64_t changed_seq; /* later CONFIGs have only raised the feature level */
 };
 
 /* ---- waits.c */
@@ -67,6 +68,7 @@ enum wait_kind {
     WAIT_TIMER,
     WAIT_CHECKPOINT,
     WAIT_MEMBERS,
+    WAIT_UPGRADE,
     WAIT_INIT,
     WAIT_N_KINDS
 };
@@ -102,6 +104,10 @@ struct wait {
             uint64_t seq;
             unsigned number; /* among the cancellations of the running round, from 1; 0: none */
         } timer;
+        struct {
+            struct core_upgrade request;
+            uint32_t previous_level; /* 0: not known yet */
+        } upgrade;
         uint64_t removed; /* WAIT_MEMBERS: the directory that has to be gone; 0: none */
     };
 };
@@ -130,6 +136,17 @@ struct upgrade {
     uint32_t sent;        /* level_needed in the last hello to all */
     uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
     uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */
+};
+
+/* ---- pledging.c */
+
+struct pledging {
+    struct pledges known; /* as in the manifest, once all SAVE_PLEDGES effects are done */
+    uint32_t saved;       /* the durable pledge of this directory; 0: none */
+    uint32_t common;      /* `common_pledge` of the hello */
+    uint64_t members_id;  /* `members_id` of the hello */
+    uint64_t config_seq;  /* of the CONFIG from which these two follow */
+    bool is_adopting;     /* a restore or a recovery has just created the cluster */
 };
 
 /* ---- peers.c */
@@ -732,6 +749,7 @@ struct core {
     struct waits waits[WAIT_N_KINDS];
     struct changes changes;
     struct upgrade upgrade;
+    struct pledging pledging;
     struct contacts contacts;
     struct divergence divergence;
     uint64_t successor; /* the cluster that has replaced this cluster (succession.c); 0: none */

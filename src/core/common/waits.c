@@ -17,6 +17,7 @@ static const struct {
     [WAIT_TIMER] = {4096, ""}, /* ends before its record is appended */
     [WAIT_CHECKPOINT] = {64, "retry"},
     [WAIT_MEMBERS] = {16, "the change may still take effect"},
+    [WAIT_UPGRADE] = {16, "the level may still rise, retry"},
     [WAIT_INIT] = {16, ""}, /* needs no leader */
 };
 

@@ -1,0 +1,115 @@
+/* replog upgrade: raises the feature level, after describing what becomes final. */
+#include <inttypes.h>
+
+#include "base/json.h"
+#include "client/cli/admin/confirm.h"
+#include "client/cli/common/cli.h"
+#include "client/lib/probe.h"
+
+const char help_upgrade[] =
+    "usage: replog upgrade [--dry-run] [--yes]\n"
+    "\n"
+    "Raises the feature level of the cluster to the highest one of its version. Otherwise\n"
+    "it rises at the first use of a feature, which may fail while a member is absent.\n"
+    "Install the new version on all members first. The level never falls again.\n"
+    "\n"
+    "First prints which versions can no longer run members or make backups. If standard\n"
+    "input and standard error are a terminal, then asks. Can be repeated. With TLS, the\n"
+    "command needs the role admin.\n"
+    "\n"
+    "      --dry-run  only checks the members, and prints what would become final\n"
+    "      --yes      does not ask\n"
+    "\n"
+    "JSON:\n"
+    "  previous_level  the feature level before the command\n"
+    "  feature_level   the level after the upgrade\n"
+    "  features        a text for each level that it adds\n"
+    "  member_version  the oldest version that can then run a member, or restore\n"
+    "  backup_version  the oldest version that can then make a backup\n"
+    "  dry_run         true with --dry-run\n";
+
+static int call(const struct cli *cli, struct upgrade_request request,
+                struct upgrade_reply *reply) {
+    replog_error err;
+    replog_status status = client_upgrade(cli->client, request, cli->timeout_ms, reply, &err);
+    if (status == REPLOG_UNIMPLEMENTED)
+        return cli_failed(
+            status,
+            "a member is older than version 0.7: install this version on all members, then retry");
+    return status ? cli_failed(status, err.text) : CLI_DONE;
+}
+
+static void describe(FILE *out, const struct upgrade_reply *plan) {
+    fprintf(out,
+            "The upgrade raises the feature level from %" PRIu32 " to %" PRIu32
+            ", which permits:\n",
+            plan->previous_level, plan->level);
+    for (uint32_t i = 0; i < plan->n_features; i++)
+        fprintf(out, "%4" PRIu32 "  %s\n", plan->previous_level + 1 + i, plan->features[i]);
+    fprintf(out,
+            "This is final:\n"
+            "  Versions before %s can no longer run a member, or restore a new backup.\n"
+            "  Versions before %s can no longer make a backup.\n",
+            plan->member_version, plan->backup_version);
+    (void)fflush(out);
+}
+
+static void print_json(const struct upgrade_reply *plan, bool is_dry_run) {
+    struct buffer b = {0};
+    buffer_u8(&b, '{');
+    json_number_member(&b, "previous_level", plan->previous_level);
+    json_number_member(&b, "feature_level", plan->level);
+    json_member(&b, "features");
+    buffer_u8(&b, '[');
+    for (uint32_t i = 0; i < plan->n_features; i++) {
+        if (i) buffer_u8(&b, ',');
+        json_text(&b, plan->features[i]);
+    }
+    buffer_u8(&b, ']');
+    json_text_member(&b, "member_version", plan->member_version);
+    json_text_member(&b, "backup_version", plan->backup_version);
+    json_member(&b, "dry_run");
+    buffer_printf(&b, "%s}", is_dry_run ? "true" : "false");
+    cli_print(&b);
+    buffer_free(&b);
+}
+
+static int upgrade(const struct cli *cli, bool is_dry_run, bool asks) {
+    struct upgrade_reply plan, done;
+    int status = call(cli, (struct upgrade_request){.is_dry_run = true}, &plan);
+    if (status) return status;
+    bool rises = plan.previous_level < plan.level;
+    if (rises && asks) {
+        describe(stderr, &plan);
+        fprintf(stderr, "Raise the feature level? [y/N] ");
+        if (!confirm_answer())
+            return cli_failed(REPLOG_CANCELLED, "the level was not raised: answer y, or use --yes");
+    } else if (rises && !cli->json) {
+        describe(stdout, &plan);
+    }
+    /* Also without a rise: after a first use, the members have not pledged the level yet. */
+    if (!is_dry_run) status = call(cli, (struct upgrade_request){.level = plan.level}, &done);
+    if (status) return status;
+    if (cli->json)
+        print_json(&plan, is_dry_run);
+    else if (rises && is_dry_run)
+        printf("dry run: the feature level stays %" PRIu32 "\n", plan.previous_level);
+    else
+        printf("the feature level is %s %" PRIu32 "\n", rises ? "now" : "already", plan.level);
+    return CLI_DONE;
+}
+
+int cmd_upgrade(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {
+        {"dry-run", no_argument, NULL, 'd'}, {"yes", no_argument, NULL, 'y'}, {0}};
+    bool is_dry_run = false, asks = confirm_is_possible();
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (option == '?') return CLI_USAGE;
+        if (option == 'd') is_dry_run = true;
+        if (option == 'y') asks = false;
+    }
+    if (cli->help) return CLI_DONE;
+    if (optind < argc) return cli_usage("upgrade", "unexpected argument '%s'", argv[optind]);
+    int status = cli_connect(cli, NULL);
+    return status ? status : upgrade(cli, is_dry_run, asks && !is_dry_run);
+}
