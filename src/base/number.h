@@ -19,7 +19,8 @@ enum quantity_unit { UNIT_NONE, UNIT_BYTES, UNIT_MS, UNIT_SECONDS, UNIT_DAYS };
  *   UNIT_NONE   digits
  *   UNIT_BYTES  "4096", "64M", "1.5 GiB", "1gb". K, M, G, T and P are powers of 1024 in each
  *               spelling. A fraction of a byte is dropped.
- *   others      "500", "5s", "1.5h", "1h30m", "7 days". The result must be a whole number.
+ *   others      "500", "5s", "1.5h", "1h30m", "7 days", "PT1H30M", "1 day, 2:30:00". More than
+ *               1 ms is rounded up to milliseconds. The result must be a whole number.
  *
  * Returns INVALID_ARGUMENT with the text, the cause and the range, and then leaves *value alone. */
 replog_status quantity_parse(const char *text, enum quantity_unit unit, uint64_t low, uint64_t high,

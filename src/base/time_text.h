@@ -10,20 +10,26 @@
 enum time_doubt {
     TIME_CERTAIN,
     TIME_LOCAL, /* the text has no zone, and the local one differs from UTC */
-    TIME_EARLY  /* a number of seconds that lies before 2001, such as 3600 or 20261226 */
+    TIME_EARLY  /* a number of seconds that lies before 2001, such as 3600 */
 };
 
 /* Parses a time into microseconds since 1970. Earlier times become 0. The forms are:
  *
- *   2026-12-26[ 10:00[:00[.5]]][ ZONE]  also with T. ZONE: Z, UTC, +01, +0100 or +01:00; default:
- *                                       the local one
- *   1h, 90m ago, now                    a duration (number.h) before now_us
- *   1798279200[.5]                      seconds since 1970. With 13 digits, milliseconds; with 15
- *                                       to 17, microseconds
+ *   2026-12-26 10:00, Dec 26 2026     a date (date_text.h)
+ *   20261226, 20261226100000          likewise, if that day exists, from 1970 to 2199
+ *   1h, -1h, 90m ago, now             a duration (number.h) before now_us
+ *   +1h, in 90m                       a duration after now_us
+ *   1798279200[.5]                    seconds since 1970. With 13 digits, milliseconds; with 15 to
+ *                                     17, microseconds; with 19, nanoseconds
  *
+ * White space and double quotes around the text are ignored.
  * Returns INVALID_ARGUMENT with the text and the cause. */
 replog_status time_parse(const char *text, uint64_t now_us, uint64_t *time_us,
                          enum time_doubt *doubt, replog_error *err);
+/* Does the same for the time at which a record is due. Rejects a duration without a direction, and
+ * a number such as 1800: both would lie in the past, although the user may mean the future. */
+replog_status time_parse_due(const char *text, uint64_t now_us, uint64_t *time_us,
+                             enum time_doubt *doubt, replog_error *err);
 
 struct time_text {
     char text[32];

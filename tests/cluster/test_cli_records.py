@@ -87,7 +87,7 @@ def test_wrong_options_and_fields_append_nothing(t: Test) -> None:
         "--header a": "NAME=VALUE", "--header \udcff=": "UTF-8", "--header a= " * 1025: "1024",
         "--header a=" + "x" * 65536: "65536", "--time 1969-01-01": "event_time_ms",
         "--time x": "not a time", "--ttl 0": "--ttl", "--delay 3661d": "3660d",
-        "--at 1h": "--delay", "--at +1h": "--delay", "--at now --delay 1s": "exclude"}.items()}
+        "--at 1h": "--delay", "--at 1800": "a delay", "--at now --delay 1s": "exclude"}.items()}
     for line, words in {
             **cases, "append --ttl 1s k v": "--log", "read --from-offset 0": "--log",
             "timer list": "--log", "--log a append --ttl 1s --delete k": "exclude",

@@ -84,13 +84,16 @@ static void clusters(const char *text) {
         char shown[QUANTITY_BYTES];
         uint64_t again;
         if (quantity_parse(text, unit, 0, UINT64_MAX, &value, &err) != REPLOG_OK) continue;
-        CHECK((text[0] >= '0' && text[0] <= '9') || text[0] == '.');
+        CHECK(text[0] && strchr(unit < UNIT_MS ? "0123456789." : "0123456789.Pp \t\r\n", text[0]));
         quantity_format(value, unit, shown);
         CHECK(!quantity_parse(shown, unit, 0, UINT64_MAX, &again, &err) && again == value);
     }
     enum time_doubt doubt;
     if (time_parse(text, UINT64_C(1798279200000000), &value, &doubt, &err) == REPLOG_OK)
         CHECK(value < UINT64_C(254000000000000000)); /* the year 10000 */
+    uint64_t due_us;
+    if (time_parse_due(text, UINT64_C(1798279200000000), &due_us, &doubt, &err) == REPLOG_OK)
+        CHECK(due_us == value);
 }
 
 static void grpc(const uint8_t *bytes, size_t n, const char *text) {

@@ -404,11 +404,11 @@ bool cli_is_in_memory(const char *dir) {
 
 /* ---- Times */
 
-bool cli_time(const char *name, const char *text, uint64_t *time_us) {
+static bool take_time(const char *name, const char *text, bool is_due, uint64_t *time_us) {
     char utc[CLI_TIME_BYTES];
     enum time_doubt doubt;
     replog_error err;
-    if (time_parse(text, clock_wall_us(), time_us, &doubt, &err) != REPLOG_OK) {
+    if ((is_due ? time_parse_due : time_parse)(text, clock_wall_us(), time_us, &doubt, &err)) {
         cli_usage(NULL, "%s needs another value: %s", name, err.text);
         return false;
     }
@@ -417,22 +417,17 @@ bool cli_time(const char *name, const char *text, uint64_t *time_us) {
     fprintf(stderr, "replog: warning: %s %s means %s: %s\n", name, text, utc,
             doubt == TIME_LOCAL
                 ? "it is local time; add Z for UTC"
-                : "it counts seconds since 1970; write 2026-12-26, or 1h for an age");
+                : "it counts seconds since 1970; write 2026-12-26, '1h ago' or 'in 1h'");
     return true;
 }
 
+bool cli_time(const char *name, const char *text, uint64_t *time_us) {
+    return take_time(name, text, false, time_us);
+}
+
 bool cli_due_time(const char *text, uint64_t *at_ms) {
-    uint64_t ms, time_us;
-    bool is_number = !text[strspn(text, "0123456789. ")];
-    if ((!is_number && quantity_parse(text, UNIT_MS, 0, UINT64_MAX, &ms, NULL) == REPLOG_OK) ||
-        time_parse(text, clock_wall_us(), &time_us, &(enum time_doubt){0}, NULL) != REPLOG_OK) {
-        cli_usage(
-            NULL,
-            "--at '%.60s' is not a time like 2026-12-26T10:00:00Z: for a duration, use 'append --delay 1h'",
-            text);
-        return false;
-    }
-    if (!cli_time("--at", text, &time_us)) return false;
+    uint64_t time_us;
+    if (!take_time("--at", text, true, &time_us)) return false;
     *at_ms = max_u64(1, (time_us + 999) / 1000);
     return true;
 }

@@ -1,9 +1,10 @@
 #include "client/cli/data/append_extras.h"
 
+#include <ctype.h>
+
 #include "base/clock.h"
 #include "base/time_text.h"
-
-enum { SECONDS_DIGITS = 10 }; /* of a time since 1970 */
+#include "base/visible.h"
 
 /* Returns true for REPLOG_OK. Otherwise prints the error. */
 static bool accepts(const char *option, replog_status status, const replog_error *err) {
@@ -20,31 +21,56 @@ bool append_extras_take_header(struct extra_options *o, const char *text) {
     return false;
 }
 
+/* Returns the length of the name in "NAME: VALUE", or 0 if the text has another form. */
+static size_t http_name_bytes(const char *text) {
+    size_t n = 0, first = strcspn(text, ":");
+    while ((uint8_t)text[n] > ' ' && !strchr("=\"{", text[n])) n++;
+    if (!strchr(text, '=') && first > 0 && first < n && text[n - 1] != ':') return first;
+    return n > 1 && text[n - 1] == ':' && (uint8_t)text[n] <= ' ' ? n - 1 : 0;
+}
+
 static bool add_header(replog_extras *extras, const char *text) {
     replog_error err;
-    size_t name_bytes = strcspn(text, "=");
+    size_t name_bytes = http_name_bytes(text);
+    bool is_http = name_bytes > 0;
+    if (!is_http) name_bytes = strcspn(text, "=");
     if (!text[name_bytes]) {
-        cli_usage(NULL, "--header needs NAME=VALUE, got '%.200s'", text);
+        cli_usage(NULL, "--header needs NAME=VALUE or 'NAME: VALUE', got '%.200s'", text);
         return false;
     }
     const char *value = text + name_bytes + 1;
+    if (is_http) value += strspn(value, " \t");
+    size_t value_bytes = strlen(value);
+    while (is_http && value_bytes && isspace((uint8_t)value[value_bytes - 1])) value_bytes--;
+    if (!is_http && name_bytes && (memchr(text, ':', name_bytes) || text[name_bytes - 1] == ' ')) {
+        char raw[100], name[200];
+        (void)snprintf(raw, sizeof raw, "%.*s", (int)name_bytes, text);
+        visible_copy(name, sizeof name, raw);
+        fprintf(stderr,
+                "replog: warning: --header has the name '%s', which ends at the first '=': write "
+                "'NAME: VALUE', with the space, to end it elsewhere\n",
+                name);
+    }
     return accepts("--header",
-                   replog_extras_add_header(extras, text, name_bytes, value, strlen(value), &err),
+                   replog_extras_add_header(extras, text, name_bytes, value, value_bytes, &err),
                    &err);
 }
 
-/* Sets the timeout and returns true if --timeout accepts the text. Prints nothing. */
+/* Sets the timeout and returns true if --timeout accepts the text, unless it may be a time of day.
+ * Prints nothing. */
 static bool try_timeout(struct cli *cli, const char *text) {
     uint64_t ms;
-    if (quantity_parse(text, UNIT_MS, 1, UINT32_MAX, &ms, NULL)) return false;
+    if (strchr(text, ':') || quantity_parse(text, UNIT_MS, 1, UINT32_MAX, &ms, NULL)) return false;
     cli->timeout_ms = (uint32_t)ms;
     return true;
 }
 
 void append_extras_take_time(struct extra_options *o, struct cli *cli, const char *text) {
-    bool is_seconds =
-        strspn(text, "0123456789") == SECONDS_DIGITS && !text[strspn(text, "0123456789.")];
-    if (!is_seconds && try_timeout(cli, text))
+    enum time_doubt doubt;
+    bool is_time =
+        time_parse_due(text, clock_wall_us(), &(uint64_t){0}, &doubt, NULL) == REPLOG_OK &&
+        doubt != TIME_EARLY;
+    if (!is_time && try_timeout(cli, text))
         o->time_as_timeout = text;
     else
         o->time = text;
@@ -52,11 +78,6 @@ void append_extras_take_time(struct extra_options *o, struct cli *cli, const cha
 
 static bool set_time(replog_extras *extras, const char *text) {
     uint64_t time_us;
-    if (time_parse(text, clock_wall_us(), &time_us, &(enum time_doubt){0}, NULL) != REPLOG_OK) {
-        cli_usage(NULL, "--time '%.60s' is not a time like 2026-12-26T10:00:00Z, now or '1h ago'",
-                  text);
-        return false;
-    }
     if (!cli_time("--time", text, &time_us)) return false;
     replog_extras_set_event_time(extras, (int64_t)(time_us / 1000));
     if (time_us || strcmp(text, "0") == 0) return true;
