@@ -169,11 +169,10 @@ static const char *parse_period(const char *at, struct sum *sum) {
         }
         if (take_decimal(&at, sum, &d) || !*at || !strchr(has_t ? "HMShms" : "YMWDymwd", *at))
             return form;
-        const char *cause = NULL;
-        if (has_t || strchr("WDwd", *at))
-            cause = add_term(sum, d, factor_of(durations, at, 1));
-        else if (d.whole || d.n_fraction)
-            cause = "months and years differ in length; write days, or minutes after a T";
+        uint64_t factor = has_t || strchr("WDwd", *at) ? factor_of(durations, at, 1) : 0;
+        if (!factor && (d.whole || d.n_fraction))
+            return "months and years differ in length; write days, or minutes after a T";
+        const char *cause = factor ? add_term(sum, d, factor) : NULL;
         if (cause) return cause;
         at++;
     } while (at[strspn(at, blanks)]);

@@ -98,10 +98,10 @@ def test_wrong_options_and_fields_append_nothing(t: Test) -> None:
         check((got := run(c, line)).rc == 2 and words in got.text, f"{words!r} wanted: {got}")
     wrong: list[tuple[dict, str]] = [
         ({"log": ""}, "name of a log"), ({"log": "a\0"}, "name of a log"), ({"ttl_ms": 0}, "TTL"),
-        ({"headers": {"a": "b"}}, "array like"), ({"headers": [["a", "b"]]}, "array like"),
+        ({"headers": "a"}, "object like"), ({"headers": [["a", "b", "c"]]}, "item 1.*like"),
         ({"headers": [{"name": "a"}]}, "item 1.*value"), ({"headers": HEADERS * 257}, "1024"),
-        ({"event_time_ms": 2**63}, "whole"), ({"at_ms": 1.5}, "whole"), ({"delay_ms": -1}, "sign"),
-        ({"ttl_ms": "5"}, "quotes"), ({"at_ms": 1, "delay_ms": 1}, "both"),
+        ({"event_time_ms": 2**63}, "whole"), ({"at_ms": []}, "whole"), ({"delay_ms": -1}, "sign"),
+        ({"ttl_ms": "5x"}, "units"), ({"at_ms": 1, "delay_ms": 1}, "both"),
         ({"empty_key": 1}, "true or false"), ({"empty_key": True}, "without a key"),
         ({"if": [{"key": "k"}]}, "seq"), ({"if": [{"key": "k", "seq": 0}] * 65}, "64")]
     for fields, words in wrong:
@@ -165,7 +165,7 @@ def test_a_pause_divides_no_batch_over_several_logs(t: Test) -> None:
 def test_a_doubtful_time_causes_a_warning(t: Test) -> None:
     c = start(t, "a")
     check("add a unit" in run(c, "--log a append --ttl 3600 k v").ok().text, "a number alone")
-    check("delay_ms" in load(c, "--log a", {"delay": "1h"}).ok().text, "the name of the option")
+    check("delay_ms" in load(c, "--log a", {"delay": 3600}).ok().text, "the name of the option")
 
 
 def test_timers_are_listed_cancelled_fired_and_dumped(t: Test) -> None:

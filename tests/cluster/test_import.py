@@ -109,8 +109,8 @@ def test_export_and_import(t):
 def test_malformed_input(t):
     c = t.cluster(1)
     good = b""
-    cases = ((b'{"key":"k","val', "JSON"), (b"[]", "array"), (b'{"key":"k"}', "value_b64"),
-             (encode(put(1)), "string"), (encode(put("k", op="upsert")), "DELETE"),
+    cases = ((b'{"key":"k","val', "JSON"), (b"[1]", "array"), (b'{"key":"k"}', "value_b64"),
+             (encode(put(None)), "string"), (encode(put("k", op="upsert")), "DELETE"),
              (b'{"key":"k","value_b64":"a=bc"}', "base64"), (b"x" * (8 << 20), "longer than"),
              (encode(put("k", ends_batch=False)), "cut off"))
     for n, (bad, cause) in enumerate(cases):
@@ -131,7 +131,7 @@ def test_text_from_other_systems(t):
     load(c, windows).ok()
     load(c, windows, "--format", "bytes").ok()
     load(c, '\ufeff{"key":"c","value":"3"}\r\n\r\n'.encode(), *JSON).ok()
-    for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
+    for encoding in ("utf-32", "utf-16-le", "utf-16-be"):
         load(c, "a\t1\n".encode(encoding)).fails("iconv")
     load(c, b"a\t1\rb\t2\r").fails("CR alone")
     equal(c.lines()[-6:], ["ready", "a\t1", "b\t2", "\ufeffa\t1\r", "b\t2", "c\t3"], "records")

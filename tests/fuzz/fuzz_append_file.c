@@ -94,6 +94,7 @@ static void compare_reads(enum append_format format, uint8_t choice, bool skips_
                                .batch_records = 1 + choice % 64u,
                                .skip_lines = choice / 64u,
                                .skips_blank = skips_blank,
+                               .defaults.log = skips_blank ? "a" : NULL,
                                .user = &whole,
                                .send = record_batch};
     replog_status status = parse(file, input, input.left);

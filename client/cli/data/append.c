@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/check.h"
+#include "base/clock.h"
 #include "base/error.h"
 #include "client/cli/data/append_extras.h"
 #include "client/cli/data/import.h"
@@ -40,7 +41,7 @@ const char help_append[] =
     "      --batch N     puts up to N lines into each atomic batch, which a COMMIT record\n"
     "                    ends. Waits at most 50 ms for more lines. 1 (default): single\n"
     "                    records without COMMIT. Exported batches stay as they are\n"
-    "      --whole-batches  waits for all N lines of a batch, or the end of the input\n"
+    "      --whole-batches  lets no pause or limit split the N lines of a batch\n"
     "      --ack LEVEL   leader, quorum (default) or all: when an append is acknowledged.\n"
     "                    leader: durable on the leader, lost if it fails soon; quorum:\n"
     "                    durable on a majority and committed; all: durable on every member\n"
@@ -314,6 +315,7 @@ int cmd_append(struct cli *cli, int argc, char **argv) {
         return cli_usage("append", "--ttl and --delete exclude each other: use --delay");
     struct append_defaults *defaults = &cmd.options.defaults;
     defaults->log = cli->log;
+    defaults->clock_us = clock_wall_us;
     bool is_named = cli->log || cmd.options.format == APPEND_JSON;
     int status = append_extras_parse(&cmd.extras, cli, is_named, defaults) ? run(&cmd) : CLI_USAGE;
     replog_extras_free(defaults->all);

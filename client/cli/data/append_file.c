@@ -8,13 +8,30 @@
 
 enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
 
+/* Returns the line in which the current record begins. */
+static uint64_t first_line(const struct append_file *f) {
+    return f->lines - f->open_lines;
+}
+
+static void warn_once(struct append_file *f, const char *text) {
+    if (!f->warn || json_object_get(f->warned, text) ||
+        json_object_size(f->warned) == APPEND_MAX_WARNINGS)
+        return;
+    if (!f->warned) f->warned = json_object();
+    (void)json_object_set_new(f->warned, text, json_true());
+    char warning[200];
+    (void)snprintf(warning, sizeof warning, "line %" PRIu64 ": %s", first_line(f), text);
+    f->warn(warning);
+}
+
 /* ---- Batches */
 
 static replog_status send_batch(struct append_file *f, bool single, replog_error *err) {
     bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
     if (goes_on && f->may_be_rejected && f->await) goes_on = f->await(f->user);
     replog_batch_clear(f->batch);
-    f->in_exported_batch = f->may_be_rejected = false;
+    f->in_exported_batch = f->may_be_rejected = f->has_conditions = false;
+    f->split_records = 0;
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
 
@@ -43,30 +60,67 @@ static replog_status note_log(struct append_file *f, replog_error *err) {
                : REPLOG_OK;
 }
 
-static replog_status add_conditions(struct append_file *f, replog_error *err) {
-    replog_status status = REPLOG_OK;
+struct line_record {
+    struct slice key;
+    const struct slice *value; /* NULL: a DELETE */
+    const replog_extras *extras;
+};
+
+/* Adds the record of the current line to a batch, with its conditions. */
+static replog_status add_to(replog_batch *batch, const struct append_file *f, struct line_record r,
+                            replog_error *err) {
+    if (!batch) return error_no_memory(err, "a batch");
+    replog_status status =
+        r.value ? replog_batch_put_with(batch, r.key.data, r.key.size_bytes, r.value->data,
+                                        r.value->size_bytes, r.extras, err)
+                : replog_batch_delete_with(batch, r.key.data, r.key.size_bytes, r.extras, err);
     for (size_t i = 0; !status && i < f->parsed.n_conditions; i++) {
         const struct line_condition *c = &f->parsed.conditions[i];
         const replog_condition condition = {c->key.data, c->key.size_bytes, c->seq};
-        status = replog_batch_add_condition(f->batch, c->log[0] ? c->log : NULL, &condition, err);
-        f->may_be_rejected = true;
+        status = replog_batch_add_condition(batch, c->log[0] ? c->log : NULL, &condition, err);
     }
     return status;
 }
 
-/* Adds the record of the current line; a DELETE if `value` is NULL. */
-static replog_status add_record(struct append_file *f, struct slice key, const struct slice *value,
-                                const replog_extras *extras, replog_error *err) {
+/* Begins a new batch for a record that the batch of n_before records has refused with *err. */
+static replog_status split_batch(struct append_file *f, struct line_record r, size_t n_before,
+                                 replog_error *err) {
+    const replog_error limit = *err;
+    replog_batch *alone = replog_batch_new();
+    replog_status status = add_to(alone, f, r, err);
+    replog_batch_free(alone);
+    if (status) return status;
+    if (f->whole_batches || f->has_conditions)
+        return error_set(err, limit.status, "%s; only --batch %zu or less keeps these lines atomic",
+                         limit.text, n_before);
+    warn_once(
+        f,
+        "a limit has split a batch: add --whole-batches if the lines of each --batch must be atomic");
+    uint64_t split_records = f->split_records + n_before;
+    status = send_batch(f, false, err);
+    f->split_records = split_records; /* later batches begin at the same lines as without a split */
+    return status ? status : add_to(f->batch, f, r, err);
+}
+
+static replog_status add_record(struct append_file *f, struct line_record r, replog_error *err) {
     if (!f->batch) f->batch = replog_batch_new();
     if (!f->batch) return error_no_memory(err, "a batch");
-    replog_status status =
-        value ? replog_batch_put_with(f->batch, key.data, key.size_bytes, value->data,
-                                      value->size_bytes, extras, err)
-              : replog_batch_delete_with(f->batch, key.data, key.size_bytes, extras, err);
-    if (!status) status = add_conditions(f, err);
+    size_t n_before = replog_batch_count(f->batch);
+    f->has_conditions |= f->parsed.n_conditions > 0;
+    if (f->split_records && (f->whole_batches || f->has_conditions))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "a line with \"if\" or \"log\" needs a whole batch, but a limit has split this one: lower --batch");
+    replog_status status = add_to(f->batch, f, r, err);
+    if (status == REPLOG_INVALID_ARGUMENT && n_before && !f->in_exported_batch)
+        status = split_batch(f, r, n_before, err);
+    if (!status && f->format == APPEND_JSON && (f->parsed.log[0] || f->defaults.log))
+        status = note_log(f, err);
     if (status) return status;
+    f->may_be_rejected |= f->has_conditions;
     f->batch_last_line = f->lines;
-    return replog_batch_count(f->batch) < f->batch_records ? REPLOG_OK : append_file_flush(f, err);
+    bool is_full = f->split_records + replog_batch_count(f->batch) >= f->batch_records;
+    return is_full ? append_file_flush(f, err) : REPLOG_OK;
 }
 
 /* ---- Formats */
@@ -143,6 +197,10 @@ static void warn_of_format(struct append_file *f, struct slice text) {
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key"))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
                   "use --format json, or confirm with --format tsv");
+    else if (begins_with(text, "[{\"") ||
+             (text.size_bytes == 1 && (begins_with(text, "{") || begins_with(text, "["))))
+        advise(f, "input looks like JSON, but each line becomes a value without a key: "
+                  "use --format json, or confirm with --format tsv");
     else if (!split(&text, '\t', &seq))
         warn_of_csv(f, text);
     else if (split(&text, '\t', &op) && split(&text, '\t', &key) && append_op_named(op))
@@ -179,7 +237,7 @@ static replog_status take_tsv(struct append_file *f, struct slice text, replog_e
     if (is_blank(f, text)) warn_of_blank(f);
     if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
     (void)split(&text, '\t', &key);
-    return add_record(f, key, &text, f->defaults.all, err);
+    return add_record(f, (struct line_record){key, &text, f->defaults.all}, err);
 }
 
 static replog_status take_json_record(struct append_file *f, replog_error *err) {
@@ -192,26 +250,18 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
         if (status) return status;
         f->in_exported_batch = true;
     }
-    f->names_logs |= line->log[0] != '\0';
-    replog_status status = line->log[0] || f->defaults.log ? note_log(f, err) : REPLOG_OK;
-    if (status) return status;
+    f->whole_batches |= line->log[0] != '\0';
     struct slice value = contents(&line->value);
-    return add_record(f, contents(&line->key), line->kind == APPEND_LINE_DELETE ? NULL : &value,
-                      line->extras, err);
-}
-
-static void warn_of_field(struct append_file *f) {
-    if (f->is_recognized || !f->parsed.warning) return;
-    char advice[200];
-    (void)snprintf(advice, sizeof advice, "line %" PRIu64 ": %s", f->lines, f->parsed.warning);
-    advise(f, advice);
+    const struct line_record record = {
+        contents(&line->key), line->kind == APPEND_LINE_DELETE ? NULL : &value, line->extras};
+    return add_record(f, record, err);
 }
 
 static replog_status take_json(struct append_file *f, struct slice text, replog_error *err) {
     const struct append_line *line = &f->parsed;
     replog_status status = append_json_parse(text, &f->defaults, &f->parsed, err);
     if (status || line->kind == APPEND_LINE_EMPTY) return status;
-    warn_of_field(f);
+    for (size_t i = 0; i < line->n_warnings; i++) warn_once(f, line->warnings[i]);
     if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
     if (line->kind == APPEND_LINE_SCAN_END)
         f->in_scan = false;
@@ -251,9 +301,10 @@ static replog_status check_encoding(struct slice text, bool has_newline, replog_
     const uint8_t *b = text.data;
     bool has_alternate_zeros =
         text.size_bytes >= 4 && !b[0] == !b[2] && !b[1] == !b[3] && !b[0] != !b[1];
-    if (begins_with(text, "\xff\xfe") || begins_with(text, "\xfe\xff") || has_alternate_zeros)
+    if (has_alternate_zeros)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "input looks like UTF-16: convert it with 'iconv -f UTF-16 -t UTF-8', or "
+                         "input looks like UTF-16 without a byte order mark: convert it with "
+                         "'iconv -f UTF-16LE -t UTF-8', or "
                          "keep its bytes with --format bytes");
     if (!has_newline && text.size_bytes > 1 && memchr(b, '\r', text.size_bytes - 1))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
@@ -262,28 +313,49 @@ static replog_status check_encoding(struct slice text, bool has_newline, replog_
     return REPLOG_OK;
 }
 
+/* Returns the last line of the current record that is not blank. */
+static uint64_t last_line(const struct append_file *f, struct slice text) {
+    uint64_t line = f->lines;
+    for (size_t i = text.size_bytes; i > 0 && text.data[i - 1] <= ' '; i--)
+        line -= text.data[i - 1] == '\n';
+    return line;
+}
+
 static replog_status take_text(struct append_file *f, struct slice text, bool has_newline,
                                replog_error *err) {
     if (f->format != APPEND_BYTES) {
         if (f->lines == 1) warn_of_compression(f, text);
-        if (f->lines == 1 && check_encoding(text, has_newline, err)) return REPLOG_INVALID_ARGUMENT;
+        if (first_line(f) == 1 && check_encoding(text, has_newline || f->open_lines, err))
+            return REPLOG_INVALID_ARGUMENT;
         /* Concatenated files have byte order marks in later lines too. */
         if (begins_with(text, "\xef\xbb\xbf"))
             text = (struct slice){text.data + 3, text.size_bytes - 3};
         if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
         if (!text.size_bytes && !has_newline) return REPLOG_OK;
     }
-    if (f->lines <= f->skip_lines) return skip_line(f, text, err);
+    if (first_line(f) <= f->skip_lines) {
+        f->has_wrong_skip = last_line(f, text) > f->skip_lines;
+        if (!f->has_wrong_skip) return skip_line(f, text, err);
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--skip divides an object: skip up to its last line, %" PRIu64, f->lines);
+    }
     if (f->skips_blank && is_blank(f, text)) return REPLOG_OK;
     return f->format == APPEND_JSON ? take_json(f, text, err) : take_tsv(f, text, err);
 }
 
-static replog_status take_line(struct append_file *f, bool has_newline, replog_error *err) {
+/* Processes f->text, which ends with the line f->lines. */
+static replog_status take_record(struct append_file *f, bool has_newline, replog_error *err) {
     replog_error cause;
-    f->lines++;
     replog_status status = take_text(f, contents(&f->text), has_newline, &cause);
+    if (status) return error_set(err, status, "line %" PRIu64 ": %s", first_line(f), cause.text);
     buffer_clear(&f->text);
-    return status ? error_set(err, status, "line %" PRIu64 ": %s", f->lines, cause.text) : status;
+    f->open_lines = 0;
+    return REPLOG_OK;
+}
+
+static replog_status take_line(struct append_file *f, bool has_newline, replog_error *err) {
+    f->lines++;
+    return take_record(f, has_newline, err);
 }
 
 static replog_status extend_line(struct append_file *f, struct slice part, replog_error *err) {
@@ -293,11 +365,40 @@ static replog_status extend_line(struct append_file *f, struct slice part, replo
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "line %" PRIu64 ": longer than %d bytes: end each record with a newline; "
                          "the limit of a value is %u bytes",
-                         f->lines + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
+                         first_line(f) + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
     return f->text.failed ? error_no_memory(err, "a line") : REPLOG_OK;
 }
 
-replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+static replog_status take_step(struct append_file *f, enum frame_step step, replog_error *err) {
+    if (step == FRAME_PUNCTUATION) return extend_line(f, slice_of_text(" "), err);
+    if (step == FRAME_LINE_END && f->frames.depth) {
+        f->lines++;
+        f->open_lines++;
+        return extend_line(f, slice_of_text("\n"), err);
+    }
+    if (step != FRAME_RESTART) return take_line(f, true, err);
+    /* The last line end and the indent after it are no part of the record that is cut off. */
+    const uint8_t *end = memrchr(f->text.data, '\n', f->text.size_bytes);
+    if (end) f->text.size_bytes = (size_t)(end - f->text.data);
+    f->open_lines--;
+    return take_record(f, true, err);
+}
+
+static replog_status feed_json(struct append_file *f, struct slice bytes, replog_error *err) {
+    size_t begin = 0;
+    for (size_t i = 0; i < bytes.size_bytes; i++) {
+        enum frame_step step = frames_step(&f->frames, bytes.data[i]);
+        if (step == FRAME_TEXT) continue;
+        replog_status status = extend_line(f, (struct slice){bytes.data + begin, i - begin}, err);
+        if (!status) status = take_step(f, step, err);
+        if (status) return status;
+        begin = i + (step == FRAME_PUNCTUATION || step == FRAME_LINE_END);
+    }
+    return extend_line(f, (struct slice){bytes.data + begin, bytes.size_bytes - begin}, err);
+}
+
+static replog_status feed_lines(struct append_file *f, struct slice bytes, replog_error *err) {
+    if (f->format == APPEND_JSON && bytes.size_bytes) return feed_json(f, bytes, err);
     for (struct slice part; split(&bytes, '\n', &part);) {
         replog_status status = extend_line(f, part, err);
         if (!status) status = take_line(f, true, err);
@@ -306,13 +407,53 @@ replog_status append_file_feed(struct append_file *f, struct slice bytes, replog
     return extend_line(f, bytes, err);
 }
 
+static replog_status malformed_utf16(const struct append_file *f, replog_error *err) {
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "line %" PRIu64
+                     ": input begins like UTF-16, but has a NUL or half a character: "
+                     "convert it with iconv, or keep its bytes with --format bytes",
+                     f->lines + 1);
+}
+
+static replog_status feed_utf16(struct append_file *f, struct slice bytes, replog_error *err) {
+    struct buffer text = {0};
+    bool is_sound = utf16_convert(&f->utf16, bytes, &text);
+    replog_status status =
+        text.failed ? error_no_memory(err, "a line") : feed_lines(f, contents(&text), err);
+    buffer_free(&text);
+    return status || is_sound ? status : malformed_utf16(f, err);
+}
+
+/* Switches to UTF-16 if the input so far is its byte order mark. */
+static void detect_utf16(struct append_file *f) {
+    f->utf16.is_big_endian = begins_with(contents(&f->text), "\xfe\xff");
+    f->is_utf16 = f->utf16.is_big_endian || begins_with(contents(&f->text), "\xff\xfe");
+    if (!f->is_utf16) return;
+    buffer_clear(&f->text);
+    f->frames = (struct frames){0};
+}
+
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+    while (f->format != APPEND_BYTES && f->n_first_bytes < 2 && bytes.size_bytes) {
+        replog_status status = feed_lines(f, (struct slice){bytes.data, 1}, err);
+        if (status) return status;
+        bytes = (struct slice){bytes.data + 1, bytes.size_bytes - 1};
+        if (++f->n_first_bytes == 2) detect_utf16(f);
+    }
+    return f->is_utf16 ? feed_utf16(f, bytes, err) : feed_lines(f, bytes, err);
+}
+
 replog_status append_file_end(struct append_file *f, replog_error *err) {
+    if (f->utf16.n_bytes) return malformed_utf16(f, err);
     replog_status status = f->text.size_bytes ? take_line(f, false, err) : REPLOG_OK;
     if (status) return status;
     f->has_wrong_skip = f->lines < f->skip_lines;
     if (f->has_wrong_skip)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "input has only %" PRIu64 " lines, fewer than --skip", f->lines);
+    if (frames_in_array(&f->frames))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "array is cut off before its ']': repeat the export");
     if (f->in_exported_batch)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "export is cut off inside a batch: repeat it, or remove \"ends_batch\" "
@@ -320,7 +461,7 @@ replog_status append_file_end(struct append_file *f, replog_error *err) {
     if (f->in_scan)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "scan is cut off before \"as_of_seq\": repeat it, or remove \"seq\" from "
-                         "filtered records");
+                         "filtered records, and from the output of 'get'");
     return append_file_flush(f, err);
 }
 
@@ -328,5 +469,6 @@ void append_file_free(struct append_file *f) {
     replog_batch_free(f->batch);
     buffer_free(&f->text);
     json_decref(f->logs);
+    json_decref(f->warned);
     append_line_free(&f->parsed);
 }

@@ -4,7 +4,9 @@
 #ifndef CLIENT_CLI_DATA_APPEND_FILE_H
 #define CLIENT_CLI_DATA_APPEND_FILE_H
 
+#include "client/cli/data/append_frames.h"
 #include "client/cli/data/append_json.h"
+#include "client/cli/data/append_utf16.h"
 
 /* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
 enum { APPEND_MAX_LINE_BYTES = 7 * 1024 * 1024 };
@@ -15,6 +17,9 @@ struct append_file {
     enum append_format format;
     uint64_t batch_records, skip_lines;
     bool skips_blank; /* blank lines become no records, but keep their numbers */
+    /* A limit does not split a batch. A line that names its log sets this field, because its batch
+     * may be a transaction. */
+    bool whole_batches;
     struct append_defaults defaults;
     void *user;
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
@@ -23,13 +28,14 @@ struct append_file {
     /* Waits for the outcome of all batches, and returns like `send`. It follows a batch that the
      * cluster may reject while it accepts the next ones, which would leave a gap. May be NULL. */
     bool (*await)(void *user);
-    /* Receives at most two warnings: advice on the format or on skip_lines, and the first
-     * blank line of APPEND_TSV that becomes a record. May be NULL. */
+    /* Receives each warning once, and at most APPEND_MAX_WARNINGS about lines. May be NULL. */
     void (*warn)(const char *text);
     bool has_format; /* the user has chosen it: only compressed input causes advice */
 
     /* The caller sets these fields to zero. */
     uint64_t lines;           /* complete lines so far */
+    uint64_t open_lines;      /* those of them that are in `text`, as a part of a JSON object */
+    uint64_t split_records;   /* of the current batch_records, those that were sent at a limit */
     uint64_t batch_last_line; /* of `batch` */
     bool in_exported_batch, in_scan;
     bool is_recognized;    /* no further advice is needed */
@@ -39,11 +45,16 @@ struct append_file {
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
     bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
     bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
-    bool names_logs;       /* a line has named its log: a batch may be a transaction */
+    bool has_conditions;   /* in `batch` */
+    struct json_t *warned; /* its keys are the warnings so far */
     struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
     replog_batch *batch;
     struct buffer text; /* the incomplete line */
     struct append_line parsed;
+    struct frames frames;
+    size_t n_first_bytes; /* up to the two of a byte order mark */
+    bool is_utf16;
+    struct utf16 utf16;
 };
 
 /* Processes the next bytes of the input, and sends all batches that they complete. */

@@ -1,13 +1,14 @@
 #include "client/cli/data/append_json.h"
 
-#include <errno.h>
-#include <jansson.h>
-#include <openssl/evp.h>
+#include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <strings.h>
 
 #include "base/error.h"
+#include "base/number.h"
+#include "base/time_text.h"
+#include "client/cli/data/append_names.h"
+#include "client/cli/data/append_values.h"
 #include "record/control_record.h"
 #include "wire/consumer.h"
 
@@ -21,85 +22,24 @@ int append_op_named(struct slice name) {
     return 0;
 }
 
-/* ---- Fields. Jansson parses only strings, numbers and literals. Its tree of a whole line would
- * need 230 bytes for each "{}" in a field that is ignored. */
+/* ---- Fields */
 
-enum field {
-    OP,
-    KEY,
-    KEY_B64,
-    VALUE,
-    VALUE_B64,
-    ENDS_BATCH,
-    SEQ,
-    AS_OF_SEQ,
-    LOG,
-    IF,
-    HEADERS,
-    EVENT_TIME_MS,
-    TTL_MS,
-    DELAY_MS,
-    AT_MS,
-    EMPTY_KEY,
-    NULL_VALUE,
-    TIMER,
-    TTL, /* this and the next two only cause a warning */
-    DELAY,
-    AT,
-    NAME, /* this and the next one are only in a header */
-    NAME_B64,
-    N_FIELDS
-};
-static const char *const names[N_FIELDS] = {
-    "op",     "key",       "key_b64", "value",     "value_b64",  "ends_batch",
-    "seq",    "as_of_seq", "log",     "if",        "headers",    "event_time_ms",
-    "ttl_ms", "delay_ms",  "at_ms",   "empty_key", "null_value", "timer",
-    "ttl",    "delay",     "at",      "name",      "name_b64"};
-enum { MAX_DEPTH = JSON_PARSER_MAX_DEPTH };
-
-struct value {
-    json_t *json;      /* NULL: absent. Arrays and objects are stored as null */
-    struct slice text; /* as it is in the line */
-};
-
+/* The fields of one object. */
 struct parser {
-    struct slice text;
-    size_t at;
-    bool is_item; /* the text is an object in an array of the line */
+    bool is_item; /* the object is a header or a condition */
     struct value exact[N_FIELDS], other_case[N_FIELDS];
+    bool is_respelled[N_FIELDS]; /* the name in other_case differs in more than its letter case */
+    json_t *near_miss[N_FIELDS]; /* the first unknown name that resembles the field */
     replog_error *err;
 };
 
-static replog_status malformed(const struct parser *p, const char *cause) {
-    return error_set(p->err, REPLOG_INVALID_ARGUMENT,
-                     "expected one JSON object in UTF-8; byte %zu: %s", p->at + 1, cause);
-}
-
-/* Skips white space. Returns the next byte, or -1 at the end. */
-static int peek(struct parser *p) {
-    for (; p->at < p->text.size_bytes; p->at++) {
-        uint8_t byte = p->text.data[p->at];
-        if (byte != ' ' && byte != '\t' && byte != '\r') return byte;
-    }
-    return -1;
-}
-
-static bool take(struct parser *p, int byte) {
-    if (peek(p) != byte) return false;
-    p->at++;
-    return true;
-}
-
-static replog_status parse_scalar(struct parser *p, json_t **value) {
-    /* Some numbers exceed the signed integers of Jansson. */
-    size_t flags =
-        JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK | JSON_ALLOW_NUL | JSON_DECODE_INT_AS_REAL;
-    json_error_t error;
-    *value =
-        json_loadb((const char *)p->text.data + p->at, p->text.size_bytes - p->at, flags, &error);
-    if (!*value) return malformed(p, error.text);
-    p->at += (size_t)error.position;
-    return REPLOG_OK;
+__attribute__((format(printf, 2, 3))) static void warn(struct append_line *line, const char *format,
+                                                       ...) {
+    if (line->n_warnings == APPEND_MAX_WARNINGS) return;
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(line->warnings[line->n_warnings++], sizeof line->warnings[0], format, args);
+    va_end(args);
 }
 
 static bool is_text_in_any_case(const json_t *string, const char *text) {
@@ -107,61 +47,31 @@ static bool is_text_in_any_case(const json_t *string, const char *text) {
            strcasecmp(json_string_value(string), text) == 0;
 }
 
-/* Returns the place for the value of a field, or NULL if the field is ignored. */
-static struct value *place_of(struct parser *p, const json_t *name) {
-    const char *text = json_string_value(name);
-    for (enum field f = 0; f < (p->is_item ? N_FIELDS : NAME); f++) {
-        if ((*text | ('a' - 'A')) != *names[f] || !is_text_in_any_case(name, names[f])) continue;
-        if (strcmp(text, names[f]) == 0) return &p->exact[f];
-        bool is_of_scan = !p->is_item && (f == SEQ || f == AS_OF_SEQ);
-        return is_of_scan ? NULL : &p->other_case[f]; /* only replog itself writes a scan */
+static replog_status keep_field(void *user, const struct value *name, const struct value *v) {
+    struct parser *p = user;
+    enum field f = field_named(value_string(name));
+    if (f >= (p->is_item ? N_FIELDS : NAME)) {
+        f = value_is_set(v) ? field_resembling(value_string(name)) : N_FIELDS;
+        if (f < N_FIELDS && !p->near_miss[f]) p->near_miss[f] = json_incref(name->json);
+        return REPLOG_OK;
     }
-    return NULL;
-}
-
-/* Parses a name with its colon. Sets *place, unless `place` is NULL. */
-static replog_status parse_name(struct parser *p, struct value **place) {
-    json_t *name = NULL;
-    replog_status status =
-        peek(p) == '"' ? parse_scalar(p, &name) : malformed(p, "expected a name in double quotes");
-    if (status) return status;
-    if (place && (*place = place_of(p, name)) && (*place)->json)
-        status = error_set(p->err, REPLOG_INVALID_ARGUMENT, "duplicate field \"%s\"",
-                           json_string_value(name));
-    json_decref(name);
-    return status || take(p, ':') ? status : malformed(p, "expected ':'");
-}
-
-/* Parses a value, and stores it in *kept unless that is NULL. */
-static replog_status parse_value(struct parser *p, int depth, json_t **kept) {
-    bool is_object = take(p, '{');
-    if (!is_object && !take(p, '[')) {
-        json_t *ignored = NULL;
-        replog_status status = parse_scalar(p, kept ? kept : &ignored);
-        json_decref(ignored);
-        return status;
-    }
-    if (depth == MAX_DEPTH) return malformed(p, "arrays and objects are nested too deeply");
-    if (kept) *kept = json_null();
-    int end = is_object ? '}' : ']';
-    if (take(p, end)) return REPLOG_OK;
-    do {
-        struct value *place = NULL;
-        replog_status status = is_object ? parse_name(p, depth ? NULL : &place) : REPLOG_OK;
-        (void)peek(p);
-        size_t begin = p->at;
-        if (!status) status = parse_value(p, depth + 1, place ? &place->json : NULL);
-        if (status) return status;
-        if (place) place->text = (struct slice){p->text.data + begin, p->at - begin};
-    } while (take(p, ','));
-    if (take(p, end)) return REPLOG_OK;
-    return malformed(p, is_object ? "expected ',' or '}'" : "expected ',' or ']'");
+    const char *text = json_string_value(name->json);
+    bool is_exact = strcmp(text, field_names[f]) == 0;
+    /* Only replog itself writes a scan. */
+    if (!is_exact && !p->is_item && (f == SEQ || f == AS_OF_SEQ)) return REPLOG_OK;
+    struct value *place = is_exact ? &p->exact[f] : &p->other_case[f];
+    if (place->json)
+        return error_set(p->err, REPLOG_INVALID_ARGUMENT, "duplicate field \"%s\"", text);
+    *place = (struct value){json_incref(v->json), v->text};
+    if (!is_exact) p->is_respelled[f] = strcasecmp(text, field_names[f]) != 0;
+    return REPLOG_OK;
 }
 
 static void free_fields(struct parser *p) {
     for (enum field f = 0; f < N_FIELDS; f++) {
         json_decref(p->exact[f].json);
         json_decref(p->other_case[f].json);
+        json_decref(p->near_miss[f]);
     }
 }
 
@@ -179,68 +89,39 @@ static const json_t *get(const struct parser *p, enum field f) {
 
 /* Returns true if the field is present, and not null. */
 static bool has(const struct parser *p, enum field f) {
-    return get(p, f) && find(p, f)->text.data[0] != 'n';
+    return value_is_set(find(p, f));
 }
 
 static replog_status must_be(const struct parser *p, enum field f, const char *form) {
-    return error_set(p->err, REPLOG_INVALID_ARGUMENT, "\"%s\" must be %s", names[f], form);
+    return error_set(p->err, REPLOG_INVALID_ARGUMENT, "\"%s\" must be %s", field_names[f], form);
 }
 
-/* Returns false unless the value is a whole number. Forms like 5e3 need an exact double. */
-static bool to_integer(const struct value *v, int64_t *number) {
-    char *end;
-    if (!json_is_number(v->json)) return false;
-    errno = 0;
-    *number = strtoll((const char *)v->text.data, &end, 10); /* a delimiter follows in the line */
-    if ((const uint8_t *)end == v->text.data + v->text.size_bytes) return errno == 0;
-    double real = json_number_value(v->json);
-    if (real <= -0x1p53 || real >= 0x1p53) return false;
-    *number = (int64_t)real;
-    return (double)*number == real;
-}
-
-/* Returns 0 in *number for a field that is absent or null. */
 static replog_status get_integer(const struct parser *p, enum field f, int64_t *number) {
     bool is_signed = f == EVENT_TIME_MS || f == AT_MS;
-    *number = 0;
-    if (!has(p, f) || (to_integer(find(p, f), number) && (is_signed || *number >= 0)))
+    enum rounding rounding = f == SEQ ? ROUND_NEVER : f == EVENT_TIME_MS ? ROUND_DOWN : ROUND_UP;
+    if (value_to_integer(find(p, f), rounding, number) && (is_signed || *number >= 0))
         return REPLOG_OK;
     return must_be(p, f,
-                   is_signed ? "a whole number of 64 bits, without quotes"
-                             : "a whole number of 63 bits, without a sign or quotes");
-}
-
-/* Returns false unless `text` is padded base64. OpenSSL alone accepts '=' in any place. */
-static bool decode_base64(const char *text, size_t size_bytes, struct buffer *out) {
-    size_t digits =
-        strspn(text, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/");
-    size_t padding = strspn(text + digits, "=");
-    if (size_bytes % 4 || padding > 2 || digits + padding != size_bytes) return false;
-    uint8_t *bytes = size_bytes ? buffer_extend(out, size_bytes / 4 * 3) : NULL;
-    if (!bytes) return true; /* the caller checks out->failed */
-    out->size_bytes -= padding;
-    return EVP_DecodeBlock(bytes, (const uint8_t *)text, (int)size_bytes) >= 0;
+                   is_signed ? "a whole number of 64 bits"
+                             : "a whole number of 63 bits, without a sign");
 }
 
 /* Decodes the field `f`, or the one after it, which has base64. */
 static replog_status get_bytes(const struct parser *p, enum field f, struct buffer *out,
                                replog_error *err) {
     const struct value *fields =
-        p->exact[f].json || p->exact[f + 1].json ? p->exact : p->other_case;
-    const json_t *plain = fields[f].json, *coded = fields[f + 1].json;
-    const char *name = names[f], *name_b64 = names[f + 1];
-    if (!plain == !coded)
+        value_is_set(&p->exact[f]) || value_is_set(&p->exact[f + 1]) ? p->exact : p->other_case;
+    bool is_plain = value_is_set(&fields[f]), is_coded = value_is_set(&fields[f + 1]);
+    if (get(p, f) && !is_plain && !is_coded)
+        return must_be(p, f,
+                       f == VALUE ? "a string, not null: write \"\", or \"op\":\"DELETE\""
+                                  : "a string, not null: write \"\" for none");
+    if (is_plain == is_coded)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s needs either \"%s\" or \"%s\"",
-                         p->is_item ? "it" : "record", name, name_b64);
-    const char *text = json_string_value(plain ? plain : coded);
-    size_t size_bytes = json_string_length(plain ? plain : coded);
-    if (!text)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" must be a string",
-                         plain ? name : name_b64);
-    buffer_clear(out);
-    if (plain) buffer_append(out, text, size_bytes);
-    if (coded && !decode_base64(text, size_bytes, out))
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" must be padded base64", name_b64);
+                         p->is_item ? "it" : "record", field_names[f], field_names[f + 1]);
+    if (is_plain) value_to_bytes(&fields[f], out);
+    if (is_coded && !value_from_base64(&fields[f + 1], out))
+        return must_be(p, f + 1, "padded base64");
     return out->failed ? error_no_memory(err, "a record") : REPLOG_OK;
 }
 
@@ -256,19 +137,76 @@ static replog_status get_log(const struct parser *p, const struct append_default
     return REPLOG_OK;
 }
 
-/* ---- Headers, conditions and other extras */
+/* ---- Headers and conditions. The key and the value of the line hold those of each header. */
 
-/* Overwrites the key and the value of the line. */
-static replog_status get_header(const struct parser *p, struct append_line *line) {
-    struct buffer *name = &line->key, *value = &line->value;
-    bool is_null = get(p, VALUE) && !has(p, VALUE) && !get(p, VALUE_B64);
-    replog_status status = get_bytes(p, NAME, name, p->err);
-    if (!status && !is_null) status = get_bytes(p, VALUE, value, p->err);
-    if (status) return status;
+/* The state of a visit of HEADERS or IF. */
+struct items {
+    const struct append_defaults *defaults;
+    struct append_line *line;
+    size_t n, n_in_pair;
+    size_t n_like_item; /* headers of an object that are called "name" or "value" */
+    replog_error cause;
+};
+
+static replog_status add_header(struct append_line *line, bool is_null, replog_error *err) {
+    const struct buffer *name = &line->key, *value = &line->value;
+    if (name->failed || value->failed) return error_no_memory(err, "a header");
     const char *bytes = value->data ? (const char *)value->data : "";
     return replog_extras_add_header(line->extras, (const char *)name->data, name->size_bytes,
-                                    is_null ? NULL : bytes, is_null ? 0 : value->size_bytes,
-                                    p->err);
+                                    is_null ? NULL : bytes, is_null ? 0 : value->size_bytes, err);
+}
+
+static replog_status get_header(const struct parser *p, struct append_line *line) {
+    bool is_null = get(p, VALUE) && !has(p, VALUE) && !has(p, VALUE_B64);
+    bool is_entry = has(p, KEY) && !has(p, NAME) && !has(p, NAME_B64); /* from jq's to_entries */
+    replog_status status = get_bytes(p, is_entry ? KEY : NAME, &line->key, p->err);
+    if (!status && !is_null) status = get_bytes(p, VALUE, &line->value, p->err);
+    return status ? status : add_header(line, is_null, p->err);
+}
+
+static replog_status take_header_value(void *user, const struct value *name,
+                                       const struct value *v) {
+    struct items *items = user;
+    (void)name;
+    value_to_bytes(v, &items->line->value);
+    return add_header(items->line, !value_is_set(v), &items->cause);
+}
+
+static replog_status no_header(struct items *items) {
+    return error_set(&items->cause, REPLOG_INVALID_ARGUMENT,
+                     "it must be like {\"name\":\"a\",\"value\":\"b\"} or [\"a\",\"b\"]");
+}
+
+static replog_status take_half_of_pair(void *user, const struct value *name,
+                                       const struct value *v) {
+    struct items *items = user;
+    if (items->n_in_pair++) return take_header_value(items, name, v);
+    value_to_bytes(v, &items->line->key);
+    return json_is_string(v->json) ? REPLOG_OK : no_header(items);
+}
+
+static replog_status take_header(void *user, const struct value *name, const struct value *v) {
+    struct items *items = user;
+    int first = value_first_byte(v->text);
+    items->n++;
+    if (name->json) {
+        items->n_like_item +=
+            is_text_in_any_case(name->json, "name") || is_text_in_any_case(name->json, "value");
+        value_to_bytes(name, &items->line->key);
+        return first == '[' ? value_each(v->text, take_header_value, items, &items->cause)
+                            : take_header_value(items, name, v);
+    }
+    if (first == '[') {
+        items->n_in_pair = 0;
+        replog_status status = value_each(v->text, take_half_of_pair, items, &items->cause);
+        return status || items->n_in_pair == 2 ? status : no_header(items);
+    }
+    if (first != '{') return no_header(items);
+    struct parser item = {.is_item = true, .err = &items->cause};
+    replog_status status = value_each(v->text, keep_field, &item, item.err);
+    if (!status) status = get_header(&item, items->line);
+    free_fields(&item);
+    return status;
 }
 
 static replog_status get_condition(const struct parser *p, const struct append_defaults *defaults,
@@ -278,7 +216,7 @@ static replog_status get_condition(const struct parser *p, const struct append_d
                          REPLOG_MAX_CONDITIONS);
     if (!has(p, SEQ)) return must_be(p, SEQ, "the last seq of the key, or 0 for an absent key");
     struct line_condition *c = &line->conditions[line->n_conditions++];
-    int64_t seq;
+    int64_t seq = 0;
     replog_status status = get_integer(p, SEQ, &seq);
     c->seq = (uint64_t)seq;
     memcpy(c->log, line->log, sizeof c->log);
@@ -286,79 +224,196 @@ static replog_status get_condition(const struct parser *p, const struct append_d
     return status ? status : get_bytes(p, KEY, &c->key, p->err);
 }
 
-/* Adds the items of HEADERS or IF to the line, one at a time. Their syntax is already checked. */
+static replog_status take_condition(void *user, const struct value *name, const struct value *v) {
+    struct items *items = user;
+    struct parser item = {.is_item = true, .err = &items->cause};
+    (void)name;
+    items->n++;
+    if (value_first_byte(v->text) != '{')
+        return error_set(item.err, REPLOG_INVALID_ARGUMENT,
+                         "it must be like {\"log\":\"a\",\"key\":\"k\",\"seq\":7}");
+    replog_status status = value_each(v->text, keep_field, &item, item.err);
+    if (!status) status = get_condition(&item, items->defaults, items->line);
+    free_fields(&item);
+    return status;
+}
+
+/* Adds the items of HEADERS or IF to the line. */
 static replog_status get_items(const struct parser *p, enum field f,
                                const struct append_defaults *defaults, struct append_line *line) {
     if (!has(p, f)) return REPLOG_OK;
-    const char *form = f == IF ? "an array like [{\"log\":\"a\",\"key\":\"k\",\"seq\":7}]"
-                               : "an array like [{\"name\":\"a\",\"value\":\"b\"}]";
-    struct parser array = {.text = find(p, f)->text};
-    if (!take(&array, '[')) return must_be(p, f, form);
-    for (size_t n = 1; !take(&array, ']'); n++) {
-        (void)take(&array, ',');
-        if (peek(&array) != '{') return must_be(p, f, form);
-        replog_error cause;
-        struct parser item = {.text = array.text, .at = array.at, .is_item = true, .err = &cause};
-        replog_status status = parse_value(&item, 0, NULL);
-        if (!status)
-            status = f == IF ? get_condition(&item, defaults, line) : get_header(&item, line);
-        free_fields(&item);
-        if (status)
-            return error_set(p->err, status, "item %zu of \"%s\": %s", n, names[f], cause.text);
-        array.at = item.at;
+    const struct value *v = find(p, f);
+    int first = value_first_byte(v->text);
+    if (first != '[' && first != '{')
+        return must_be(p, f,
+                       f == IF ? "an array like [{\"log\":\"a\",\"key\":\"k\",\"seq\":7}]"
+                               : "an object like {\"a\":\"b\"}, or an array of pairs");
+    struct items items = {.defaults = defaults, .line = line};
+    replog_status status =
+        f == IF && first == '{'
+            ? take_condition(&items, NULL, v)
+            : value_each(v->text, f == IF ? take_condition : take_header, &items, &items.cause);
+    if (status)
+        return error_set(p->err, status, "item %zu of \"%s\": %s", items.n, field_names[f],
+                         items.cause.text);
+    if (items.n == 2 && items.n_like_item == 2)
+        warn(line,
+             "\"name\" and \"value\" become two headers: for one, put the object into an array");
+    return REPLOG_OK;
+}
+
+/* ---- Times and other extras */
+
+/* Parses a string like the value of --time, --ttl, --delay or --at. `f` is the field in ms. */
+static replog_status parse_ms(const struct value *v, enum field f, uint64_t now_us,
+                              struct append_line *line, int64_t *ms, replog_error *err) {
+    const char *text = json_string_value(v->json);
+    uint64_t n = 0;
+    enum time_doubt doubt;
+    if (!text || strlen(text) != json_string_length(v->json) ||
+        !text[strspn(text, "0123456789. \t\r\n")])
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "it has no unit, or is too large");
+    if (f == TTL_MS || f == DELAY_MS) {
+        replog_status status =
+            quantity_parse(text, UNIT_MS, f == TTL_MS, REPLOG_MAX_DELAY_MS, &n, err);
+        *ms = (int64_t)n;
+        return status;
+    }
+    replog_status status =
+        (f == AT_MS ? time_parse_due : time_parse)(text, now_us, &n, &doubt, err);
+    if (status) return status;
+    if (!n && f == EVENT_TIME_MS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "write a time up to 1970 as a number");
+    if (doubt == TIME_LOCAL) warn(line, "a time without a zone is local time: add Z for UTC");
+    *ms = (int64_t)((f == AT_MS ? n + 999 : n) / 1000);
+    return REPLOG_OK;
+}
+
+/* Reads a field from EVENT_TIME_MS to AT_MS. */
+static replog_status get_ms(const struct parser *p, enum field f, uint64_t now_us,
+                            struct append_line *line, int64_t *ms) {
+    const int64_t ten_digits = 1000000000;
+    replog_error cause;
+    if (json_is_string(get(p, f)) && !value_to_integer(find(p, f), ROUND_NEVER, ms))
+        return parse_ms(find(p, f), f, now_us, line, ms, &cause)
+                   ? error_set(p->err, cause.status, "\"%s\" needs another value: %s",
+                               field_names[f], cause.text)
+                   : REPLOG_OK;
+    replog_status status = get_integer(p, f, ms);
+    if (status || f == TTL_MS || f == DELAY_MS) return status;
+    bool is_seconds = *ms >= ten_digits && *ms < 10 * ten_digits;
+    if (f == AT_MS && is_seconds) {
+        *ms *= 1000;
+        warn(line, "\"at_ms\" has 10 digits, and is taken as seconds: multiply them by 1000");
+    } else if (f == AT_MS && *ms > 1 && *ms < ten_digits) {
+        warn(line, "\"at_ms\" lies in 1970, which means at once: for a duration, use \"delay_ms\"");
+    } else if (is_seconds) {
+        warn(line, "\"event_time_ms\" lies in 1970: multiply seconds by 1000");
+    } else if (*ms >= 1000000 * ten_digits && *ms < 10000000 * ten_digits) {
+        warn(line, "\"%s\" has 16 digits: divide microseconds by 1000", field_names[f]);
     }
     return REPLOG_OK;
 }
 
-/* Sets the extra of a field from EVENT_TIME_MS to NULL_VALUE. */
-static replog_status get_scalar_extra(const struct parser *p, enum field f, replog_extras *extras) {
-    if (f == EMPTY_KEY) replog_extras_set_empty_key(extras, json_is_true(get(p, f)));
-    if (f == NULL_VALUE) replog_extras_set_null_value(extras, json_is_true(get(p, f)));
-    if (f == EMPTY_KEY || f == NULL_VALUE)
-        return json_is_boolean(get(p, f)) ? REPLOG_OK : must_be(p, f, "true or false");
-    int64_t ms;
-    replog_status status = get_integer(p, f, &ms);
-    if (status) return status;
-    if (f == TTL_MS) return replog_extras_set_ttl(extras, (uint64_t)ms, p->err);
-    if (f == DELAY_MS) return replog_extras_set_delay(extras, (uint64_t)ms, p->err);
-    if (f == AT_MS) return replog_extras_set_due(extras, ms, p->err);
-    replog_extras_set_event_time(extras, ms);
+/* The values of the fields from EVENT_TIME_MS to NULL_VALUE, whichever field has given them. */
+struct scalars {
+    bool has[N_FIELDS];
+    int64_t value[N_FIELDS];
+};
+
+/* Returns true if a field is set, and applies. Data of other programs may have names like "ttl" or
+ * "ttlMs" by chance, so these do not stop an import into the default log. */
+static bool applies(const struct parser *p, enum field f, bool is_named, struct append_line *line) {
+    if (!has(p, f)) return false;
+    if (is_named || (f <= NULL_VALUE && (p->exact[f].json || !p->is_respelled[f]))) return true;
+    warn(line,
+         "\"%s\" is ignored, because the default log has no TTLs, delays or event times: add --log",
+         field_names[f]);
+    return false;
+}
+
+/* Reads TTL, DELAY or AT, unless another field has given the value. */
+static void get_option_text(const struct parser *p, enum field f, uint64_t now_us,
+                            struct append_line *line, struct scalars *s) {
+    enum field in_ms = f == TTL ? TTL_MS : f == DELAY ? DELAY_MS : AT_MS;
+    if (f == TTL ? s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE
+                 : has(p, DELAY_MS) || has(p, AT_MS)) {
+        warn(line, "\"%s\" is ignored, because another field overrides it", field_names[f]);
+    } else if (parse_ms(find(p, f), in_ms, now_us, line, &s->value[in_ms], NULL)) {
+        warn(line,
+             "\"%s\" is ignored, because it is not clearly %s: write that, or a number as \"%s\"",
+             field_names[f],
+             f == AT ? "a time like \"2026-12-26T10:00:00Z\"" : "a duration like \"30s\"",
+             field_names[in_ms]);
+    } else {
+        /* A past "at" may be the time of an event. A delay of 0 keeps the order of the records. */
+        s->has[f == AT && (uint64_t)s->value[AT_MS] <= now_us / 1000 ? DELAY_MS : in_ms] = true;
+    }
+}
+
+static replog_status get_scalars(const struct parser *p, const struct append_defaults *defaults,
+                                 struct append_line *line, struct scalars *s) {
+    bool is_named = defaults->log || line->log[0];
+    uint64_t now_us = defaults->clock_us ? defaults->clock_us() : 0;
+    for (enum field f = EVENT_TIME_MS; f <= NULL_VALUE; f++) {
+        s->has[f] = applies(p, f, is_named, line);
+        if (!s->has[f]) continue;
+        s->value[f] = json_is_true(get(p, f));
+        if (f > AT_MS && !json_is_boolean(get(p, f))) return must_be(p, f, "true or false");
+        if (f <= AT_MS && get_ms(p, f, now_us, line, &s->value[f])) return REPLOG_INVALID_ARGUMENT;
+    }
+    for (enum field f = TTL; f <= AT; f++)
+        if (applies(p, f, is_named, line)) get_option_text(p, f, now_us, line, s);
+    if (s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE ||
+        !applies(p, EXPIRES_US, is_named, line))
+        return REPLOG_OK;
+    int64_t expires_us = 0;
+    replog_status status = get_integer(p, EXPIRES_US, &expires_us);
+    if (status || !expires_us) return status;
+    uint64_t left_ms = (max_u64((uint64_t)expires_us, now_us) - now_us) / 1000;
+    if (!left_ms) warn(line, "\"expires_us\" has passed: such keys expire at once");
+    s->has[TTL_MS] = true;
+    s->value[TTL_MS] = (int64_t)min_u64(max_u64(left_ms, 1), REPLOG_MAX_DELAY_MS);
     return REPLOG_OK;
 }
 
-static bool looks_like_seconds(const struct parser *p, enum field f) {
-    double number = json_number_value(get(p, f));
-    return number >= 1e9 && number < 1e10;
+static replog_status set_scalar(replog_extras *extras, enum field f, int64_t value,
+                                replog_error *err) {
+    if (f == TTL_MS) return replog_extras_set_ttl(extras, (uint64_t)value, err);
+    if (f == DELAY_MS) return replog_extras_set_delay(extras, (uint64_t)value, err);
+    if (f == AT_MS) return replog_extras_set_due(extras, value, err);
+    if (f == EVENT_TIME_MS) replog_extras_set_event_time(extras, value);
+    if (f == EMPTY_KEY) replog_extras_set_empty_key(extras, value != 0);
+    if (f == NULL_VALUE) replog_extras_set_null_value(extras, value != 0);
+    return REPLOG_OK;
 }
 
 /* Returns true for a line of `wal dump`. Its "log" is the origin of the record. */
 static bool is_dumped(const struct parser *p) {
-    return get(p, SEQ) && get(p, OP) && json_is_string(get(p, LOG));
+    return has(p, SEQ) && has(p, OP) && json_is_string(get(p, LOG));
 }
 
 static replog_status get_extras(const struct parser *p, const struct append_defaults *defaults,
                                 struct append_line *line) {
     if (!line->extras) line->extras = replog_extras_new();
     if (!line->extras) return error_no_memory(p->err, "a record");
-    bool has_timer = has(p, DELAY_MS) || has(p, AT_MS);
-    replog_status status =
-        replog_extras_copy(line->extras, has_timer ? defaults->immediate : defaults->all, p->err);
-    if (line->kind == APPEND_LINE_DELETE) replog_extras_clear_ttl(line->extras);
     if (has(p, LOG) && !json_is_string(get(p, LOG))) /* data of other programs may have that */
-        line->warning = "\"log\" is ignored unless it is a string";
-    if (looks_like_seconds(p, EVENT_TIME_MS) || looks_like_seconds(p, AT_MS))
-        line->warning = "\"event_time_ms\" or \"at_ms\" lies in 1970: multiply seconds by 1000";
-    if ((defaults->log || has(p, LOG)) && (has(p, TTL) || has(p, DELAY) || has(p, AT)))
-        line->warning =
-            "\"ttl\", \"delay\" and \"at\" are ignored: give a number as \"ttl_ms\", \"delay_ms\" or \"at_ms\"";
+        warn(line, "\"log\" is ignored unless it is a string");
     bool ignores_log = is_dumped(p) && defaults->log;
     if (ignores_log && strcmp(json_string_value(get(p, LOG)), defaults->log) != 0)
-        line->warning = "\"log\" is ignored in a line with \"seq\", which goes to the log of --log";
-    if (!status && !ignores_log && json_is_string(get(p, LOG)))
-        status = get_log(p, defaults, line->log);
+        warn(line, "\"log\" is ignored in a line with \"seq\", which goes to the log of --log");
+    struct scalars s = {0};
+    replog_status status =
+        !ignores_log && json_is_string(get(p, LOG)) ? get_log(p, defaults, line->log) : REPLOG_OK;
+    if (!status) status = get_scalars(p, defaults, line, &s);
+    if (status) return status;
+    bool has_timer = s.has[DELAY_MS] || s.has[AT_MS];
+    status =
+        replog_extras_copy(line->extras, has_timer ? defaults->immediate : defaults->all, p->err);
+    if (line->kind == APPEND_LINE_DELETE) replog_extras_clear_ttl(line->extras);
     if (!status && line->log[0]) status = replog_extras_set_log(line->extras, line->log, p->err);
     for (enum field f = EVENT_TIME_MS; !status && f <= NULL_VALUE; f++)
-        if (has(p, f)) status = get_scalar_extra(p, f, line->extras);
+        if (s.has[f]) status = set_scalar(line->extras, f, s.value[f], p->err);
     return status ? status : get_items(p, HEADERS, defaults, line);
 }
 
@@ -374,9 +429,9 @@ static int op_of(const json_t *field) {
 
 static replog_status get_kind(const struct parser *p, enum append_line_kind *kind,
                               replog_error *err) {
-    if (!get(p, OP)) {
-        *kind = get(p, SEQ) ? APPEND_LINE_SCAN_PAIR : APPEND_LINE_PUT;
-        if (!get(p, KEY) && !get(p, KEY_B64) && get(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
+    if (!has(p, OP) && !value_is_set(&p->other_case[OP])) {
+        *kind = has(p, SEQ) ? APPEND_LINE_SCAN_PAIR : APPEND_LINE_PUT;
+        if (!has(p, KEY) && !has(p, KEY_B64) && has(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
         return REPLOG_OK;
     }
     int op = op_of(get(p, OP)), other = op_of(p->other_case[OP].json);
@@ -390,9 +445,25 @@ static replog_status get_kind(const struct parser *p, enum append_line_kind *kin
     return REPLOG_OK;
 }
 
+static bool is_python_bytes(const struct value *v) {
+    struct slice s = value_string(v);
+    return s.size_bytes >= 3 && s.data[0] == 'b' && s.data[1] == '\'' &&
+           s.data[s.size_bytes - 1] == '\'';
+}
+
+static void warn_of_mistakes(const struct parser *p, struct append_line *line) {
+    for (enum field f = 0; f < N_FIELDS; f++)
+        if (p->near_miss[f] && !has(p, f) && !is_dumped(p))
+            warn(line, "the unknown field \"%s\" is ignored: did you mean \"%s\"?",
+                 json_string_value(p->near_miss[f]), field_names[f]);
+    if (is_python_bytes(find(p, KEY)) || is_python_bytes(find(p, VALUE)))
+        warn(line,
+             "b'...' is stored with the b and the quotes: decode Python's bytes for json.dumps");
+}
+
 static replog_status get_line(const struct parser *p, const struct append_defaults *defaults,
                               struct append_line *line, replog_error *err) {
-    const json_t *ends = get(p, ENDS_BATCH);
+    const json_t *ends = has(p, ENDS_BATCH) ? get(p, ENDS_BATCH) : NULL;
     if (ends && !json_is_boolean(ends))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"ends_batch\" must be true or false");
     line->has_ends_batch = ends != NULL;
@@ -401,11 +472,11 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     if (status) return status;
     if (is_dumped(p) && is_text_in_any_case(get(p, TIMER), "set")) {
         line->kind = APPEND_LINE_MARKER;
-        line->warning =
-            "records for later are only imported from the lines in which they have fired";
+        warn(line, "records for later are only imported from the lines in which they have fired");
     }
     if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
+    warn_of_mistakes(p, line);
     status = get_extras(p, defaults, line);
     if (!status) status = get_items(p, IF, defaults, line);
     if (!status) status = get_bytes(p, KEY, &line->key, err);
@@ -428,17 +499,17 @@ replog_status append_json_parse(struct slice text, const struct append_defaults 
                                 struct append_line *line, replog_error *err) {
     line->kind = APPEND_LINE_EMPTY;
     line->has_ends_batch = line->ends_batch = false;
-    line->warning = NULL;
+    line->n_warnings = 0;
     line->log[0] = '\0';
     free_conditions(line);
-    struct parser p = {.text = text, .err = err};
-    int first = peek(&p);
+    int first = value_first_byte(text);
     if (first < 0) return REPLOG_OK;
-    if (first == '[')
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "expected an object, got an array: split it with jq -c '.[]'");
-    replog_status status = first == '{' ? parse_value(&p, 0, NULL) : malformed(&p, "expected '{'");
-    if (!status && peek(&p) >= 0) status = malformed(&p, "expected the end of the line");
+    if (first != '{')
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "expected a JSON object like {\"key\":\"k\",\"value\":\"v\"}, or an array of them");
+    struct parser p = {.err = err};
+    replog_status status = value_each(text, keep_field, &p, err);
     if (!status) status = get_line(&p, defaults, line, err);
     free_fields(&p);
     return status;

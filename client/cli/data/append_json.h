@@ -1,4 +1,4 @@
-/* append_json.h: parses one line of `replog append --format json`. */
+/* append_json.h: parses one record of `replog append --format json`. */
 #ifndef CLIENT_CLI_DATA_APPEND_JSON_H
 #define CLIENT_CLI_DATA_APPEND_JSON_H
 
@@ -19,6 +19,7 @@ struct append_defaults {
     const char *log; /* NULL: the default log */
     /* Both are NULL without such options. `immediate` lacks the delay and the due time. */
     replog_extras *all, *immediate;
+    uint64_t (*clock_us)(void); /* returns the time since 1970; NULL: that is always 0 */
 };
 
 struct line_condition {
@@ -27,11 +28,14 @@ struct line_condition {
     uint64_t seq;
 };
 
+enum { APPEND_MAX_WARNINGS = 20 };
+
 /* Begins as all zero, and can be reused. */
 struct append_line {
     enum append_line_kind kind;
     bool has_ends_batch, ends_batch;
-    const char *warning; /* static; NULL: none */
+    char warnings[APPEND_MAX_WARNINGS][160]; /* they quote no values, so that repeats are equal */
+    size_t n_warnings;
 
     /* The rest is only valid for a record. */
     struct buffer key, value;
@@ -41,7 +45,7 @@ struct append_line {
     size_t n_conditions;
 };
 
-/* Parses a line without its line end. INVALID_ARGUMENT: the text names the wrong part. */
+/* Parses an object, or white space. INVALID_ARGUMENT: the text names the wrong part. */
 replog_status append_json_parse(struct slice text, const struct append_defaults *defaults,
                                 struct append_line *line, replog_error *err);
 void append_line_free(struct append_line *line);

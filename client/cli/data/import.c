@@ -214,7 +214,7 @@ static replog_status send_input(struct import *im, struct append_file *file, int
             status = append_file_flush(file, err);
             im->has_paused = true;
         }
-        if (im->options->whole_batches || file->names_logs || !append_file_can_flush(file))
+        if (file->whole_batches || !append_file_can_flush(file))
             flush_ms = UINT64_MAX;
         else if (flush_ms == UINT64_MAX || im->sent != sent_before)
             flush_ms = clock_mono_ms() + PARTIAL_BATCH_MS;
@@ -290,6 +290,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
     struct append_file file = {.format = options->format,
                                .batch_records = options->batch_records,
                                .skip_lines = options->skip_lines,
+                               .whole_batches = options->whole_batches,
                                .skips_blank = options->skips_blank,
                                .defaults = options->defaults,
                                .user = &im,

@@ -1,0 +1,160 @@
+"""Tests `replog append` with the output of other programs, and at the limits of a batch."""
+
+import json
+import os
+import re
+import time
+from datetime import UTC, datetime, timedelta
+
+from harness import Cluster, Result, Test, check, equal, wait
+
+DUE = datetime(2100, 7, 1, 10, tzinfo=UTC)
+DUE_S = int(DUE.timestamp())
+BERLIN = {**os.environ, "TZ": "CET-1CEST,M3.5.0,M10.5.0/3", "LC_ALL": "C"}
+
+
+def start(t: Test) -> Cluster:
+    c = t.cluster(1)
+    c.cli("log", "create", "a").ok()
+    return c
+
+
+def lines(*records: dict, indent: int | None = None) -> str:
+    return "".join(json.dumps({"key": "k", "value": "v", **r}, indent=indent) + "\n"
+                   for r in records)
+
+
+def load(c: Cluster, data: str | bytes, *options: object) -> Result:
+    return c.cli("--log", "a", "append", "--file", "-", "--format", "json", *options,
+                 stdin=data.encode() if isinstance(data, str) else data)
+
+
+def stored(c: Cluster, result: Result, field: str) -> list:
+    """Returns a field of the records from the first append of a command on."""
+    check(result.json, f"an append: {result}")
+    return [r.get(field) for r in c.read("--log", "a", "--from", result.json[0]["first_seq"])]
+
+
+def due_times_s(c: Cluster) -> list[float]:
+    return [timer["due_us"] / 1e6 for timer in c.cli("--log", "a", "timer", "list").ok().json]
+
+
+def test_options_take_the_output_of_date(t: Test) -> None:
+    c = start(t)
+    append = (t.replog, "-e", c.endpoints, "--log", "a", "append", "k", "v")
+    forms = ("--", "-u", "-R", "-Ihours", "-Ins", "--rfc-3339=ns", "+%s", "+%s%3N", "+%s%N",
+             "+%s.%N", "+%c", "+%Y%m%d%H%M%S")
+    for form in forms:
+        text = t.run("date", "-d", f"@{DUE_S}", form, env=BERLIN).ok().out.decode()
+        for option in ("--at", "--time"):
+            t.run(*append, option, text, env=BERLIN).ok()
+    for option in ("--at", "--time"):
+        t.run(*append, option, "21000701", env=BERLIN).ok()
+        for text, cause in (("2032-10-31 02:30", "twice"), ("10:00:00", "date is missing")):
+            got = t.run(*append, option, text, env=BERLIN)
+            check(got.rc == 2 and cause in got.text, got)
+    expected = [DUE_S] * len(forms) + [DUE_S - 12 * 3600]
+    equal(due_times_s(c), sorted(expected), "due times")
+    equal([r["event_time_ms"] / 1000 for r in c.read("--log", "a")], expected, "event times")
+
+
+def test_a_header_may_have_the_form_of_http(t: Test) -> None:
+    c = start(t)
+    for text, name, value, warns in (
+            ("Accept: a/b; q=1\r", "Accept", "a/b; q=1", False), ("a:b:c", "a", "b:c", False),
+            ("a:", "a", "", False), ("a=b: c ", "a", "b: c ", False), ("a:b: =", "a:b", "=", False),
+            ("a:b=c", "a:b", "c", True), ("a = b", "a ", " b", True)):
+        got = c.cli("--log", "a", "append", "--header", text, "k", "v").ok()
+        equal((stored(c, got, "headers"), "warning" in got.text),
+              ([[{"name": name, "value": value}]], warns), text)
+    equal(c.cli("--log", "a", "append", "--header", '{"a": "b"}', "k", "v").rc, 2, "an object")
+
+
+def test_fields_may_have_the_forms_of_jq_and_the_libraries(t: Test) -> None:
+    c = start(t)
+    one = {"type": "Buffer", "data": [49]}
+    headers = [{"name": "a", "value": "1"}, {"name": "b", "value": None}]
+    cases: list[tuple[str, object, list[dict]]] = [
+        ("headers", headers, [{"headers": form} for form in (
+            {"a": 1, "b": None}, {"a": ["1"], "b": [None]}, [["a", one], ["b", None]],
+            [{"key": "a", "value": 1}, {"key": "b", "value": None}])]),
+        ("key", "1", [{"key": 1}, {"key": one}, {"key": None, "keyB64": "MQ=="}]),
+        ("value", '{"a \\" b":[true]}', [{"value": {'a " b': [True]}}]),
+        ("value", '{"type":"Buffer","data":[256]}', [{"value": {**one, "data": [256]}}]),
+        ("op", "PUT", [dict.fromkeys(("op", "seq", "ends_batch", "value_b64", "ttl", "header")),
+                       {"at": "2020-01-01T00:00:00.000Z", "timeUs": "1", "id": 1, "items": []}]),
+        ("ttl_ms", 86400000, [{"ttlMs": 864e5}, {"ttl-ms": "86400000"}, {"ttl_ms": 86399999.5},
+                              {"ttl": str(timedelta(1))}, {"ttl_ms": "P1D", "expires_us": 1}]),
+        ("event_time_ms", DUE_S * 1000,
+         [{"eventTimeMs": DUE_S * 1000 + 0.5}, {"event_time_ms": str(DUE)}])]
+    for field, value, records in cases:
+        got = load(c, lines(*records)).ok()
+        equal((stored(c, got, field), got.text), ([value] * len(records), ""), field)
+    got = load(c, lines({"at": DUE.isoformat()}, {"atMs": DUE_S * 1000}, {"at_ms": DUE_S},
+                        {"delayMs": 1e8}, {"delay": "1h"})).ok()
+    equal((stored(c, got, "key"), due_times_s(c).count(DUE_S)), ([], 3), "records for later")
+    load(c, lines({"value": None})).fails("not null", "DELETE")
+    load(c, lines({"if": {"key": "k", "seq": "0"}})).fails("ABORTED")
+
+
+def test_each_near_miss_causes_one_warning(t: Test) -> None:
+    c = start(t)
+    misses = {"ttl_seconds": "ttl_ms", "dealy_ms": "delay_ms", "dueAt": "at_ms", "if_seq": "if",
+              "header": "headers", "eventTime": "event_time_ms", "ttl": "ttl_ms"}
+    text = load(c, lines({}, *[dict.fromkeys(misses, 5)] * 2)).ok().text
+    equal(sorted(re.findall(r'"(\w+)" is ignored.*"(\w+)"', text)), sorted(misses.items()), text)
+    text = load(c, lines({"value": str(b"v"), "headers": {"name": "a", "value": "b"}})).ok().text
+    check("Python" in text and "two headers" in text, text)
+    text = load(c, lines(*({"ttl" + "_" * n: 1} for n in range(1, 28)))).ok().text
+    equal(text.count("warning"), 20, "the limit of warnings")
+
+
+def test_a_key_keeps_its_expiry(t: Test) -> None:
+    c = start(t)
+    expires_s = int(time.time()) + 86400
+    data = lines({"expires_us": expires_s * 10**6}, {"key": "old", "expires_us": 10**15})
+    check("has passed" in load(c, data).ok().text, "a warning of the expired key")
+    wait(lambda: c.cli("--log", "a", "get", "old").rc == 1, 20, "the expiry")
+    check(abs(due_times_s(c)[-1] - expires_s) < 60, "the remaining TTL")
+    data += lines({"ttlMs": 5})
+    text = c.cli("append", "--file", "-", "--format", "json", stdin=data.encode()).ok().text
+    equal(re.findall(r'"(\w+)" is ignored', text), ["expires_us", "ttl_ms"], "the default log")
+
+
+def test_each_layout_is_imported_and_can_be_continued(t: Test) -> None:
+    c = start(t)
+    values = ['},{"\\', "é名\U0001f600", "third", "]"]
+    records = [{"key": "k", "value": v, "headers": [{"key": "a", "value": "b"}]} for v in values]
+    for text in (lines(*records, indent=2), json.dumps(records, ensure_ascii=False),
+                 json.dumps(records, indent=2), "\n".join(json.dumps([r]) for r in records)):
+        for encoding in ("utf-8", "utf-16-le", "utf-16-be"):
+            data = ("\ufeff" + text.strip().replace("\n", "\r\n")).encode(encoding)
+            equal(stored(c, load(c, data).ok(), "value"), values, f"{encoding}: {text}")
+        stopped = load(c, text.replace('"third"', "null")).fails("not null")
+        load(c, text, "--skip", stopped.text.split()[-1]).ok()
+        equal(stored(c, stopped, "value"), values, f"continued: {text}")
+    load(c, lines(*records, indent=2), "--skip", 4).fails("divides an object.* 10$")
+    load(c, json.dumps(records)[:-1]).fails("array is cut off")
+    for rest in (b"a", b"\0\xd8", b"\0\xdc", b"\0\xd8a\0"):
+        load(c, b"\xff\xfe" + rest).fails("half a character")
+    for broken in ('{"key":\n', '{"key":"\n', "{\n\n", "[INFO] {\n"):
+        load(c, broken + lines({})).fails("line 1: expected")
+        equal(stored(c, load(c, broken + lines({}), "--skip", 1).ok(), "key"), ["k"], broken)
+
+
+def test_a_limit_splits_only_a_batch_that_need_not_be_whole(t: Test) -> None:
+    c = start(t)
+    timed: list[dict] = [{"at_ms": (DUE_S + n) * 1000} for n in range(200)]
+    for first, options in (({}, ["--whole-batches"]), ({"if": [{"key": "k", "seq": 0}]}, []),
+                           ({"log": "b"}, [])):
+        load(c, lines(*({**r, **first} for r in timed)), "--batch", 100,
+             *options).fails("--batch 64 ", "--skip 0$")
+    load(c, lines(*({**r, "ends_batch": False} for r in timed))).fails("line 65", "--skip 0$")
+    stopped = load(c, lines(*timed[:170], {"key": "k" * 70000}), "--batch", 100)
+    equal(stopped.fails("key has", "--skip 164$").text.count("has split"), 1, "warnings")
+    load(c, lines(*timed), "--batch", 100, "--skip", 164).ok()
+    equal(due_times_s(c), [DUE_S + n for n in range(200)], "due times")
+    load(c, lines(*timed[:70], {"log": "b"}), "--batch", 100).fails("whole batch", "--skip 64$")
+    large = json.dumps([{"key": "", "value": "v" * 10**6}] * 8)  # exceeds the limit of a line
+    got = load(c, large, "--batch", 100).ok()
+    equal(sum(a["last_seq"] - a["first_seq"] for a in got.json), 8, "large records")
