@@ -1,5 +1,5 @@
 import { invalid, shown, validate } from "./errors.js";
-import { addExtras } from "./extras.js";
+import { addExtras, copyOf, copyOfOptions } from "./extras.js";
 import { recordBytes, type SizedWrite, writeRecord } from "./fields.js";
 import { checkedPlain } from "./options.js";
 import { type NameOf, Routes } from "./routes.js";
@@ -18,10 +18,14 @@ const RECORD_OVERHEAD_BYTES = 8;
 /** An encoded batch. */
 export type Encoded = Pick<Submission, "body" | "log">;
 
-/** Returns a write that sets a key. With an empty key, the record is not added to the store. */
+/**
+ * Returns a write that sets a key. With an empty key, the record is not added to the store.
+ * The write has copies of all arguments, as has that of `del`.
+ */
 export function put(key: Bytes, value: Bytes, options?: WriteOptions): Write {
-  if (options === undefined) return { op: "PUT", key, value };
-  return { op: "PUT", key, value, writeOptions: { ...checkedPlain("put", options) } };
+  const write: Write = { op: "PUT", key: copyOf(key), value: copyOf(value) };
+  if (options !== undefined) write.writeOptions = copyOfOptions(checkedPlain("put", options));
+  return write;
 }
 
 /** Returns a write that deletes a key. */
@@ -29,8 +33,10 @@ export function del(key: Bytes, options?: DeleteOptions): Write;
 /** Also serves as the callback in `keys.map(del)`, which passes an index. */
 export function del(key: Bytes): Write;
 export function del(key: Bytes, options?: DeleteOptions | number): Write {
-  if (options === undefined || typeof options === "number") return { op: "DELETE", key, value: "" };
-  return { op: "DELETE", key, value: "", writeOptions: { ...checkedPlain("del", options) } };
+  const write: Write = { op: "DELETE", key: copyOf(key), value: "" };
+  if (options !== undefined && typeof options !== "number")
+    write.writeOptions = copyOfOptions(checkedPlain("del", options));
+  return write;
 }
 
 /** Validates a write, and measures it. */

@@ -1,5 +1,5 @@
-/** Validates and encodes the options of a write. */
-import { isDate } from "node:util/types";
+/** Copies, validates and encodes the options of a write. */
+import { isDate, isUint8Array } from "node:util/types";
 import { invalid, shown, typeOf, validate } from "./errors.js";
 import type { SizedWrite } from "./fields.js";
 import { durationMs, isPlainObject } from "./options.js";
@@ -18,6 +18,26 @@ export interface Route {
   log?: string;
   delayMs?: number;
   atMs?: number;
+}
+
+/** Returns a copy of a Uint8Array, and any other value itself. */
+export const copyOf = <T>(data: T): T | Buffer => (isUint8Array(data) ? Buffer.from(data) : data);
+
+function copyOfHeaders(given: GivenHeaders): GivenHeaders {
+  const isIterable = typeof given === "object" && Symbol.iterator in given;
+  if (isIterable ? "next" in given : !isPlainObject(given)) return given;
+  const pairs = [];
+  for (const pair of pairsOf(given))
+    if (pairs.push(Array.isArray(pair) ? pair.map(copyOf) : pair) > MAX_HEADERS) break;
+  return pairs as GivenHeaders;
+}
+
+/** Returns options that no later change affects. Invalid ones remain, for the append to reject. */
+export function copyOfOptions(given: WriteOptions): WriteOptions {
+  const options = { ...given };
+  if (isDate(options.at)) options.at = new Date(options.at.getTime());
+  if (options.headers) options.headers = copyOfHeaders(options.headers);
+  return options;
 }
 
 /** Returns the time of a route. */

@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import { MAX_BATCH_BYTES, MAX_WRITES, sized } from "./batch.js";
 import { expected, invalid, positive, ReplogError, typeOf } from "./errors.js";
 import { watchRecords } from "./exit.js";
-import { addExtras } from "./extras.js";
+import { addExtras, copyOf } from "./extras.js";
 import { recordBytes, type SizedWrite, writeRecord } from "./fields.js";
 import { checkedPlain } from "./options.js";
 import { Waiters } from "./time.js";
@@ -57,7 +57,6 @@ interface WaitingSend {
 }
 
 const newBatch = (): Batch => ({ callbacks: [], sizeBytes: 0, surplusBytes: 0 });
-const copy = (data: Bytes) => (typeof data === "string" ? data : Buffer.from(data));
 
 /**
  * Gathers a stream of records into batches. Records that enter the log are there once, and in the
@@ -189,7 +188,7 @@ export class Producer {
       throw new ReplogError("RESOURCE_EXHAUSTED", `${this.#waiting.size} sends wait for space in `
         + `the producer, limit ${MAX_WAITING_BYTES} bytes: await each send()`);
     }
-    const write = { ...given, key: copy(given.key), value: copy(given.value) };
+    const write = { ...given, key: copyOf(given.key), value: copyOf(given.value) };
     return new Promise((resolve, reject) => {
       const end = (error?: ReplogError) => {
         clearTimeout(timer);

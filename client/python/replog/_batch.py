@@ -7,7 +7,7 @@ from functools import lru_cache
 from typing import Literal, NamedTuple, Protocol
 
 from . import replog_pb2 as pb
-from ._checks import checked_name, message, shown, to_bytes
+from ._checks import checked_name, frozen, message, shown, to_bytes
 from ._errors import ReplogError
 from ._extras import NO_EXTRAS, Duration, Extras, Headers, checked_extras
 from ._records import encode_records
@@ -33,6 +33,11 @@ class Write:
     key: bytes
     value: bytes | None
 
+    def __post_init__(self) -> None:
+        if type(self.key) is not bytes or type(self.value) is not bytes:
+            object.__setattr__(self, "key", frozen(self.key))
+            object.__setattr__(self, "value", frozen(self.value))
+
 
 @dataclass(frozen=True)
 class WriteWithOptions(Write):
@@ -53,6 +58,9 @@ class Condition:
     key: bytes | str
     seq: int
     log: str | Handle | None = field(default=None, kw_only=True)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "key", frozen(self.key))
 
 
 class Options(NamedTuple):

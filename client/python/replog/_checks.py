@@ -44,6 +44,16 @@ def to_bytes(data: bytes | str, what: str = "a key or value") -> bytes:
                         "convert it, for example with json.dumps") from None
 
 
+def frozen(data: Any) -> Any:
+    """Returns the present bytes of a buffer. Leaves any other value to `to_bytes`."""
+    if data is None or isinstance(data, (bytes, str)):
+        return data
+    try:
+        return bytes(memoryview(data))
+    except TypeError:
+        return data
+
+
 def check_named(log: str, feature: str) -> None:
     """Raises "INVALID_ARGUMENT" for the default log."""
     if not log:
