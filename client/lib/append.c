@@ -59,6 +59,7 @@ replog_status client_push_locked(replog_client *c, const struct client_append *m
     c->in_flight++;
     c->pending++;
     client_exit_count(1);
+    if (!a->wait) client_exit_count_accepted(1);
     c->in_flight_bytes += a->records->size_bytes;
     if (a->deadline_ms < c->next_expiry_ms) {
         c->next_expiry_ms = a->deadline_ms;

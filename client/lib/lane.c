@@ -95,6 +95,7 @@ static size_t hand_over_locked(replog_client *c, struct client_append *a, struct
         cond_signal(&w->cond);
         return 0;
     }
+    client_exit_count_accepted(-1);
     out->fn = a->fn;
     out->user = a->user;
     out->status = a->status;

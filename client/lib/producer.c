@@ -112,6 +112,7 @@ static void complete_first_locked(replog_producer *p) {
     if (!p->first) p->last = NULL;
     p->size_bytes -= b->size_bytes;
     if (b->error.status && b->n_without_callback) keep_failure_locked(p, b);
+    client_exit_count_accepted(-1);
     mutex_unlock(&p->client->mu);
     run_callbacks(p->client, b);
     free_batch(b);
@@ -201,6 +202,7 @@ static bool begin_batch_locked(replog_producer *p, const struct record *r) {
     send_last_locked(p);
     *(p->last ? &p->last->next : &p->first) = b;
     p->last = b;
+    client_exit_count_accepted(1);
     backlog_announce_locked(p->client);
     if (is_idle) send_last_locked(p);
     return true;

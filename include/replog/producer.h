@@ -15,7 +15,8 @@
  * Failures: the producer continues after a failed batch. A record's callback receives the error.
  * For records without one, the next send, flush or close returns it, once. That error has the
  * status and cause of the first failure. Its outcome is NOT_APPLIED only if that holds for all of
- * these records. If no function has returned it at the exit of the process, a warning is printed.
+ * these records. If no function has returned it at the exit of the process, a warning is printed,
+ * and the exit status 0 becomes 1.
  *
  * The client: replog_flush also waits for the records of its producers. replog_client_close fails
  * them with CANCELLED. The producers still have to be closed.
