@@ -26,7 +26,7 @@ def test_no_end_of_the_process_hides_a_loss(t: Test) -> None:
     for name, status, text in (
             ("dropped", 0, b""), ("exitInLastCallback", 7, b""),
             ("exit", 7, b"with 30 unacknowledged records"),
-            ("unreported", 0, b"30 records of a producer for log missing failed"),
+            ("unreported", 1, b"30 records of a producer for log missing failed"),
             ("unhandledSend", 1, b"value must be"), ("unhandledAppend", 1, b"there is no log")):
         done = t.run(*scenario(t, c.endpoints, name))
         check(done.rc == status and (text in done.err if text else not done.err), done)

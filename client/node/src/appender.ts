@@ -5,7 +5,7 @@ import {
   ConditionFailed, expected, isOutage, isRefusal, LeaseLost, MemberError, noLog, ReplogError,
   SessionTakenOver,
 } from "./errors.js";
-import { watchExit } from "./exit.js";
+import { checkNotExiting, noteCancelled, watchExit } from "./exit.js";
 import { ConditionSupport, unsupported } from "./features.js";
 import { encodeMessage, fieldBytes } from "./fields.js";
 import { Backoff } from "./time.js";
@@ -95,6 +95,7 @@ export class Appender {
 
   append(submission: Submission): Promise<AppendResult> {
     const { isNumbered, isPatient, persists, timeoutMs, after } = submission;
+    checkNotExiting();
     const refusal = isNumbered ? this.#ended : this.#closed;
     if (refusal) throw refusal;
     const extend = () => {
@@ -124,6 +125,7 @@ export class Appender {
   close(cause: ReplogError): void {
     this.#closed = cause;
     this.#ended ??= cause;
+    noteCancelled(this.window);
     this.window.drop(this.window.all(), cause);
   }
 

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { Appender } from "./appender.js";
 import { findLog, listLogs } from "./catalog.js";
 import { Cluster } from "./cluster.js";
@@ -116,9 +117,11 @@ export class Client extends Log {
   async close(): Promise<boolean> {
     const { cluster, appender, allAppender, producers } = this.#shared;
     const cause = new ReplogError("CANCELLED", "client was closed");
+    const cancels = appender.window.active.length || allAppender.window.active.length;
     appender.close(cause);
     allAppender.close(cause);
     await Promise.all([cluster.close(), ...[...producers].map((producer) => producer.drain())]);
+    if (cancels) await nextTurn(); // Node reports unhandled rejections before the caller can exit
     return !cluster.lostCommits;
   }
 }

@@ -1,10 +1,14 @@
-/** Reports the appends, records, commits and ends of jobs that the exit of the process abandons. */
+/**
+ * Reports the appends, records, commits and ends of jobs that the exit of the process abandons.
+ * Abandoned appends and records also turn the exit status 0 into 1.
+ */
 import { writeSync } from "node:fs";
 import type { Window } from "./window.js";
 
 const windows = new Set<Window>();
 const unfinished = new Set<{ text: string }>();
 const producers = new Set<() => string>();
+let hasLateAppend = false;
 const isIdle = () => !windows.size && !unfinished.size && !producers.size;
 
 function print(text: string): void {
@@ -15,14 +19,19 @@ function print(text: string): void {
   }
 }
 
+function fail(text: string): void {
+  print(text);
+  if (!Number(process.exitCode)) process.exitCode = 1;
+}
+
 function report(): void {
-  for (const describe of producers) print(describe());
+  for (const describe of producers) fail(describe());
   const [first] = unfinished, others = unfinished.size - 1;
   if (first) print(`early: ${first.text}${others ? ` (and ${others} more)` : ""}`);
   const lost = [...windows].flatMap((window) => window.all()).filter((p) => !p.isReported);
   if (!lost.length) return;
   const sent = lost.filter((pending) => pending.mayBeInLog).length;
-  print(`with unacknowledged appends: ${lost.length - sent} lost, `
+  fail(`with unacknowledged appends: ${lost.length - sent} lost, `
     + `${sent} with an unknown outcome; await client.flush() before process.exit()`);
 }
 
@@ -33,6 +42,21 @@ function watch<T>(all: Set<T>, item: T): () => void {
     all.delete(item);
     if (isIdle()) process.off("exit", report);
   };
+}
+
+/** Fails the process for an append within a listener of "exit", which `report` may not follow. */
+export function checkNotExiting(): void {
+  if (hasLateAppend || !(process as { _exiting?: boolean })._exiting) return;
+  hasLateAppend = true;
+  fail('with appends from a listener of "exit", which cannot be sent: use "beforeExit"');
+}
+
+/** Includes appends that `close` is about to reject, until their handlers can run. */
+export function noteCancelled(window: Window): void {
+  const count = window.all().filter((pending) => !pending.isReported).length;
+  if (!count) return;
+  void Promise.resolve().then(watchRecords(() =>
+    `with ${count} appends that close() has cancelled; await client.flush() first`));
 }
 
 /** Includes a window in the report, until the returned function is called. */
