@@ -60,7 +60,8 @@ def test_an_exit_reports_lost_appends_once(t: Test) -> None:
     nowhere = f"127.0.0.1:{free_port()}"
 
     def lose(scenario: str) -> None:
-        ended = t.run(*PYTHON, CLIENTS / "python_exit.py", nowhere, scenario, 1).ok()
+        ended = t.run(*PYTHON, CLIENTS / "python_exit.py", nowhere, scenario, 1)
+        equal(ended.rc, 120, str(ended))
         equal(re.findall(r"replog: (\d+) submitted .* lost", ended.text), ["100"], str(ended))
         check("Traceback" not in ended.text, ended)
 

@@ -16,7 +16,10 @@ from ._batch import MAX_BATCH_BYTES, Ack, Condition, Write, check_size, encode
 from ._checks import (check_named, checked_count, checked_name, checked_number, checked_real,
                       checked_s, message, shown, to_bytes)
 from ._commits import Commits
-from ._errors import ConditionFailed, LeaseLost, ReplogError, closed_error, no_log_error
+from ._errors import ReplogError, closed_error, no_log_error
+from ._exit import (Loss, begin_exit, is_ending, is_failing_exit, is_multiprocessing_child,
+                    report_losses, warn)
+from ._futures import is_loss
 from ._io import Io, Threads, run
 from ._leases import Slot, Slots
 from ._members import Members
@@ -24,6 +27,7 @@ from ._producer import BaseProducer
 from ._reader import BaseReader, BaseScan
 from ._sender import Sender
 from ._settings import Settings
+from ._tasks import JOIN_S
 from ._tls import Tls
 from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pair, Pairs,
                      Position, Session, Timer, Truncation)
@@ -394,8 +398,8 @@ class Core:
         if self._commits:
             await self._commits.join()
         for lane in list(self._lanes.values()):
-            await lane.window.worker.join()
-            await lane.sender.worker.join()
+            await lane.window.worker.join(self._timeout_s if is_ending() else None)
+            await lane.sender.worker.join(JOIN_S)
         self._warn_of_producers()
 
     async def leave(self, exception_type: type[BaseException] | None) -> None:
@@ -407,10 +411,12 @@ class Core:
                 self._check_not_in_callback("flush")
                 await self._flush(self._incomplete(), None)
                 await self.store_positions(may_suspend=True, may_raise=True)
-            elif issubclass(exception_type, SystemExit):
-                await self.deliver(may_wait=True)
+            elif issubclass(exception_type, SystemExit | GeneratorExit):
+                await self.deliver(may_wait=not sys.is_finalizing())
         finally:
             await self.close()
+        if exception_type and is_failing_exit(sys.exception()):
+            report_losses()
 
     async def leave_log(self, exception_type: type[BaseException] | None) -> None:
         """Ends the `with` block of a handle."""
@@ -431,7 +437,7 @@ class Core:
             for window, appends in pending.items():
                 if lost := [a for a in appends if _may_be_lost(a)]:
                     self._given_up.update(lost)
-                    print(_describe_loss(window, lost), file=sys.stderr, flush=True)
+                    _report_loss(window, lost)
             self._warn_of_producers()
 
     async def store_positions(self, may_suspend: bool, may_raise: bool = False) -> None:
@@ -451,8 +457,7 @@ class Core:
                 while window.run_posted():
                     pass
                 for append in appends:
-                    if not append.future.cancelled():
-                        append.future.exception()  # or asyncio would log each of them again
+                    append.future.silence()
 
     def check_may_wait(self, function: str) -> None:
         """Raises an error instead of a deadlock in a callback or a forked child."""
@@ -493,9 +498,14 @@ class Core:
             if is_for_all not in self._lanes:
                 if self._members.closed.is_set():
                     raise closed_error()
-                window = Window(self._members, *self._window_limits)
-                self._lanes[is_for_all] = _Lane(
-                    window, Sender(self._members, window, self._name, is_for_all))
+                try:
+                    window = Window(self._members, *self._window_limits)
+                    sender = Sender(self._members, window, self._name, is_for_all)
+                except ReplogError as error:
+                    if is_ending():
+                        Loss().note(error.text)
+                    raise
+                self._lanes[is_for_all] = _Lane(window, sender)
                 if self._members.closed.is_set():  # by a signal handler
                     window.close()
             return self._lanes[is_for_all]
@@ -550,7 +560,7 @@ def _needs_0_6(function: str) -> Iterator[None]:
 def _may_be_lost(append: Append) -> bool:
     result = append.result
     if isinstance(result, ReplogError):
-        return result.outcome != "applied" and not isinstance(result, ConditionFailed | LeaseLost)
+        return is_loss(result)
     return not isinstance(result, Appended)
 
 
@@ -559,11 +569,13 @@ def _is_repetition(error: ReplogError, cause: str) -> bool:
     return error.outcome == "unknown" and error.cause == cause
 
 
-def _describe_loss(window: Window, lost: list[Append]) -> str:
+def _report_loss(window: Window, lost: list[Append]) -> None:
     errors = [a.result for a in lost if isinstance(a.result, ReplogError)]
     cause = errors[0] if errors else window.explain("no reply has arrived")
-    return (f"replog: {len(lost)} submitted appends may be lost at the end of the program "
-            f"({cause}): call flush before the end, and check the futures")
+    for append in lost:
+        append.future.note_loss(cause)
+    warn(f"{len(lost)} submitted appends may be lost at the end of the program ({cause}): call "
+         "flush before the end, and check the futures")
 
 
 def _position(name: str, at: int | Position) -> Position:
@@ -612,13 +624,16 @@ def _is_interrupted() -> bool:
 
 def _after_main_thread() -> None:
     """Runs before `atexit`, which multiprocessing skips, and in which 3.12 starts no threads."""
+    begin_exit()
     # Other threads may still wait for their futures. Their appends are left to `atexit`.
     if not _other_threads():
         for client in list(_open_clients):
             if client.is_blocking() and not _is_interrupted():
                 run(client.deliver(may_wait=True))
+            elif is_multiprocessing_child():
+                run(client.deliver(may_wait=False))
             run(client.store_positions(may_suspend=False))
-    elif (module := sys.modules.get("multiprocessing")) and module.parent_process():
+    elif is_multiprocessing_child():
         with contextlib.suppress(RuntimeError):
             threading.Thread(target=_after_other_threads, name="replog-exit").start()
 

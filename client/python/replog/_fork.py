@@ -149,9 +149,13 @@ def _in_child() -> None:
     _keep_objects()
 
 
-def _keep_objects() -> None:
+def never_free(kept: object) -> None:
     """Takes a reference that is never released, not even while the interpreter ends."""
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(list(_objects)))
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(kept))
+
+
+def _keep_objects() -> None:
+    never_free(list(_objects))
 
 
 # A daemon thread may be ended while it has the lock of a call, whose destructor would wait for it.

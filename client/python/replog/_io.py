@@ -10,7 +10,6 @@ import contextlib
 import queue
 import threading
 from collections.abc import Callable, Coroutine, Sequence
-from concurrent.futures import Future
 from time import monotonic
 from typing import Any, Protocol, TypeVar
 
@@ -18,8 +17,10 @@ import grpc  # type: ignore
 import grpc.aio  # type: ignore
 
 from . import _streams
-from ._errors import Status
-from ._fork import never_free_in_child
+from ._errors import ReplogError, Status
+from ._exit import is_ending
+from ._fork import never_free, never_free_in_child
+from ._futures import ThreadFuture
 
 T = TypeVar("T")
 Work = Callable[[], Coroutine[Any, Any, None]]
@@ -30,6 +31,10 @@ Metadata = Sequence[tuple[str, str]]
 # another thread receives it, or if it arrives just before a wait.
 SIGNAL_S = 0.5
 CHANNEL_CLOSED = (ValueError, grpc.aio.UsageError)  # raised by the start of a call
+MANY_REPLIES = ("/Read", "/Scan")
+
+# gRPC could not start a thread for a call of these channels. Closing one would wait for ever.
+_stuck_channels: list[Any] = []
 
 
 def run(coroutine: Coroutine[Any, Any, T]) -> T:
@@ -198,7 +203,10 @@ class _Mailbox:
 class _Worker:
     def __init__(self, work: Work, name: str) -> None:
         self._thread = threading.Thread(target=lambda: run(work()), name=name, daemon=True)
-        self._thread.start()
+        try:
+            self._thread.start()
+        except RuntimeError as error:
+            raise _no_thread_error() from error
 
     def is_current(self) -> bool:
         return threading.current_thread() is self._thread
@@ -261,6 +269,87 @@ class _TaskRpc(_Rpc):
         return reply
 
 
+class _BlockingRpc:
+    """A call with one request and one reply, for which gRPC needs no thread.
+
+    It runs within the first `receive`. Only its timeout and the end of its channel cancel it.
+    """
+
+    def __init__(self, channel: Any, path: str, requests: bytes | Requests,
+                 timeout_s: float | None, metadata: Metadata) -> None:
+        self._channel, self._path, self._requests = channel, path, requests
+        self._options = timeout_s, metadata
+        self._headers: Metadata = ()
+        self._is_active = True
+        self._on_end: list[Callable[[], None]] = []
+
+    async def receive(self) -> bytes | None:
+        try:
+            return await self._call() if self._is_active else None
+        finally:
+            self.cancel()
+
+    async def _call(self) -> bytes | None:
+        if self._channel in _stuck_channels:
+            raise RpcFailed("UNAVAILABLE", "gRPC could not start a thread", ())
+        request = self._requests if isinstance(self._requests, bytes) else await self._requests()
+        if request is None:
+            return None
+        try:
+            reply, call = self._channel.unary_unary(self._path).with_call(request, *self._options)
+        except grpc.RpcError as error:
+            raise RpcFailed(error.code().name, error.details(), error.trailing_metadata()) from None
+        except CHANNEL_CLOSED:
+            raise RpcFailed("CANCELLED", "channel was closed", ()) from None
+        self._headers = call.initial_metadata() or ()
+        return bytes(reply)
+
+    async def headers(self) -> Metadata:
+        return self._headers
+
+    def is_active(self) -> bool:
+        return self._is_active
+
+    def cancel(self) -> None:
+        self._is_active = False
+        functions, self._on_end = self._on_end, []
+        for function in functions:
+            function()
+
+    def on_end(self, function: Callable[[], None]) -> None:
+        self._on_end.append(function)
+        if not self._is_active:
+            self.cancel()
+
+
+def _no_thread_error() -> ReplogError:
+    if is_ending():
+        return ReplogError("FAILED_PRECONDITION", "this Python starts no thread after the end of "
+                           "the main thread: make the call before that end")
+    return ReplogError("RESOURCE_EXHAUSTED", "the client cannot start a thread: raise the limit of "
+                       "threads, or share one client")
+
+
+def _start_with_threads(channel: Any, start: Callable[[], Any]) -> Any:
+    """Returns a new call of gRPC, or None if Python refuses threads.
+
+    Python 3.12 does so in exit handlers, and up to 3.12.2 as soon as the main thread has ended.
+    """
+    if channel in _stuck_channels:
+        return None
+    if _stuck_channels or is_ending():
+        try:
+            _thread.start_new_thread(int, ())
+        except RuntimeError:
+            return None
+    try:
+        return start()
+    except RuntimeError as error:
+        _stuck_channels.append(channel)
+        never_free((channel, error))  # their destructors would wait, too
+        return None
+
+
 class Threads:
     """The `Io` of the synchronous client."""
 
@@ -288,7 +377,7 @@ class Threads:
         return _Mailbox()
 
     def future(self) -> Any:
-        future: Future[object] = Future()
+        future = ThreadFuture()
         future.set_running_or_notify_cancel()
         return future
 
@@ -302,20 +391,34 @@ class Threads:
                metadata: Metadata) -> Rpc:
         # All kinds of methods are streams on the wire. A thread of gRPC consumes the messages.
         messages = iter([requests]) if isinstance(requests, bytes) else _each(requests)
-        return _Rpc(channel.stream_stream(path)(messages, timeout_s, metadata))
+        if call := _start_with_threads(
+                channel, lambda: channel.stream_stream(path)(messages, timeout_s, metadata)):
+            return _Rpc(call)
+        if path.endswith(MANY_REPLIES):
+            raise _no_thread_error()
+        return _BlockingRpc(channel, path, requests, timeout_s, metadata)
 
     def invoke_in_task(self, channel: Any, path: str, request: bytes, timeout_s: float | None,
                        metadata: Metadata) -> Rpc:
-        return _TaskRpc(channel.unary_unary(path).future(request, timeout_s, metadata))
+        call = _start_with_threads(
+            channel, lambda: channel.unary_unary(path).future(request, timeout_s, metadata))
+        if call:
+            return _TaskRpc(call)
+        return _BlockingRpc(channel, path, request, timeout_s, metadata)
 
     def probe(self, channel: Any, path: str, timeout_s: float | None,
               report: Callable[[bytes | None], None]) -> Rpc:
-        call = never_free_in_child(channel.unary_unary(path).future(b"", timeout_s))
+        call = _start_with_threads(
+            channel, lambda: never_free_in_child(channel.unary_unary(path).future(b"", timeout_s)))
+        if not call:
+            report(None)
+            return _BlockingRpc(channel, path, b"", timeout_s, ())
         call.add_done_callback(lambda c: report(c.result() if c.code().name == "OK" else None))
         return _Rpc(call)
 
     def close_channel(self, channel: Any) -> None:
-        channel.close()
+        if channel not in _stuck_channels:
+            channel.close()
 
 
 def stream_in_task(channel: Any, path: str, request: bytes, timeout_s: float | None,

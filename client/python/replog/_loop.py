@@ -13,6 +13,7 @@ import grpc.aio  # type: ignore
 
 from ._errors import ReplogError
 from ._fork import never_free_in_child
+from ._futures import LoopFuture
 from ._io import Latch, Mailbox, Metadata, Monitor, Requests, Rpc, RpcFailed, Work, Worker, run
 
 # After a failed write, newer versions of grpc.aio report this until the member's status arrives.
@@ -242,7 +243,7 @@ class Loop:
         return _Mailbox()
 
     def future(self) -> Any:
-        return (self._loop or asyncio.get_running_loop()).create_future()
+        return LoopFuture(loop=self._loop)
 
     def worker(self, work: Work, name: str) -> Worker:
         task = self._start(work, name)

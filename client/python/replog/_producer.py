@@ -6,6 +6,7 @@ window turns these lists into appends, and runs the callbacks.
 
 import contextlib
 import sys
+import threading
 from asyncio import CancelledError
 from collections import OrderedDict, deque
 from collections.abc import Callable
@@ -18,6 +19,7 @@ from typing import Any, NamedTuple, Self
 from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, plain_options
 from ._checks import check_named, checked_number, checked_s, checked_size, shown, to_bytes
 from ._errors import ReplogError, closed_error, copy_of
+from ._exit import Loss, is_failing_exit, report_losses, warn, watch_thread
 from ._extras import Duration, Extras, Headers, checked_extras
 from ._fork import Owner, inherited_error
 from ._io import SIGNAL_S, Latch, Work, run
@@ -61,16 +63,19 @@ class _Failures:
         self._exception: BaseException | None = None  # the first one of a callback
         self._n_records = self._n_exceptions = 0
         self.needs_warning = False
+        self.loss = Loss()
 
     def add_records(self, error: ReplogError, n_records: int) -> None:
         self._error = self._error or copy_of(error, error.outcome)
         self._n_records += n_records
         if error.outcome == "unknown":
             self._error.outcome = "unknown"
+        self.loss.note(self._text())
 
     def add_exceptions(self, exceptions: list[BaseException]) -> None:
         self._exception = self._exception or exceptions[0]
         self._n_exceptions += len(exceptions)
+        self.loss.note(self._text())
 
     def _text(self) -> str:
         parts = []
@@ -106,7 +111,7 @@ class _Failures:
 
 
 def _warn(text: str) -> None:
-    print(f"replog: {text}; close the producer to receive its errors", file=sys.stderr, flush=True)
+    warn(f"{text}; close the producer to receive its errors")
 
 
 class BaseProducer:
@@ -134,6 +139,7 @@ class BaseProducer:
         self._answered = 0
         self._completed = 0  # also the callbacks have returned
         self._warned = 0  # stderr has reported that the records before this place may be lost
+        self._unanswered = Loss()  # of those records, until each has its result
         self._failures: _Failures | None = None
         self._is_closed = False
 
@@ -219,6 +225,8 @@ class BaseProducer:
         if failures := self._failures:
             exception = failures.as_exception()
             self._failures, failures.needs_warning = None, False
+            failures.loss.forget()
+            watch_thread()
             raise exception
 
     def _advance(self) -> None:
@@ -266,6 +274,8 @@ class BaseProducer:
             if exceptions:
                 self._failures_locked(True).add_exceptions(exceptions)
             self._completed = self._submitted.popleft().end
+            if self._completed >= self._warned:
+                self._unanswered.forget()
             self._changed.notify_all()
 
     def _failures_locked(self, needs_warning: bool) -> _Failures:
@@ -304,8 +314,8 @@ class BaseProducer:
                               "flush and close wait, and must not be called in a callback")
 
     async def _close(self, exception_type: type[BaseException] | None) -> None:
-        """Hides no exception of a `with` block, and delays no Ctrl-C or cancellation."""
-        if self._members.owner.is_other():
+        """Hides no failure of a `with` block, and delays no Ctrl-C or cancellation."""
+        if self._members.owner.is_other() or sys.is_finalizing():
             return
         self._check_may_wait()
         with self._changed:
@@ -313,6 +323,14 @@ class BaseProducer:
         self._hurry()
         if exception_type is None or issubclass(exception_type, Exception):
             await self._flush(None, may_raise=exception_type is None)
+        elif issubclass(exception_type, SystemExit):
+            is_failing = is_failing_exit(sys.exception())
+            await self._flush(None, may_raise=not is_failing)
+            if is_failing:
+                report_losses()
+        elif issubclass(exception_type, GeneratorExit) and not threading.current_thread().daemon:
+            # The collector ignores errors, and may run in a daemon thread that the flush needs.
+            await self._flush(None, may_raise=False)
 
     def _warn(self) -> None:
         """Reports on stderr, once, the failures and the records without a result."""
@@ -321,6 +339,8 @@ class BaseProducer:
             n_records = (sum(len(s.callbacks) for s in self._submitted if s.end > known)
                          + sum(len(g.items) // 3 for g in self._gathered if self._taken > known))
             self._warned, failures = self._taken, self._failures
+            if n_records:
+                self._unanswered.note(f"{self._name}: {n_records} records have no result")
         if failures:
             failures.warn()
         if n_records:

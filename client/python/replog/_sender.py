@@ -258,9 +258,9 @@ class Sender:
             if self._is_timed and (self._in_flight or self._has_reply or not self._window.appends):
                 return None
             await self._changed.wait_for(lambda: attempt != self._attempt or self._may_send_locked()
-                                         or self._wants_session_locked())
+                                         or self._wants_session_locked() or self._window.closed)
             if (attempt != self._attempt or (forward and not self._members.forwards())
-                    or self._wants_session_locked()):
+                    or self._wants_session_locked() or self._window.closed):
                 return None
             append, request = self._window.appends[self._in_flight], pb.AppendRequest()
             if not self._suits_call_locked(append):

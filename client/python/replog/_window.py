@@ -13,6 +13,7 @@ from typing import Any
 from ._batch import Options
 from ._errors import Outcome, ReplogError, closed_error, copy_of
 from ._fork import inherited_error
+from ._futures import SeriesByLog
 from ._io import Latch
 from ._members import Members
 from ._types import Appended
@@ -75,6 +76,7 @@ class Window:
         self._results: list[Append] = []
         self._incomplete: set[Append] = set()
         self._next_deadline = inf
+        self._series = SeriesByLog()
         self.worker = members.io.worker(self._deliver, "replog-results")
         _windows.add(self)
 
@@ -84,6 +86,7 @@ class Window:
         """Waits for space, queues an append, and returns its future."""
         io = self._members.io
         append = Append(options, records, timeout_s, is_patient, io.future())
+        append.future.series = self._series.current(append.log)
         if patient_until:
             append.patient_until = patient_until
         with self.changed:
@@ -274,8 +277,10 @@ class Window:
         for append in appends:
             try:
                 if isinstance(append.result, ReplogError):
+                    append.future.note_failure(append.result)
                     append.future.set_exception(append.result)
                 else:
+                    append.future.forget_loss()
                     append.future.set_result(append.result)
             except (InvalidStateError, asyncio.InvalidStateError):
                 pass  # a task has cancelled it

@@ -81,6 +81,7 @@ def inherited():
         seq = client.append(put("parent", "")).first_seq
         assert client.get("parent").seq == seq and client.get("child") is None
         down.close()
+        assert pending.exception().status == "CANCELLED"
 
 
 def polled_sockets():
@@ -98,7 +99,7 @@ def reconnecting():
     """A timer of gRPC connects again in the child. The parent must get no event of that socket."""
     with Client(ENDPOINTS, timeout=600) as client, Client("127.0.0.1:1", timeout=600) as down:
         client.append(put("k", ""))
-        down.submit(put("k", ""))
+        pending = down.submit(put("k", ""))
         time.sleep(0.3)
         of_parent = polled_sockets()
         if is_child():
@@ -108,6 +109,7 @@ def reconnecting():
             os._exit(has_timers and len(of_parent & polled_sockets()))
         assert of_parent and client.get("k")
         down.close()
+        assert pending.exception().status == "CANCELLED"
 
 
 def unused():
