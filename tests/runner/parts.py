@@ -22,6 +22,11 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
                "bundles.an_error_follows_the_replies_to_all_earlier_appends"]
 WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
             " or python_grpcio or python.forked_children")
+EXITS = "(each_end_in_an_outage or each_end_with_refused)"
+PYTHON_EXITS = "conformance_exits and in_python or python_readers and every_end"
+PYTHON_TESTS = ("python and not long or in_aio and (conformance_producer or conformance_copies"
+                " or exit_with_status)")
+NODE_TESTS = f"(in_node or test_node) and (not long or {EXITS})"
 THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store",
                 "test_wal_commit"]
 # These take longer than all other unit tests together. --ci runs the first group optimised.
@@ -168,6 +173,34 @@ def pip(steps):
             pytest("cluster", 4, "-k", WITH_PIP, variables={"REPLOG_TEST_VENV": venv})(steps)
 
 
+def with_version(package: str, selection: str, *pins: str) -> Callable[[Steps], None]:
+    """Returns a part that tests a client with a Python or a Node from conda-forge."""
+    def run(steps: Steps) -> None:
+        if not shutil.which("micromamba"):
+            skip(steps, f"{package} needs micromamba in PATH")
+            return
+        with tempfile.TemporaryDirectory(dir=os.path.dirname(steps.log_path)) as directory:
+            prefix = os.path.abspath(f"{directory}/env")
+            script = 'micromamba create -q -y -p "$0" --override-channels -c conda-forge "$1"'
+            if package.startswith("python"):
+                shutil.copytree("client/python", f"{prefix}-source")
+                script += (' pip && shift && "$0/bin/python" -m pip install --only-binary'
+                           ' grpcio,protobuf "$0-source" "$@" && "$0/bin/python" --version')
+                variables = {"REPLOG_TEST_PYTHON": f"{prefix}/bin/python"}
+            else:
+                script += ' && "$0/bin/node" --version'
+                variables = {"PATH": f"{prefix}/bin:{os.environ['PATH']}"}
+
+            def show_versions(line: str) -> None:
+                if re.match(r"Successfully installed|Python \d|v\d", line):
+                    steps.show(f"    {line}")
+
+            if steps.single(f"install {package}", 600, ["sh", "-c", script, prefix, package, *pins],
+                            show_versions, PROXIES):
+                pytest("cluster", 3, "-k", selection, variables=variables)(steps)
+    return run
+
+
 def fresh_debian(steps: Steps) -> None:
     release = steps.part.removeprefix("debian-")
     if os.geteuid() != 0 or not shutil.which("mmdebstrap"):
@@ -230,6 +263,14 @@ PARTS = {
     "old-seeds": Part("seeds of the simulator that once found a bug", "release",
                       ctest("build", tests=["sim_old_seeds"])),
     "pip": Part("the Python package with the newest grpcio and protobuf", "release", pip),
+    "python-oldest": Part("the oldest Python, grpcio and protobuf", "release", with_version(
+        "python=3.11.0", PYTHON_TESTS, "grpcio==1.51.*", "protobuf==4.21.*")),
+    "python-exits": Part("exits in Python 3.12.1, which refuses threads then", "release",
+                         with_version("python=3.12.1", PYTHON_EXITS)),
+    "python-newest": Part("the newest Python", "release", with_version(
+        "python", f"{PYTHON_TESTS} or {EXITS} and (in_python or in_aio)")),
+    "node-oldest": Part("the oldest Node", "release", with_version("nodejs=18", NODE_TESTS)),
+    "node-newest": Part("the newest Node", "release", with_version("nodejs", NODE_TESTS)),
     "packages": Part("Debian packages and the container image", "release", packages),
     "debian-12": Part("the README's commands in a fresh Debian 12", None, fresh_debian),
     "debian-13": Part("the README's commands in a fresh Debian 13", None, fresh_debian),
