@@ -62,7 +62,10 @@ def test_an_exit_reports_lost_appends_once(t: Test) -> None:
     def lose(scenario: str) -> None:
         ended = t.run(*PYTHON, CLIENTS / "python_exit.py", nowhere, scenario, 1)
         equal(ended.rc, 120, str(ended))
-        equal(re.findall(r"replog: (\d+) submitted .* lost", ended.text), ["100"], str(ended))
+        equal(re.findall(r"unhandled error: (\d+) appends", ended.text), ["100"], str(ended))
+        # The appends of a parent may expire before its end, while it waits for its child.
+        at_end = re.findall(r"replog: (\d+) submitted .* lost", ended.text)
+        check(len(at_end) <= 1 if scenario == "forked" else at_end == ["100"], ended)
         check("Traceback" not in ended.text, ended)
 
     with ThreadPoolExecutor(2) as threads:
