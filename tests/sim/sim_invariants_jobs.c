@@ -80,7 +80,8 @@ static void check_job(const struct core *c, const struct job_window *w, const st
     ORDERED("a lease ends without renewals", job->due_ms, job->renewed_ms + s->lease_ms);
     if (w->consumer.policy.time_limit_ms && job->due_ms > c->now_ms)
         ALWAYS("a lease ends at the time limit",
-               (int64_t)job->due_ms <= job->begun_ms + w->consumer.policy.time_limit_ms);
+               (int64_t)job->due_ms <=
+                   job->begun_ms + (int64_t)w->consumer.policy.time_limit_ms * job->n_batch);
 }
 
 /* `last` is a hash table with the last visited job of each key, as index + 1. */

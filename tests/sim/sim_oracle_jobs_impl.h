@@ -81,6 +81,7 @@ struct oracle_lease {
     /* The records with which it last stopped running, became overdue, and became useless. */
     uint64_t stopped_seq, overdue_seq, ended_seq;
     uint32_t attempt, max_attempts, lease_ms;
+    uint32_t n_batch; /* the jobs of its reply, once that is received */
     enum oracle_end end;
     const char *worker;
     bool is_worker_known, is_received, is_renewed, is_revived, was_excused;
@@ -142,7 +143,7 @@ struct oracle_lease *oracle_find_lease(const struct oracle *o, uint64_t seq, uin
 /* Returns the duration of a new lease. */
 uint32_t oracle_lease_ms(const struct oracle_queue *q);
 /* Returns true if a lease may have reached this time limit; 0: none. */
-bool oracle_may_be_overdue(const struct oracle *o, const struct oracle_lease *l, uint32_t limit_ms);
+bool oracle_may_be_overdue(const struct oracle *o, const struct oracle_lease *l, uint64_t limit_ms);
 /* Returns true if no leader has loaded or changed the queue of a named log since the lease. */
 bool oracle_is_undisturbed(const struct oracle *o, const struct oracle_lease *l);
 /* Checks the change of an opened job, and completes *next. */

@@ -49,7 +49,7 @@ uint32_t oracle_lease_ms(const struct oracle_queue *q) {
 }
 
 bool oracle_may_be_overdue(const struct oracle *o, const struct oracle_lease *l,
-                           uint32_t limit_ms) {
+                           uint64_t limit_ms) {
     return limit_ms && may_be_due(o, l->token, l->since_us + UINT64_C(1000) * limit_ms);
 }
 
@@ -285,8 +285,9 @@ static void pass(struct oracle *o, const struct oracle_queue *q, const struct or
     check_doubt(o, q, job, next);
     l->was_excused |= next->is_excused = is_free(job, next);
     sim_counters(o->sim)->doubts += next->is_excused;
-    if (next->is_overdue && !oracle_may_be_overdue(o, l, q->policy.time_limit_ms))
-        FAIL("[time-limit]", "is overdue before its time limit");
+    uint64_t n_limits = l->is_received && oracle_is_undisturbed(o, l) ? l->n_batch : 1;
+    if (next->is_overdue && !oracle_may_be_overdue(o, l, n_limits * q->policy.time_limit_ms))
+        FAIL("[time-limit]", "is overdue before the time limit of %" PRIu64 " jobs", n_limits);
     if (next->is_overdue) l->overdue_seq = o->end_seq + 1;
     if (next->has_details && !next->reason) FAIL("[job-record]", "fails without a reason");
     const struct delay d = usual_delay(q, next->is_excused ? 0 : job->attempts);

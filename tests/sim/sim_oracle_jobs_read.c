@@ -89,7 +89,7 @@ static bool may_report(const struct oracle *o, const struct sim_queue *before, u
 
 /* Returns true if all clocks had passed the time limit of a lease when a request was sent. */
 static bool is_late(const struct oracle *o, const struct oracle_lease *l, struct sim_moment sent) {
-    uint32_t limit_ms = l->queue->policy.time_limit_ms;
+    uint64_t limit_ms = (uint64_t)l->n_batch * l->queue->policy.time_limit_ms;
     for (unsigned id = 1; id <= sim_n_nodes(o->sim); id++)
         if (sent.mono_ms[id] <= l->received.mono_ms[id] + l->transit_ms + limit_ms) return false;
     return limit_ms && oracle_is_undisturbed(o, l);
@@ -171,6 +171,7 @@ static const char *judge_job(struct oracle *o, const struct sim_work *work, cons
     if (worker && work->n_leases && lease->max_attempts == 1)
         return "its only attempt is leased ahead";
     lease->worker = worker;
+    lease->n_batch = work->n_jobs;
     lease->is_received = lease->is_worker_known = true;
     lease->received = sim_moment_now(o->sim);
     lease->transit_ms =

@@ -234,6 +234,68 @@ static void a_refused_renewal_without_a_name_ends_the_lease(void **state) {
     stage_end();
 }
 
+enum { STEP_MS = 50, LIMIT_STEPS = 10, MAX_BATCH = 8 };
+
+static struct queue *lease_batch(struct job_worker *h, struct work_lease *leases, uint16_t n) {
+    const struct consumer consumer = {
+        .lease_ms = 2 * STEP_MS, .attempts = 1, .policy.time_limit_ms = LIMIT_STEPS * STEP_MS};
+    struct queue *q = queue_new(consumer, 64, n);
+    struct job_taker taker = new_taker(h);
+    for (size_t i = 0; i < n; i++) {
+        leases[i] = take_next(q, &taker);
+        job_lease_begin(&q->w, job_window_find(&q->w, leases[i].seq), stage.now_ms, n);
+    }
+    return q;
+}
+
+/* Lets one step pass. Returns false if a lease is lost then. */
+static bool keeps(struct queue *q, struct job_worker *h, struct work_lease *leases, size_t n) {
+    bool holds = true;
+    pass_time(STEP_MS);
+    for (size_t i = 0; i < n; i++) holds &= use(q, h, leases[i], LEASE_RENEW);
+    return holds;
+}
+
+static void a_healthy_batch_outlasts_its_leaders(void **state) {
+    (void)state;
+    for (uint64_t seed = 1; seed <= 100; seed++) {
+        stage_begin(seed);
+        struct job_worker *h = below(2) ? new_worker() : NULL;
+        struct work_lease leases[MAX_BATCH];
+        uint16_t n = (uint16_t)(1 + below(MAX_BATCH));
+        struct queue *q = lease_batch(h, leases, n);
+        for (unsigned n_left = n; n_left > 0; n_left--) {
+            for (int step = 1; step < LIMIT_STEPS; step++) {
+                assert_true(keeps(q, h, leases, n));
+                if (below(20) == 0) elect();
+            }
+            if (below(3) == 0) continue; /* this job is reported later */
+            struct work_lease *ended = &leases[below(n)];
+            assert_true(use(q, h, *ended, LEASE_DONE));
+            *ended = leases[--n];
+        }
+        job_worker_assign(&h, NULL);
+        stage_end();
+    }
+}
+
+static void a_hung_batch_ends_despite_new_leaders(void **state) {
+    (void)state;
+    const int last_election[] = {0, 7, INT32_MAX};
+    const int expected[] = {3 * LIMIT_STEPS, 7 + 3 * LIMIT_STEPS, WORK_MAX_TAKE * LIMIT_STEPS};
+    for (size_t i = 0; i < 3; i++) {
+        stage_begin(1);
+        struct work_lease leases[3];
+        struct queue *q = lease_batch(NULL, leases, 3);
+        int step = 1;
+        for (; step <= expected[i] && keeps(q, NULL, leases, 3); step++)
+            if (step % 7 == 0 && step <= last_election[i]) elect();
+        assert_int_equal(step, expected[i]);
+        assert_int_equal(job_window_count(&q->w, SET_PARKED), 3);
+        stage_end();
+    }
+}
+
 static void a_lone_job_bars_its_holder_for_ten_minutes(void **state) {
     (void)state;
     stage_begin(1);
@@ -398,6 +460,8 @@ int main(void) {
         cmocka_unit_test(any_release_clears_the_doubts),
         cmocka_unit_test(only_twenty_interruptions_without_a_delay_are_free),
         cmocka_unit_test(a_refused_renewal_without_a_name_ends_the_lease),
+        cmocka_unit_test(a_healthy_batch_outlasts_its_leaders),
+        cmocka_unit_test(a_hung_batch_ends_despite_new_leaders),
         cmocka_unit_test(a_lone_job_bars_its_holder_for_ten_minutes),
         cmocka_unit_test(a_consumer_opens_jobs_up_to_its_limits),
         cmocka_unit_test(a_full_cluster_leaves_each_consumer_some_jobs),

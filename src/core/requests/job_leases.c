@@ -1,6 +1,7 @@
 /* Begins, renews and ends leases, and decides whether a job is retried or parked. */
 #include "core/requests/job_leases.h"
 
+#include "base/check.h"
 #include "base/hash.h"
 
 enum {
@@ -27,17 +28,26 @@ static uint64_t usual_delay_ms(const struct job_window *w, const struct job *job
     return ms + hash64(seed, sizeof seed) % (ms / JITTER_PART + 1);
 }
 
+/* Returns the time limit of a batch; 0: none. */
+static uint64_t limit_ms(const struct job_window *w, unsigned n_jobs) {
+    return (uint64_t)w->consumer.policy.time_limit_ms * n_jobs;
+}
+
 /* A lease is not longer than the time limit. So at that limit, a worker that has died has always
  * missed a renewal, and can be distinguished from a slow worker. */
+static uint32_t duration_ms(const struct job_window *w, unsigned n_jobs) {
+    uint64_t ms = limit_ms(w, n_jobs);
+    return ms && ms < w->consumer.lease_ms ? (uint32_t)ms : w->consumer.lease_ms;
+}
+
 uint32_t job_leases_duration_ms(const struct job_window *w) {
-    uint32_t limit_ms = w->consumer.policy.time_limit_ms;
-    return limit_ms && limit_ms < w->consumer.lease_ms ? limit_ms : w->consumer.lease_ms;
+    return duration_ms(w, 1);
 }
 
 /* Returns the time at which the last lease of a job reaches the time limit. */
 static uint64_t overdue_ms(const struct job_window *w, const struct job *job) {
     if (!w->consumer.policy.time_limit_ms) return UINT64_MAX;
-    int64_t end_ms = job->begun_ms + w->consumer.policy.time_limit_ms;
+    int64_t end_ms = job->begun_ms + (int64_t)limit_ms(w, job->n_batch);
     return end_ms > 0 ? (uint64_t)end_ms : 1;
 }
 
@@ -49,27 +59,63 @@ static void keep_alone(const struct job *job) {
 static void renew(struct job_window *w, struct job *job, uint64_t now_ms) {
     job->renewed_ms = now_ms;
     if (job->state.stage == JOB_LEASED) keep_alone(job);
-    job->state.lease_ms = (uint32_t)max_u64(job->state.lease_ms, job_leases_duration_ms(w));
+    job->state.lease_ms = (uint32_t)max_u64(job->state.lease_ms, duration_ms(w, job->n_batch));
     job_table_set_timer(&w->table, job, min_u64(now_ms + job->state.lease_ms, overdue_ms(w, job)));
 }
 
-void job_lease_begin(struct job_window *w, struct job *job, uint64_t begun_ms) {
+void job_lease_begin(struct job_window *w, struct job *job, uint64_t begun_ms, uint16_t n_batch) {
+    job->n_batch = n_batch;
     job->begun_ms = (int64_t)begun_ms;
     renew(w, job, begun_ms);
 }
 
-/* The worker gets a whole lease to report work that it has finished during the outage. */
+struct batch_member {
+    uint64_t token;
+    uintptr_t worker;
+    struct job *job;
+};
+
+static int compare_batches(const void *left, const void *right) {
+    const struct batch_member *a = left, *b = right;
+    if (a->token != b->token) return a->token < b->token ? -1 : 1;
+    return (a->worker > b->worker) - (a->worker < b->worker);
+}
+
+/* Batches are not stored. The remaining jobs with the same token and worker count as one. */
+static void find_batches(struct job_table *t) {
+    struct batch_member *all = malloc((t->n_used + 1) * sizeof *all);
+    size_t n = 0;
+    CHECK_MEMORY(all);
+    for (size_t i = 0; i < t->n_used; i++) {
+        struct job *job = &t->jobs[i];
+        if (job->state.token)
+            all[n++] = (struct batch_member){job->state.token, (uintptr_t)job->worker, job};
+    }
+    qsort(all, n, sizeof *all, compare_batches);
+    for (size_t first = 0, end = 0; first < n; first = end) {
+        while (end < n && compare_batches(&all[first], &all[end]) == 0) end++;
+        for (size_t i = first; i < end; i++)
+            all[i].job->n_batch = (uint16_t)min_u64(end - first, WORK_MAX_TAKE);
+    }
+    free(all);
+}
+
+/* The time so far may belong to jobs of the batch that have ended, so it only counts beyond the
+ * limits of the largest batch. The worker always gets a whole lease to report work that it has
+ * finished during the outage. */
 static void resume_lease(struct job_window *w, struct job *job, struct job_time now) {
-    uint32_t limit_ms = w->consumer.policy.time_limit_ms;
+    uint64_t own_ms = limit_ms(w, job->n_batch);
     if (!job->state.at_us) job->state.at_us = now.us;
     uint64_t used_ms = (now.us - min_u64(job->state.at_us, now.us)) / 1000;
-    if (limit_ms) used_ms = min_u64(used_ms, limit_ms - job_leases_duration_ms(w));
+    used_ms -= min_u64(used_ms, limit_ms(w, WORK_MAX_TAKE) - own_ms);
+    if (own_ms) used_ms = min_u64(used_ms, own_ms - duration_ms(w, job->n_batch));
     job->begun_ms -= (int64_t)used_ms;
     job->is_unconfirmed = true; /* the reply may be lost, and the worker's other jobs are unknown */
     renew(w, job, now.ms);
 }
 
 void job_leases_resume(struct job_window *w, struct job_time now) {
+    find_batches(&w->table);
     for (size_t i = 0; i < w->table.n_used; i++) {
         struct job *job = &w->table.jobs[i];
         const struct job_state *s = &job->state;
@@ -113,7 +159,7 @@ struct job_record *job_lease_give(struct job_window *w, struct job *job,
     job->state.lease_ms = 0;
     record->token = job->state.token = taker->token;
     record->attempt = ++job->state.attempts;
-    job_lease_begin(w, job, taker->answer_ms);
+    job_lease_begin(w, job, taker->answer_ms, 1);
     set_leased(w, job, taker->worker, now.us);
     return record;
 }

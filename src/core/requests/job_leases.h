@@ -3,7 +3,10 @@
  * A lease that passes may not be the fault of its job: another job may have killed the worker, or
  * no program has received the job. Such a lease costs a doubt instead of an attempt. A job with
  * more doubts shares its worker with fewer jobs (enum job_lane), until the job that kills workers
- * is alone. With only one attempt, nothing is excused, because a job must never run twice. */
+ * is alone. With only one attempt, nothing is excused, because a job must never run twice.
+ *
+ * The jobs of one reply are a batch. A worker may run them in any order and report them together,
+ * so each of them has the sum of their time limits. */
 #ifndef CORE_REQUESTS_JOB_LEASES_H
 #define CORE_REQUESTS_JOB_LEASES_H
 
@@ -16,11 +19,11 @@ struct job_time {
     uint64_t ms, us;
 };
 
-/* Starts the timers of a window that was just loaded. All leases begin again. */
+/* Starts the timers of a window that was just loaded. All leases and time limits begin again. */
 void job_leases_resume(struct job_window *w, struct job_time now);
 /* Applies changed settings to the running leases. */
 void job_leases_adapt(struct job_window *w);
-/* Returns the duration of a new lease. */
+/* Returns the duration of a new lease. That of a batch may be longer. */
 uint32_t job_leases_duration_ms(const struct job_window *w);
 
 /* The recipient of new leases. */
@@ -35,8 +38,8 @@ struct job_taker {
 /* Leases a job that is ready. Returns its record, which the caller owns. */
 struct job_record *job_lease_give(struct job_window *w, struct job *job,
                                   const struct job_taker *taker, struct job_time now);
-/* Lets a new lease and its time limit begin at this time. */
-void job_lease_begin(struct job_window *w, struct job *job, uint64_t begun_ms);
+/* Lets a new lease and its time limit begin at this time, in a batch of n_batch jobs. */
+void job_lease_begin(struct job_window *w, struct job *job, uint64_t begun_ms, uint16_t n_batch);
 /* Ends a running lease as if it had not been given. */
 void job_lease_give_back(struct job_window *w, struct job *job);
 /* Returns the job that this lease can still finish, or NULL. */

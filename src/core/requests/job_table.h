@@ -41,6 +41,7 @@ struct job {
     uint32_t earlier, later; /* the next opened jobs with its key, as index + 1; 0: none */
     uint16_t sets;           /* one bit for each enum job_set */
 
+    uint16_t n_batch;    /* the jobs in the batch of its lease; each adds one time limit */
     bool lacks_space;    /* full disks have refused results with its present lease */
     bool is_unconfirmed; /* no program may have received that lease */
     bool is_unmovable;   /* it is parked, and its record has no room for further headers */

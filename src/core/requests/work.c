@@ -97,10 +97,13 @@ static void give_back(struct core *c, const struct work_request *r) {
 static void start_leases(struct core *c, const struct work_wait *w) {
     struct job_queue *q = w->request->jobs ? queue_of(c, w->request) : NULL;
     uint64_t arrival_ms = c->now_ms + w->reply_bytes / WORK_MIN_BYTES_PER_MS;
+    uint16_t n_jobs = 0;
+    for (const struct job_record *record = w->request->jobs; record; record = record->next)
+        n_jobs++;
     for (const struct job_record *record = w->request->jobs; record; record = record->next) {
         struct job *job = find_leased(q, record);
         if (!job) continue;
-        job_lease_begin(&q->window, job, arrival_ms);
+        job_lease_begin(&q->window, job, arrival_ms, n_jobs);
         q->due_ms = min_u64(q->due_ms, job->due_ms);
     }
 }
