@@ -81,10 +81,11 @@ static replog_status end_leases_locked(replog_worker *w, const struct job_set *s
     for (uint32_t i = 0; i < set->n; i++) {
         struct job_lease *l = &set->leases[i];
         struct work_lease sent = how.use == LEASE_DONE && l->is_given_up ? as_released : how;
-        if (l->owes_done) sent = as_done;
+        if (l->run == RUN_WAITING) sent = as_unused;
+        if (l->owes_done || l->run >= RUN_FINISHED) sent = as_done;
         bool is_done = sent.use == LEASE_DONE;
         l->is_in_doubt &= is_done;
-        l->is_ending = l->is_held && (!l->is_lost || is_done);
+        l->is_ending = l->is_held && (!l->is_lost || is_done || l->run == RUN_WAITING);
         l->is_held = l->is_ending && (is_done || lease_has_demand(&sent));
         if (!l->is_ending) continue;
         sent.seq = l->seq;

@@ -1,6 +1,7 @@
 /* Renews the leases of workers on the client's thread, three times within each lease. That thread
  * only looks at them from renewals_due_ms on, so idle or fast workers cost it nothing.
- * Jobs that were leased ahead are never renewed: they are returned if they stay unclaimed. */
+ * Jobs that were leased ahead are never renewed: they are returned if they stay unclaimed.
+ * A renewal also reports the finished jobs of a runner, whose next handler may hang. */
 #include "client/lib/renewal.h"
 
 #include <sys/param.h>
@@ -46,6 +47,7 @@ static void lose_locked(struct job_set *set, const struct work_answer *answer) {
     for (uint32_t i = 0; i < set->n; i++) {
         struct job_lease *lease = &set->leases[i];
         const struct work_lease *lost = answer ? worker_find_lost(answer, lease) : NULL;
+        if (answer && lease->run == RUN_REPORTED) lease->is_held = false;
         /* The renewal may have arrived just after the request that finishes the job. */
         if (answer && (!lost || (lost->has_ended && lease->is_ending))) continue;
         lease->is_lost |= lease->is_held;
@@ -80,10 +82,13 @@ static void start_locked(replog_worker *w, uint64_t now_ms) {
     struct work_ask ask = {0};
     w->is_returning = set == &w->ahead;
     enum lease_use use = w->is_returning ? LEASE_UNUSED : LEASE_RENEW;
-    for (const struct job_lease *l = set->leases; l < set->leases + set->n; l++)
-        if (lease_is_alive(l))
-            leases[ask.n_leases++] =
-                (struct work_lease){.seq = l->seq, .token = l->token, .use = use};
+    for (struct job_lease *l = set->leases; l < set->leases + set->n; l++) {
+        if (!lease_is_alive(l)) continue;
+        if (l->run == RUN_FINISHED && !l->is_ending) l->run = RUN_REPORTED;
+        l->is_in_doubt |= l->run == RUN_REPORTED;
+        leases[ask.n_leases++] = (struct work_lease){
+            .seq = l->seq, .token = l->token, .use = l->run == RUN_REPORTED ? LEASE_DONE : use};
+    }
     w->is_renewal_current = true;
     w->renew_at_ms = now_ms + period_ms(w);
     c->busy_worker = w;

@@ -9,8 +9,17 @@
 #include "replog/worker.h"
 #include "wire/work.h"
 
+/* The progress of replog_worker_run, which decides how a lease ends. */
+enum job_run {
+    RUN_NONE,     /* the application decides */
+    RUN_WAITING,  /* no handler has received the job, so it returns unused */
+    RUN_FINISHED, /* its handler has succeeded */
+    RUN_REPORTED  /* a renewal has sent that */
+};
+
 struct job_lease {
     uint64_t seq, token;
+    enum job_run run;
     bool is_held;     /* the worker has neither ended it nor given it up */
     bool is_lost;     /* the cluster has refused it. It may still finish its job */
     bool is_ending;   /* a request that ends it is in flight */

@@ -1,7 +1,8 @@
 /* replog/worker.h: workers, which process the jobs of a shared consumer.
  *
  * Each PUT or DELETE of the consumer's log is a job, and is leased to one worker at a time.
- * replog_create_consumer_v3 creates such a consumer.
+ * replog_create_consumer_v3 creates such a consumer. replog_worker_run calls a function for each
+ * job. A loop of your own looks like this:
  *
  *     replog_worker *w;
  *     replog_job job;
@@ -136,7 +137,8 @@ void replog_worker_close(replog_worker *worker);
  *
  * replog_worker_done does not finish a job of a batch whose loss replog_worker_is_lost or
  * replog_worker_is_lost_at has reported. It releases one whose release was refused. Both can be
- * finished singly before. */
+ * finished singly before. The library cannot see which jobs of the array have run. After leaving
+ * a loop early, call replog_worker_give_back instead of replog_worker_done. */
 replog_status replog_worker_next_batch(replog_worker *worker, bool wait, uint32_t timeout_ms,
                                        replog_job *jobs, size_t max_jobs, size_t *n_jobs,
                                        replog_error *err);
@@ -165,6 +167,28 @@ replog_status replog_worker_give_back_at(replog_worker *worker, size_t index, ui
 /* Returns true if the cluster has refused the lease of one job of the last batch. False if that has
  * no such index. Otherwise like replog_worker_is_lost. */
 bool replog_worker_is_lost_at(replog_worker *worker, size_t index);
+
+/* ---- The runner */
+
+/* Does the work of one job. Returns NULL if the job is done, or else the reason of its failure,
+ * which must outlast the return. May end the job itself, by passing `index` to a function such as
+ * replog_worker_append_at. Must not take further jobs, or close the worker. */
+typedef const char *(*replog_job_fn)(void *user, replog_worker *worker, size_t index,
+                                     const replog_job *job);
+/* Calls `handler` on this thread for one job after the other, and waits through outages. Leases up
+ * to max_jobs at a time. Reports finished jobs together, at the end of their batch or with its next
+ * renewal. Does not finish a job whose loss the handler has seen, or whose release was refused.
+ *
+ * Returns OK after replog_worker_stop, once the running handler has returned. Jobs that no handler
+ * has received return without using an attempt.
+ *
+ * With handle_signals, SIGTERM and SIGINT stop the worker, and a failure after them costs no
+ * attempt. A second signal ends the process. The last runner restores the earlier signal handlers.
+ *
+ * UNAVAILABLE: finished jobs could not be reported after the stop, and may run again. Other errors
+ * are those of replog_worker_next_batch. */
+replog_status replog_worker_run(replog_worker *worker, size_t max_jobs, bool handle_signals,
+                                replog_job_fn handler, void *user, replog_error *err);
 
 #ifdef __cplusplus
 }

@@ -26,7 +26,7 @@ def test_a_scenario_holds(t: Test, name: str) -> None:
     t.run(*scenario(t, t.cluster(1).endpoints, name)).ok()
 
 
-@pytest.mark.parametrize("name", ["mistakes+outcomes+grace+signals+timeLimit", "abandoned",
+@pytest.mark.parametrize("name", ["mistakes+outcomes+grace+signals+timeLimit+batch", "abandoned",
                                   "threads+bound"])
 def test_a_runner_holds(t: Test, name: str) -> None:
     t.run("node", copy_of(t, CLIENTS / "module_runner.mjs"), t.cluster(1).endpoints, name).ok()

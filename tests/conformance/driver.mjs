@@ -2,6 +2,7 @@
 import { once } from "node:events";
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";
+import { setTimeout as delay } from "node:timers/promises";
 import { Client, del, formatPosition, parsePosition, put, ReplogError } from "replog";
 
 const CALL_MS = 500; // for a call that finds jobs without a wait
@@ -152,6 +153,32 @@ const drops = [
 ];
 
 // Each command returns the words after "ok".
+/** The shapes of the command "loop". Each yields the jobs that a program would meet. */
+const shapes = {
+  plain: (jobs) => jobs,
+  peeked(jobs) {
+    const [job] = jobs;
+    return job === jobs[0] && jobs;
+  },
+  second: (jobs) => jobs.map((job) => job.key) && jobs,
+  *first(jobs) {
+    try {
+      yield* jobs;
+    } finally {
+      jobs.map((job) => job.key);
+    }
+  },
+  *indexed(jobs) {
+    for (let i = 0; i < jobs.length; i++) yield jobs[i];
+  },
+  *nested(jobs) {
+    for (const job of jobs) if ([...jobs].length) yield job;
+  },
+  *wrapped(jobs) {
+    for (const [, job] of jobs.entries()) yield job;
+  },
+};
+
 const commands = {
   async submit(...words) {
     const { ack } = settings(words);
@@ -234,6 +261,27 @@ const commands = {
     batch = !taken ? [] : size === "one" ? [taken] : [...taken];
     for (const job of batch)
       print("job", job.seq, hex(job.key), hex(job.value), job.attempt, ...extrasOf(job));
+  },
+  run: (name, size) => log.run(name, async (job) => {
+    const action = `${job.value}`;
+    print("ran", job.seq);
+    if (action === "fail") throw new Error("bad job");
+    if (action === "done") await job.done();
+    if (action === "term") await Promise.all([once(process, "SIGTERM"), process.kill(process.pid)]);
+    if (Number(action)) await delay(Number(action));
+  }, { batch: Number(size) }),
+  async loop(shape, count, ...words) {
+    const own = newWorker();
+    for await (const jobs of own.batches(256)) {
+      let index = 0;
+      for (const job of shapes[shape](jobs)) {
+        if (words.includes("stop=1")) own.stop();
+        if (index++ === Number(count)) break;
+        print("ran", job.seq);
+      }
+      await jobs.done();
+      break;
+    }
   },
   async finish(...words) {
     try {

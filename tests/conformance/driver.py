@@ -1,7 +1,11 @@
 """Connects client/python to the conformance tests. README.md describes the protocol."""
 
+import asyncio
+import contextlib
 import gc
 import inspect
+import os
+import signal
 import sys
 import time
 from collections import deque
@@ -11,6 +15,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import replog
+from driver_loops import SHAPES
 
 Words = Sequence[object]
 Sent = deque[tuple[replog.ReplogError | None, int]]  # the arguments of each callback
@@ -243,6 +248,42 @@ class JobCommands:
         for job in self.held:
             write_line("job", job.seq, job.key, job.value, job.attempt,
                        *extra_words(job, self.shows_extras))
+
+    async def run(self, name: str, size: str) -> None:
+        is_aio = inspect.iscoroutinefunction(self.log.run)
+        sleep = asyncio.sleep if is_aio else time.sleep
+
+        async def handle(job: Any) -> None:
+            write_line("ran", job.seq)
+            if job.value == b"fail":
+                raise ValueError("bad job")
+            if job.value == b"done":
+                await settled(job.done())
+            elif job.value == b"term":
+                os.kill(os.getpid(), signal.SIGTERM)
+                await settled(sleep(0.3))  # the main thread receives it meanwhile
+            elif int(job.value):
+                await settled(sleep(int(job.value) / 1000))
+
+        handler = handle if is_aio else lambda job: completed(handle(job))
+        await settled(self.log.run(name, handler, batch=int(size)))
+
+    async def loop(self, shape: str, count: str, *words: str) -> None:
+        batch = await settled(self.taker.poll_batch(256, 30))
+        async with contextlib.AsyncExitStack() as block:
+            if "block=0" in words:
+                block.push_async_callback(lambda: settled(batch.done()))
+            elif hasattr(batch, "__enter__"):
+                block.enter_context(batch)
+            else:
+                await block.enter_async_context(batch)
+            for index, job in enumerate(SHAPES[shape](batch)):
+                if "stop=1" in words:
+                    self.taker.stop()
+                if index == int(count):
+                    break
+                write_line("ran", job.seq)
+        await settled(self.taker.close())
 
     async def finish(self, *words: str) -> None:
         try:

@@ -1,9 +1,11 @@
 /* The commands for jobs of the C driver. tests/lib/client_driver.py describes them. */
 #include <inttypes.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/check.h"
+#include "base/thread.h"
 #include "driver.h"
 #include "replog/jobs.h"
 #include "replog/logs.h"
@@ -113,6 +115,40 @@ static void lost(void) {
             printf(" %" PRIu64, jobs[i].entry.seq);
 }
 
+static const char *handle(void *user, replog_worker *w, size_t index, const replog_job *job) {
+    char action[16];
+    (void)user;
+    (void)snprintf(action, sizeof action, "%.*s", (int)job->entry.value_bytes,
+                   (const char *)job->entry.value);
+    printf("ran %" PRIu64 "\n", job->entry.seq);
+    if (strcmp(action, "fail") == 0) return "bad job";
+    if (strcmp(action, "done") == 0)
+        CHECK(!replog_worker_done_at(w, index, 0, &err));
+    else if (strcmp(action, "term") == 0)
+        (void)raise(SIGTERM);
+    else if (number(action))
+        thread_sleep_ms(number(action));
+    return NULL;
+}
+
+static void run_handler(char **words) {
+    close_worker();
+    CHECK(!replog_worker_open(client, words[0], &worker, &err));
+    answer(replog_worker_run(worker, number(words[1]), true, handle, NULL, &err));
+}
+
+static void loop(char **words) {
+    replog_status status =
+        replog_worker_next_batch(worker, true, 0, jobs, REPLOG_MAX_BATCH_JOBS, &n_jobs, &err);
+    if (number(option(words, "stop"))) replog_worker_stop(worker);
+    for (size_t i = 0; !status && i < n_jobs && i != number(words[1]); i++) {
+        printf("ran %" PRIu64 "\n", jobs[i].entry.seq);
+        status = replog_worker_done_at(worker, i, 0, &err);
+    }
+    close_worker();
+    answer(status);
+}
+
 /* ---- Shared consumers */
 
 static replog_status set_backoff(replog_settings *s, char *list) {
@@ -206,6 +242,8 @@ void run_job_command(const char *name, char **words) {
     if (strcmp(name, "fail") == 0) fail(words);
     if (strcmp(name, "give-back") == 0)
         answer(FOR_JOB(words, replog_worker_give_back, number(option(words, "delay")), 0, &err));
+    if (strcmp(name, "run") == 0) run_handler(words);
+    if (strcmp(name, "loop") == 0) loop(words);
     if (strcmp(name, "stop") == 0) stop();
     if (strcmp(name, "lost") == 0) lost();
     if (strcmp(name, "create-queue") == 0) configure(words, true);

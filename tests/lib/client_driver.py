@@ -120,6 +120,13 @@ fail REASON [delay=MS] [retry=0] [index=I]
     Fails one job. Bytes that are not UTF-8 become an invalid string of the language.
 give-back [delay=MS] [index=I]
     Returns one job that has not failed.
+run NAME N => ran SEQ for each call of the handler
+    Runs the runner with batches of N until SIGTERM. The value of a job is the action of its
+    handler: fail with "bad job", call done, send SIGTERM (term), or sleep that number of ms.
+loop SHAPE N stop=0|1 block=0|1 => ran SEQ
+    Takes a batch, and leaves a loop of that shape before the job with index N. "stop" first stops
+    the worker. Then finishes the batch, by the end of a block if the language has that, and closes
+    the worker. C, whose batch is a plain array, finishes each job within the loop instead.
 stop
 lost => ok SEQ... of the jobs of the last "take" that are marked as lost
 create-queue NAME [start=SEQ] [ordered=1] SETTING...

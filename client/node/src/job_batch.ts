@@ -2,6 +2,7 @@ import { DONE, type Ending, failed, givenBack, released } from "./ending.js";
 import { LeaseLost, validate } from "./errors.js";
 import { Job } from "./job.js";
 import { type Leases, releaseOf } from "./leases.js";
+import { Progress } from "./progress.js";
 import type { FailOptions, ReleaseOptions } from "./types.js";
 
 /**
@@ -13,6 +14,9 @@ export interface JobBatch extends ReadonlyArray<Job> {
   /**
    * Finishes the jobs, except those that the program has seen lost. Releases those whose release
    * was refused. The same call leases the next batch.
+   *
+   * After a loop that has ended early, its present job and the later ones return. Loops over a
+   * copy, such as `[...batch]`, are not visible: call `giveBack` after leaving one, or use `run`.
    */
   done(): Promise<void>;
   /** Works like {@link Job.fail} for each job. */
@@ -24,19 +28,12 @@ export interface JobBatch extends ReadonlyArray<Job> {
 }
 
 /** Returns a view of a batch that notes which jobs the program has reached. */
-function watched(batch: Job[], leases: Leases): Job[] {
+function watched(batch: Job[], progress: Progress): Job[] {
   const reach = <T>(value: T) => {
-    if (value instanceof Job) Job.leaseOf(value).isReached = true;
+    if (value instanceof Job) progress.take(Job.leaseOf(value));
     return value;
   };
-  function* loop(hasIndex: boolean) {
-    try {
-      for (let i = 0; i < batch.length; i++)
-        yield hasIndex ? [i, reach(batch[i])] : reach(batch[i]);
-    } finally {
-      leases.isIterated = true;
-    }
-  }
+  const loop = (hasIndex: boolean) => progress.loop((i) => (hasIndex ? [i, batch[i]] : batch[i]));
   return new Proxy(batch, {
     get: (_, key) => (key === Symbol.iterator || key === "values" || key === "entries"
       ? () => loop(key === "entries") : reach(Reflect.get(batch, key))),
@@ -49,6 +46,7 @@ function watched(batch: Job[], leases: Leases): Job[] {
  */
 export function batchOf(jobs: Job[], leases: Leases): JobBatch {
   const { log } = leases.taker.queue, held = jobs.map(Job.leaseOf);
+  const batch = [...jobs], progress = new Progress(leases, () => batch.map(Job.leaseOf));
   const end = async (ending: Ending) => {
     await leases.endRest(held, ending);
     const lost = held.filter((lease) => lease.loss);
@@ -59,14 +57,14 @@ export function batchOf(jobs: Job[], leases: Leases): JobBatch {
   const methods: Omit<JobBatch, keyof Job[]> = {
     async done(results?: unknown) {
       validate(results === undefined, "a batch takes no results: pass them to job.done");
+      progress.holdBack();
       await end(DONE);
     },
     fail: async (reason, options) => end(releaseOf(held, () => failed(reason, options, log))),
     release: async (delayMs) => end(releaseOf(held, () => released(delayMs, log))),
     giveBack: async (delayMs) => end(releaseOf(held, () => givenBack(delayMs, log))),
   };
-  const batch = [...jobs];
   for (const [name, value] of Object.entries(methods))
     Object.defineProperty(batch, name, { value });
-  return watched(batch, leases) as Job[] & JobBatch;
+  return watched(batch, progress) as Job[] & JobBatch;
 }

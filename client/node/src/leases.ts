@@ -33,9 +33,9 @@ export class HeldLease implements Lease {
   loss?: LeaseLost;
   /** The error of the last call that was to end the lease. */
   failure?: unknown;
-  /** The ending of that call, if a repetition may succeed. An append has none. */
+  /** The ending of that call, if a repetition may succeed, or a runner's `done` that is due. */
   ending?: Ending;
-  /** Replaces the `done` of its batch or runner, because the program has tried to release it. */
+  /** Replaces the `done` of its batch or runner, after a failed release or an early `break`. */
   instead?: Ending;
   /** True if the program has seen the loss, or has used the signal that reports it. */
   isWatched = false;
@@ -103,8 +103,8 @@ export function releaseOf(leases: HeldLease[], make: () => Ending): Ending {
 /** Renews the leases of one reply together, and ends them singly or together. */
 export class Leases {
   readonly all: HeldLease[];
-  /** True if a loop over the batch has ended. Jobs that are not reached then count as unused. */
-  isIterated = false;
+  /** True if jobs that are not reached count as unused, as after a loop over the batch. */
+  returnsUnreached = false;
   readonly #periodMs: number;
   readonly #waiters = new Waiters();
   #timer?: NodeJS.Timeout;
@@ -181,7 +181,7 @@ export class Leases {
   }
 
   #isUnused(lease: HeldLease): boolean {
-    return this.isIterated && !lease.isReached;
+    return this.returnsUnreached && !lease.isReached;
   }
 
   /** Returns true if a lease needs an end. A lost one that is unused gets its attempt back. */

@@ -36,7 +36,9 @@ const KNOWN = {
   setConsumer: names<JobSettings>({
     leaseMs: 1, attempts: 1, timeLimitMs: 1, backoffMs: 1, deadLetter: 1,
   }),
-  run: names<RunOptions>({ concurrency: 1, signal: 1, graceMs: 1, handleSignals: 1, onError: 1 }),
+  run: names<RunOptions>({
+    concurrency: 1, batch: 1, signal: 1, graceMs: 1, handleSignals: 1, onError: 1,
+  }),
   work: names<WorkOptions>({ signal: 1 }),
   done: names<DoneOptions>({ log: 1, conditions: 1, timeoutMs: 1 }),
   fail: names<FailOptions>({ delayMs: 1, retry: 1 }),

@@ -1,21 +1,24 @@
-import { setTimeout as sleep } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import { INTERRUPTED, reasonOf } from "./ending.js";
+import { isGeneratorObject } from "node:util/types";
+import { DONE, INTERRUPTED, reasonOf } from "./ending.js";
 import {
   ConditionFailed, isOutage, ReplogError, typeOf, validate, validateRange,
 } from "./errors.js";
 import { Job } from "./job.js";
-import type { Leases } from "./leases.js";
+import type { HeldLease, Leases } from "./leases.js";
 import { onAbort } from "./loops.js";
 import { checkedPlain, durationMs } from "./options.js";
 import { onTermination } from "./signals.js";
 import { Waiters } from "./time.js";
-import type { Worker } from "./worker.js";
+import { MAX_JOBS, type Worker } from "./worker.js";
 
 const MAX_CONCURRENCY = 1024; // a consumer leases no more jobs
 const GRACE_MS = 25000; // Kubernetes kills a process after 30 s
 const MAX_TIMER_MS = 2 ** 31 - 1;
 const SPARE_HANDLERS = 64;
+const REPORT_MS = 100; // finished jobs wait this long for the rest of their batch
+const TURN_MS = 5; // a batch lets the event loop run at this interval, for signals and renewals
 const SIGNAL_GAP_MS = 200; // a signal for all processes may end the child of a handler first
 const GAP_EVERY_MS = 2000; // further failures do not wait for a signal, so that many stay fast
 
@@ -29,6 +32,12 @@ export type Handler = (job: Job, signal: AbortSignal) => unknown;
 export interface RunOptions {
   /** The number of concurrent jobs, at most 1,024. Default: 1. */
   concurrency?: number;
+  /**
+   * Leases up to this number of jobs in one call, at most 256, for each unit of `concurrency`. They
+   * run in turn, and are reported together. A shutdown returns those that have not begun.
+   * Default: 1.
+   */
+  batch?: number;
   /** Begins the shutdown when it is aborted. */
   signal?: AbortSignal;
   /** The time for which a shutdown waits for running handlers. Default: 25,000. */
@@ -51,7 +60,8 @@ function printable(error: unknown): string {
 export class Runner {
   readonly #workers: Worker[];
   readonly #graceMs: number;
-  readonly #running = new Set<Leases>();
+  readonly #batch: number;
+  readonly #running = new Map<Leases, HeldLease>();
   readonly #waiters = new Waiters(); // for fewer stragglers
   #stragglers = 0; // handlers that have lost their job, and no longer occupy a worker
   #hasWarned = false;
@@ -63,8 +73,11 @@ export class Runner {
   constructor(readonly name: string, readonly handler: Handler, readonly options: RunOptions,
     newWorker: () => Worker) {
     validate(typeof handler === "function", `handler is ${typeOf(handler)}: pass a function`);
-    const { concurrency = 1, graceMs = GRACE_MS, onError } = checkedPlain("run", options);
+    const { concurrency = 1, batch = 1, graceMs = GRACE_MS, onError } =
+      checkedPlain("run", options);
     validateRange("concurrency", concurrency, 1, MAX_CONCURRENCY);
+    validateRange("batch", batch, 1, MAX_JOBS);
+    this.#batch = batch;
     validate(onError === undefined || typeof onError === "function",
       `onError is ${typeOf(onError)}: pass a function, or omit it`);
     this.#graceMs = durationMs("graceMs", graceMs, 0, MAX_TIMER_MS);
@@ -105,22 +118,51 @@ export class Runner {
 
   #interrupt(): void {
     this.#isOver = true;
-    for (const leases of this.#running) {
+    for (const [leases, lease] of this.#running) {
       void leases.close(INTERRUPTED); // first, because an aborted handler may call `fail`
-      leases.all[0].abort(new ReplogError("CANCELLED", "the runner has shut down"));
+      lease.abort(new ReplogError("CANCELLED", "the runner has shut down"));
     }
   }
 
   async #work(worker: Worker): Promise<void> {
-    for await (const { job, leases } of worker.withLeases()) {
-      this.#running.add(leases);
+    for await (const { jobs, leases } of worker.withLeases(this.#batch))
+      await (jobs.length > 1 ? this.#runBatch(jobs, leases) : this.#runOne(jobs[0], leases));
+  }
+
+  async #runBatch(jobs: Job[], leases: Leases): Promise<void> {
+    const finished: Job[] = [];
+    const timer = setInterval(() => void this.#finish(finished.splice(0), leases), REPORT_MS);
+    let turnMs = performance.now() + TURN_MS;
+    leases.returnsUnreached = true;
+    for (const job of jobs) {
+      if (performance.now() > turnMs) {
+        await nextTurn();
+        turnMs = performance.now() + TURN_MS;
+      }
       const lease = Job.leaseOf(job);
-      const aborted = new Promise<void>((resolve) => (lease.onAbort = resolve));
-      const task = this.#handle(job, leases);
-      await Promise.race([task, aborted]);
-      this.#running.delete(leases);
-      if (lease.loss) await this.#leave(job, task);
+      lease.isReached = !this.#grace && lease.isRenewed && !leases.taker.queue.cluster.isClosed;
+      if (lease.isReached) await this.#runOne(job, leases, finished);
     }
+    clearInterval(timer);
+    await this.#finish(finished, leases);
+  }
+
+  /** Reports finished jobs in one call. Never rejects: the worker repeats a call that fails. */
+  async #finish(jobs: Job[], leases: Leases): Promise<void> {
+    if (!jobs.length || this.#isOver) return;
+    await leases.endRest(jobs.map(Job.leaseOf), DONE)
+      .catch((error) => void this.#report(error, jobs[0]));
+    for (const job of jobs) if (job.lost) void this.#report(Job.leaseOf(job).loss, job);
+  }
+
+  async #runOne(job: Job, leases: Leases, finished?: Job[]): Promise<void> {
+    const lease = Job.leaseOf(job);
+    this.#running.set(leases, lease);
+    const aborted = new Promise<void>((resolve) => (lease.onAbort = resolve));
+    const task = this.#handle(job, leases, finished);
+    await Promise.race([task, aborted]);
+    this.#running.delete(leases);
+    if (lease.loss) await this.#leave(job, task);
   }
 
   /** Lets the handler of a lost job go on without its worker, as soon as the limit permits. */
@@ -145,18 +187,24 @@ export class Runner {
     if (isCounted) this.#stragglers++;
   }
 
-  /** Runs the handler, and ends its job. Never rejects. */
-  async #handle(job: Job, leases: Leases): Promise<void> {
+  /** Runs the handler, and ends its job or adds it to `finished`. Never rejects. */
+  async #handle(job: Job, leases: Leases, finished?: Job[]): Promise<void> {
     const lease = Job.leaseOf(job), { handler } = this;
     try {
-      await handler(job, job.signal);
+      validate(!isGeneratorObject(await handler(job, job.signal)),
+        "the handler has returned a generator, which never runs: pass a function without yield");
       const isAwaited = !lease.isEnding;
       if (!isAwaited) await leases.settled();
       if (this.#isOver || lease.hasEnded) return;
       // The job must not finish without its results, unless the handler has seen them refused.
       const { failure } = lease;
       if (failure && !(isAwaited && failure instanceof ConditionFailed)) throw failure;
-      if (!lease.isAbandoned) await (lease.instead ? job.release() : job.done());
+      if (finished && !lease.loss && !lease.instead) {
+        lease.ending = DONE;
+        finished.push(job);
+      } else if (!lease.isAbandoned) {
+        await (lease.instead ? job.release() : job.done());
+      }
     } catch (error) {
       await this.#fail(error, job, leases).catch((failure) => {
         if (!lease.loss) void this.#report(failure, job);

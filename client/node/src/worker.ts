@@ -11,7 +11,8 @@ import { Backoff } from "./time.js";
 import type { Turns } from "./turns.js";
 import type { Replies } from "./wire.js";
 
-const MAX_JOBS = 256;
+/** @internal */
+export const MAX_JOBS = 256;
 const WAIT_MS = 20000;
 const REPLY_MS = 10000; // a call may last this much longer than its wait
 // The reply to a call of this age may be on its way with a job, which a cancellation would lose.
@@ -110,8 +111,10 @@ export class Worker implements AsyncIterable<Job> {
   }
 
   /** @internal */
-  withLeases(): AsyncIterable<{ job: Job; leases: Leases }> {
-    return { [Symbol.asyncIterator]: () => this.#begin(1, ([job], leases) => ({ job, leases })) };
+  withLeases(maxJobs: number): AsyncIterable<{ jobs: Job[]; leases: Leases }> {
+    return {
+      [Symbol.asyncIterator]: () => this.#begin(maxJobs, (jobs, leases) => ({ jobs, leases })),
+    };
   }
 
   #begin<T>(maxJobs: number, itemOf: (jobs: Job[], leases: Leases) => T): AsyncIterator<T, void> {

@@ -198,7 +198,7 @@ class Log:
         return Worker(self._core, self._log_name, name)
 
     def run(self, name: str, handler: Callable[[Job], object], *,
-            concurrency: int = 1, grace: Duration = GRACE_S,
+            concurrency: int = 1, batch: int = 1, grace: Duration = GRACE_S,
             stop: threading.Event | None = None, signals: bool = True) -> None:
         """Calls `handler` on a thread for each job of a shared consumer, until a stop.
 
@@ -207,6 +207,8 @@ class Log:
 
         Args:
             concurrency: The number of jobs at a time, at most 1,000.
+            batch: Each thread leases up to this number of jobs in one call, at most 256. It runs
+                them in turn, and reports them together. A stop returns those that have not begun.
             grace: The time for running jobs after a stop. A second signal ends it. The remaining
                 jobs return without using an attempt, and their threads end with the process.
             stop: Stops the runner when it is set.
@@ -216,7 +218,8 @@ class Log:
         Raises:
             ReplogError: As for a `Worker`, or "RESOURCE_EXHAUSTED" if too many handlers hang.
         """
-        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, grace, stop)
+        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, batch, grace,
+                        stop)
         run(runner.run(signals))
 
     def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:

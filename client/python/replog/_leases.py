@@ -50,7 +50,7 @@ class Lease:
         self.job, self.cluster_id = job, cluster_id
         self.seq: int = job.record.seq
         self.left: Ending | None = None  # the program has gone on without ending it
-        self.is_reached = True  # false while a loop over its batch has not come to it
+        self.is_reached = True  # false while a loop or a runner has not come to it
         self.is_cancelled = False  # its block was cancelled, by a shutdown or by a timeout
         self.wants_done = False  # the last call of the program was a plain `done`
         self.is_given_back = False  # by the worker, not by the program
@@ -98,6 +98,7 @@ class Slot:
         self._slots, self.members, self.tasks = slots, slots.members, slots.tasks
         self.log, self.consumer = log, consumer
         self.is_stopped = False
+        self.n_stops_seen = 0  # how often `Worker.stopped` has returned True
         self.max_jobs = 1  # of the next call that takes some
         self.error: Exception | None = None  # has ended the worker
         self.asking_since = inf  # the program is in a call for the next job
@@ -181,6 +182,10 @@ class Slot:
         await asyncio.wait([self._waiter],
                            timeout=None if deadline == inf else deadline + MOMENT_S - monotonic())
 
+    async def flush(self) -> None:
+        """Sends the endings of the jobs that were left, and waits for that."""
+        await asyncio.wait([self._settle_soon()])
+
     def interrupt(self) -> None:
         """Ends the wait and returns an unused job, unless the program waits again first."""
         self._is_interrupted = True
@@ -226,7 +231,7 @@ class Slot:
     async def close(self) -> None:
         """Ends the worker and its leases, after `shut`."""
         self._leave(INTERRUPTED)  # another thread has claimed them meanwhile
-        await asyncio.wait([self._settle_soon()])
+        await self.flush()
         self._slots.open.discard(self)
 
     def _is_late(self) -> bool:
@@ -364,7 +369,7 @@ class Slot:
         due, failures = monotonic() + period_s, 0
         await asyncio.sleep(min(CLAIM_S, period_s))
         while True:
-            if not all(lease.claimed.locked() for lease in self._leases):
+            if any(lease.left is DONE or not lease.claimed.locked() for lease in self._leases):
                 self._settle_soon()
             await asyncio.sleep(min(backoff_s(failures), period_s / 2) if failures
                                 else due - monotonic())

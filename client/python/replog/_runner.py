@@ -6,7 +6,7 @@ import inspect
 import logging
 import queue
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import BrokenExecutor
 from dataclasses import dataclass
 from functools import partial
@@ -17,14 +17,15 @@ from typing import Any
 from . import _signals
 from ._checks import checked_size, shown
 from ._core import Core
-from ._endings import INTERRUPTED, Ending, failure, is_from_signal
+from ._endings import DONE, INTERRUPTED, UNUSED, Ending, failure, is_from_signal
 from ._errors import ReplogError
 from ._extras import MAX_POLICY_TIME, Duration, duration_ms
-from ._leases import MAX_WORKERS, STEP_S, close_slots
+from ._leases import MAX_JOBS, MAX_WORKERS, STEP_S, Lease, close_slots
 from ._worker import BaseJob, BaseWorker
 
 GRACE_S = 25.0  # Kubernetes kills a process after 30 s
 LOOK_S = 0.1  # between two checks for a stop and for lost leases
+TURN_S = 0.0001  # lets the event loop run until it is idle
 CLEANUP_S = 1.0  # for cancelled handlers, before other workers get their jobs
 SIGNAL_GAP_S = 0.2  # a signal for all processes may end the child of a handler first
 GAP_EVERY_S = 2.0  # further failures do not wait for a signal, so that many of them stay fast
@@ -38,13 +39,22 @@ class _Lane:
     worker: BaseWorker
     task: asyncio.Task[None] | None = None
     job: BaseJob | None = None  # while the handler runs
+    batch: Sequence[Lease] = ()  # its last leases, unless that was only one
+
+    def stop(self) -> None:
+        """Stops the worker. The rest of its batch does not wait for the running handler."""
+        self.worker._slot.is_stopped = True  # first, so that no further job begins
+        for lease in self.batch:
+            if not lease.is_reached:
+                lease.leave(UNUSED)
+        self.worker.stop()
 
 
 class Runner:
     """Keeps a number of lanes working. Only the caller of `run` changes the sets of lanes."""
 
     def __init__(self, core: Core, log: str, consumer: str, kind: type[BaseJob],
-                 handler: Callable[[Any], object], concurrency: int, grace: Duration,
+                 handler: Callable[[Any], object], concurrency: int, batch: int, grace: Duration,
                  stop: threading.Event | asyncio.Event | None) -> None:
         if (not callable(handler) or inspect.isgeneratorfunction(handler)
                 or inspect.isasyncgenfunction(handler)):
@@ -57,6 +67,7 @@ class Runner:
         self._core, self._log, self._consumer, self._kind = core, log, consumer, kind
         self._handler, self._stop_event = handler, stop
         self._concurrency = checked_size("concurrency", concurrency, MAX_WORKERS)
+        self._batch = checked_size("batch", batch, MAX_JOBS)
         self._grace_s = duration_ms("grace", grace, MAX_POLICY_TIME) / 1000
         self._lanes: set[_Lane] = set()
         self._hung: set[_Lane] = set()  # their handlers have outlasted their leases
@@ -83,7 +94,7 @@ class Runner:
     def _stop(self, grace_s: float) -> None:
         self._deadline = min(self._deadline, monotonic() + grace_s)
         for lane in list(self._lanes):
-            lane.worker.stop()
+            lane.stop()
 
     def _is_stopping(self) -> bool:
         if self._deadline == inf and (self._error
@@ -108,7 +119,7 @@ class Runner:
             if job and job._lease.is_lost and not (job._n_ending or job._lease.is_ended):
                 self._report(job, "its lease or time limit has passed, and its handler "
                              + ("is cancelled" if lane.task else "still runs"))
-                lane.worker.stop()
+                lane.stop()
                 self._lanes.remove(lane)
                 self._hung.add(lane)
                 if lane.task:
@@ -145,12 +156,36 @@ class Runner:
         try:
             if self._is_stopping():
                 lane.worker.stop()
-            while leases := await lane.worker._next(1, inf):
-                await self._handle(lane, self._kind(lane.worker, leases[0]))
+            while leases := await lane.worker._next(self._batch, inf):
+                lane.batch = leases if len(leases) > 1 else ()
+                if lane.batch:
+                    await self._handle_batch(lane)
+                else:
+                    await self._handle(lane, self._kind(lane.worker, leases[0]))
         except Exception as error:
             self._error = self._error or error
         finally:
             self._ended.put(lane)
+
+    async def _handle_batch(self, lane: _Lane) -> None:
+        slot, jobs, turn_at = lane.worker._slot, [], monotonic() + STEP_S
+        for lease in lane.batch:
+            lease.is_reached = False
+        for lease in lane.batch:
+            if lane.task and monotonic() > turn_at:  # for renewals, if the handler never waits
+                await asyncio.sleep(TURN_S)
+                turn_at = monotonic() + STEP_S
+            lease.is_reached = not (self._is_stopping() or slot.is_stopped or lease.is_lost)
+            if lease.is_reached and not slot.is_stopped:  # `_Lane.stop` has another thread
+                jobs.append(self._kind(lane.worker, lease))
+                await self._handle(lane, jobs[-1])
+            else:
+                lease.leave(UNUSED)
+        with contextlib.suppress(ReplogError):  # the next call reports a closed client
+            await slot.tasks.run(slot.flush)
+        for job in jobs:
+            if job._lease.left is DONE and job._lease.is_lost:
+                self._report(job, "its lease had ended, and another worker may have it")
 
     async def _handle(self, lane: _Lane, job: BaseJob) -> None:
         ending = result = None
@@ -158,7 +193,10 @@ class Runner:
             lane.job = job
             result = self._handler(job)
             if lane.task and inspect.isawaitable(result):
-                await result
+                result = await result
+            if _has_not_begun(result) and (lane.task or not inspect.iscoroutine(result)):
+                raise TypeError(f"the handler has returned a {type(result).__name__} that never "
+                                "ran: await it, or iterate over it")
         except BaseException as error:
             if lane.task and is_from_signal(error):
                 self._stop(0)
@@ -179,6 +217,10 @@ class Runner:
             await lane.worker._close(None)
             raise _needs_aio()
         if self._is_stopping() and job._lease.is_given_back:
+            return
+        if lane.batch and not (ending or job._instead or job._n_ending or job._lease.is_ended
+                               or job._lease.is_lost):
+            job._lease.leave(DONE)  # is sent with the rest of the batch, or after the next renewal
             return
         try:
             await job._leave(ending)
@@ -206,6 +248,14 @@ class Runner:
     def _report(self, job: BaseJob, text: str, error: BaseException | None = None) -> None:
         logging.getLogger("replog").error("replog: %s, job %d, attempt %d: %s", job._slot,
                                           job.seq, job.attempt, text, exc_info=error)
+
+
+def _has_not_begun(result: object) -> bool:
+    if inspect.iscoroutine(result):
+        return inspect.getcoroutinestate(result) == inspect.CORO_CREATED
+    if inspect.isgenerator(result):
+        return inspect.getgeneratorstate(result) == inspect.GEN_CREATED
+    return inspect.isasyncgen(result)
 
 
 async def _let_pass(job: BaseJob) -> None:

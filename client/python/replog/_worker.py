@@ -13,12 +13,13 @@ from . import replog_pb2 as pb
 from ._batch import Condition, Write
 from ._checks import checked_real, checked_size
 from ._core import Core
-from ._endings import (CANCELLED, DONE, INTERRUPTED, RELEASE, UNUSED, Ending, ending_after, failure,
-                       raised)
+from ._endings import (CANCELLED, DONE, INTERRUPTED, LEFT_EARLY, RELEASE, UNUSED, Ending,
+                       ending_after, failure, raised)
 from ._errors import LeaseLost, ReplogError
 from ._extras import MAX_JOB_DELAY, Duration, duration_ms
 from ._io import run
 from ._leases import MAX_JOBS, Lease, Slot, check_none_lost, close_slots
+from ._progress import Progress
 from ._records import decode_extras
 from ._types import Appended, HeaderPairs, last_header
 
@@ -32,6 +33,15 @@ class _Leased:
 
     _core: Core
     _slot: Slot
+    _n_stops_seen = inf  # that of the slot, at the beginning of the block
+
+    def _enter(self) -> Self:
+        self._n_stops_seen = self._slot.n_stops_seen
+        return self
+
+    def _is_stop_seen(self) -> bool:
+        """Returns true if the block has learned of a stop, and may have left out work for that."""
+        return self._slot.n_stops_seen > self._n_stops_seen
 
     def _all(self) -> Sequence["BaseJob"]:
         raise NotImplementedError
@@ -176,6 +186,8 @@ class BaseJob(_Leased):
             await self._leave_unfinished([self._lease], ending)
         elif self._drop_if_abandoned():
             check_none_lost([self._lease])
+        elif self._is_stop_seen() and not self._lease.wants_done:
+            await self._leave_unfinished([self._lease], INTERRUPTED)
         else:
             await self._end(DONE, None)
 
@@ -192,14 +204,27 @@ def _delay_ms(slot: Slot, delay: Duration | None) -> int:
 AnyJob = TypeVar("AnyJob", bound=BaseJob)
 
 
+def _loop(progress: Progress, jobs: list[AnyJob]) -> Iterator[AnyJob]:
+    return map(jobs.__getitem__, progress.loop([job._lease for job in jobs]))
+
+
+class _Slice(list[AnyJob]):
+    """A part of a batch, whose loops count like those of the batch."""
+
+    progress: Progress
+
+    def __iter__(self) -> Iterator[AnyJob]:
+        return _loop(self.progress, self.copy())
+
+
 class BaseJobBatch(_Leased, Sequence[AnyJob]):
     """The jobs and the protocol of a batch."""
 
     def __init__(self, jobs: list[AnyJob]) -> None:
         self._jobs = jobs
-        self._is_accessed = self._is_all_reached = False
         self._last: list[Lease] = []  # of its last call, whose repetition reports the same loss
         self._core, self._slot = jobs[0]._core, jobs[0]._slot
+        self._progress = Progress(self._slot, [job._lease for job in jobs])
 
     def __repr__(self) -> str:
         return f"JobBatch({self._jobs})"
@@ -208,16 +233,13 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
         return len(self._jobs)
 
     def __iter__(self) -> Iterator[AnyJob]:
-        if self._is_accessed:
-            yield from self._reach_all()
-            return
-        self._is_accessed = True
-        for job in self._jobs[1:]:
-            job._lease.is_reached = job._lease.is_ended
-        for job in self._jobs:
-            if job._lease.left is not UNUSED:
-                job._lease.is_reached = True
-                yield job
+        return _loop(self._progress, self._jobs)
+
+    def __reversed__(self) -> Iterator[AnyJob]:
+        return _loop(self._progress, self._jobs[::-1])
+
+    def __contains__(self, job: object) -> bool:
+        return job in self._jobs
 
     @overload
     def __getitem__(self, index: int) -> AnyJob: ...
@@ -225,20 +247,33 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
     def __getitem__(self, index: slice) -> Sequence[AnyJob]: ...
 
     def __getitem__(self, index: int | slice) -> AnyJob | Sequence[AnyJob]:
-        return self._reach_all()[index]
+        if not isinstance(index, slice):
+            self._progress.take(self._jobs[index]._lease)
+            return self._jobs[index]
+        for job in self._jobs[index]:
+            self._progress.take(job._lease)
+        part = _Slice(self._jobs[index])
+        part.progress = self._progress
+        return part
 
-    def _reach_all(self) -> list[AnyJob]:
-        if not self._is_all_reached:
-            self._is_accessed = self._is_all_reached = True
-            for job in self._jobs:
-                job._lease.is_reached = True
-        return self._jobs
+    def _hold_back(self, is_explicit: bool) -> None:
+        """Makes the jobs that may not have run return instead of finishing."""
+        worked = self._progress.worked(is_explicit, not is_explicit and self._is_stop_seen())
+        rest = [job for job in self._all()
+                if not (job._lease in worked or job._lease.wants_done or job._lease.is_ended)]
+        # Without a cost, the same batch would return at once and for ever.
+        is_stuck = len(rest) == len(self._jobs) and not self._slot.is_stopped
+        charged = self._progress.received or ({rest[0]._lease} if is_stuck else set())
+        for job in rest:
+            job._lease.is_reached = job._is_failed or job._lease in charged
+            if not job._is_loss_seen:
+                job._forbid_done(job._instead or (LEFT_EARLY if is_stuck else INTERRUPTED), True)
 
     def _all(self) -> Sequence[AnyJob]:
         return [job for job in self._jobs if not (job._n_ending or job._is_ended_by_program())]
 
     async def _reached(self, timeout: float | None) -> Sequence[AnyJob]:
-        """Gives back the jobs before which the only loop has ended, and returns the others."""
+        """Gives back the jobs that the program has not come to, and returns the others."""
         jobs = self._all()
         if unused := [job._lease for job in jobs if not job._lease.is_reached]:
             for lease in unused:
@@ -251,7 +286,10 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
     async def _end(self, ending: Ending, timeout: float | None) -> None:
         self._core._limit_s(timeout)
         if ending.delay_ms:  # unused jobs would return at once
-            self._reach_all()
+            for job in self._jobs:
+                job._lease.is_reached = True
+        if ending is DONE:
+            self._hold_back(is_explicit=True)
         if not (jobs := await self._reached(timeout)):
             check_none_lost(self._last)
         elif ending is DONE:
@@ -279,6 +317,8 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
     async def _leave(self, ending: Ending | None) -> None:
         if self._slot.members.owner.is_other():
             return
+        if not ending:
+            self._hold_back(is_explicit=False)
         groups: dict[Ending | None, list[AnyJob]] = {}
         for job in await self._reached(None):
             groups.setdefault(ending or job._instead, []).append(job)
@@ -299,8 +339,10 @@ class BaseWorker:
 
     @property
     def stopped(self) -> bool:
-        """True after `stop` or `close`."""
-        return self._slot.is_stopped
+        """True after `stop` or `close`. A block that gets this answer may have left out work."""
+        if is_stopped := self._slot.is_stopped:
+            self._slot.n_stops_seen += 1
+        return is_stopped
 
     def stop(self) -> None:
         """Ends the loop after the present job, or at once if it waits.
@@ -351,6 +393,7 @@ class Job(BaseJob):
     unless it has ended the job itself. After an exception it calls `fail`, or `give_back` for a
     shutdown, and raises it again. It also calls `fail` if a `done` with results has failed, and the
     block has caught the error. If `lost` has returned True, its end raises LeaseLost instead.
+    If `Worker.stopped` has returned True within the block, its end calls `give_back`.
 
     Attributes:
         id: An idempotency key for other systems. Unlike `seq`, it is not reused after a restore.
@@ -393,7 +436,7 @@ class Job(BaseJob):
         run(self._release(INTERRUPTED, delay, timeout))
 
     def __enter__(self) -> Self:
-        return self
+        return self._enter()
 
     def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         run(self._leave(self._ending(raised(exception_type, details))))
@@ -405,12 +448,13 @@ class JobBatch(BaseJobBatch[Job]):
     Each job may also end singly, in any thread. A `with` block treats the others like that of a
     `Job`. If leases were lost, `done` and `release` end the other jobs, and raise LeaseLost.
 
-    If the only access was a loop that ended early, the jobs after it return as they were. They are
-    neither finished nor charged, except by a call with a delay.
+    `done` and the block finish only jobs that the program has gone past. After a loop that ends
+    early, its present job and the later ones return. Loops over a copy, such as `list(batch)`, are
+    not visible: call `give_back` when you leave one, or use `Log.run` with `batch`.
     """
 
     def done(self, *, timeout: float | None = None) -> None:
-        """Finishes all jobs that have not ended singly, and leases the next batch.
+        """Finishes the jobs that the program has gone past, and leases the next batch.
 
         A job whose `lost` has returned True stays lost. One whose release was refused is released.
         """
@@ -431,7 +475,7 @@ class JobBatch(BaseJobBatch[Job]):
         run(self._release(INTERRUPTED, delay, timeout))
 
     def __enter__(self) -> Self:
-        return self
+        return self._enter()
 
     def __exit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         run(self._leave(self._ending(raised(exception_type, details))))

@@ -181,7 +181,7 @@ class Job(BaseJob):
         await self._release(INTERRUPTED, delay, timeout)
 
     async def __aenter__(self) -> Self:
-        return self
+        return self._enter()
 
     async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         await self._leave(self._ending(raised(exception_type, details)))
@@ -191,7 +191,7 @@ class JobBatch(BaseJobBatch[Job]):
     """Is like `replog.JobBatch`."""
 
     async def done(self, *, timeout: float | None = None) -> None:
-        """Finishes all jobs that have not ended singly, and leases the next batch."""
+        """Finishes the jobs that the program has gone past, and leases the next batch."""
         await self._end(DONE, timeout)
 
     async def release(self, delay: Duration | None = None, *, timeout: float | None = None) -> None:
@@ -209,7 +209,7 @@ class JobBatch(BaseJobBatch[Job]):
         await self._release(INTERRUPTED, delay, timeout)
 
     async def __aenter__(self) -> Self:
-        return self
+        return self._enter()
 
     async def __aexit__(self, exception_type: type[BaseException] | None, *details: object) -> None:
         await self._leave(self._ending(raised(exception_type, details)))
@@ -369,14 +369,15 @@ class Log:
         return Worker(self._core, self._log_name, name)
 
     async def run(self, name: str, handler: Callable[[Job], Awaitable[object]], *,
-                  concurrency: int = 1, grace: Duration = GRACE_S,
+                  concurrency: int = 1, batch: int = 1, grace: Duration = GRACE_S,
                   stop: asyncio.Event | None = None, signals: bool = True) -> None:
         """Calls `handler` in a task for each job of a shared consumer, until a stop.
 
         A handler is cancelled when its lease is lost, and after `grace`. Cancelling this call
         gives the running jobs back at once.
         """
-        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, grace, stop)
+        runner = Runner(self._core, self._log_name, name, Job, handler, concurrency, batch, grace,
+                        stop)
         await runner.run(signals)
 
     async def jobs(self, name: str, *, timeout: float | None = None) -> list[JobInfo]:

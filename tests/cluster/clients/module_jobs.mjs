@@ -57,7 +57,7 @@ const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 
 const scenarios = {
   async unreached() {
     const ways = {
-      done: [(batch) => batch.done(), ["PENDING 0", "PENDING 0"]],
+      done: [(batch) => batch.done(), ["PARKED 1", "PENDING 0", "PENDING 0"]],
       left: [() => {}, ["PARKED 1", "PENDING 0", "PENDING 0"]],
       indexed: [(batch) => batch.fail(`${batch[2].key}`), ["PARKED 1", "PENDING 0", "PARKED 1"]],
       mapped: [(batch) => (batch.map((job) => job.seq), batch.done()), []],
@@ -93,7 +93,7 @@ const scenarios = {
     await fillReady(log, 2, { attempts: 1 });
     for await (const batch of log.work("w").batches(2)) {
       await assert.rejects(batch.done([put("result", "")]), invalid);
-      const single = batch[0].done([put("result", "")], { conditions: [{ key: "k", seq: 1n }] });
+      const single = [...batch][0].done([put("result", "")], { conditions: [{ key: "k", seq: 1n }] });
       await Promise.all([assert.rejects(single, ConditionFailed), batch.done()]);
       break;
     }

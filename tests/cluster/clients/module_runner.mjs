@@ -125,6 +125,16 @@ const scenarios = {
     assert.equal(errors[0], "hangs LeaseLost");
   },
 
+  async batch() {
+    const log = await filled("batch", ["ends", "lazy", "ends", "hangs", "waits"], { attempts: 1 });
+    const controller = new AbortController();
+    await log.run("w", (job) => {
+      if (`${job.key}` === "lazy") return (function* () {})();
+      if (`${job.key}` === "hangs") return (controller.abort(), hang());
+    }, { batch: 5, graceMs: 10, signal: controller.signal, onError() {} });
+    assert.deepEqual(await states(log), ["PARKED 1", "PARKED 1", "PENDING 0"]);
+  },
+
   async abandoned() {
     const ways = {
       asks: (job) => until(() => job.lost),

@@ -169,6 +169,7 @@ class Both(unittest.IsolatedAsyncioTestCase):
                 await batch[2].done()
                 with self.assertRaises(ConditionFailed):
                     await batch[3].done(put("k", ""), conditions=[Condition("k", 1)])
+                self.assertEqual(batch[4].seq, seqs[4])
             with self.assertRaises(KeyError):
                 async with await worker.poll_batch(2, T) as batch:
                     await batch[0].done()
@@ -260,14 +261,36 @@ class Both(unittest.IsolatedAsyncioTestCase):
             async with await worker.poll_batch(5, T) as batch:
                 self.assertEqual([next(iter(batch)).seq, batch[1].seq], seqs[3:])
         self.assertEqual([(job.seq, job.state) for job in self.own.jobs(self.name)],
-                         [(seq, "PARKED") for seq in seqs[1:3]])
+                         [(seq, "PARKED") for seq in seqs[:3]])
+
+    async def test_a_block_that_has_seen_the_stop_finishes_nothing(self) -> None:
+        seqs = self.start(3)
+        async with self.log.work(self.name) as worker, await worker.poll_batch(3, T) as batch:
+            for _ in list(batch):
+                if worker.stopped:
+                    break
+                worker.stop()
+        async with self.log.work(self.name) as worker, await worker.poll(T):
+            worker.stop()
+            self.assertTrue(worker.stopped)
+        self.assertEqual([(job.seq, job.state, job.attempts) for job in self.own.jobs(self.name)],
+                         [(seq, "PENDING", 0) for seq in seqs])
+
+    async def test_only_done_finishes_a_batch_that_was_never_accessed(self) -> None:
+        seqs = self.start(3, attempts=1)
+        async with self.log.work(self.name) as worker:
+            async with await worker.poll_batch(3, T):
+                pass
+            await (await worker.poll_batch(3, T)).done()
+        self.assertEqual([job.seq for job in self.own.jobs(self.name)], seqs[:1])
+        self.assertIn("call job.done()", self.reasons()[seqs[0]])
 
     async def test_a_block_does_not_finish_a_job_that_was_seen_lost(self) -> None:
         seqs = self.start(3, time_limit=0.3, attempts=1)
         async with self.log.work(self.name) as worker:
             with self.assertRaises(LeaseLost):
                 async with await worker.poll_batch(2, T) as batch:
-                    await self.until(lambda: batch[1].lost)
+                    await self.until(lambda: list(batch)[1].lost)
             with self.assertRaises(LeaseLost):
                 async with await worker.poll(T) as job:
                     await self.until(lambda: job.lost)
@@ -307,7 +330,7 @@ class Tasks(Both):
     async def test_a_plain_loop_over_batches_closes_its_worker(self) -> None:
         seqs, worker = self.start(6, attempts=1), self.log.work(self.name)
         async for batch in worker.batches(2):
-            if batch[0].seq > seqs[0]:
+            if min(job.seq for job in batch) > seqs[0]:
                 break
             await batch.done()
         await self.until(lambda: self.states() == dict.fromkeys(seqs[2:4], ("PARKED", 1)))
@@ -401,7 +424,7 @@ class Threads(Both):
     async def test_a_plain_loop_over_batches_closes_its_worker(self) -> None:
         seqs, worker = self.start(6, attempts=1), self.own.work(self.name)
         for batch in worker.batches(2):
-            if batch[0].seq > seqs[0]:
+            if min(job.seq for job in batch) > seqs[0]:
                 break
             batch.done()
         await self.until(lambda: self.states() == dict.fromkeys(seqs[2:4], ("PARKED", 1)))

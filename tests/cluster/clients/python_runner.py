@@ -68,6 +68,28 @@ class Both(unittest.TestCase):
         while not is_true():
             await call(self.sleep(0.01))
 
+    def test_the_end_of_the_grace_divides_a_batch(self) -> None:
+        self.start(4, attempts=1)
+
+        async def handler(job: Any) -> None:
+            if job.value == b"2":
+                self.stop.set()
+                await self.until(self.over.is_set)
+
+        self.serve(handler, stop=self.stop, batch=4, grace=0.1)
+        self.assertEqual(self.jobs(), [("PARKED", 1, "interrupted"), ("PENDING", 0, "")])
+
+    def test_a_generator_that_never_ran_fails_its_job(self) -> None:
+        self.start(1)
+
+        async def handler(job: Any) -> object:
+            self.stop.set()
+            return (byte for byte in job.value)
+
+        with self.assertLogs("replog"):
+            self.serve(handler, stop=self.stop)
+        self.assertIn("never ran", self.jobs()[0][2])
+
     def test_each_end_of_a_handler(self) -> None:
         self.start(7)
         errors = [TypeError("text"), SystemExit(0), asyncio.CancelledError()]

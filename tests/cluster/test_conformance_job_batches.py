@@ -1,0 +1,132 @@
+"""Describes batches of jobs in each client library: the runner, loops, and the time limit. See
+test_conformance.py."""
+
+import itertools
+import time
+from collections.abc import Sequence
+
+from driven_queue import BRIEF_MS, LEASED, PARKED, RENEWED_MS, Connect, Queue, for_each_client
+from harness import Test, check, equal, wait
+from record_options import HOUR_MS, appended, put
+from work_relay import WorkRelay
+
+SHAPES = {"c": ["plain"], "node": ["plain", "peeked", "second", "first", "indexed", "nested",
+                                   "wrapped"]}
+SHAPES["python"] = SHAPES["aio"] = [*SHAPES["node"], "sliced"]
+
+
+def fill(q: Queue, values: Sequence[object], log: str = "q", **settings: object) -> list[int]:
+    """Creates jobs that come in one batch. The leader reads only one job of an idle consumer."""
+    q.create(1, log, **settings)
+    q.take()
+    q.call("done")
+    q.new_worker()
+    first = appended(q, *(put(b"k", str(value).encode()) for value in values))
+    return list(range(first, first + len(values)))
+
+
+def ran(rows: list[tuple]) -> list[int]:
+    return [row[-1] for row in rows]
+
+
+def unfinished(q: Queue) -> dict[int, int]:
+    """Returns the attempts of each job. None may be leased."""
+    check(all(job.state != "LEASED" for job in q.jobs()), f"leases remain: {q.jobs()}")
+    return {job.seq: job.attempts for job in q.jobs()}
+
+
+# ---- The runner
+
+
+@for_each_client
+def a_runner_ends_each_job_as_its_handler_does(t: Test, connect: Connect) -> None:
+    q = connect(t.cluster(1).endpoints)
+    seqs = fill(q, [0, "fail", "done", 0, "term", 0, 0], attempts=1)
+    equal(ran(q.rows("run", "w", 10)), seqs[:5], "the jobs that ran")
+    equal(unfinished(q), {seqs[1]: 1, seqs[5]: 0, seqs[6]: 0}, "the other jobs")
+    check(b"bad job" in q.jobs()[0].reason, f"the reason: {q.jobs()}")
+    q.refuses("no-consumer", "run", "missing", 10)
+    q.refuses("INVALID_ARGUMENT", "run", "w", 257)
+
+
+@for_each_client
+def a_runner_needs_few_calls_and_stops_while_idle(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    relay = WorkRelay(t, c[1])
+    q, other = connect(relay.address, fixed=1), connect(c.endpoints)
+    seqs = fill(other, [0] * 500)
+    q.join().send("run", "w", 100)
+    wait(lambda: other.counts() == (0, 0), 20, "all jobs end")
+    q.process.terminate()
+    equal(ran(q.answer()), seqs, "the jobs that ran")
+    check(len(relay.requests) < 25, f"{len(relay.requests)} calls")
+
+
+@for_each_client
+def a_hung_handler_keeps_its_batch_only_for_its_time_limits(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    q, other = connect(c.endpoints), connect(c.endpoints).join()
+    seqs = fill(q, [0, HOUR_MS, "fail"], time_limit_ms=RENEWED_MS, attempts=1)
+    q.send("run", "w", 3)
+    other.await_states(dict.fromkeys(seqs[1:], LEASED))
+    other.await_states(dict.fromkeys(seqs[1:], PARKED))
+    equal(other.jobs()[0].reason, b"the time limit has passed", "the reason")
+    q.process.kill()
+
+
+# ---- The time limit
+
+
+@for_each_client
+def a_batch_of_a_runner_outlasts_one_time_limit(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    q = connect(c.endpoints)
+    seqs = fill(q, [BRIEF_MS // 5] * 15 + ["term"], time_limit_ms=BRIEF_MS, attempts=1)
+    equal(ran(q.rows("run", "w", 16)), seqs, "the jobs that ran")
+    equal((q.counts(), "job_parked" in c[1].log()), ((0, 0), False), "the jobs, and any parking")
+
+
+@for_each_client
+def a_batch_keeps_its_time_limits_with_a_new_leader(t: Test, connect: Connect) -> None:
+    c = t.cluster(3)
+    q = connect(c.endpoints)
+    seqs = fill(q, [0] * 60, time_limit_ms=BRIEF_MS, attempts=1)
+    q.takes_batch(seqs)
+    with q.frozen():  # like a blocked event loop
+        time.sleep(2 * BRIEF_MS / 1000)
+    c.leader().kill()
+    q.call("done", index=59)
+    time.sleep(2 * BRIEF_MS / 1000)
+    equal(q.states(), dict.fromkeys(seqs[:59], LEASED), "the rest of the batch")
+    equal((q.rows("finish"), q.counts()), ([], (0, 0)), "lost and remaining jobs")
+    check(not any("job_parked" in c[n].log() for n in (1, 2, 3)), "a job was parked")
+
+
+# ---- Loops of the program
+
+
+@for_each_client
+def a_loop_finishes_exactly_the_jobs_before_its_break(t: Test, connect: Connect) -> None:
+    q = connect(t.cluster(1, extra=["--sync", "none"]).endpoints)
+    cases = itertools.product(SHAPES[q.language], (0, 2, 4, 5), (0, 1), (0, 1))
+    for shape, n, stop, block in cases:
+        if (shape, n, stop) in (("first", 0, 0), ("indexed", 0, 0), ("indexed", 4, 0)):
+            continue  # these look like programs that have run the job
+        name = f"{shape}-{n}-stop{stop}-block{block}"
+        seqs = fill(q, [0] * 5, name, backoff=HOUR_MS)
+        equal(ran(q.call("loop", shape, n, stop=stop, block=block)[0]), seqs[:n], name)
+        left = unfinished(q)
+        n_done = min(n, 4) if shape == "indexed" and stop else n  # the last job is in doubt
+        equal(list(left), seqs[n_done:], f"the remaining jobs of {name}")
+        is_stuck = not (n or stop) or q.language == "c" and not stop and n < 5
+        equal(any(left.values()), is_stuck, f"whether {name} has cost attempts")
+
+
+@for_each_client
+def a_job_in_doubt_is_parked_if_it_has_one_attempt(t: Test, connect: Connect) -> None:
+    q = connect(t.cluster(1).endpoints)
+    seqs = fill(q, [0] * 5, attempts=1)
+    q.call("loop", "plain", 2, stop=1, block=1)
+    equal((list(unfinished(q)), q.states()),
+          (seqs[2:], dict.fromkeys(seqs[2:] if q.language == "c" else seqs[2:3], PARKED)),
+          "the remaining and the parked jobs")
