@@ -12,7 +12,7 @@ from named_logs import SMALL_WAL, Logs
 from operations import LAST_LEVEL, LEVEL, change, join, restored
 
 FIRST_USES = {"log create a": 5, "--log a consumer create w --shared": 6,
-              "--log a consumer set w --backoff 1s": 8, "--log a append --ttl 1h k v": 9}
+              "--log a consumer set w --backoff 1s": 8, "--log a append --header a=b k v": 9}
 
 
 def level(c):
@@ -41,7 +41,10 @@ def test_first_uses_need_no_absent_member(t):
     equal(level(c), LEVEL, "the level of a new cluster")
     use_features(c)
     connect(c).create("topic").write("topic", [Record(b"k", b"v", offset=0)])
-    equal(c.cli("upgrade").ok().json[0]["previous_level"], 10, "the level after the first topic")
+    equal(level(c), 10, "the level after the first topic")
+    c.cli("--log", "a", "append", "--ttl", "1h", "k", "v").ok()
+    c.cli("upgrade").ok()
+    equal(level(c), LAST_LEVEL, "the level after the command")
     check_returns(c, absent)
     logs = "".join(node.log() for node in c.nodes)
     check("feature_level_raised" in logs and "members_changed" not in logs, "the logged events")

@@ -310,7 +310,8 @@ def test_offsets_stay_if_an_old_key_is_written_after_it_was_counted(t):
 
 
 def test_offsets_differ_while_a_member_is_absent(t):
-    source, target = clusters(t, "--no-kv", sizes=(1, 3))
+    source, target = t.cluster(1), t.cluster(3, ["--feature-level", "10"], name="unpledged")
+    source.cli("log", "create", "a", "--no-kv").ok()
     append(source, [(b"", b"dropped")])
     drop_all(source)
     append(source, [(b"", b"v")])

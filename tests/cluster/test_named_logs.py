@@ -143,6 +143,7 @@ def test_the_first_log_needs_all_members(t):
     old.stop()
     old.extra += ["--feature-level", "3"]
     old.start()
+    c.append("", "the leader has seen the setting", ack="all")
     logs = Logs(t, leader)
     fails(lambda: logs.create("a"), "FAILED_PRECONDITION", f"member {old.id} does not support")
     old.stop()

@@ -75,6 +75,7 @@ def check_files_refused(t: Test, old: Version, c: Cluster) -> None:
 @for_releases(min_level=4, max_level=LEVEL - 1)
 def the_level_is_refused_by(t: Test, old: Version) -> None:
     c = t.cluster(1, ["--feature-level", str(LEVEL)])  # without a pledge
+    c[1].extra = []
     client, followed = two_logs(Driver(t, "c", c.endpoints)), f"{t.dir}/followed"
     seq = appended(client, put())
     # A version without runs refuses the directory from the first named log on.
