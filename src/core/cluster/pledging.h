@@ -4,7 +4,7 @@
 
 #include "core/common/state.h"
 
-/* Call this after the log is loaded. */
+/* Reads the pledges of the manifest, after the log is loaded. */
 void pledging_load(struct core *c);
 void pledging_tick(struct core *c, struct core_effects *fx);
 /* Takes the pledges from the hellos of the members, saves them, and follows their example. */

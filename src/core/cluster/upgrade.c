@@ -9,8 +9,8 @@
  * Without step 2, a member could be downgraded at the moment of step 3. It could not read the log,
  * and after the loss of another member, the cluster would have no majority.
  *
- * A member that has pledged the level (pledging.c) cannot be downgraded, and may be absent. It stores
- * the level when it returns, before it writes the CONFIG.
+ * A member that has pledged the level (pledging.c) cannot be downgraded, and may be absent. It
+ * stores the level when it returns, before it writes the CONFIG.
  *
  * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
  * LEVEL_LOGS, or as soon after it as all members support it.
@@ -157,7 +157,8 @@ static void demand(struct core *c, uint32_t level) {
     c->upgrade.demanded_ms = c->now_ms + DEMAND_MS;
 }
 
-/* Returns the number of a member that does not support the level, or is absent and has not pledged it; 0: none. */
+/* Returns the number of a member that does not support the level, or is absent and has not
+ * pledged it; 0: none. */
 static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
     const struct config *config = &c->members.current.config;
     *is_absent = false;
