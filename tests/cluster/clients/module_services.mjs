@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
-import { readdirSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { createRequire } from "node:module";
 import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -86,11 +86,13 @@ const scenarios = {
   // The argument is max_calls.
   async connections() {
     const log = await filled("a", 1), idle = await filled("idle", 1, { shared: true });
-    const files = () => readdirSync("/proc/self/fd").length, before = files();
+    // In some builds of Node, the resolver of each channel keeps a file until it is collected.
+    const isSocket = (fd) => statSync(`/proc/self/fd/${fd}`, { throwIfNoEntry: false })?.isSocket();
+    const sockets = () => readdirSync("/proc/self/fd").filter(isSocket).length, before = sockets();
     const controller = new AbortController(), { signal } = controller;
     const loops = times(100, () => loopOf(log.read({ follow: true, signal })));
     await Promise.all(loops.map((loop) => loop.next()));
-    assert.equal(files() - before, Math.ceil((loops.length - 8) / Number(argument)));
+    assert.equal(sockets() - before, Math.ceil((loops.length - 8) / Number(argument)));
     const workers = times(30, async () => {
       for await (const job of idle.work("c", { signal })) await job.done();
     });
@@ -99,7 +101,7 @@ const scenarios = {
     await Promise.all(loops.map((loop) => loop.next()));
     controller.abort();
     await Promise.all(workers);
-    await until(() => files() === before);
+    await until(() => sockets() === before);
   },
 
   // The channels of grpc-js show only their public methods. The argument is the lowest max_calls.

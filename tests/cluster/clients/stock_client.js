@@ -5,6 +5,7 @@
 "use strict";
 const fs = require("fs");
 const path = require("path");
+const { checkServerIdentity } = require("tls");
 const { promisify } = require("util");
 const grpc = require("@grpc/grpc-js");
 const loader = require("@grpc/proto-loader");
@@ -16,8 +17,10 @@ const [address, dir, name] = process.argv.slice(2);
 
 function credentials() {
   const read = (file) => fs.readFileSync(path.join(dir, file));
-  const own = name === "-" ? [] : [read(`${name}.key`), read(`${name}.crt`)];
-  return grpc.credentials.createSsl(read("ca.crt"), ...own);
+  const own = name === "-" ? [null, null] : [read(`${name}.key`), read(`${name}.crt`)];
+  return grpc.credentials.createSsl(read("ca.crt"), ...own, {
+    checkServerIdentity: (_, peer) => checkServerIdentity(address.split(":")[0], peer),
+  });
 }
 
 // A call may take 20 s, because the machine may be busy.
@@ -38,7 +41,8 @@ async function run(log) {
   console.log(`error ${error.code} ${error.metadata.get("replog-outcome")[0]}`);
 }
 
-const log = new Log(address, credentials());
+// Recent versions of Node refuse an IP address as SNI.
+const log = new Log(address, credentials(), { "grpc.ssl_target_name_override": "replog" });
 run(log)
   .catch((e) => {
     console.log(`failed ${e.code} ${e.details}`);
