@@ -32,6 +32,14 @@ static replog_status finish_large(const struct client_reply *reply, const char *
 replog_status replog_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
                          uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,
                          replog_error *err) {
+    return replog_get_with_expiry(client, key, key_bytes, stale, timeout_ms, value, value_bytes,
+                                  seq, NULL, err);
+}
+
+replog_status replog_get_with_expiry(replog_client *client, const void *key, size_t key_bytes,
+                                     bool stale, uint32_t timeout_ms, void **value,
+                                     size_t *value_bytes, uint64_t *seq, uint64_t *expires_us,
+                                     replog_error *err) {
     if (key_bytes == 0 || key_bytes > REPLOG_MAX_KEY_BYTES) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "key has %zu bytes, allowed are 1 to %u",
                          key_bytes, REPLOG_MAX_KEY_BYTES);
@@ -58,6 +66,7 @@ replog_status replog_get(replog_client *client, const void *key, size_t key_byte
         *value = copy;
         *value_bytes = got.value.size_bytes;
         if (seq) *seq = got.seq;
+        if (expires_us) *expires_us = got.expires_us;
     } else {
         status = error_no_memory(err, "a value");
     }
@@ -399,7 +408,7 @@ static replog_status list_all(replog_client *client, const char *log, const char
 
 static bool next_whole_consumer(struct pb_reader *at, void *item) {
     struct whole_consumer *c = item;
-    return list_consumers_decode_with(at, &c->v3, &c->policy);
+    return list_consumers_decode_with(at, &c->v3, &c->policy, &c->n_dead_letters);
 }
 
 replog_status client_list_consumers(replog_client *client, uint32_t timeout_ms,

@@ -8,6 +8,7 @@
 struct whole_consumer {
     replog_consumer_v3 v3;
     struct job_policy policy;
+    uint64_t n_dead_letters; /* only from a list */
 };
 
 /* Does the same as replog_create_consumer_v3, and overwrites *c with the result. */

@@ -35,17 +35,19 @@ static replog_status explain(struct slice log, const replog_error *why, replog_e
     return client_explain_log(err, log, status, cause, why->text);
 }
 
-/* Decodes and releases a reply. The values point into a copy of it, which follows their array. */
+/* Decodes and releases a reply. The values point into a copy of it, which follows their array
+ * and that of their expiries. */
 static replog_status take_values(const struct client_reply *reply, size_t n, replog_value **result,
                                  uint64_t *as_of_seq, replog_error *err) {
     size_t size_bytes = reply->message->size_bytes;
-    replog_value *values = malloc(n * sizeof *values + size_bytes + 1);
+    replog_value *values = malloc(n * (sizeof *values + sizeof(uint64_t)) + size_bytes + 1);
     struct slice *slices = calloc(n + 1, sizeof *slices);
     uint64_t *seqs = calloc(n + 1, sizeof *seqs);
     bool has_memory = values && slices && seqs, is_valid = false;
     if (has_memory) {
-        struct slice copy = {memcpy(values + n, reply->message->data, size_bytes), size_bytes};
-        is_valid = get_many_decode_reply(copy, n, slices, seqs, as_of_seq);
+        uint64_t *expires_us = (uint64_t *)(values + n);
+        struct slice copy = {memcpy(expires_us + n, reply->message->data, size_bytes), size_bytes};
+        is_valid = get_many_decode_reply(copy, n, slices, seqs, expires_us, as_of_seq);
     }
     for (size_t i = 0; is_valid && i < n; i++)
         values[i] = seqs[i] ? (replog_value){slices[i].data, slices[i].size_bytes, seqs[i]}
@@ -81,4 +83,8 @@ replog_status replog_get_many(replog_client *log, const replog_key *keys, size_t
     buffer_free(&request);
     if (status) return explain(name, &why, err);
     return take_values(&reply, n_keys, values, as_of_seq ? as_of_seq : &(uint64_t){0}, err);
+}
+
+const uint64_t *replog_values_expiries(const replog_value *values, size_t n_keys) {
+    return (const uint64_t *)(values + n_keys);
 }

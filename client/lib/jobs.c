@@ -49,9 +49,9 @@ replog_status client_unary_of_jobs(replog_client *client, const char *method,
                   : REPLOG_OK;
 }
 
-replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
-                                       struct buffer *request, uint32_t timeout_ms,
-                                       struct client_reply *reply, replog_error *err) {
+static replog_status call_since(const char *version, replog_client *client, const char *method,
+                                const char *what, struct buffer *request, uint32_t timeout_ms,
+                                struct client_reply *reply, replog_error *err) {
     struct slice log = slice_of_text(client_log_of(client));
     replog_error why;
     request_encode_log(request, log);
@@ -62,7 +62,14 @@ replog_status client_unary_of_new_jobs(replog_client *client, const char *method
     if (status != REPLOG_UNIMPLEMENTED && cause != REPLOG_CAUSE_UNKNOWN_FIELD)
         return client_explain_log(err, log, status, cause, why.text);
     return error_caused(err, status, REPLOG_CAUSE_OLD_MEMBERS,
-                        "%s needs version 0.6: upgrade all members (%.200s)", what, why.text);
+                        "%s needs version %s: upgrade all members (%.200s)", what, version,
+                        why.text);
+}
+
+replog_status client_unary_of_new_jobs(replog_client *client, const char *method, const char *what,
+                                       struct buffer *request, uint32_t timeout_ms,
+                                       struct client_reply *reply, replog_error *err) {
+    return call_since("0.6", client, method, what, request, timeout_ms, reply, err);
 }
 
 static replog_status ask(replog_client *client, const char *method, const char *consumer,
@@ -210,20 +217,25 @@ static replog_status refusal(const struct client_reply *reply, const replog_erro
     return error_caused(err, why->status, cause, "%s", why->text);
 }
 
+static replog_status finish_retry(replog_status status, const struct client_reply *reply,
+                                  const replog_error *why, uint64_t *n_retried, replog_error *err) {
+    uint64_t n = 1;
+    if (status) {
+        status = refusal(reply, why, err);
+    } else {
+        bool valid = retry_jobs_decode_reply(reply->message->data, reply->message->size_bytes, &n);
+        status = client_finish_reply(reply, "RetryJobs", valid, err);
+    }
+    if (!status && n_retried) *n_retried = n;
+    return status;
+}
+
 replog_status replog_retry_jobs(replog_client *client, const char *consumer, uint64_t seq,
                                 uint32_t timeout_ms, uint64_t *n_retried, replog_error *err) {
     struct client_reply reply;
     replog_error why;
-    uint64_t n = 1;
     replog_status status = ask(client, "Logs/RetryJobs", consumer, seq, timeout_ms, &reply, &why);
-    if (status) {
-        status = refusal(&reply, &why, err);
-    } else {
-        bool valid = retry_jobs_decode_reply(reply.message->data, reply.message->size_bytes, &n);
-        status = client_finish_reply(&reply, "RetryJobs", valid, err);
-    }
-    if (!status && n_retried) *n_retried = n;
-    return status;
+    return finish_retry(status, &reply, &why, n_retried, err);
 }
 
 replog_status replog_skip_job(replog_client *client, const char *consumer, uint64_t seq,
@@ -251,4 +263,43 @@ replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, 
     bool valid = retry_jobs_decode_reply(reply.message->data, reply.message->size_bytes, &n);
     if (valid && n_skipped) *n_skipped = n;
     return client_finish_reply(&reply, "SkipJob", valid, err);
+}
+
+replog_status replog_retry_delayed_jobs(replog_client *log, const char *consumer, uint64_t seq,
+                                        uint32_t timeout_ms, uint64_t *n_retried,
+                                        replog_error *err) {
+    struct jobs_ask q = {.seq = seq};
+    struct buffer request = {0};
+    struct client_reply reply = {0};
+    replog_error why;
+    replog_status status = client_check_consumer_name(consumer, err);
+    if (status) return status;
+    snprintf(q.consumer, sizeof q.consumer, "%s", consumer);
+    jobs_encode_request(&request, &q);
+    status = call_since("0.7", log, "Logs/RetryDelayedJobs", "ending a delay", &request, timeout_ms,
+                        &reply, &why);
+    return finish_retry(status, &reply, &why, n_retried, err);
+}
+
+replog_status replog_retry_dead_letters(replog_client *log, const char *consumer, uint64_t from_seq,
+                                        uint64_t to_seq, uint32_t timeout_ms, uint64_t *n_retried,
+                                        replog_error *err) {
+    struct letters_ask q = {.from_seq = from_seq, .to_seq = to_seq, .is_again = from_seq > 0};
+    if (n_retried) *n_retried = 0;
+    replog_status status = client_check_consumer_name(consumer, err);
+    if (status) return status;
+    snprintf(q.consumer, sizeof q.consumer, "%s", consumer);
+    do {
+        struct buffer request = {0};
+        struct client_reply reply;
+        uint64_t n;
+        letters_encode_request(&request, &q);
+        status = call_since("0.7", log, "Logs/RetryDeadLetters", "retrying dead letters", &request,
+                            timeout_ms, &reply, err);
+        if (status) return status;
+        bool valid = letters_decode_reply(reply.message->data, reply.message->size_bytes, &n, &q);
+        if (valid && n_retried) *n_retried += n;
+        status = client_finish_reply(&reply, "RetryDeadLetters", valid, err);
+    } while (!status && q.from_seq);
+    return status;
 }

@@ -14,6 +14,7 @@ struct replog_scan {
     uint32_t timeout_ms;
     uint64_t n_left;         /* of the limit, which version 0.3 ignores */
     struct scan_reply reply; /* the current message */
+    uint64_t expires_us;     /* of the last pair */
 };
 
 static void put_request(void *user, struct buffer *message) {
@@ -85,6 +86,7 @@ static bool next_pair(replog_scan *scan, replog_pair *pair) {
                           .value = got.value.size_bytes ? (const void *)got.value.data : "",
                           .value_bytes = got.value.size_bytes,
                           .seq = got.seq};
+    scan->expires_us = got.expires_us;
     return true;
 }
 
@@ -119,6 +121,10 @@ replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_erro
     }
     if (status == REPLOG_OK) scan->n_left--;
     return status;
+}
+
+uint64_t replog_scan_expiry(const replog_scan *scan) {
+    return scan->expires_us;
 }
 
 uint64_t replog_scan_as_of(const replog_scan *scan) {

@@ -13,6 +13,7 @@
 struct replog_settings {
     uint32_t lease_ms, attempts;
     struct job_policy policy; /* `changed` has the setters that were called */
+    uint64_t n_dead_letters;
 };
 
 replog_status replog_settings_new(replog_settings **settings, replog_error *err) {
@@ -86,6 +87,10 @@ const char *replog_settings_dead_letter(const replog_settings *s) {
     return s->policy.dead_letter;
 }
 
+uint64_t replog_settings_dead_letter_count(const replog_settings *s) {
+    return s->n_dead_letters;
+}
+
 bool replog_settings_paused(const replog_settings *s) {
     return s->policy.is_paused;
 }
@@ -134,7 +139,8 @@ replog_status replog_get_consumer(replog_client *log, const char *name, uint32_t
     if (status) return status;
     while (i < n && strcmp(all[i].v3.base.name, name) != 0) i++;
     if (i < n && result) *result = all[i].v3;
-    if (i < n && s) *s = (replog_settings){.policy = all[i].policy};
+    if (i < n && s)
+        *s = (replog_settings){.policy = all[i].policy, .n_dead_letters = all[i].n_dead_letters};
     free(all);
     if (i < n) return REPLOG_OK;
     return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_CONSUMER, "there is no consumer %s",

@@ -35,6 +35,9 @@ typedef struct replog_value {
 replog_status replog_get_many(replog_client *log, const replog_key *keys, size_t n_keys, bool stale,
                               uint32_t timeout_ms, replog_value **values, uint64_t *as_of_seq,
                               replog_error *err);
+/* Returns the expiry of each key, as in replog_get_with_expiry. `values` and n_keys must be those
+ * of one replog_get_many. The array is freed with `values`. */
+const uint64_t *replog_values_expiries(const replog_value *values, size_t n_keys);
 
 #ifdef __cplusplus
 }

@@ -51,6 +51,8 @@ uint64_t replog_settings_time_limit(const replog_settings *settings);
 bool replog_settings_backoff(const replog_settings *settings, size_t index, uint64_t *delay_ms);
 /* Returns the name of the dead-letter log; "": none. It is valid until the object changes. */
 const char *replog_settings_dead_letter(const replog_settings *settings);
+/* Returns how many jobs had become dead letters when replog_get_consumer was called. */
+uint64_t replog_settings_dead_letter_count(const replog_settings *settings);
 /* Returns true if replog_get_consumer has found the consumer paused. */
 bool replog_settings_paused(const replog_settings *settings);
 
@@ -119,6 +121,25 @@ void replog_jobs_close(replog_jobs *jobs);
  * be too low if the library had to repeat the call. Needs members of version 0.6. */
 replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, uint32_t timeout_ms,
                                       uint64_t *n_skipped, replog_error *err);
+
+/* The next calls need a named log, and members of version 0.7. They count the jobs in *n_retried
+ * (may be NULL), which can be too low as above. */
+
+/* Ends the delay of the pending job `seq`; 0: all delays. The jobs keep their attempts, and a job
+ * without a delay stays as it is. NOT_FOUND: the job is neither open nor parked. */
+replog_status replog_retry_delayed_jobs(replog_client *log, const char *consumer, uint64_t seq,
+                                        uint32_t timeout_ms, uint64_t *n_retried,
+                                        replog_error *err);
+/* Lets the consumer's dead letters begin again, as jobs with their old ids. Appends to no log.
+ * from_seq and to_seq (included; 0: the end) are seqs of the dead-letter log. With from_seq 0, each
+ * letter is retried once, however often the call is made. Otherwise all letters of the range are
+ * retried, and the consumer does not remember that.
+ *
+ * Works in steps, each within timeout_ms, and sets *n_retried also after an error.
+ * FAILED_PRECONDITION: the consumer has no dead-letter log, or is at a limit of its jobs. */
+replog_status replog_retry_dead_letters(replog_client *log, const char *consumer, uint64_t from_seq,
+                                        uint64_t to_seq, uint32_t timeout_ms, uint64_t *n_retried,
+                                        replog_error *err);
 
 #ifdef __cplusplus
 }

@@ -21,6 +21,12 @@ typedef struct replog_scan replog_scan;
 replog_status replog_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
                          uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,
                          replog_error *err);
+/* Does the same, and sets *expires_us (may be NULL) to the end of the key's TTL by the cluster's
+ * time, since 1970. 0: the key has no TTL, or was written below feature level 12. */
+replog_status replog_get_with_expiry(replog_client *client, const void *key, size_t key_bytes,
+                                     bool stale, uint32_t timeout_ms, void **value,
+                                     size_t *value_bytes, uint64_t *seq, uint64_t *expires_us,
+                                     replog_error *err);
 
 /* All fields may be 0, which selects the whole store. The keys are copied. */
 typedef struct replog_scan_options {
@@ -68,6 +74,8 @@ replog_status replog_scan_open_v2(replog_client *client, const replog_scan_optio
  * A member ends a scan if the application reads nothing for a minute, because an open scan holds
  * disk space. */
 replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_error *err);
+/* Returns the expiry of the last pair, as in replog_get_with_expiry. */
+uint64_t replog_scan_expiry(const replog_scan *scan);
 /* Returns the seq as of which the scan shows the store. Call it after replog_scan_next has returned
  * OK or NOT_FOUND. A reader with from_seq = this seq + 1 returns all later changes. The log is kept
  * for that until 10 seconds after the scan. */

@@ -13,6 +13,7 @@ struct unary {
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* see unary_take_log; empty: the default log */
     struct buffer items;      /* what a handler passes to its worker; freed with the object */
     size_t counted_bytes;     /* of `items`, in the server's item_bytes */
+    uint64_t time_us;         /* for gets: the cluster's time, at which keys expire */
     struct log_record change; /* for requests that change a named log */
     struct consumer_record consumer; /* for requests that change a consumer */
 };

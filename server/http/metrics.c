@@ -266,14 +266,17 @@ static void put_jobs_one_by_one(struct buffer *out, const struct job_figures *f,
         {"consumer_jobs_oldest_seconds", "Age of its oldest job that is waiting or open."},
         {"consumer_jobs_at_limit", "1 if it opens no further jobs: too many are open or parked."},
         {"consumer_jobs_paused", "1 if it is paused."},
+        {"consumer_dead_letters_total", "Its jobs that have become dead letters."},
     };
     for (size_t i = 0; i < sizeof families / sizeof families[0]; i++) {
-        head(out, families[i].name, "gauge", families[i].help);
+        head(out, families[i].name, strstr(families[i].name, "_total") ? "counter" : "gauge",
+             families[i].help);
         for (size_t k = 0; k < f->n; k++) {
             const struct consumer_figures *c = &f->consumers[k];
             const double values[] = {(double)c->jobs.waiting,    (double)c->jobs.open,
                                      (double)c->jobs.parked,     (double)c->jobs.oldest_ms / 1000,
-                                     c->is_at_limit ? 1.0 : 0.0, c->is_paused ? 1.0 : 0.0};
+                                     c->is_at_limit ? 1.0 : 0.0, c->is_paused ? 1.0 : 0.0,
+                                     (double)c->n_dead_letters};
             buffer_printf(out, "replog_%s", families[i].name);
             put_job_labels(out, c, with_names);
             buffer_printf(out, " %.15g\n", values[i]);

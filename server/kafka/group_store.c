@@ -8,7 +8,7 @@
 #include "kafka/group_lag.h"
 #include "server/kafka/chore.h"
 #include "server/status/group_figures.h"
-#include "state/history.h"
+#include "state/keys.h"
 
 enum { MEASURE_MS = 2000, ENTRIES_PER_MS = 8 /* many entries lengthen the pause */ };
 
@@ -20,8 +20,8 @@ replog_status group_store_each(struct store *store,
     struct group_record record;
     struct store_scan *scan;
     struct store_op e;
-    replog_status status = history_scan_keys(store, slice_of_text(GROUP_LOG),
-                                             &(struct store_range){0}, &scan, &(uint64_t){0}, err);
+    replog_status status = keys_scan(store, slice_of_text(GROUP_LOG), &(struct key_filter){0},
+                                     (struct store_range){0}, &scan, &(uint64_t){0}, err);
     if (status != REPLOG_OK) return status;
     while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &e, err)) == REPLOG_OK) {
         const struct slice key = {e.key.data + HISTORY_PREFIX_BYTES,

@@ -46,14 +46,16 @@ const struct rpc_handlers open_session_handlers = {.message = open_session_messa
 static void get_run(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct buffer value = {0}, out = {0};
-    uint64_t seq = 0;
+    struct key_version found;
     replog_error err;
     replog_status st =
-        replica_get(u->s->replica, slice_of_text(u->log), u->key, &value, &seq, &err);
+        replica_get(u->s->replica, slice_of_text(u->log), u->time_us, u->key, &value, &found, &err);
     if (st != REPLOG_OK) {
         unary_fail(u, &err);
     } else {
-        get_encode_reply(&out, &(struct get_reply){u->key, {value.data, value.size_bytes}, seq});
+        get_encode_reply(&out,
+                         &(struct get_reply){
+                             u->key, {value.data, value.size_bytes}, found.seq, found.expires_us});
         if (value.failed) out.failed = true;
         unary_answer(u, &out);
     }
@@ -62,7 +64,9 @@ static void get_run(struct task *task) {
 
 static void get_done(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
-    if (!unary_is_refused(u, reply)) unary_read_store(u, get_run);
+    if (unary_is_refused(u, reply)) return;
+    u->time_us = reply->read_index.time_us;
+    unary_read_store(u, get_run);
 }
 
 static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -79,6 +83,7 @@ static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size
     struct unary *u = unary_take_log(unary_new(call, get.key, get_done), bytes, size_bytes);
     if (!u || !unary_requires(u, get.stale ? NEED_COPY : NEED_STORE)) return;
     if (get.stale) {
+        u->time_us = replica_time_us(u->s->replica);
         unary_read_store(u, get_run);
     } else {
         unary_ask(

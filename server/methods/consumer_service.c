@@ -137,7 +137,7 @@ static void answer_list(struct task *task) {
             unary_fail(u, &err);
             return;
         }
-        list_consumers_encode(&out, &one, &l->consumers[i].policy);
+        list_consumers_encode(&out, &one, &l->consumers[i].policy, l->consumers[i].letters.n_moved);
     }
     unary_answer(u, &out);
 }

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
-#include "state/history.h"
+#include "state/keys.h"
 #include "wire/get_many.h"
 #include "wire/request.h"
 
@@ -12,8 +12,9 @@ enum { FEW_KEYS = 256, FEW_BYTES = REPLOG_MAX_KEY_BYTES };
 
 struct progress {
     struct pb_reader keys;
+    struct key_filter filter;
     struct buffer reply;
-    size_t n_keys, value_bytes;
+    size_t n_keys, n_expiries, value_bytes;
 };
 
 static bool next_key(void *user, struct slice *key) {
@@ -23,6 +24,7 @@ static bool next_key(void *user, struct slice *key) {
 
 static replog_status take_value(void *user, struct slice value, uint64_t seq, replog_error *err) {
     struct progress *p = user;
+    const struct key_version key = key_filter_apply(&p->filter, seq, &value);
     p->n_keys++;
     p->value_bytes += value.size_bytes;
     if (p->value_bytes > REPLOG_MAX_GET_BYTES)
@@ -30,21 +32,25 @@ static replog_status take_value(void *user, struct slice value, uint64_t seq, re
                          "the values of the first %zu keys have %zu bytes, limit %u: ask for fewer "
                          "keys, or use a scan",
                          p->n_keys, p->value_bytes, REPLOG_MAX_GET_BYTES);
-    get_many_encode_value(&p->reply, value, seq);
+    get_many_encode_value(&p->reply, value, key.seq);
+    for (; key.expires_us && p->n_expiries < p->n_keys; p->n_expiries++)
+        get_many_encode_expiry(&p->reply, p->n_expiries + 1 == p->n_keys ? key.expires_us : 0);
     return REPLOG_OK;
 }
 
 static void read_values(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct progress p = {.keys = u->items.size_bytes ? pb_read(u->items.data, u->items.size_bytes)
-                                                     : pb_read(u->key.data, u->key.size_bytes)};
+                                                     : pb_read(u->key.data, u->key.size_bytes),
+                         .filter.now_us = u->time_us};
     const struct store_lookup lookup = {.next = next_key, .take = take_value, .user = &p};
     struct store *store;
     uint64_t as_of_seq = 0;
     replog_error err;
     replog_status status = replica_find_store(u->s->replica, &store, &err);
     if (status == REPLOG_OK)
-        status = history_get_many(store, slice_of_text(u->log), lookup, &as_of_seq, &err);
+        status = keys_get_many(store, slice_of_text(u->log), &p.filter, lookup, &as_of_seq, &err);
+    key_filter_free(&p.filter);
     if (status == REPLOG_OK) {
         get_many_encode_end(&p.reply, as_of_seq);
         unary_answer(u, &p.reply);
@@ -57,7 +63,9 @@ static void read_values(struct task *task) {
 
 static void store_is_current(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
-    if (!unary_is_refused(u, reply)) unary_read_store(u, read_values);
+    if (unary_is_refused(u, reply)) return;
+    u->time_us = reply->read_index.time_us;
+    unary_read_store(u, read_values);
 }
 
 static void get_many_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -79,11 +87,13 @@ static void get_many_message(struct rpc_call *call, const uint8_t *bytes, size_t
     if (!unary_requires(u, request.is_stale ? NEED_COPY : NEED_STORE)) return;
     if (!is_small) buffer_append(&u->items, bytes, size_bytes);
     if (!unary_count_items(u)) return;
-    if (request.is_stale)
+    if (request.is_stale) {
+        u->time_us = replica_time_us(u->s->replica);
         unary_read_store(u, read_values);
-    else
+    } else {
         unary_ask(
             u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
+    }
 }
 
 const struct rpc_handlers get_many_handlers = {.message = get_many_message};

@@ -18,6 +18,7 @@
 enum {
     MAX_SCANS = 64, /* HOLDS_MAX must be higher */
     REPLY_BYTES = 256 << 10,
+    TIMERS_MS = 1000, /* see awaits_timers */
     STALL_MS = 60000, /* limit of the time for which a client reads nothing */
     /* The rate at which a client must read. Otherwise, a client with the role read could hold back
      * truncation for weeks. */
@@ -52,7 +53,8 @@ struct scan {
     /* only used by the transfer */
     struct store *store;
     struct store_scan *entries; /* NULL: there is no snapshot yet */
-    uint64_t as_of_seq;
+    struct key_filter filter;   /* its time is set before is_ready */
+    uint64_t started_ms, as_of_seq;
     uint64_t n_left; /* of the limit */
     bool is_forwarded;
 };
@@ -77,6 +79,7 @@ static void unref(struct scan *scan) {
     if (!is_last) return;
     buffer_free(&scan->from);
     buffer_free(&scan->to);
+    key_filter_free(&scan->filter);
     free(scan);
 }
 
@@ -148,6 +151,7 @@ static void ask(struct scan *scan, struct question *question, const struct core_
 
 static void indexed(struct replica_request *request, const struct replica_reply *reply) {
     struct scan *scan = ((struct question *)(void *)request)->scan;
+    if (reply->status == REPLOG_OK) scan->filter.now_us = reply->read_index.time_us;
     settle_reply(scan, reply);
 }
 
@@ -168,14 +172,24 @@ static struct slice slice_of(const struct buffer *b) {
     return (struct slice){b->data, b->size_bytes};
 }
 
+/* Lets a scan of a whole log wait for the DELETEs of expired keys. Unless these are late, it then
+ * equals the replay of the records up to as_of_seq, which `replog log copy` verifies. */
+static bool awaits_timers(const struct scan *scan) {
+    struct store *store = replica_store(scan->s->replica);
+    bool is_whole = !scan->from.size_bytes && !scan->to.size_bytes && scan->n_left == UINT64_MAX;
+    return store && scan->log[0] && is_whole && !scan->is_stale &&
+           clock_mono_ms() < scan->started_ms + TIMERS_MS &&
+           keys_await_timers(store, slice_of_text(scan->log), scan->filter.now_us);
+}
+
 static replog_status take_snapshot(struct scan *scan, replog_error *err) {
     struct replica *r = scan->s->replica;
     const struct store_range range = {
         .from = slice_of(&scan->from), .to = slice_of(&scan->to), .is_reversed = scan->is_reversed};
     replog_status status = replica_find_store(r, &scan->store, err);
     if (status != REPLOG_OK) return status;
-    status = scan->log[0] ? history_scan_keys(scan->store, slice_of_text(scan->log), &range,
-                                              &scan->entries, &scan->as_of_seq, err)
+    status = scan->log[0] ? keys_scan(scan->store, slice_of_text(scan->log), &scan->filter, range,
+                                      &scan->entries, &scan->as_of_seq, err)
                           : scan->store->ops->scan_open(scan->store, &range, &scan->entries,
                                                         &scan->as_of_seq, err);
     if (status == REPLOG_OK) replica_move_hold(r, scan->hold_id, scan->as_of_seq + 1);
@@ -192,12 +206,19 @@ static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_e
     size_t limit = scan->s->scan_reply_bytes ? scan->s->scan_reply_bytes : REPLY_BYTES;
     size_t prefix_bytes = scan->log[0] ? HISTORY_PREFIX_BYTES : 0;
     replog_status status = REPLOG_OK;
-    while (status == REPLOG_OK && reply->size_bytes < limit) {
+    for (size_t hidden_bytes = 0;
+         status == REPLOG_OK && reply->size_bytes + hidden_bytes < limit;) {
         struct store_op entry;
         status = scan->store->ops->scan_next(scan->entries, &entry, err);
         if (status != REPLOG_OK) break;
         struct slice key = {entry.key.data + prefix_bytes, entry.key.size_bytes - prefix_bytes};
-        scan_encode_pair(reply, &(struct get_reply){key, entry.value, entry.seq});
+        struct slice value = entry.value;
+        const struct key_version found = key_filter_apply(&scan->filter, entry.seq, &value);
+        if (!found.seq) {
+            hidden_bytes += entry.key.size_bytes + entry.value.size_bytes;
+            continue;
+        }
+        scan_encode_pair(reply, &(struct get_reply){key, value, found.seq, found.expires_us});
         if (--scan->n_left == 0) status = REPLOG_NOT_FOUND;
     }
     scan_encode_end(reply, scan->as_of_seq, scan->is_reversed);
@@ -226,6 +247,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
                            "this member is stopping: start the scan again at another one");
     if (status == REPLOG_OK && !scan->entries) {
         if (!needs_require(scan->s, call, NEED_COPY)) return TRANSFER_PARKS;
+        if (awaits_timers(scan)) return TRANSFER_WAITS;
         status = take_snapshot(scan, err);
         if (status == REPLOG_NOT_FOUND) return TRANSFER_FAILED; /* the log, not the next key */
     }
@@ -277,6 +299,8 @@ static struct scan *scan_new(struct server *s, struct rpc_call *call,
                           .is_stale = request->stale,
                           .is_reversed = request->reverse,
                           .n_left = request->limit ? request->limit : UINT64_MAX,
+                          .filter.now_us = replica_time_us(s->replica),
+                          .started_ms = clock_mono_ms(),
                           .call = call,
                           .refs = 2,
                           .patience_ms = STALL_MS};

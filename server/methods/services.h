@@ -77,7 +77,7 @@ bool logs_lack_space(struct unary *u, const char *what);
 /* ---- work_service.c */
 
 extern const struct rpc_handlers work_handlers, list_jobs_handlers, retry_jobs_handlers,
-    skip_job_handlers;
+    retry_delayed_handlers, retry_letters_handlers, skip_job_handlers;
 
 /* ---- timer_service.c */
 

@@ -1,5 +1,5 @@
-/* The methods Work, RetryJobs and SkipJob, which each send one request to the replica, and
- * ListJobs, which reads the store. `key` of a call has its request. */
+/* The methods about jobs. ListJobs reads the store, and each other method sends one request to the
+ * replica. `key` of a call has its request. */
 #include <stdio.h>
 
 #include "base/error.h"
@@ -24,7 +24,7 @@ static bool has_caller(void *user) {
 
 static void encode_reply(const struct unary *u, struct buffer *out) {
     const struct work_request *r = request_of(u);
-    if (r->kind == WORK_RETRY || (r->kind == WORK_SKIP && r->seq == 0))
+    if (r->kind == WORK_RETRY || r->kind == WORK_WAKE || (r->kind == WORK_SKIP && r->seq == 0))
         retry_jobs_encode_reply(out, r->n_changed);
     if (r->kind != WORK_LEASES) return;
     for (const struct job_record *job = r->jobs; job; job = job->next) {
@@ -124,13 +124,122 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
 static void retry_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     change(call, bytes, size_bytes, WORK_RETRY);
 }
+static void wake_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    if (request_log(bytes, size_bytes).size_bytes)
+        change(call, bytes, size_bytes, WORK_WAKE);
+    else
+        server_refuse_request(call, "ending the delay of a job needs a named log");
+}
 static void skip_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     change(call, bytes, size_bytes, WORK_SKIP);
 }
 
 const struct rpc_handlers work_handlers = {.message = work_message};
 const struct rpc_handlers retry_jobs_handlers = {.message = retry_message};
+const struct rpc_handlers retry_delayed_handlers = {.message = wake_message};
 const struct rpc_handlers skip_job_handlers = {.message = skip_message};
+
+/* ---- RetryDeadLetters. It finds the dead-letter log, reads some of its records, and passes them to
+ * the leader. A struct letters_call follows its request. */
+
+enum { LETTERS_AT_ONCE = 1024, ARCHIVE_MS = 10 };
+
+struct letters_call {
+    struct letters_ask ask;
+    struct job_fetch fetch;
+};
+
+static struct letters_call *letters_of(const struct unary *u) {
+    return (struct letters_call *)(void *)request_of(u)->leases;
+}
+
+static void letters_returned(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    const struct work_request *r = request_of(u);
+    const struct job_fetch *f = &letters_of(u)->fetch;
+    struct letters_ask next = {.from_seq = r->left_seq ? r->left_seq : f->next_seq,
+                               .to_seq = f->upto_seq};
+    struct buffer out = {0};
+    job_records_free(f->records);
+    if (unary_is_refused(u, reply)) return;
+    if (next.from_seq > next.to_seq) next.from_seq = 0;
+    letters_encode_reply(&out, r->n_changed, &next);
+    unary_answer(u, &out);
+}
+
+static void read_letters(struct task *task) {
+    struct unary *u = unary_of_task(task);
+    struct job_fetch *f = &letters_of(u)->fetch;
+    if (!replica_read_jobs(u->s->replica, f) && rpc_call_is_open(u->call)) {
+        read_workers_push_later(replica_read_workers(u->s->replica, READ_BULK), task, ARCHIVE_MS);
+        return;
+    }
+    replog_error err = f->error;
+    if (err.status == REPLOG_OUT_OF_RANGE) /* a repeated call begins after the dropped letters */
+        (void)error_set(&err, REPLOG_UNAVAILABLE, "the dead-letter log was trimmed: retry");
+    request_of(u)->letters = f->records;
+    u->request.done = letters_returned;
+    const struct core_event event = {.type = CORE_EV_WORK, .work = request_of(u)};
+    if (!err.status && !server_ask(u->s, &u->request, &event, u->call, &err)) return;
+    job_records_free(f->records);
+    unary_fail(u, &err);
+}
+
+static replog_status plan_letters(struct unary *u, const struct replica_reply *reply,
+                                  replog_error *err) {
+    const struct log_table *logs = reply->read_index.logs;
+    const struct letters_ask *q = &letters_of(u)->ask;
+    struct job_fetch *f = &letters_of(u)->fetch;
+    const struct consumer *consumer;
+    replog_status status = log_table_find_shared(logs, u->log, q->consumer, &consumer, err);
+    if (status != REPLOG_OK) return status;
+    const char *name = consumer->policy.dead_letter;
+    const struct named_log *log = name[0] ? log_table_find(logs, slice_of_text(name)) : NULL;
+    if (!log)
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "consumer %s has no dead-letter log%s%s: see 'replog consumer set'",
+                         q->consumer, name[0] ? " any more, which was " : "", name);
+    uint64_t from_seq = max_u64(q->from_seq, q->is_again ? 0 : consumer->letters.next_seq);
+    *f = (struct job_fetch){.kind = FETCH_RECORDS,
+                            .log_id = log->state.id,
+                            .from_seq = max_u64(from_seq, log->state.first_seq),
+                            .upto_seq = min_u64(reply->read_index.seq, log->state.last_seq),
+                            .max_new = LETTERS_AT_ONCE};
+    if (q->to_seq) f->upto_seq = min_u64(f->upto_seq, q->to_seq);
+    memcpy(f->log, name, sizeof f->log);
+    return REPLOG_OK;
+}
+
+static void letters_indexed(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    replog_error err;
+    if (unary_is_refused(u, reply)) return;
+    buffer_u8(&u->items, 0); /* makes it a long read, which delays no gets */
+    if (plan_letters(u, reply, &err) == REPLOG_OK)
+        unary_read_store(u, read_letters);
+    else
+        unary_fail(u, &err);
+}
+
+static void letters_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct letters_ask q;
+    if (!letters_decode_request(bytes, size_bytes, &q)) {
+        server_refuse_request(call, "name the consumer: " NAME_RULES);
+        return;
+    }
+    forward_log_call(call, bytes, size_bytes);
+    struct unary *u =
+        begin(call, (struct slice){bytes, size_bytes}, q.consumer, sizeof(struct letters_call));
+    if (!u) return;
+    request_of(u)->kind = WORK_RETURN;
+    request_of(u)->is_again = q.is_again;
+    letters_of(u)->ask = q;
+    u->request.done = letters_indexed;
+    unary_ask(u, &(struct core_event){.type = CORE_EV_READ_INDEX,
+                                      .read_index = {.needs_names = true, .wait_applied = true}});
+}
+
+const struct rpc_handlers retry_letters_handlers = {.message = letters_message};
 
 /* ---- ListJobs. `items` of the call has the consumer. */
 

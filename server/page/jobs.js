@@ -5,7 +5,7 @@ import { count, duration } from "./format.js";
 /**
  * @typedef {{waiting: number, open: number, parked: number, oldest_ms: number}} Jobs
  * @typedef {Jobs & {id: number, log_id: number, name?: string, log?: string, at_limit: boolean,
- *   paused: boolean}} Consumer
+ *   paused: boolean, dead_letters?: number}} Consumer
  * @typedef {Jobs & {count: number, consumers: Consumer[]}} AllJobs
  */
 
@@ -24,6 +24,8 @@ function row(c) {
   return el("tr", { "data-key": c.id },
     el("th", { scope: "row" }, c.name ?? `id ${c.id}`, el("p", { class: "muted" }, log),
       c.paused && el("p", { class: "warning" }, "Paused"),
+      c.dead_letters !== undefined
+        && el("p", { class: "muted" }, `Dead letters so far: ${count(c.dead_letters)}`),
       c.at_limit && el("p", { class: "warning" }, "At a limit: opens no further jobs")),
     cells(c));
 }

@@ -163,6 +163,7 @@ static void put_jobs(struct buffer *b, struct replica *replica, bool with_names)
         if (consumer_figures_show_name(c, with_names)) json_text_member(b, "name", c->name);
         if (with_names && c->log_id) json_text_member(b, "log", c->log);
         put_job_counts(b, &c->jobs);
+        if (c->n_dead_letters) json_number_member(b, "dead_letters", c->n_dead_letters);
         json_member(b, "at_limit");
         buffer_printf(b, "%s", c->is_at_limit ? "true" : "false");
         json_member(b, "paused");

@@ -27,3 +27,8 @@ size_t array_count_below(const void *array, size_t n, size_t item_bytes, uint64_
     }
     return low;
 }
+
+int array_compare_u64(const void *a, const void *b) {
+    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+    return (x > y) - (x < y);
+}

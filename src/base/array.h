@@ -22,4 +22,7 @@ bool array_grow(void *array, size_t *capacity, size_t item_bytes);
 #define ARRAY_COUNT_BELOW(array, n, number) array_count_below(array, n, sizeof *(array), number)
 size_t array_count_below(const void *array, size_t n, size_t item_bytes, uint64_t number);
 
+/* Compares two elements that begin with a uint64_t, for qsort and bsearch. */
+int array_compare_u64(const void *a, const void *b);
+
 #endif

@@ -574,7 +574,7 @@ const struct log_table *core_logs(const struct core *c) {
 }
 
 uint64_t core_time_us(const struct core *c) {
-    return times_now_us(c);
+    return times_read_us(c);
 }
 
 void core_archive_view(const struct core *c, struct archive_view *out) {
@@ -607,6 +607,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     }
     out->applied_seq = c->replay.applied_seq;
     out->store_lag_ms = c->replay.lag_ms;
+    out->time_us = times_read_us(c);
+    out->now_ms = c->now_ms;
     out->checkpoint_seq = c->checkpoints.durable_seq;
     out->safe_seq = l->committed.safe_seq;
     out->drop_upto = checkpoint_shown_seq(c);

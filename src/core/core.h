@@ -88,9 +88,10 @@ struct replica_view {
      * WAL. */
     struct log_bounds carried;
     uint64_t carried_seq;
-    uint64_t store_lag_ms; /* see struct store_lags */
-    uint64_t safe_seq;     /* of the last committed CHECKPOINT record */
-    uint64_t drop_upto;    /* requests or the retention want to drop the default log up to here */
+    uint64_t store_lag_ms;    /* see struct store_lags */
+    uint64_t time_us, now_ms; /* the cluster's time, and the monotonic clock then */
+    uint64_t safe_seq;        /* of the last committed CHECKPOINT record */
+    uint64_t drop_upto; /* requests or the retention want to drop the default log up to here */
     uint64_t logs_held_bytes; /* on a leader: what consumers hold back in the named logs */
     struct config
         config; /* the members and their addresses. Before the bootstrap, those of --cluster,

@@ -26,6 +26,7 @@
 #include "replog/status.h"
 #include "record/block.h"
 #include "record/config.h"
+#include "record/job_letters.h"
 #include "record/job_policy.h"
 
 struct checkpoint_record {
@@ -82,7 +83,12 @@ struct consumer {
     /* Of the record that has created it, or of its last seek; 0: unknown. Not in the value of a
      * record: whoever applies one sets it. */
     uint64_t placed_seq;
+    struct job_letters letters; /* only WORK records change them */
 };
+/* Returns a seq that no open or parked job of a shared consumer precedes. */
+static inline uint64_t consumer_first_job_seq(const struct consumer *c) {
+    return c->letters.high_seq ? min_u64(c->next_seq, c->letters.low_seq) : c->next_seq;
+}
 enum consumer_flag {
     CONSUMER_HOLDS = 1,
     CONSUMER_GIVEN_UP = 2, /* only in the store */

@@ -38,6 +38,8 @@ static const struct level levels[] = {
                       "topics and groups of the Kafka port"},
     [LEVEL_IMPORTS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
                        "copies of compacted partitions"},
+    [LEVEL_EXPIRIES] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
+                        "keys show their expiry, and dead letters are counted and can run again"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TOPICS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false, "test records"},

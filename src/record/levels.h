@@ -45,7 +45,11 @@ enum {
                            through the Kafka port */
     LEVEL_IMPORTS = 11, /* LOG_IMPORT; at the first copy of a compacted log's kept records */
     LEVEL_PLEDGES = 11, /* the lowest pledge (pledges.h): older programs cannot read one */
-    LEVEL_LAST = LEVEL_IMPORTS,
+
+    LEVEL_EXPIRIES = 12, /* the entry of a key has its expiry; if pledged, at the first TTL */
+    LEVEL_LETTERS = 12,  /* also dead letters are counted, and can return; at the first return, or
+                            if pledged, at the first letter */
+    LEVEL_LAST = LEVEL_EXPIRIES,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 

@@ -4,6 +4,7 @@
 
 enum { HAS_DETAILS = 0x80, IS_EXCUSED = 1, IS_OVERDUE = 2, INTERRUPTION = 4 };
 #define HAS_SKIPPED UINT32_C(0x80000000)
+#define HAS_LETTERS (UINT64_C(1) << 63)
 
 void job_state_encode(const struct job_state *job, const struct job_texts *texts,
                       struct buffer *out) {
@@ -89,11 +90,30 @@ struct job_tally job_tally_decode(struct cursor *c) {
 
 void work_record_encode(const struct work_record *record, struct buffer *out) {
     struct slice name = slice_of_text(record->move.consumer.name);
-    buffer_u64(out, record->move.consumer.next_seq);
+    const struct job_letters *letters = &record->move.consumer.letters;
+    bool has_letters = job_letters_are_set(letters) || record->pieces.size_bytes;
+    buffer_u64(out, record->move.consumer.next_seq | (has_letters ? HAS_LETTERS : 0));
+    if (has_letters) {
+        job_letters_encode(letters, out);
+        buffer_u32(out, (uint32_t)record->pieces.size_bytes);
+        buffer_append(out, record->pieces.data, record->pieces.size_bytes);
+    }
     job_tally_encode(&record->tally, out);
     buffer_u8(out, (uint8_t)name.size_bytes);
     buffer_append(out, name.data, name.size_bytes);
     if (record->jobs.size_bytes) buffer_append(out, record->jobs.data, record->jobs.size_bytes);
+}
+
+static void decode_letters(struct cursor *c, struct work_record *record) {
+    struct slice *pieces = &record->pieces;
+    record->move.consumer.letters = job_letters_decode(c);
+    pieces->size_bytes = cursor_u32(c);
+    pieces->data = cursor_bytes(c, pieces->size_bytes);
+    struct cursor at = {
+        .data = pieces->data, .size_bytes = pieces->size_bytes, .failed = c->failed};
+    while (letter_piece_next(&at, &(struct letter_piece){0})) continue;
+    c->failed =
+        at.failed || (!pieces->size_bytes && !job_letters_are_set(&record->move.consumer.letters));
 }
 
 replog_status work_record_decode(struct slice value, struct work_record *record,
@@ -102,7 +122,9 @@ replog_status work_record_decode(struct slice value, struct work_record *record,
     struct slice name;
     struct job_state job;
     *record = (struct work_record){.move = {.change = CONSUMER_MOVE, .consumer.is_shared = true}};
-    record->move.consumer.next_seq = cursor_u64(&c);
+    uint64_t position = cursor_u64(&c);
+    record->move.consumer.next_seq = position & ~HAS_LETTERS;
+    if (position & HAS_LETTERS) decode_letters(&c, record);
     record->tally = job_tally_decode(&c);
     name.size_bytes = cursor_u8(&c);
     name.data = cursor_bytes(&c, name.size_bytes);

@@ -15,6 +15,9 @@
  *             (1), lease_ms (4), at_us (8), length of the worker (1), worker, length of the reason
  *             (4), reason
  *
+ * From LEVEL_LETTERS on, the highest bit of the position announces three fields before the tally:
+ * struct job_letters, the size of the pieces of letters (4), and these pieces (job_letters.h).
+ *
  * All integers are little-endian. */
 #ifndef RECORD_WORK_RECORD_H
 #define RECORD_WORK_RECORD_H
@@ -77,7 +80,8 @@ struct job_tally job_tally_decode(struct cursor *c);
 struct work_record {
     struct consumer_record move; /* to the first record that is not finished */
     struct job_tally tally;
-    struct slice jobs; /* for job_state_next; points into the decoded value */
+    struct slice jobs;   /* for job_state_next; points into the decoded value */
+    struct slice pieces; /* likewise, for letter_piece_next */
 };
 void work_record_encode(const struct work_record *record, struct buffer *out);
 /* Returns DATA_LOSS if the value is malformed. */

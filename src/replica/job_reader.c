@@ -34,15 +34,13 @@ static bool has_room(const struct walk *w) {
     return w->record_bytes < RECORD_BYTES && w->passed_bytes < PASSED_BYTES && !w->is_pending;
 }
 
-static replog_status copy(struct walk *w, const replog_record *r, const struct source_block *b) {
-    struct extras extras = block_extras_of(r);
+static replog_status add_record(struct walk *w, const replog_record *r, struct extras extras,
+                                uint64_t offset, uint64_t time_us) {
     size_t data_bytes = r->key_bytes + r->value_bytes;
     struct job_record *made = malloc(sizeof *made + data_bytes + extras.headers.size_bytes);
     if (!made) return error_no_memory(&w->fetch->error, "a job");
-    *made = (struct job_record){.record = *r,
-                                .extras = extras,
-                                .offset = b->offset + (r->seq - b->header.first_seq),
-                                .time_us = b->header.timestamp_us};
+    *made =
+        (struct job_record){.record = *r, .extras = extras, .offset = offset, .time_us = time_us};
     if (extras.headers.data)
         made->extras.headers.data =
             memcpy(made->bytes + data_bytes, extras.headers.data, extras.headers.size_bytes);
@@ -56,6 +54,31 @@ static replog_status copy(struct walk *w, const replog_record *r, const struct s
     *w->end = made;
     w->end = &made->next;
     return REPLOG_OK;
+}
+
+static replog_status copy(struct walk *w, const replog_record *r, const struct source_block *b) {
+    return add_record(w, r, block_extras_of(r), b->offset + (r->seq - b->header.first_seq),
+                      b->header.timestamp_us);
+}
+
+/* Copies the letters of the next listed jobs, up to a job that has not returned. */
+static replog_status read_returned(struct walk *w) {
+    struct job_fetch *f = w->fetch;
+    replog_status status = REPLOG_OK;
+    while (!status && w->n_found < f->n_seqs && f->seqs[w->n_found] <= f->returned_seq &&
+           w->record_bytes < RECORD_BYTES) {
+        struct buffer bytes = {0};
+        struct store *store;
+        struct letter l;
+        status = replica_find_store(w->source.replica, &store, &f->error);
+        if (!status)
+            status = job_store_get_letter(store, f->consumer_id, f->seqs[w->n_found], &bytes, &l,
+                                          &f->error);
+        if (!status) status = add_record(w, &l.record, l.extras, UINT64_MAX, l.time_us);
+        w->n_found += !status;
+        buffer_free(&bytes);
+    }
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : checked(w->source.replica, status, &f->error);
 }
 
 /* Reads the next block. Its `bytes` are NULL unless it has PUT or DELETE records of the log. */
@@ -72,7 +95,7 @@ static replog_status next_block(struct walk *w, uint64_t seq, struct source_bloc
 
 static replog_status read_listed(struct walk *w) {
     struct job_fetch *f = w->fetch;
-    replog_status status = REPLOG_OK;
+    replog_status status = read_returned(w);
     for (uint64_t seq = 0; w->n_found < f->n_seqs && has_room(w) && status == REPLOG_OK;) {
         struct source_block b;
         struct block_walk at = {0};
@@ -84,11 +107,13 @@ static replog_status read_listed(struct walk *w) {
         status = next_block(w, seq, &b);
         while (status == REPLOG_OK && b.bytes && block_next(b.bytes, &b.header, &at, &r)) {
             if (w->n_found == f->n_seqs || r.seq != f->seqs[w->n_found]) continue;
+            if (r.seq <= f->returned_seq && w->record_bytes >= RECORD_BYTES) break;
             status = copy(w, &r, &b);
             w->n_found++;
+            if (status == REPLOG_OK) status = read_returned(w);
         }
         if (b.last_seq >= seq) seq = b.last_seq + 1;
-        if (status == REPLOG_OK && w->n_found < f->n_seqs &&
+        if (status == REPLOG_OK && w->n_found < f->n_seqs && w->record_bytes < RECORD_BYTES &&
             (b.is_end || f->seqs[w->n_found] < seq))
             status = error_set(&f->error, REPLOG_UNAVAILABLE,
                                "seq %" PRIu64 " is not readable here", f->seqs[w->n_found]);
@@ -226,6 +251,12 @@ void job_reader_start(struct job_reader *j, const struct core_effect *fx) {
 
 /* ---- Lists and figures */
 
+bool replica_read_jobs(struct replica *r, struct job_fetch *f) {
+    bool is_pending = false;
+    f->error.status = read_records(r, f, &is_pending);
+    return f->error.status || f->records || !is_pending;
+}
+
 /* Counts a part of what the leader has not counted yet, so that a short log has exact figures from
  * the beginning. */
 static replog_status count_waiting(struct replica *r, struct store *store, uint64_t id,
@@ -266,8 +297,7 @@ replog_status replica_list_jobs(struct replica *r, const struct consumer *consum
                                 size_t limit, struct buffer *jobs, replog_error *err) {
     struct store *store;
     replog_status status = replica_find_store(r, &store, err);
-    if (seq < consumer->next_seq)
-        seq = consumer->next_seq; /* deleted entries would slow the scan */
+    seq = max_u64(seq, consumer_first_job_seq(consumer)); /* deleted entries would slow the scan */
     if (status == REPLOG_OK)
         status = job_store_get_jobs(store, consumer->placed_seq, seq, limit, jobs, err);
     return checked(r, status, err);

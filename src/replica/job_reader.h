@@ -21,6 +21,9 @@ void job_reader_start(struct job_reader *j, const struct core_effect *fx);
 /* The functions below wait for the disk, and are thread-safe. They see what this member's store has
  * applied, and have the errors of replica_get. A consumer that is gone there has no jobs. */
 
+/* Carries out a FETCH_RECORDS. Returns false if it has to be repeated a little later, because its
+ * first block is on its way from the archive. */
+bool replica_read_jobs(struct replica *r, struct job_fetch *f);
 /* Counts the jobs of a shared consumer. `log` is NULL for the default log. */
 replog_status replica_count_jobs(struct replica *r, const struct log_state *log,
                                  const struct consumer *consumer, replog_job_counts *counts,

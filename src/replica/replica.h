@@ -203,8 +203,10 @@ struct wal *replica_log(struct replica *r);
 /* Reads one key of a log from this member's store. An empty name means the default log. Returns
  * NOT_FOUND if the log or the key does not exist, FAILED_PRECONDITION if the log keeps no keys, and
  * UNAVAILABLE after replica_stop. */
-replog_status replica_get(struct replica *r, struct slice log, struct slice key,
-                          struct buffer *value, uint64_t *seq, replog_error *err);
+replog_status replica_get(struct replica *r, struct slice log, uint64_t now_us, struct slice key,
+                          struct buffer *value, struct key_version *found, replog_error *err);
+/* Returns the cluster's time as far as this member knows it, for a read without a read index. */
+uint64_t replica_time_us(struct replica *r);
 /* Counts records of a named log like history_count_from, with the errors of replica_get. A damaged
  * log gets the highest possible number, because its repair needs the lists that show it. */
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,

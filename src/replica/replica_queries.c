@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/inside.h"
@@ -15,6 +16,13 @@ void replica_view(struct replica *r, struct replica_view *view) {
     mutex_lock(&r->view_lock);
     *view = r->view;
     mutex_unlock(&r->view_lock);
+}
+
+uint64_t replica_time_us(struct replica *r) {
+    mutex_lock(&r->view_lock);
+    uint64_t time_us = r->view.time_us, then_ms = r->view.now_ms;
+    mutex_unlock(&r->view_lock);
+    return time_us + 1000 * (max_u64(clock_mono_ms(), then_ms) - then_ms);
 }
 
 enum ailment replica_lacks(const struct replica *r, enum need need) {
@@ -132,11 +140,11 @@ replog_status replica_find_store(struct replica *r, struct store **store, replog
     return REPLOG_UNAVAILABLE;
 }
 
-replog_status replica_get(struct replica *r, struct slice log, struct slice key,
-                          struct buffer *value, uint64_t *seq, replog_error *err) {
+replog_status replica_get(struct replica *r, struct slice log, uint64_t now_us, struct slice key,
+                          struct buffer *value, struct key_version *found, replog_error *err) {
     struct store *store;
     replog_status status = replica_find_store(r, &store, err);
-    if (status == REPLOG_OK) status = history_get_named(store, log, key, value, seq, err);
+    if (status == REPLOG_OK) status = keys_get(store, log, now_us, key, value, found, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, err);
     return status;
 }

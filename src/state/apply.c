@@ -19,8 +19,8 @@
 #include "base/error.h"
 #include "record/levels.h"
 #include "state/apply_logs.h"
-#include "state/history.h"
 #include "state/job_store.h"
+#include "state/keys.h"
 
 #define SESSION_PREFIX   "session/"
 #define CHECKPOINT_ENTRY "checkpoint"
@@ -163,6 +163,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
     } else {
         session_table_free(before);
         log_table_free(logs);
+        a->logs.has_expiries = a->config.config.level >= LEVEL_EXPIRIES;
         consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
     }
     return status;
@@ -190,6 +191,10 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
     replog_status status = config_decode(value, &a->config.config, err);
     if (status != REPLOG_OK) return status;
     session_set_level(a->sessions, a->config.config.level);
+    if (!a->logs.has_expiries && a->config.config.level >= LEVEL_EXPIRIES) {
+        keys_begin_expiries(&a->batch, a->logs.table, a->config.seq);
+        a->logs.has_expiries = true;
+    }
     if (!a->config.config.is_adoption) return REPLOG_OK;
     struct session_info info;
     session_clear(a->sessions, evicted, a);
@@ -239,9 +244,11 @@ static replog_status apply_work_record(struct applier *a, struct slice log, stru
     struct work_record record;
     struct consumer result;
     replog_status status = work_record_decode(value, &record, err);
-    if (status == REPLOG_OK && change_consumer(a, log, &record.move, &result) == CONSUMER_DONE)
-        job_store_apply(&a->batch, &result, &record);
-    return status;
+    if (status != REPLOG_OK) return status;
+    job_store_apply(
+        &a->batch, log_table_find_consumer(a->logs.table, log, record.move.consumer.name), &record);
+    (void)change_consumer(a, log, &record.move, &result);
+    return REPLOG_OK;
 }
 
 static void end_job(struct applier *a, struct block_job job) {

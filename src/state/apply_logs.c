@@ -8,8 +8,8 @@
 #include "base/error.h"
 #include "state/archived.h"
 #include "state/compaction.h"
-#include "state/history.h"
 #include "state/job_store.h"
+#include "state/keys.h"
 #include "state/producer_table.h"
 #include "state/time_leads.h"
 #include "state/timer_store.h"
@@ -69,7 +69,10 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
                      const uint8_t *bytes) {
     struct log_state *s = &log->state;
     put_block(a->batch, s->id, s->end, h, bytes);
-    if ((h->flags & BLOCK_KEYED) && !s->no_kv) put_keys(a->batch, s->id, h, bytes);
+    if ((h->flags & BLOCK_TTL) && a->has_expiries && !s->no_kv)
+        keys_put_expiring(a->batch, s->id, h, bytes);
+    else if ((h->flags & BLOCK_KEYED) && !s->no_kv)
+        put_keys(a->batch, s->id, h, bytes);
     if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
     if ((h->flags & BLOCK_EXTRAS) && log_state_compacts(s))
         compaction_note(a->batch, s->id, h, bytes);

@@ -9,6 +9,7 @@
 struct log_applier {
     struct log_table *table;
     struct store_batch *batch;
+    bool has_expiries; /* LEVEL_EXPIRIES is in force */
     /* The logs that the batch changes. */
     struct touched_log {
         uint64_t id;

@@ -122,7 +122,7 @@ static replog_status find_replacement(struct store *store, const struct log_stat
     if (is_end || !find_key(kept, &key)) return REPLOG_OK;
     replog_status status =
         key.size_bytes
-            ? history_get(store, log->id, key, NULL, &seq, err)
+            ? history_key_seq(store, log->id, key, &seq, err)
             : store->ops->get_log(store, make_key(&marker, log->id, UINT64_MAX), NULL, &seq, err);
     bool is_last = status == REPLOG_OK ? seq == kept->seq : kept->bytes.data[0] == REPLOG_OP_DELETE;
     *by_seq = is_last ? 0 : status == REPLOG_OK ? seq : UINT64_MAX;

@@ -184,6 +184,8 @@ enum consumer_verdict consumer_table_apply(struct consumer_table *t,
         verdict = move(t, c, record->consumer.next_seq, record->change == CONSUMER_SEEK);
     if (verdict != CONSUMER_DONE) return verdict;
     if (record->change == CONSUMER_SEEK) c->placed_seq = record->consumer.placed_seq;
+    if (record->change == CONSUMER_SEEK) c->letters.low_seq = c->letters.high_seq = 0;
+    if (record->change == CONSUMER_MOVE) c->letters = record->consumer.letters;
     if (record->change == CONSUMER_GIVE_UP) c->is_given_up = true;
     *result = *c;
     if (record->change == CONSUMER_DELETE) {
@@ -215,6 +217,7 @@ void consumer_encode_stored(const struct consumer *c, struct buffer *out) {
     buffer_u8(out, (uint8_t)(consumer_flags(c) | c->is_given_up * CONSUMER_GIVEN_UP));
     if (c->placed_seq) buffer_u64(out, c->placed_seq);
     if (job_policy_is_set(&c->policy)) job_policy_encode(&c->policy, out);
+    if (job_letters_are_set(&c->letters)) job_letters_encode(&c->letters, out);
 }
 
 replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,
@@ -226,6 +229,10 @@ replog_status consumer_table_load_stored(struct consumer_table *t, struct slice 
     consumer_set(&consumer, flags, limits);
     if (c.offset < c.size_bytes) consumer.placed_seq = cursor_u64(&c);
     if (flags & CONSUMER_POLICY) job_policy_decode(&c, &consumer.policy);
+    if (c.offset < c.size_bytes) {
+        consumer.letters = job_letters_decode(&c);
+        c.failed |= !job_letters_are_set(&consumer.letters);
+    }
     if (!name_is_valid(name) || c.failed || c.offset != c.size_bytes)
         return error_set(err, REPLOG_DATA_LOSS, "the store's entry of a consumer is malformed");
     memcpy(consumer.name, name.data, name.size_bytes);

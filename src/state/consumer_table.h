@@ -58,7 +58,7 @@ void consumer_table_checkpoint(struct consumer_table *t,
 bool consumer_table_load(struct consumer_table *t, const struct consumer *consumer);
 
 /* Appends the form in the store: next_seq (8), the limits (8) and flags (1) of control_record.h,
- * placed_seq (8) unless it is 0, and the policy if it is set. */
+ * placed_seq (8) unless it is 0, and the policy and the letters, each if it is set. */
 void consumer_encode_stored(const struct consumer *consumer, struct buffer *out);
 /* Decodes a consumer and adds it. DATA_LOSS: the entry is malformed. */
 replog_status consumer_table_load_stored(struct consumer_table *t, struct slice name,

@@ -1,4 +1,4 @@
-/* Encodes the entries of named logs, and reads their states, keys and blocks from the store. Each
+/* Encodes the entries of named logs, and reads their states and blocks from the store. Each
  * read of blocks checks that no block is missing. */
 #include "state/history.h"
 
@@ -129,9 +129,9 @@ static replog_status get(struct store *store, struct buffer *key, struct buffer 
 }
 
 /* Opens a scan with the flags of `range`, and frees its bounds. */
-static replog_status open_scan(struct store *store, struct buffer bounds[2],
-                               struct store_range range, struct store_scan **scan,
-                               uint64_t *applied_seq, replog_error *err) {
+replog_status history_open_scan(struct store *store, struct buffer bounds[2],
+                                struct store_range range, struct store_scan **scan,
+                                uint64_t *applied_seq, replog_error *err) {
     range.from = slice_of(&bounds[0]);
     range.to = slice_of(&bounds[1]);
     range.is_of_logs = true;
@@ -172,7 +172,7 @@ static replog_status open_catalog(struct store *store, const char *name, struct 
     history_put_name(&bounds[0], slice_of_text(name ? name : ""), NULL);
     if (name) buffer_u8(&bounds[0], 1);
     buffer_u8(&bounds[1], HISTORY_CATALOG + 1);
-    return open_scan(store, bounds, (struct store_range){0}, scan, &applied_seq, err);
+    return history_open_scan(store, bounds, (struct store_range){0}, scan, &applied_seq, err);
 }
 
 replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
@@ -227,68 +227,13 @@ replog_status history_refresh(struct store *store, struct log_state *state, repl
     return status;
 }
 
-replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
-                          uint64_t *seq, replog_error *err) {
+replog_status history_key_seq(struct store *store, uint64_t id, struct slice key, uint64_t *seq,
+                              replog_error *err) {
     struct buffer whole = {0};
     history_put_prefix(&whole, HISTORY_KEYS, id);
     buffer_append(&whole, key.data, key.size_bytes);
-    return get(store, &whole, value, seq, err);
-}
-
-static replog_status find_keyed(struct store *store, struct slice name, struct log_state *state,
-                                replog_error *err) {
-    replog_status status = history_find_log(store, name, state, err);
-    if (status != REPLOG_OK || !state->no_kv) return status;
-    return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV, HISTORY_NO_KV,
-                        (int)name.size_bytes, (const char *)name.data);
-}
-
-/* Ids are never used again. So a log that exists before and after a read has existed during it. */
-replog_status history_get_named(struct store *store, struct slice name, struct slice key,
-                                struct buffer *value, uint64_t *seq, replog_error *err) {
-    struct log_state log = {0};
-    replog_status status = name.size_bytes ? find_keyed(store, name, &log, err) : REPLOG_OK;
-    if (status != REPLOG_OK) return status;
-    status = log.id ? history_get(store, log.id, key, value, seq, err)
-                    : store->ops->get(store, key, value, seq, err);
-    if (status != REPLOG_NOT_FOUND) return status;
-    status = log.id ? history_refresh(store, &log, err) : REPLOG_OK;
-    return status ? status
-                  : error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_KEY,
-                                 "the key is not in the store");
-}
-
-replog_status history_get_many(struct store *store, struct slice name, struct store_lookup lookup,
-                               uint64_t *applied_seq, replog_error *err) {
-    struct buffer prefix = {0};
-    struct log_state log = {0};
-    replog_status status = find_keyed(store, name, &log, err);
-    if (status != REPLOG_OK) return status;
-    history_put_prefix(&prefix, HISTORY_KEYS, log.id);
-    lookup.prefix = slice_of(&prefix);
-    status = prefix.failed ? error_no_memory(err, "a key")
-                           : store->ops->get_logs(store, &lookup, applied_seq, err);
-    buffer_free(&prefix);
-    return status ? status : history_refresh(store, &log, err);
-}
-
-replog_status history_scan_keys(struct store *store, struct slice name,
-                                const struct store_range *range, struct store_scan **scan,
-                                uint64_t *applied_seq, replog_error *err) {
-    struct buffer bounds[2] = {{0}};
-    struct log_state log = {0};
-    replog_status status = find_keyed(store, name, &log, err);
-    if (status != REPLOG_OK) return status;
-    history_put_prefix(&bounds[0], HISTORY_KEYS, log.id);
-    buffer_append(&bounds[0], range->from.data, range->from.size_bytes);
-    history_put_prefix(&bounds[1], HISTORY_KEYS, range->to.size_bytes ? log.id : log.id + 1);
-    buffer_append(&bounds[1], range->to.data, range->to.size_bytes);
-    status = open_scan(store, bounds, *range, scan, applied_seq, err);
-    if (status != REPLOG_OK) return status;
-    status = history_refresh(store, &log, err);
-    if (status == REPLOG_OK) return status;
-    store->ops->scan_close(*scan);
-    *scan = NULL;
+    replog_status status = get(store, &whole, NULL, seq, err);
+    if (status == REPLOG_OK) *seq &= ~HISTORY_EXPIRES;
     return status;
 }
 
@@ -318,9 +263,9 @@ static replog_status begin(struct history_cursor *c, bool may_skip_damage, replo
     struct buffer bounds[2] = {{0}};
     history_put_block_key(&bounds[0], c->log.id, c->next_seq);
     history_put_prefix(&bounds[1], HISTORY_BLOCKS, c->log.id + 1);
-    replog_status status =
-        open_scan(c->store, bounds, (struct store_range){.may_skip_damage = may_skip_damage},
-                  &c->scan, &c->applied_seq, err);
+    replog_status status = history_open_scan(
+        c->store, bounds, (struct store_range){.may_skip_damage = may_skip_damage}, &c->scan,
+        &c->applied_seq, err);
     if (status == REPLOG_OK) status = read_block(c, &c->first, err);
     c->is_empty = status == REPLOG_NOT_FOUND;
     return c->is_empty ? REPLOG_OK : status;

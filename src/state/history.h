@@ -7,7 +7,8 @@
  *                        archived, timers, and the settings in `topic`, up to the last of these
  *                        that is not zero
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
- *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT
+ *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT. If that seq
+ *                        has the bit HISTORY_EXPIRES, the time of its expiry follows the value
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
  *                        records), and the block (part_cut). Named logs store only blocks
  *                        with PUT or DELETE records
@@ -34,6 +35,7 @@ enum {
     HISTORY_MARK_BYTES = 16,
     HISTORY_MAX_STATE_BYTES = 169 + 8 * TOPIC_SETTINGS
 };
+#define HISTORY_EXPIRES (UINT64_C(1) << 63)
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
 void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);
@@ -50,8 +52,12 @@ static inline void history_put_key(struct store_batch *b, uint64_t id, const rep
     buffer_append(store_batch_value(b), r->value, r->value_bytes);
 }
 
-/* ---- Logs and keys */
+/* ---- Logs. keys.h reads their keys. */
 
+/* Opens a scan of the entries between two keys, and frees these. `range` has the other options. */
+replog_status history_open_scan(struct store *store, struct buffer bounds[2],
+                                struct store_range range, struct store_scan **scan,
+                                uint64_t *applied_seq, replog_error *err);
 /* Fills an empty table. */
 replog_status history_load(struct store *store, struct log_table *table, replog_error *err);
 /* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
@@ -67,22 +73,9 @@ replog_status history_decode_log(const struct store_op *entry, struct log_state 
                                  replog_error *err);
 /* Replaces *state with the state that the store has now. NOT_FOUND: the log was deleted. */
 replog_status history_refresh(struct store *store, struct log_state *state, replog_error *err);
-/* Reads a key of a log, like `get` of store.h. */
-replog_status history_get(struct store *store, uint64_t id, struct slice key, struct buffer *value,
-                          uint64_t *seq, replog_error *err);
-/* Reads a key of the log with that name; of the default log if it is empty. NOT_FOUND: the log or
- * the key does not exist. FAILED_PRECONDITION: the log keeps no keys. */
-replog_status history_get_named(struct store *store, struct slice name, struct slice key,
-                                struct buffer *value, uint64_t *seq, replog_error *err);
-/* Reads keys of a named log like `get_logs` of store.h, but with the log's prefix instead of
- * lookup.prefix. Has the errors of history_get_named, except that a key may be missing. */
-replog_status history_get_many(struct store *store, struct slice name, struct store_lookup lookup,
-                               uint64_t *applied_seq, replog_error *err);
-/* Scans keys of a named log like `scan_open` of store.h, with the errors of history_get_named. The
- * key of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
-replog_status history_scan_keys(struct store *store, struct slice name,
-                                const struct store_range *range, struct store_scan **scan,
-                                uint64_t *applied_seq, replog_error *err);
+/* Finds the seq of a key's last PUT, also if the key has expired. NOT_FOUND: no such key. */
+replog_status history_key_seq(struct store *store, uint64_t id, struct slice key, uint64_t *seq,
+                              replog_error *err);
 
 /* ---- Blocks */
 

@@ -13,7 +13,7 @@ struct job_record {
     struct job_record *next;
     replog_record record; /* points to `bytes` */
     struct extras extras; /* points to `bytes`, too */
-    uint64_t offset;      /* in a named log */
+    uint64_t offset;      /* in a named log; UINT64_MAX: the job has returned, and has none */
     uint64_t time_us;
     uint64_t token; /* token and attempt are set when the job is leased */
     uint32_t attempt;
@@ -46,6 +46,7 @@ struct job_fetch {
     uint64_t from_seq, upto_seq;
     uint64_t seqs[JOB_FETCH_SEQS]; /* ascending, and below from_seq */
     unsigned n_seqs;
+    uint64_t returned_seq; /* `seqs` up to this one may have a letter, which replaces the record */
     size_t max_new;
     /* Results. A fetch reads a limited amount, and may therefore have only the first records. The
      * owner of the struct frees `jobs` and `records`, also after an error. */

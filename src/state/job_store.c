@@ -3,7 +3,7 @@
 
 #include "base/error.h"
 
-enum { JOBS = 'j', ID_KEY_BYTES = 9, JOB_KEY_BYTES = 17 };
+enum { JOBS = 'j', ID_KEY_BYTES = 9, JOB_KEY_BYTES = 17, PIECE_KEY_BYTES = 19 };
 static const uint8_t count_key[1] = {'n'};
 
 /* Returns the key of a job, which is written to `bytes`. For seq 0, returns that of the tally. */
@@ -12,6 +12,14 @@ static struct slice key_of(uint8_t bytes[JOB_KEY_BYTES], uint64_t id, uint64_t s
     put_u64(bytes + 1, __builtin_bswap64(id));
     put_u64(bytes + ID_KEY_BYTES, __builtin_bswap64(seq));
     return (struct slice){bytes, seq ? JOB_KEY_BYTES : ID_KEY_BYTES};
+}
+
+static struct slice piece_key(uint8_t bytes[PIECE_KEY_BYTES], uint64_t id, uint64_t seq,
+                              unsigned index) {
+    (void)key_of(bytes, id, UINT64_MAX);
+    put_u64(bytes + ID_KEY_BYTES + 1, __builtin_bswap64(seq));
+    bytes[PIECE_KEY_BYTES - 1] = (uint8_t)index;
+    return (struct slice){bytes, PIECE_KEY_BYTES};
 }
 
 /* ---- Writing */
@@ -43,7 +51,12 @@ void job_store_forget(struct store_batch *b, const struct consumer *c) {
 }
 
 void job_store_end_job(struct store_batch *b, const struct consumer *c, uint64_t seq) {
-    if (c && c->is_shared) (void)add(b, STORE_LOG_DELETE, c->placed_seq, seq);
+    uint8_t key[PIECE_KEY_BYTES];
+    if (!c || !c->is_shared) return;
+    (void)add(b, STORE_LOG_DELETE, c->placed_seq, seq);
+    for (unsigned i = 0; seq <= c->letters.high_seq && i < LETTER_PIECES; i++)
+        store_batch_add(b, STORE_LOG_DELETE, 0, piece_key(key, c->placed_seq, seq, i),
+                        (struct slice){0});
 }
 
 void job_store_apply(struct store_batch *b, const struct consumer *c, const struct work_record *r) {
@@ -58,6 +71,11 @@ void job_store_apply(struct store_batch *b, const struct consumer *c, const stru
             buffer_append(add(b, STORE_LOG_PUT, c->placed_seq, job.seq), jobs.data + at,
                           jobs.offset - at);
     }
+    struct cursor pieces = {.data = r->pieces.data, .size_bytes = r->pieces.size_bytes};
+    uint8_t key[PIECE_KEY_BYTES];
+    for (struct letter_piece p; letter_piece_next(&pieces, &p);)
+        store_batch_add(b, STORE_LOG_PUT, 0, piece_key(key, c->placed_seq, p.seq, p.index),
+                        p.bytes);
 }
 
 void job_store_put_count(struct store_batch *b, uint64_t n_records) {
@@ -93,9 +111,9 @@ replog_status job_store_get_tally(struct store *store, uint64_t id, struct job_t
 
 replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq, size_t limit,
                                  struct buffer *jobs, replog_error *err) {
-    uint8_t from[JOB_KEY_BYTES], to[JOB_KEY_BYTES];
+    uint8_t from[JOB_KEY_BYTES], to[PIECE_KEY_BYTES];
     struct store_range range = {
-        .from = key_of(from, id, seq ? seq : 1), .to = key_of(to, id + 1, 0), .is_of_logs = true};
+        .from = key_of(from, id, seq ? seq : 1), .to = piece_key(to, id, 0, 0), .is_of_logs = true};
     struct store_scan *scan = NULL;
     struct store_op entry;
     uint64_t applied_seq;
@@ -113,4 +131,20 @@ replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq,
     store->ops->scan_close(scan);
     if (jobs->failed) return error_no_memory(err, "a list of jobs");
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status job_store_get_letter(struct store *store, uint64_t id, uint64_t seq,
+                                   struct buffer *bytes, struct letter *letter, replog_error *err) {
+    uint8_t key[PIECE_KEY_BYTES];
+    for (unsigned i = 0; i < LETTER_PIECES && bytes->size_bytes == (size_t)i * LETTER_PIECE_BYTES;
+         i++) {
+        replog_status status =
+            store->ops->get_log(store, piece_key(key, id, seq, i), bytes, &(uint64_t){0}, err);
+        if (status != REPLOG_OK) return status;
+    }
+    if (bytes->failed) return error_no_memory(err, "a dead letter");
+    if (!letter_decode((struct slice){bytes->data, bytes->size_bytes}, letter))
+        return malformed(err);
+    letter->record.seq = seq;
+    return REPLOG_OK;
 }

@@ -3,6 +3,8 @@
  *
  *   'j' ID       its struct job_tally (work_record.h)
  *   'j' ID SEQ   an open, parked or skipped job
+ *   'j' ID 255 SEQ INDEX
+ *                a piece of the letter of a returned job (record/job_letters.h)
  *   'n'          no value. Its seq is the number of PUT and DELETE records that the default log has
  *                got since LEVEL_WORK
  *
@@ -21,6 +23,7 @@
 void job_store_place(struct store_batch *b, const struct consumer *c, const uint64_t *n_records);
 /* Deletes all entries of a consumer. */
 void job_store_forget(struct store_batch *b, const struct consumer *c);
+/* `c` is the consumer before the record. */
 void job_store_apply(struct store_batch *b, const struct consumer *c, const struct work_record *r);
 void job_store_end_job(struct store_batch *b, const struct consumer *c, uint64_t seq);
 void job_store_put_count(struct store_batch *b, uint64_t n_records);
@@ -34,5 +37,9 @@ replog_status job_store_get_tally(struct store *store, uint64_t id, struct job_t
 /* Appends up to `limit` jobs from `seq` on to `jobs`, for job_state_next. */
 replog_status job_store_get_jobs(struct store *store, uint64_t id, uint64_t seq, size_t limit,
                                  struct buffer *jobs, replog_error *err);
+/* Reads the letter of a returned job. It points into `bytes`, which must be empty. NOT_FOUND: the
+ * job has no letter. */
+replog_status job_store_get_letter(struct store *store, uint64_t id, uint64_t seq,
+                                   struct buffer *bytes, struct letter *letter, replog_error *err);
 
 #endif

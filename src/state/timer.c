@@ -7,13 +7,17 @@ struct timer_place timer_place_of(const struct block_header *h, const struct par
     return (struct timer_place){due_us, part->first_seq + part->n_records - 1};
 }
 
+uint64_t timer_expiry_of(const struct block_header *h, const replog_record *r) {
+    const struct extras e = block_extras_of(r);
+    return e.flags & EXTRA_TTL ? h->timestamp_us + e.ttl_ms * 1000 : 0;
+}
+
 bool timer_next_expiry(const struct block_header *h, const struct part *part, struct block_walk *at,
                        struct timer_place *place, struct slice *key) {
     if (!(part->flags & BLOCK_TTL) || !part_enters_log(part)) return false;
     for (replog_record r; part_next_record(part, at, &r);) {
-        struct extras e = block_extras_of(&r);
-        if (!(e.flags & EXTRA_TTL)) continue;
-        *place = (struct timer_place){h->timestamp_us + e.ttl_ms * 1000, r.seq};
+        *place = (struct timer_place){timer_expiry_of(h, &r), r.seq};
+        if (!place->due_us) continue;
         *key = (struct slice){r.key, r.key_bytes};
         return true;
     }

@@ -13,6 +13,15 @@ struct timer_place {
     uint64_t seq;    /* the last seq of its part; of an expiry, the seq of the PUT */
 };
 
+/* The last PUT of a key. */
+struct key_version {
+    uint64_t seq;        /* 0: the key does not exist */
+    uint64_t expires_us; /* 0: no expiry is known */
+};
+static inline bool key_has_expired(struct key_version key, uint64_t now_us) {
+    return key.expires_us && key.expires_us <= now_us;
+}
+
 /* All zero for a log without timers. */
 struct log_timers {
     uint64_t n, bytes;
@@ -26,6 +35,8 @@ static inline uint32_t timer_bytes(size_t records_bytes) {
 }
 /* Returns the place of the timer that a part of the block `h` sets. */
 struct timer_place timer_place_of(const struct block_header *h, const struct part *part);
+/* Returns the time at which a record of the block `h` expires; 0: it has no TTL. */
+uint64_t timer_expiry_of(const struct block_header *h, const replog_record *r);
 /* Finds the next expiry that a part sets, and its key. *at must be zero at the first call. */
 bool timer_next_expiry(const struct block_header *h, const struct part *part, struct block_walk *at,
                        struct timer_place *place, struct slice *key);

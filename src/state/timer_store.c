@@ -124,9 +124,20 @@ replog_status timer_cursor_next(struct timer_cursor *c, struct part *timer, repl
     if (status != REPLOG_OK) return status;
     if (!decode(&entry, timer)) return malformed(err);
     if (timer->kind != PART_EXPIRED) return REPLOG_OK;
-    status = history_get(c->store, c->log_id, timer_key(timer), NULL, &seq, err);
+    status = history_key_seq(c->store, c->log_id, timer_key(timer), &seq, err);
     if (seq != timer->timer_seq) timer->kind = PART_OUTDATED;
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status timer_cursor_next_put(struct timer_cursor *c, uint64_t *seq, replog_error *err) {
+    struct store_op entry;
+    replog_status status = REPLOG_NOT_FOUND;
+    while (c->scan && (status = c->store->ops->scan_next(c->scan, &entry, err)) == REPLOG_OK) {
+        if (entry.value.size_bytes < HEAD_BYTES) return malformed(err);
+        *seq = entry.seq;
+        if (entry.value.data[0] == PART_EXPIRED) break;
+    }
+    return status;
 }
 
 void timer_cursor_close(struct timer_cursor *c) {

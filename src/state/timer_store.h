@@ -38,6 +38,9 @@ replog_status timer_cursor_open(struct timer_cursor *c, struct store *store, uin
  * the next call; an expiry has one record, the DELETE of its key. NOT_FOUND: no timer is left,
  * without an error text. */
 replog_status timer_cursor_next(struct timer_cursor *c, struct part *timer, replog_error *err);
+/* Finds the seq of the PUT that has set the next expiry, without reading the key. NOT_FOUND: as
+ * above. */
+replog_status timer_cursor_next_put(struct timer_cursor *c, uint64_t *seq, replog_error *err);
 void timer_cursor_close(struct timer_cursor *c);
 /* Returns the key of the first record of such a timer. */
 struct slice timer_key(const struct part *timer);

@@ -74,27 +74,29 @@ void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out)
     consumer_from_record(consumer, &out->base);
 }
 
+/* Without n_letters, omits all numbers of jobs. */
 static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v3 *consumer,
-                         const struct job_policy *policy, bool has_jobs) {
+                         const struct job_policy *policy, const uint64_t *n_letters) {
     const replog_consumer *base = &consumer->base;
     const replog_sharing *sharing = &consumer->sharing;
     const replog_job_counts *n = &consumer->jobs;
-    Replog__V1__JobCounts jobs = MESSAGE(job_counts, .waiting = n->waiting, .open = n->open,
-                                         .parked = n->parked, .oldest_ms = n->oldest_ms);
+    Replog__V1__JobCounts jobs =
+        MESSAGE(job_counts, .waiting = n->waiting, .open = n->open, .parked = n->parked,
+                .oldest_ms = n->oldest_ms, .dead_letters = n_letters ? *n_letters : 0);
     Replog__V1__Backoff backoff = backoff_of(policy);
     Replog__V1__Consumer m = MESSAGE(
         consumer, .name = (char *)base->name, .next_seq = base->next_seq, .hold = base->hold,
         .hold_limit_bytes = base->hold_limit_bytes, .lost = base->lost, .deleted = base->deleted,
         .lag = consumer->lag, .shared = sharing->shared, .ordered = sharing->ordered,
         .lease_ms = sharing->lease_ms, .attempts = sharing->attempts,
-        .jobs = has_jobs ? &jobs : NULL, .time_limit_ms = policy->time_limit_ms,
+        .jobs = n_letters ? &jobs : NULL, .time_limit_ms = policy->time_limit_ms,
         .backoff = policy->n_backoff ? &backoff : NULL, .dead_letter = (char *)policy->dead_letter,
         .paused = policy->is_paused);
     message_pack_field(out, number, &m.base);
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, &no_policy, false);
+    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, &no_policy, NULL);
 }
 
 static bool take_consumer(replog_consumer_v3 *consumer, struct job_policy *policy,
@@ -114,16 +116,18 @@ static bool take_consumer(replog_consumer_v3 *consumer, struct job_policy *polic
 }
 
 static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consumer,
-                         struct job_policy *policy) {
+                         struct job_policy *policy, uint64_t *n_letters) {
     struct unpacked u = {0};
-    bool ok = take_consumer(
-        consumer, policy, MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes));
+    const Replog__V1__Consumer *m =
+        MESSAGE_UNPACK(&u, consumer, field->bytes.data, field->bytes.size_bytes);
+    bool ok = take_consumer(consumer, policy, m);
+    *n_letters = m->jobs ? m->jobs->dead_letters : 0;
     return message_finish(&u) && ok && field->wire_type == PB_BYTES;
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
     replog_consumer_v3 whole;
-    bool ok = decode_whole(field, &whole, &(struct job_policy){0});
+    bool ok = decode_whole(field, &whole, &(struct job_policy){0}, &(uint64_t){0});
     *consumer = whole.base;
     return ok;
 }
@@ -134,7 +138,7 @@ void create_consumer_encode_with(struct buffer *out, const replog_consumer_v3 *c
                                  const struct job_policy *policy) {
     encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER,
                  &(replog_consumer_v3){.base = consumer->base, .sharing = consumer->sharing},
-                 policy, false);
+                 policy, NULL);
 }
 
 void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer) {
@@ -313,7 +317,7 @@ _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_SET_CONSUMER_RE
 
 void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer,
                            const struct job_policy *policy) {
-    encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, policy, false);
+    encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, policy, NULL);
 }
 
 bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer) {
@@ -372,20 +376,20 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
 }
 
 void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
-                           const struct job_policy *policy) {
+                           const struct job_policy *policy, uint64_t n_letters) {
     encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, policy,
-                 consumer->sharing.shared);
+                 consumer->sharing.shared ? &n_letters : NULL);
 }
 
 bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer) {
-    return list_consumers_decode_with(at, consumer, &(struct job_policy){0});
+    return list_consumers_decode_with(at, consumer, &(struct job_policy){0}, &(uint64_t){0});
 }
 
 bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
-                                struct job_policy *policy) {
+                                struct job_policy *policy, uint64_t *n_letters) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
-    at->failed = !decode_whole(&f, consumer, policy);
+    at->failed = !decode_whole(&f, consumer, policy, n_letters);
     return !at->failed;
 }
 

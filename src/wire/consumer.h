@@ -75,12 +75,12 @@ uint64_t prepared_decode_reply(struct slice reply);
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
 void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
-                           const struct job_policy *policy);
+                           const struct job_policy *policy, uint64_t n_letters);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
 bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer);
 bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
-                                struct job_policy *policy);
+                                struct job_policy *policy, uint64_t *n_letters);
 
 /* ---- Sessions with a name */
 

@@ -49,14 +49,18 @@ void get_many_encode_value(struct buffer *out, struct slice value, uint64_t seq)
     pb_put_u64_list(out, PB_GET_MANY_REPLY_SEQS, &seq, 1);
 }
 
+void get_many_encode_expiry(struct buffer *out, uint64_t expires_us) {
+    pb_put_u64_list(out, PB_GET_MANY_REPLY_EXPIRES_US, &expires_us, 1);
+}
+
 void get_many_encode_end(struct buffer *out, uint64_t as_of_seq) {
     pb_put_varint(out, PB_GET_MANY_REPLY_AS_OF_SEQ, as_of_seq);
 }
 
 bool get_many_decode_reply(struct slice message, size_t n, struct slice *values, uint64_t *seqs,
-                           uint64_t *as_of_seq) {
+                           uint64_t *expires_us, uint64_t *as_of_seq) {
     struct pb_reader r = pb_read(message.data, message.size_bytes);
-    uint32_t n_values = 0, n_seqs = 0;
+    uint32_t n_values = 0, n_seqs = 0, n_expiries = 0;
     bool ok = n <= REPLOG_MAX_GET_KEYS;
     *as_of_seq = 0;
     for (struct pb_field f; ok && pb_next(&r, &f);) {
@@ -64,7 +68,10 @@ bool get_many_decode_reply(struct slice message, size_t n, struct slice *values,
             ok = n_values < n && pb_get_bytes(&f, &values[n_values++]);
         if (f.number == PB_GET_MANY_REPLY_SEQS)
             ok = n_seqs < n && pb_get_u64_list(&f, seqs, (uint32_t)n, &n_seqs);
+        if (f.number == PB_GET_MANY_REPLY_EXPIRES_US)
+            ok = n_expiries < n && pb_get_u64_list(&f, expires_us, (uint32_t)n, &n_expiries);
         if (f.number == PB_GET_MANY_REPLY_AS_OF_SEQ) ok = pb_get_u64(&f, as_of_seq);
     }
+    while (ok && n_expiries < n) expires_us[n_expiries++] = 0;
     return ok && !r.failed && n_values == n && n_seqs == n && *as_of_seq > 0;
 }

@@ -26,9 +26,12 @@ bool get_many_next_key(struct pb_reader *at, struct slice *key);
 
 /* Adds the answer for the next key. seq 0: it does not exist. */
 void get_many_encode_value(struct buffer *out, struct slice value, uint64_t seq);
+/* Adds the next element of the list of expiries. */
+void get_many_encode_expiry(struct buffer *out, uint64_t expires_us);
 void get_many_encode_end(struct buffer *out, uint64_t as_of_seq);
-/* Fills n values and seqs. Returns false if the reply is malformed, or has not n values. */
+/* Fills n values, seqs and expiries. Returns false if the reply is malformed, or has not n
+ * values. */
 bool get_many_decode_reply(struct slice message, size_t n, struct slice *values, uint64_t *seqs,
-                           uint64_t *as_of_seq);
+                           uint64_t *expires_us, uint64_t *as_of_seq);
 
 #endif

@@ -99,6 +99,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     pb_put_varint(out, PB_PEER_MESSAGE_SCAN_SEQ, msg->scan_seq);
     if (msg->wall_ms) {
         pb_put_varint(out, PB_PEER_MESSAGE_WALL_MS, msg->wall_ms);
+        pb_put_varint(out, PB_PEER_MESSAGE_TIME_US, msg->time_us);
         pb_put_varint(out, PB_PEER_MESSAGE_OLD_SEQ, msg->old_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_WANTED_SEQ, msg->wanted_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
@@ -249,6 +250,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->scan_seq);
     case PB_PEER_MESSAGE_WALL_MS:
         return pb_get_u64(f, &msg->wall_ms);
+    case PB_PEER_MESSAGE_TIME_US:
+        return pb_get_u64(f, &msg->time_us);
     case PB_PEER_MESSAGE_OLD_SEQ:
         return pb_get_u64(f, &msg->old_seq);
     case PB_PEER_MESSAGE_AGE_MS:

@@ -90,6 +90,7 @@ struct peer_msg {
     uint64_t store_lag_ms;    /* of the sender's store */
     uint64_t sent_ms;         /* the monotonic clock of the leader; 0: not in this message */
     uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */
+    uint64_t time_us;         /* from the leader, with wall_ms: the cluster's time; 0: none */
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */

@@ -155,11 +155,12 @@ static inline uint8_t *write_bytes(uint8_t *at, unsigned number, const void *dat
  * the buffer grows once for a record without extras. */
 static void encode_plain(struct buffer *out, const replog_record *r, const struct read_more *more,
                          uint64_t time_us, bool ends_batch) {
+    bool has_offset = more && more->offset != UINT64_MAX;
     size_t size_bytes = pb_varint_field_bytes(r->seq) + pb_varint_field_bytes(r->term) +
                         pb_varint_field_bytes((uint64_t)r->op) +
                         pb_bytes_field_bytes(r->key_bytes) + pb_bytes_field_bytes(r->value_bytes) +
                         (time_us ? FIXED64_FIELD_BYTES : 0) + pb_varint_field_bytes(ends_batch) +
-                        (more ? 1 + pb_varint_bytes(more->offset) : 0);
+                        (has_offset ? 1 + pb_varint_bytes(more->offset) : 0);
     size_t later_bytes = more && more->extras.flags ? extras_field_bytes(&more->extras) : 0;
     uint8_t *at = buffer_extend(out, 1 + pb_varint_bytes(size_bytes + later_bytes) + size_bytes);
     if (!at) return;
@@ -175,7 +176,7 @@ static void encode_plain(struct buffer *out, const replog_record *r, const struc
         at += FIXED64_FIELD_BYTES;
     }
     at = write_number(at, PB_RECORD_ENDS_BATCH, ends_batch);
-    if (more) (void)write_head(at, PB_RECORD_OFFSET, PB_VARINT, more->offset);
+    if (has_offset) (void)write_head(at, PB_RECORD_OFFSET, PB_VARINT, more->offset);
     if (later_bytes) encode_extras(out, &more->extras);
 }
 

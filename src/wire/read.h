@@ -35,7 +35,7 @@ static inline bool read_is_plain(const replog_record *r) {
 }
 /* The further fields of a PUT or DELETE in a named log. */
 struct read_more {
-    uint64_t offset;
+    uint64_t offset; /* UINT64_MAX: none */
     struct extras extras;
 };
 /* Appends one record. `more` may be NULL. ends_batch: the reader gets no later record of its

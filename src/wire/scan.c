@@ -69,10 +69,10 @@ replog_status scan_decode_request(const uint8_t *bytes, size_t size_bytes,
 
 /* Computes the size first, so that no byte is copied twice. */
 void scan_encode_pair(struct buffer *out, const struct get_reply *pair) {
-    pb_put_bytes_header(out, PB_SCAN_REPLY_PAIRS,
-                        pb_bytes_field_bytes(pair->key.size_bytes) +
-                            pb_bytes_field_bytes(pair->value.size_bytes) +
-                            pb_varint_field_bytes(pair->seq));
+    pb_put_bytes_header(
+        out, PB_SCAN_REPLY_PAIRS,
+        pb_bytes_field_bytes(pair->key.size_bytes) + pb_bytes_field_bytes(pair->value.size_bytes) +
+            pb_varint_field_bytes(pair->seq) + pb_varint_field_bytes(pair->expires_us));
     get_encode_reply(out, pair);
 }
 

@@ -43,6 +43,7 @@ void get_encode_reply(struct buffer *out, const struct get_reply *reply) {
     if (reply->value.size_bytes > 0)
         pb_put_bytes(out, PB_GET_REPLY_VALUE, reply->value.data, reply->value.size_bytes);
     pb_put_varint(out, PB_GET_REPLY_SEQ, reply->seq);
+    pb_put_varint(out, PB_GET_REPLY_EXPIRES_US, reply->expires_us);
 }
 
 bool get_decode_reply(const uint8_t *bytes, size_t size_bytes, struct get_reply *reply) {
@@ -52,6 +53,8 @@ bool get_decode_reply(const uint8_t *bytes, size_t size_bytes, struct get_reply 
     while (pb_next(&r, &f)) {
         if (f.number == PB_GET_REPLY_KEY && !pb_get_bytes(&f, &reply->key)) return false;
         if (f.number == PB_GET_REPLY_VALUE && !pb_get_bytes(&f, &reply->value)) return false;
+        if (f.number == PB_GET_REPLY_EXPIRES_US && !pb_get_u64(&f, &reply->expires_us))
+            return false;
         if (f.number == PB_GET_REPLY_SEQ && !pb_get_u64(&f, &reply->seq)) return false;
     }
     return !r.failed;

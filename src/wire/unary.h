@@ -29,7 +29,8 @@ struct get_request {
 };
 struct get_reply {
     struct slice key, value;
-    uint64_t seq; /* of the record that wrote the value */
+    uint64_t seq;        /* of the record that wrote the value */
+    uint64_t expires_us; /* 0: none */
 };
 void get_encode_request(struct buffer *out, const struct get_request *request);
 bool get_decode_request(const uint8_t *bytes, size_t size_bytes, struct get_request *request);

@@ -321,3 +321,35 @@ bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *
     *n_retried = MESSAGE_UNPACK(&u, retry_jobs_reply, bytes, size_bytes)->retried;
     return message_finish(&u);
 }
+
+/* ---- RetryDeadLetters */
+
+void letters_encode_request(struct buffer *out, const struct letters_ask *ask) {
+    MESSAGE_PACK(out, retry_dead_letters_request, .consumer = (char *)ask->consumer,
+                 .from_seq = ask->from_seq, .to_seq = ask->to_seq, .again = ask->is_again);
+}
+
+bool letters_decode_request(const uint8_t *bytes, size_t size_bytes, struct letters_ask *ask) {
+    struct unpacked u = {.accepts = name_is_valid};
+    const Replog__V1__RetryDeadLettersRequest *m =
+        MESSAGE_UNPACK(&u, retry_dead_letters_request, bytes, size_bytes);
+    *ask = (struct letters_ask){.from_seq = m->from_seq, .to_seq = m->to_seq, .is_again = m->again};
+    MESSAGE_TEXT(ask->consumer, m->consumer);
+    return message_finish(&u) && ask->consumer[0];
+}
+
+void letters_encode_reply(struct buffer *out, uint64_t n_retried, const struct letters_ask *next) {
+    MESSAGE_PACK(out, retry_dead_letters_reply, .retried = n_retried, .from_seq = next->from_seq,
+                 .to_seq = next->to_seq);
+}
+
+bool letters_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried,
+                          struct letters_ask *next) {
+    struct unpacked u = {0};
+    const Replog__V1__RetryDeadLettersReply *m =
+        MESSAGE_UNPACK(&u, retry_dead_letters_reply, bytes, size_bytes);
+    *n_retried = m->retried;
+    next->from_seq = m->from_seq;
+    next->to_seq = m->to_seq;
+    return message_finish(&u);
+}

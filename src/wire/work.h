@@ -93,4 +93,18 @@ bool list_jobs_decode(struct pb_reader *at, replog_job_info *job, struct job_det
 void retry_jobs_encode_reply(struct buffer *out, uint64_t n_retried);
 bool retry_jobs_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried);
 
+/* ---- RetryDeadLetters */
+
+struct letters_ask {
+    char consumer[REPLOG_MAX_NAME_BYTES + 1];
+    uint64_t from_seq, to_seq;
+    bool is_again;
+};
+void letters_encode_request(struct buffer *out, const struct letters_ask *ask);
+bool letters_decode_request(const uint8_t *bytes, size_t size_bytes, struct letters_ask *ask);
+/* `next` has the range for the next call. */
+void letters_encode_reply(struct buffer *out, uint64_t n_retried, const struct letters_ask *next);
+bool letters_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried,
+                          struct letters_ask *next);
+
 #endif

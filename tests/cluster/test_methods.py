@@ -27,7 +27,7 @@ class Caller:
         method = self.methods[method_name]
         request, reply = (getattr(self.pb, m.name) for m in (method.input_type, method.output_type))
         if self.log and method_name != "ListLogs":
-            fields["log"] = self.log
+            fields.setdefault("log", self.log)
         call = self.channel.unary_stream(
             f"/{method.containing_service.full_name}/{method_name}", request.SerializeToString,
             reply.FromString)(request(**fields), timeout=T, metadata=metadata)
@@ -91,7 +91,12 @@ def use_jobs(call):
     equal(call("RetryJobs", consumer="workers").retried, 1, "RetryJobs")
     wait(lambda: jobs() == [(leases[1].seq, call.pb.PENDING)], T, "one job waits")
     equal(call("SetConsumer", name="workers", attempts=9).consumer.attempts, 9, "SetConsumer")
+    equal(call("RetryDelayedJobs", consumer="workers").retried, 0, "RetryDelayedJobs")
+    call("CreateLog", log="letters")
+    call("SetConsumer", name="workers", dead_letter="letters")
+    equal(call("RetryDeadLetters", consumer="workers").retried, 0, "RetryDeadLetters")
     call("DeleteConsumer", name="workers")
+    call("DeleteLog", log="letters")
 
 
 def check_hashes(reply, n_members):

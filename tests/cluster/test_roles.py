@@ -13,7 +13,8 @@ ROLES = ["none", "logs", "read", "append", "admin", "member"]
 # The methods that need less than admin. All others of the services Log, Logs and Admin need that.
 LOGS = ["Status", "ListLogs"]
 READ = ["Get", "GetMany", "Read", "Scan", "CommitPosition", "ListConsumers",
-        "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers", "ExportKept"]
+        "Work", "ListJobs", "RetryJobs", "SkipJob", "ListTimers", "ExportKept",
+        "RetryDelayedJobs", "RetryDeadLetters"]
 APPEND = ["Append", "AppendStream", "OpenSession", "CloseSession", "ListSessions",
           "CreateConsumer", "SetConsumer", "DeleteConsumer", "CancelTimer"]
 DENIED = ("PERMISSION_DENIED", "UNAUTHENTICATED")

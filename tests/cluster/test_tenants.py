@@ -30,6 +30,7 @@ REQUESTS = {
     "PreviewSetLog": {"retain_ms": 1}, "GetMany": {"keys": [b"k"]},
     "ExportKept": {}, "ImportKept": {},
     "Work": {"consumer": "mailer"}, "ListJobs": {"consumer": "mailer"},
+    "RetryDelayedJobs": {"consumer": "mailer"}, "RetryDeadLetters": {"consumer": "mailer"},
     "RetryJobs": {"consumer": "mailer"}, "SkipJob": {"consumer": "mailer", "seq": 1},
     "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
@@ -248,7 +249,8 @@ def test_a_worker_needs_the_rights_to_its_jobs_and_to_its_results(t):
                         for fields in ({}, {"job": lease})]
             fails(lambda: ann.stream("AppendStream", *requests), DENIED, "the jobs of consumer")
         hers = Jobs(ann, "shared", common.name)
-        for call in (hers.take, lambda: hers("RetryJobs"), lambda: hers("SkipJob", seq=1)):
+        for call in (hers.take, lambda: hers("RetryJobs"), lambda: hers("SkipJob", seq=1),
+                     lambda: hers("RetryDeadLetters")):
             fails(call, DENIED, "grant append")
         equal([len(hers.listed()), len(foreign.listed())], [1, 1], "the jobs after the refusals")
         fails(lambda: ann.put("bob/1", b"r", job=leases[2]), DENIED, '"append bob/1"')

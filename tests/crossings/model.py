@@ -42,6 +42,7 @@ class Log:
     positions: dict = empty(dict)  # of consumers
     commits: dict = empty(dict)  # of groups
     pending: list = empty(list)  # jobs that wait for their next attempt
+    returned: list = empty(list)  # the offset and seq of jobs that were dead letters
     timers: list = empty(list)  # the kind and key of each
     stamps: dict = empty(dict)  # the seq and append time of records, from their first read
 

@@ -201,7 +201,7 @@ class Compacted(Topic):
 
 
 class Queue(Row):
-    """Has finished, pending and waiting jobs, and dead letters."""
+    """Has finished, pending and waiting jobs, dead letters, and jobs that have returned."""
 
     name = "queue"
     LOGS = [Log("mails", retain_ms=3 * DAY_MS), Log("dead-mails")]
@@ -232,16 +232,26 @@ class Timers(Row):
 
     name = "timers"
     LOGS = [Log("reminders", has_keys=True), Log("alarms", has_keys=True)]
+    undated = ()  # keys that were written below feature level 12
 
     def write(self):
         n, alarms = next(_numbers), self.logs[1]
         self.log.on(self.client).append(replog.put(f"later-{n}", "hidden", delay=86400))
         append(self.client, self.log, records(f"code-{n}"), ttl=86400)
+        if not self.log.on(self.client).get(f"code-{n}").expires_us:
+            self.undated += (b"code-%d" % n,)
         self.log.timers += [("records", b"later-%d" % n), ("expiry", b"code-%d" % n)]
         self.producer.write(self.log, records("plain"))
         alarms.settle(self.client)  # or the order of this record and the last expiry is open
         append(self.client, alarms, records("ring"), delay=0.3, ttl=0.1)
         alarms.add([Record(b"ring", None, time=None)])
+
+    def check(self):
+        super().check()
+        handle = self.log.on(self.stage.admin)
+        due = {timer.key: timer.due_us for timer in handle.timers() if timer.kind == "expiry"}
+        shown = {pair.key: pair.expires_us for pair in handle.scan() if pair.expires_us}
+        equal(shown, {key: due[key] for key in due if key not in self.undated}, "the expiries")
 
 
 class Groups(Topic):

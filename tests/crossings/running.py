@@ -46,13 +46,15 @@ class Follower:
 
 
 class Worker:
-    """Fails jobs with the key "later" for a day, and "dead" for good. Finishes all others."""
+    """Fails jobs with the key "later" for a day. Those with "dead" become dead letters, return, and
+    then wait for a day, too. Finishes all others."""
 
     NAME = "workers"
 
     def __init__(self, client, log, letters):
         log.on(client).create_consumer(self.NAME, backoff=[86400], dead_letter=letters.name)
         log.positions.setdefault(self.NAME, log.first)
+        self.client, self.dead = client, []
         self.log, self.letters, self.source = log, letters, log.on(client).work(self.NAME)
 
     def catch_up(self):
@@ -69,9 +71,36 @@ class Worker:
                          "attempts": 1, "reason": "invalid"}
                 self.letters.add([r._replace(headers=r.headers + tuple(
                     (f"replog-dead-{name}", str(note).encode()) for name, note in notes.items()))])
+                self.dead.append(r.offset)
             else:
                 job.done()
             log.positions[self.NAME] = r.offset + 1
+        self.run_letters()
+
+    def take_returned(self, offset, attempt):
+        sound(job := self.source.poll(WAIT_S), f"the worker does not get job {offset} again")
+        equal((job.value, job.header("replog-dead-id"), job.attempt),
+              (self.log.records[offset].value, job.id.encode(), attempt), "the returned job")
+        return job
+
+    def run_letters(self):
+        log, handle = self.log, self.log.on(self.client)
+        for offset, seq in log.returned:
+            if offset in log.pending:
+                equal(handle.retry_delayed_jobs(self.NAME, seq), 1, "the delayed jobs")
+                self.take_returned(offset, 2).give_back(delay=86400)
+        if not self.dead:
+            return
+        self.letters.settle(self.client)
+        try:
+            handle.retry_dead_letters(self.NAME)
+        except replog.ReplogError as error:
+            equal(error.cause, "old-members", "the cause of a refused retry")
+            return
+        while self.dead:
+            (job := self.take_returned(offset := self.dead.pop(0), 1)).fail("busy")
+            log.returned.append((offset, job.seq))
+            log.pending = sorted([*log.pending, offset])
 
 
 # ---- librdkafka

@@ -130,7 +130,8 @@ static bool names(struct slice value) {
         rejected_record_encode(&rejected, &out);
         CHECK(same_bytes(&out, value));
     }
-    return is_work_record(value) || is_session || is_consumer || is_stored || is_rejected;
+    return is_letter(value) || is_work_record(value) || is_session || is_consumer || is_stored ||
+           is_rejected;
 }
 
 static bool markers(const uint8_t *bytes, size_t n) {

@@ -45,7 +45,7 @@ static void check_values(struct slice message) {
     enum { N = 2 };
     struct slice values[N];
     uint64_t seqs[N], as_of_seq;
-    if (!get_many_decode_reply(message, N, values, seqs, &as_of_seq)) return;
+    if (!get_many_decode_reply(message, N, values, seqs, (uint64_t[N]){0}, &as_of_seq)) return;
     Replog__V1__GetManyReply *q =
         replog__v1__get_many_reply__unpack(NULL, message.size_bytes, message.data);
     if (!q) return;

@@ -241,7 +241,8 @@ static void jobs(const uint8_t *bytes, size_t n) {
     struct job_details d;
     struct pb_reader at = pb_read(bytes, n);
     if (consumer_decode_reply_with(bytes, n, &consumer, &policy)) check_policy(&policy);
-    while (list_consumers_decode_with(&at, &consumer, &policy)) check_policy(&policy);
+    while (list_consumers_decode_with(&at, &consumer, &policy, &(uint64_t){0}))
+        check_policy(&policy);
     at = pb_read(bytes, n);
     while (list_jobs_decode(&at, &(replog_job_info){0}, &d, &(uint64_t){0}))
         CHECK(memchr(d.worker, 0, sizeof d.worker) && memchr(d.reason, 0, sizeof d.reason));

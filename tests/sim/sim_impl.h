@@ -43,16 +43,19 @@ struct sim {
 
     struct sim_objects *objects; /* NULL: the members have no archive */
 
-    bool wants_logs;    /* a client has asked for a named log */
-    bool wants_jobs;    /* or for a shared consumer */
-    bool wants_archive; /* or for the archive */
-    bool wants_details; /* or for a feature of LEVEL_JOBS */
-    bool wants_extras;  /* or for a feature of LEVEL_EXTRAS */
-    bool wants_topics;  /* or of LEVEL_TOPICS */
-    bool no_init;       /* nobody runs `replog init` when members start */
-    bool unchecked;     /* the checkers are off: a test makes a member lie, which no member of a
+    bool wants_logs;       /* a client has asked for a named log */
+    bool wants_jobs;       /* or for a shared consumer */
+    bool wants_archive;    /* or for the archive */
+    bool wants_details;    /* or for a feature of LEVEL_JOBS */
+    bool wants_extras;     /* or for a feature of LEVEL_EXTRAS */
+    bool wants_expiries;   /* or of LEVEL_EXPIRIES */
+    uint64_t peak_time_us; /* the highest time of the cluster that any member has had */
+    uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */
+    bool wants_topics;                  /* or of LEVEL_TOPICS */
+    bool no_init;                       /* nobody runs `replog init` when members start */
+    bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
-    char refused[240];  /* the text of the last refused stream */
+    char refused[240]; /* the text of the last refused stream */
     void (*on_new_leader)(struct sim *sim, uint64_t id); /* may be NULL */
     /* Called for answers to sim_node_post that are not the watcher's; may be NULL. */
     void (*on_reply)(struct sim *sim, uint64_t id, const struct replica_reply *reply);

@@ -54,7 +54,7 @@ static unsigned sets_of(const struct job *job) {
         return sets | 1u << SET_PARKED | (job->is_unmovable ? 0 : lanes << LANE_DEAD);
     sets |= 1u << SET_OPEN;
     if (s->stage == JOB_LEASED) return sets | 1u << SET_LEASED;
-    return job->due_ms || job->earlier ? sets : sets | lanes << job_lane_of(job);
+    return job->due_ms || job_is_blocked(job) ? sets : sets | lanes << job_lane_of(job);
 }
 
 static void check_job(const struct core *c, const struct job_window *w, const struct job *job) {
@@ -72,7 +72,12 @@ static void check_job(const struct core *c, const struct job_window *w, const st
     if (s->token)
         ORDERED("a token is the seq of a later WORK record", s->seq + 1, s->token,
                 c->raft->log.last_seq);
-    if (job->earlier) ALWAYS("a blocked job has never run", !s->token && !s->attempts);
+    if (job->earlier && !w->consumer.letters.high_seq)
+        ALWAYS("a blocked job has never run", !s->token && !s->attempts);
+    const struct job *leased = job->earlier ? NULL : job_table_later(&w->table, job);
+    while (leased && leased->state.stage != JOB_LEASED) leased = job_table_later(&w->table, leased);
+    EQUAL("the first job of a key waits for the lease of a later one", job->is_overtaken,
+          leased != NULL);
     if (s->stage == JOB_NEW) ALWAYS("a new job has its record", job->record && !s->attempts);
     if (s->stage == JOB_PARKED) ALWAYS("a parked job has failed", s->attempts);
     if (s->stage != JOB_LEASED) return;

@@ -54,7 +54,7 @@ static struct consumer draw_settings(struct sim_tenant *t, unsigned log, uint64_
     unsigned other = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
     if ((settings & SETTING_DEAD_LETTER) && other != log) {
         (void)snprintf(p->dead_letter, sizeof p->dead_letter, "%s", sim_log_name(other));
-        t->sim->wants_extras = true;
+        t->sim->wants_expiries = t->sim->wants_extras = true;
     }
     return c;
 }
@@ -115,6 +115,24 @@ static void change_jobs(struct sim_tenant *t, const struct sim_queue *q, uint64_
     if (status != REPLOG_OK) sim_oracle_work_failed(t->sim, q, status, t->caller.text);
 }
 
+/* Few runs have `again`, which excuses each later return. */
+static void retry_letters(struct sim_tenant *t, const struct sim_queue *q) {
+    struct letters_ask ask = {.consumer = SIM_SHARED_NAME};
+    struct buffer request = {0};
+    ask.is_again = t->sim->options.seed % 5 == 0 && sim_tenant_one_in(t, 2);
+    if (sim_tenant_one_in(t, 3)) ask.to_seq = sim_tenant_pick(t, 1, q->floor);
+    letters_encode_request(&request, &ask);
+    sim_oracle_retry_asked(t->sim, q->log, ask.is_again ? RETRY_AGAIN : RETRY_LETTERS);
+    (void)sim_tenant_call(t, SIM_LOGS("RetryDeadLetters"), &request, q->log);
+}
+
+static void retry_delayed(struct sim_tenant *t, const struct sim_queue *q) {
+    struct buffer request = {0};
+    jobs_encode_request(&request, &(struct jobs_ask){.consumer = SIM_SHARED_NAME});
+    sim_oracle_retry_asked(t->sim, q->log, RETRY_DELAYED);
+    (void)sim_tenant_call(t, SIM_LOGS("RetryDelayedJobs"), &request, q->log);
+}
+
 /* Skips one of the next records, or the seq after it, which may be no record of the log. */
 static void skip_waiting(struct sim_tenant *t, const struct sim_queue *q) {
     if (q->n_opened == q->n_jobs) return;
@@ -147,7 +165,7 @@ static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    while (!is_found && list_consumers_decode_with(&at, &consumer, &policy))
+    while (!is_found && list_consumers_decode_with(&at, &consumer, &policy, &(uint64_t){0}))
         is_found = strcmp(consumer.base.name, SIM_SHARED_NAME) == 0;
     sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL, &policy);
 }
@@ -173,6 +191,10 @@ static void manage(struct sim_tenant *t) {
         else
             set_consumer(t, &q,
                          kind == 12 ? SETTING_PAUSED : sim_tenant_pick(t, 1, SETTING_PAUSED - 1));
+    } else if (kind >= 22 && q.dead_letter && may_hold) {
+        retry_letters(t, &q);
+    } else if (kind == 21 && q.log) {
+        retry_delayed(t, &q);
     } else if (kind % 2) {
         list_jobs(t, &q);
     } else {

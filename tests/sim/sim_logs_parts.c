@@ -30,6 +30,7 @@ static void draw_time(struct sim_tenant *t, struct sim_append *a) {
 void sim_logs_draw_extras(struct sim_tenant *t, struct sim_append *a) {
     t->sim->wants_extras = a->has_extras = true;
     if (sim_oracle_log(t->sim, a->log).no_kv && !sim_tenant_one_in(t, 10)) return;
+    t->sim->wants_expiries = true;
     a->most_ttl_ms = sim_tenant_one_in(t, 2) ? 50 : SIM_NEAR_MS;
 }
 

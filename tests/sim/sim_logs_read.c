@@ -266,6 +266,7 @@ static void get_key(struct sim_tenant *t) {
     struct get_reply reply = {0};
     get.key = (unsigned)sim_tenant_pick(t, 0, sim_oracle_n_keys(t->sim) - 1);
     get.floor = get.stale ? 0 : sim_oracle_log_end(t->sim);
+    uint64_t time_us = t->sim->leader_time_us, n_rewinds = t->sim->n_rewinds;
     get_encode_request(&request, &(struct get_request){sim_oracle_key(t->sim, get.key), get.stale});
     replog_status status = sim_tenant_call(t, SIM_LOGS("Get"), &request, log);
     if (sim_oracle_log_error(t->sim, log, get.floor, status, t->caller.text) ||
@@ -275,7 +276,12 @@ static void get_key(struct sim_tenant *t) {
     if (get.found)
         CHECK(
             get_decode_reply(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes, &reply));
+    if (!get.stale && reply.expires_us && reply.expires_us <= time_us &&
+        n_rewinds == t->sim->n_rewinds)
+        sim_fail(t->sim, "[expired] a get returns key %u, which the leader's time had ended",
+                 get.key);
     get.seq = reply.seq;
+    get.expires_us = reply.expires_us;
     get.value = reply.value;
     sim_oracle_log_get(t->sim, log, &get);
 }
@@ -296,7 +302,8 @@ static void get_many(struct sim_tenant *t) {
         return;
     }
     const struct slice reply = {t->caller.replies[0]->data, t->caller.replies[0]->size_bytes};
-    CHECK(get_many_decode_reply(reply, get.n, get.values, get.seqs, &get.as_of_seq));
+    CHECK(
+        get_many_decode_reply(reply, get.n, get.values, get.seqs, get.expires_us, &get.as_of_seq));
     sim_oracle_log_get_many(t->sim, &get);
 }
 
@@ -305,7 +312,7 @@ static void scan_keys(struct sim_tenant *t) {
     struct scan_request ask = {.stale = sim_tenant_one_in(t, 4)};
     struct buffer request = {0};
     struct scan_reply reply = {0};
-    replog_pair pairs[MOST_PAIRS];
+    struct get_reply pairs[MOST_PAIRS];
     size_t n = 0;
     uint64_t floor = ask.stale ? 0 : sim_oracle_log_end(t->sim);
     scan_encode_request(&request, &ask);
@@ -318,8 +325,7 @@ static void scan_keys(struct sim_tenant *t) {
         CHECK(scan_decode_reply(bytes->data, bytes->size_bytes, &reply));
         for (struct get_reply p; scan_decode_pair(&reply, &p); n++) {
             CHECK(n < MOST_PAIRS);
-            pairs[n] = (replog_pair){p.key.data, p.key.size_bytes, p.value.data, p.value.size_bytes,
-                                     p.seq};
+            pairs[n] = p;
         }
     }
     sim_oracle_log_scan(t->sim, log, floor, reply.as_of_seq, pairs, n);

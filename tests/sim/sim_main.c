@@ -136,8 +136,8 @@ static void print_timers(const struct sim_counters *c) {
 
 static void print_jobs(const struct sim_counters *c) {
     printf(", %" PRIu64 " leases used late, %" PRIu64 " excused, %" PRIu64 " lone jobs, %" PRIu64
-           " dead letters",
-           c->late_uses, c->doubts, c->lone_jobs, c->dead_letters);
+           " dead letters, %" PRIu64 " returned",
+           c->late_uses, c->doubts, c->lone_jobs, c->dead_letters, c->returned_jobs);
 }
 
 static void print_result(const struct result *r) {

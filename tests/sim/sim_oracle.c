@@ -334,7 +334,8 @@ static void check_condition(struct oracle *o, const struct block_header *h, uint
         while (n > 0 && k->writes[n - 1].seq >= h->first_seq) n--;
         actual_seq = n > 0 && !k->writes[n - 1].deleted ? k->writes[n - 1].seq : 0;
     }
-    if (actual_seq != p->condition_seq)
+    if (!oracle_condition_finds(o, p->condition_key == SIM_ANY_KEY ? NULL : log, actual_seq,
+                                p->condition_seq))
         sim_fail(o->sim,
                  "[condition] append %" PRIu32 " is logged at %" PRIu64 ", but its condition does "
                  "not hold there: key %u was last written at %" PRIu64 ", not at %" PRIu64,

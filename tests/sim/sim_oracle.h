@@ -129,6 +129,7 @@ struct sim_get {
     bool stale, found;
     uint64_t floor, seq;
     struct slice value;
+    uint64_t expires_us;
 };
 void sim_oracle_get_answered(struct sim *sim, const struct sim_get *get);
 

@@ -312,6 +312,17 @@ const struct oracle_part *oracle_part_at(const struct oracle *o, uint64_t seq);
 /* Checks the offset and the extras that a client has received with the record at `seq`. */
 void oracle_check_details(struct oracle *o, uint64_t seq, const struct sim_details *got);
 
+/* ---- sim_oracle_timers.c, about the PUT at `seq`. `log` may be NULL. */
+/* Returns true if a read after `floor` may lack its key. */
+bool oracle_may_have_expired(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                             uint64_t floor);
+/* Checks that such a read may return its key, with this expiry. */
+void oracle_check_valid(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                        uint64_t floor, uint64_t expires_us);
+/* Returns true if a condition of the present block may find its key at found_seq. */
+bool oracle_condition_finds(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                            uint64_t found_seq);
+
 /* ---- sim_oracle_archive.c */
 void oracle_archive_free(struct oracle *o);
 void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *r);

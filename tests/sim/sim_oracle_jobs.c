@@ -42,6 +42,7 @@ void oracle_jobs_free(struct oracle *o) {
     free(o->jobs->texts);
     free(o->jobs->leases);
     free(o->jobs->changes);
+    free(o->jobs->deaths);
     free(o->jobs);
 }
 
@@ -160,7 +161,9 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing,
     for (uint64_t seq = position; (b = oracle_block_at(o, seq, &hint)); seq = b->last_seq + 1)
         if (!log && !b->is_foreign) add_jobs(q, b, position);
     const struct oracle_log *named = oracle_find_log(o, log);
-    for (size_t i = 0; named && i < named->n; i++) add_jobs(q, &named->parts[i].block, position);
+    for (size_t i = 0; named && i < named->n; i++) add_jobs(q, &named->parts[i].block, 0);
+    for (; q->n_opened < q->n && q->jobs[q->n_opened].seq < position; q->first_unfinished++)
+        q->jobs[q->n_opened++].stage = STAGE_ENDED; /* their dead letters may return */
     set_tally(q, (struct oracle_tally){.next_seq = position,
                                        .passed = log ? 0 : o->n_counted - (id - position),
                                        .counted_seq = log ? id : position});
@@ -226,7 +229,11 @@ void oracle_jobs_consumer(struct oracle *o, unsigned log, const struct consumer_
         place(o, log, (replog_sharing){true, c->is_ordered, c->lease_ms, c->attempts}, &c->policy,
               position);
     if (!q) return;
-    if (r->change == CONSUMER_SEEK) place(o, log, q->sharing, &q->policy, position);
+    if (r->change == CONSUMER_SEEK) {
+        place(o, log, q->sharing, &q->policy, position);
+        queue_of(o, log)->letters =
+            (struct job_letters){q->letters.n_moved, q->letters.next_seq, 0, 0};
+    }
     if (r->change == CONSUMER_MOVE) check_position(o, q, position);
     if (r->change == CONSUMER_DELETE) oracle_jobs_end(o, log);
     if (r->change == CONSUMER_GIVE_UP)
@@ -251,6 +258,9 @@ const struct oracle_job *oracle_blocker_of(const struct oracle_queue *q,
     const struct oracle_job *other = q->jobs + q->first_unfinished;
     for (; job->key != ORACLE_MAX_KEYS && other < job; other++)
         if (other->stage != STAGE_ENDED && other->key == job->key) return other;
+    if (!job->returned_seq || job->key == ORACLE_MAX_KEYS) return NULL;
+    for (other = job + 1; other < q->jobs + q->n_opened; other++)
+        if (other->stage == STAGE_LEASED && other->key == job->key) return other;
     return NULL;
 }
 
@@ -260,10 +270,25 @@ static bool has_room(const struct oracle *o, const struct oracle_queue *q) {
            q->n_open + q->n_parked < OPENED_TIMES * o->jobs->max_open;
 }
 
+static unsigned key_of(struct oracle *o, const struct oracle_queue *q, uint64_t seq) {
+    const struct oracle_block *b = oracle_job_block(o, seq);
+    struct oracle_record r = {.key_number = ORACLE_MAX_KEYS};
+    if (q->sharing.ordered && b->append != ORACLE_PROBE)
+        oracle_record(o, b->append, (uint32_t)(seq - b->first_seq), &r);
+    return r.key_number;
+}
+
+static void return_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
+                       const struct oracle_job *next) {
+    job->key = key_of(o, q, job->seq);
+    job->time_us = next->time_us;
+    q->returned_seq = job->returned_seq = o->end_seq + 1;
+    q->first_unfinished = min_u64(q->first_unfinished, (size_t)(job - q->jobs));
+    sim_counters(o->sim)->returned_jobs++;
+}
+
 static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
                      const struct oracle_job *next) {
-    const struct oracle_block *b = oracle_job_block(o, job->seq);
-    struct oracle_record r = {.key_number = ORACLE_MAX_KEYS};
     if (job != &q->jobs[q->n_opened])
         oracle_fail_job(o, "[job-passed]", job->seq, "is opened before job %" PRIu64,
                         q->jobs[q->n_opened].seq);
@@ -271,9 +296,7 @@ static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job
         oracle_fail_job(o, "[job-window]", job->seq,
                         "joins %" PRIu32 " leased, %" PRIu32 " open and %" PRIu32 " parked jobs",
                         q->n_leased, q->n_open, q->n_parked);
-    if (q->sharing.ordered && b->append != ORACLE_PROBE)
-        oracle_record(o, b->append, (uint32_t)(job->seq - b->first_seq), &r);
-    job->key = r.key_number;
+    job->key = key_of(o, q, job->seq);
     job->key_hash = next->key_hash;
     job->stage = STAGE_PENDING;
     q->n_opened++;
@@ -317,6 +340,11 @@ static void set_job(struct oracle *o, struct oracle_queue *q, struct oracle_job 
     job->time_us = old.time_us;
     job->key = old.key;
     job->content = old.content;
+    job->returned_seq = old.returned_seq;
+    if (next->stage == STAGE_ENDED)
+        q->content -= old.pieces[0] + old.pieces[1];
+    else
+        memcpy(job->pieces, old.pieces, sizeof old.pieces);
     q->changed_seq = job->changed_seq = o->end_seq + 1;
     set_entry(q, &job->content, job->seq, next->stage == STAGE_ENDED ? (struct slice){0} : entry);
     while (q->first_unfinished < q->n && q->jobs[q->first_unfinished].stage == STAGE_ENDED)
@@ -360,17 +388,18 @@ static struct oracle_job decode_job(struct oracle *o, struct cursor *c) {
 }
 
 /* Decodes one changed job of a WORK record, and applies it. */
-static void change_job(struct oracle *o, struct oracle_queue *q, struct cursor *c) {
+static void change_job(struct oracle *o, struct oracle_queue *q, struct cursor *c,
+                       const struct job_letters *letters) {
     size_t offset = c->offset;
     struct oracle_job next = decode_job(o, c);
     CHECK(!c->failed && next.stage <= STAGE_SKIPPED);
     if (next.has_details) need_jobs_level(o, q->log, "a job with details");
     struct oracle_job *job = oracle_find_job(q, next.seq);
     if (!job) oracle_fail_job(o, "[job-record]", next.seq, "is no record of its consumer");
-    if (job->stage == STAGE_ENDED)
-        oracle_fail_job(o, "[job-returns]", job->seq, "changes, but has ended at %" PRIu64,
-                        job->changed_seq);
-    if (job->stage == STAGE_SKIPPED || next.stage == STAGE_SKIPPED) {
+    if (job->stage == STAGE_ENDED) {
+        oracle_check_return(o, q, &next, letters);
+        return_job(o, q, job, &next);
+    } else if (job->stage == STAGE_SKIPPED || next.stage == STAGE_SKIPPED) {
         skip_waiting(o, q, job, &next);
     } else {
         bool is_new = job->stage == STAGE_WAITING;
@@ -419,6 +448,10 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
     oracle_need_work_level(o, "a WORK record");
     if (!q) sim_fail(o->sim, "[job-record] the WORK at %" PRIu64 " has no consumer", r->seq);
     uint64_t position = cursor_u64(&c);
+    struct job_letters letters = {0};
+    const struct cursor pieces =
+        position >> 63 ? oracle_decode_letters(&c, &letters) : (struct cursor){0};
+    position &= INT64_MAX;
     t.next_seq = cursor_u64(&c);
     t.oldest_us = cursor_u64(&c);
     t.passed = cursor_u64(&c);
@@ -428,9 +461,11 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
     t.n_skipped = t.n_parked & HAS_SKIPPED ? cursor_u32(&c) : 0;
     t.n_parked &= ~HAS_SKIPPED;
     CHECK(cursor_u8(&c) == strlen(SIM_SHARED_NAME) && cursor_bytes(&c, strlen(SIM_SHARED_NAME)));
-    if (c.offset == c.size_bytes && !is_useful(&q->tally, &t))
+    if (c.offset == c.size_bytes && !is_useful(&q->tally, &t) && !pieces.size_bytes &&
+        memcmp(&letters, &q->letters, sizeof letters) == 0)
         sim_fail(o->sim, "[idle-work] the WORK at %" PRIu64 " changes nothing", r->seq);
-    while (c.offset < c.size_bytes) change_job(o, q, &c);
+    while (c.offset < c.size_bytes) change_job(o, q, &c, &letters);
+    oracle_take_letters(o, q, &letters, pieces);
     check_position(o, q, position);
     const char *wrong = judge_tally(o, q, &t);
     if (position != (q->n_open || q->n_parked ? q->jobs[q->first_unfinished].seq : t.next_seq))

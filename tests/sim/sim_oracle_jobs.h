@@ -65,6 +65,10 @@ void sim_oracle_results_sent(struct sim *sim, struct sim_job job);
 /* Notes a request to skip or retry a job, before it is sent. Seq 0 means all parked ones. */
 void sim_oracle_change_asked(struct sim *sim, unsigned log, uint64_t seq, bool is_skip);
 
+enum sim_retry { RETRY_DELAYED = 1, RETRY_LETTERS = 2, RETRY_AGAIN = 4 };
+/* Notes a request to retry other jobs than the parked ones, before it is sent. */
+void sim_oracle_retry_asked(struct sim *sim, unsigned log, enum sim_retry kind);
+
 /* Notes that a member answers Work, RetryJobs or SkipJob. */
 void sim_oracle_node_worked(struct sim *sim, uint64_t id);
 /* Returns the highest commit seq of a member at such an answer. The next three functions need the

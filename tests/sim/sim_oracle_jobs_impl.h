@@ -22,7 +22,9 @@ struct oracle_job {
     uint64_t seq, time_us, token, key_hash;
     uint64_t timed_seq, due_us; /* the record that began its delay, and its earliest end */
     uint64_t changed_seq;
-    uint64_t content; /* the hash of its entry in the store */
+    uint64_t content;               /* the hash of its entry in the store */
+    uint64_t pieces[LETTER_PIECES]; /* likewise, of its letter */
+    uint64_t returned_seq;          /* of the record with its last return; 0: none */
     uint32_t attempts;
     unsigned key; /* once it is open; ORACLE_MAX_KEYS: it has no order */
     enum oracle_stage stage;
@@ -57,6 +59,9 @@ struct oracle_queue {
     uint32_t n_open, n_parked, n_skipped, n_leased, n_lone;
     struct oracle_tally tally; /* as in the store */
     uint64_t tally_content, content;
+    struct job_letters letters; /* as in the store */
+    uint64_t n_uncounted;       /* letters since its last WORK record */
+    uint64_t returned_seq;      /* of the last return of any job; 0: none */
 };
 
 enum oracle_end {
@@ -85,6 +90,7 @@ struct oracle_lease {
     enum oracle_end end;
     const char *worker;
     bool is_worker_known, is_received, is_renewed, is_revived, was_excused;
+    bool has_letter;                                /* its job has returned */
     bool follows_doubt;                             /* the previous lease has passed, too */
     bool has_results;                               /* they were sent */
     bool fits_release, fits_unused, may_be_skipped; /* such a request would explain its end */
@@ -103,7 +109,17 @@ struct oracle_change {
     bool is_skip;
 };
 
+/* The move of a job of `log` to a dead-letter log. */
+struct oracle_death {
+    uint64_t job_seq, letter_seq;
+    unsigned log;
+    const struct oracle_letter *letter;
+};
+
 struct oracle_jobs {
+    struct oracle_death *deaths;
+    size_t n_deaths, deaths_capacity;
+    unsigned asked[SIM_N_LOGS + 1]; /* enum sim_retry */
     uint32_t max_open;
     struct oracle_queue *newest, *present[SIM_N_LOGS + 1];
     struct oracle_lease *leases; /* ascending by token */
@@ -124,7 +140,7 @@ _Noreturn void oracle_fail_job(const struct oracle *o, const char *rule, uint64_
 const char *oracle_text(struct oracle *o, struct slice text);
 /* Returns NULL if there is none. */
 struct oracle_job *oracle_find_job(const struct oracle_queue *q, uint64_t seq);
-/* Returns an earlier job with the same key that is not finished, or NULL. */
+/* Returns a job with the same key that is earlier and not finished, or leased; or NULL. */
 const struct oracle_job *oracle_blocker_of(const struct oracle_queue *q,
                                            const struct oracle_job *job);
 /* Returns the block that has the record of a job. */
@@ -135,6 +151,19 @@ bool oracle_was_asked(const struct oracle *o, const struct oracle_queue *q,
 /* Notes that a block with BLOCK_JOB ends a job. */
 void oracle_end_job(struct oracle *o, struct oracle_queue *q, struct oracle_job *job,
                     enum oracle_end end);
+
+/* ---- sim_oracle_jobs_letters.c. `next` has the letters of the present WORK record. */
+
+/* Decodes the letters of a WORK record, and returns their pieces. */
+struct cursor oracle_decode_letters(struct cursor *c, struct job_letters *next);
+/* Checks that an ended job may return in this state. */
+void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
+                         const struct oracle_job *state, const struct job_letters *next);
+/* Checks and takes the letters and their pieces, after the jobs of the record. */
+void oracle_take_letters(const struct oracle *o, struct oracle_queue *q,
+                         const struct job_letters *next, struct cursor pieces);
+/* Returns true if a returned job arrives with the headers of one of its letters. */
+bool oracle_has_letter(const struct oracle *o, uint64_t seq, const struct sim_details *got);
 
 /* ---- sim_oracle_jobs_leases.c */
 

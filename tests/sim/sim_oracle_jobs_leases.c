@@ -135,6 +135,7 @@ static void begin_lease(struct oracle *o, const struct oracle_queue *q,
                               .since_us = o->time_us,
                               .worker = next->worker,
                               .is_worker_known = next->has_details,
+                              .has_letter = job->returned_seq > 0,
                               .follows_doubt = job->token && job->doubts,
                               .begun = sim_moment_written(o->sim, next->token)};
     sim_counters(o->sim)->leases++;
@@ -145,6 +146,7 @@ static void revive(struct oracle *o, const struct oracle_job *job, const struct 
     struct oracle_lease *l = lease_of(o, job);
     if (job->is_overdue && l->is_received && !l->n_asked[LEASE_UNUSED])
         FAIL("[time-limit]", "continues after its time limit");
+    if (oracle_blocker_of(l->queue, job)) FAIL("[job-order]", "continues beside a job of its key");
     bool is_forgotten = !job->has_details && job->attempts && next->attempts == job->attempts;
     if ((next->attempts != job->attempts + job->is_excused && !is_forgotten) ||
         (job->has_details && next->doubts + job->is_excused != job->doubts))
@@ -329,7 +331,16 @@ static bool is_revoked(const struct oracle *o, const struct oracle_job *job,
         return false;
     const struct oracle_lease *l = lease_of(o, job);
     return l->end && !l->worker && l->n_asked[LEASE_RENEW] &&
-           (job->is_overdue || oracle_may_be_overdue(o, l, l->queue->policy.time_limit_ms));
+           (job->is_overdue || oracle_blocker_of(l->queue, job) ||
+            oracle_may_be_overdue(o, l, l->queue->policy.time_limit_ms));
+}
+
+/* Returns true if a record only ends a delay, as requested. */
+static bool is_woken(const struct oracle *o, const struct oracle_queue *q,
+                     const struct oracle_job *job, const struct oracle_job *next) {
+    return (o->jobs->asked[q->log] & RETRY_DELAYED) && job->stage == STAGE_PENDING &&
+           next->stage == STAGE_PENDING && next->attempts == job->attempts &&
+           next->token == job->token && next->at_us <= o->time_us;
 }
 
 void oracle_check_change(struct oracle *o, const struct oracle_queue *q,
@@ -341,7 +352,7 @@ void oracle_check_change(struct oracle *o, const struct oracle_queue *q,
     } else if (is_restated(job, next) || is_revoked(o, job, next)) {
         if (!next->token) oracle_end_lease(o, job, END_REVOKED);
         next->timed_seq = job->timed_seq;
-        next->due_us = job->due_us;
+        next->due_us = is_woken(o, q, job, next) ? 0 : job->due_us;
     } else if (job->stage == STAGE_LEASED) {
         leave_lease(o, q, job, next);
     } else if (next->stage == STAGE_LEASED && job->token && next->token == job->token) {
@@ -351,6 +362,9 @@ void oracle_check_change(struct oracle *o, const struct oracle_queue *q,
     } else if (job->stage == STAGE_PARKED && next->stage == STAGE_PENDING && !next->attempts &&
                !next->token && !next->doubts && oracle_was_asked(o, q, job, false)) {
         oracle_end_lease(o, job, END_REVOKED);
+    } else if (is_woken(o, q, job, next)) {
+        next->timed_seq = job->timed_seq;
+        next->is_excused = job->is_excused;
     } else {
         FAIL("[attempts]", "changes from stage %d to %d without a reason", job->stage, next->stage);
     }

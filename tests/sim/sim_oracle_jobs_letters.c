@@ -64,6 +64,11 @@ void oracle_add_letter(struct oracle *o, const struct block_header *h, const uin
                                     .n_records = 1};
     uint32_t append = sim_oracle_part(o->sim, &plan);
     o->appends[append].letter = expect_letter(o, q, job);
+    struct oracle_jobs *k = o->jobs;
+    k->deaths = oracle_grow(k->deaths, k->n_deaths, &k->deaths_capacity, sizeof *k->deaths);
+    k->deaths[k->n_deaths++] =
+        (struct oracle_death){job->seq, h->first_seq, q->log, o->appends[append].letter};
+    q->n_uncounted++;
     oracle_end_job(o, q, job, END_REVOKED);
     oracle_add_records(o, h, bytes, append);
     sim_counters(o->sim)->dead_letters++;
@@ -74,4 +79,79 @@ void oracle_letters_free(struct oracle *o) {
         if (o->appends[i].letter) buffer_free(&o->appends[i].letter->headers);
         free(o->appends[i].letter);
     }
+}
+
+/* ---- Their return */
+
+void sim_oracle_retry_asked(struct sim *sim, unsigned log, enum sim_retry kind) {
+    oracle_of(sim)->jobs->asked[log] |= kind;
+}
+
+struct cursor oracle_decode_letters(struct cursor *c, struct job_letters *next) {
+    *next = job_letters_decode(c);
+    struct cursor pieces = {.size_bytes = cursor_u32(c)};
+    pieces.data = cursor_bytes(c, pieces.size_bytes);
+    return pieces;
+}
+
+static bool is_marked_now(const struct oracle_queue *q, const struct oracle_death *d,
+                          const struct job_letters *next) {
+    return d->letter_seq >= q->letters.next_seq && d->letter_seq < next->next_seq;
+}
+
+void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
+                         const struct oracle_job *state, const struct job_letters *next) {
+    const struct oracle_jobs *k = o->jobs;
+    bool is_fresh = state->stage == STAGE_PENDING && !state->attempts && !state->token;
+    for (size_t i = 0; is_fresh && i < k->n_deaths; i++) {
+        const struct oracle_death *d = &k->deaths[i];
+        if (d->job_seq == state->seq && d->letter->time_us == state->time_us &&
+            k->asked[q->log] & (is_marked_now(q, d, next) ? RETRY_LETTERS : RETRY_AGAIN))
+            return;
+    }
+    oracle_fail_job(o, "[job-returns]", state->seq,
+                    "changes after its end, but has no letter that is to be retried");
+}
+
+/* The leader may have read a letter's log before a change of the settings, or after a trim. */
+static void check_none_is_left(const struct oracle *o, const struct oracle_queue *q,
+                               const struct job_letters *next) {
+    const struct oracle_log *dead =
+        oracle_find_log(o, oracle_log_number(o, slice_of_text(q->policy.dead_letter)));
+    for (size_t i = 0; dead && i < o->jobs->n_deaths; i++) {
+        const struct oracle_death *d = &o->jobs->deaths[i];
+        if (d->log == q->log && is_marked_now(q, d, next) &&
+            d->letter_seq > max_u64(dead->lost_seq, max_u64(q->id, q->managed_seq)) &&
+            oracle_find_job(q, d->job_seq)->stage == STAGE_ENDED &&
+            oracle_find_job(q, d->job_seq)->returned_seq < d->letter_seq)
+            oracle_fail_job(o, "[dead-letter]", d->job_seq, "counts as retried, but stays ended");
+    }
+}
+
+void oracle_take_letters(const struct oracle *o, struct oracle_queue *q,
+                         const struct job_letters *next, struct cursor pieces) {
+    for (struct letter_piece p; letter_piece_next(&pieces, &p);) {
+        uint8_t rest[10] = {255, [9] = p.index};
+        uint64_t *hash = &oracle_find_job(q, p.seq)->pieces[p.index];
+        put_u64(rest + 1, __builtin_bswap64(p.seq));
+        q->content -= *hash;
+        *hash = oracle_entry_hash('j', q->id, (struct slice){rest, sizeof rest}, 0, p.bytes);
+        q->content += *hash;
+    }
+    if (next->next_seq > q->letters.next_seq) check_none_is_left(o, q, next);
+    if (next->next_seq < q->letters.next_seq ||
+        (q->letters.n_moved && next->n_moved < q->letters.n_moved + q->n_uncounted))
+        sim_fail(o->sim, "[dead-letter] the WORK after seq %" PRIu64 " forgets letters",
+                 o->end_seq);
+    q->letters = *next;
+    q->n_uncounted = 0;
+}
+
+bool oracle_has_letter(const struct oracle *o, uint64_t seq, const struct sim_details *got) {
+    for (size_t i = 0; i < o->jobs->n_deaths; i++) {
+        const struct oracle_death *d = &o->jobs->deaths[i];
+        if (d->job_seq == seq && sim_extras_hash(d->letter->extras) == got->extras_hash)
+            return !got->has_offset;
+    }
+    return false;
 }

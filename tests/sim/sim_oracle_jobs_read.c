@@ -79,7 +79,7 @@ static bool may_report(const struct oracle *o, const struct sim_queue *before, u
     for (const struct oracle_queue *q = o->jobs->newest; q; q = q->earlier) {
         if (q->log != before->log || q->ended_seq <= before->floor) continue;
         const struct oracle_job *job = oracle_find_job(q, seq);
-        if (!job) return true;
+        if (!job || job->returned_seq > before->floor) return true;
         if (is_finished ? oracle_is_finished(job)
                         : !oracle_is_finished(job) || job->changed_seq > before->floor)
             return true;
@@ -101,6 +101,8 @@ static bool may_be_lost(const struct oracle *o, const struct sim_work *work,
     const struct oracle_queue *q = l->queue;
     if (l->ended_seq || q->ended_seq != UINT64_MAX) return true;
     if (use == LEASE_RENEW && !work->worker[0]) return false; /* that refusal ends the lease */
+    if (use != LEASE_DONE && l->stopped_seq && q->sharing.ordered && q->returned_seq > l->token)
+        return true;
     if (use == LEASE_DONE || use == LEASE_UNUSED || !l->stopped_seq) return false;
     return l->overdue_seq ||
            q->managed_seq > (work->is_of_library ? l->token : work->before.floor) ||
@@ -162,7 +164,11 @@ static const char *judge_job(struct oracle *o, const struct sim_work *work, cons
     if (lease->is_received) return "another worker has it";
     if (lease->attempt != job->attempt) return "its attempt is wrong";
     if (!has_record(o, &job->entry)) return "its record has another content";
-    oracle_check_details(o, job->entry.seq, &work->details[job - work->jobs]);
+    const struct sim_details *details = &work->details[job - work->jobs];
+    if (!lease->has_letter)
+        oracle_check_details(o, job->entry.seq, details);
+    else if (!oracle_has_letter(o, job->entry.seq, details))
+        return "it has returned without its letter";
     const char *worker = oracle_text(o, slice_of_text(work->worker));
     if (lease->is_worker_known && lease->worker != worker)
         return "it is stored with another worker";
@@ -199,6 +205,7 @@ void sim_oracle_change_answered(struct sim *sim, const struct sim_queue *before,
     const struct oracle_queue *q = same_queue(sim, before);
     if (!q) return;
     const struct oracle_job *job = oracle_find_job(q, seq);
+    if (job && job->returned_seq > before->floor) return;
     if (status == REPLOG_NOT_FOUND && is_skip && q->log && job && seq <= before->floor &&
         !oracle_is_finished(job))
         sim_fail(sim, "[job-skip] job %" PRIu64 " is not finished, but is not found", seq);
@@ -278,7 +285,8 @@ void sim_oracle_jobs_listed(struct sim *sim, const struct sim_queue *before,
     const struct oracle_queue *q = listed_queue(sim, before);
     size_t at = 0;
     if (!q) return;
-    for (size_t i = before->first_unfinished; i < q->n_opened && at < LIST_JOBS_MAX; i++) {
+    for (size_t i = q->returned_seq ? 0 : before->first_unfinished;
+         i < q->n_opened && at < LIST_JOBS_MAX; i++) {
         const struct oracle_job *job = &q->jobs[i];
         const replog_job_info *got = at < n && jobs[at].seq == job->seq ? &jobs[at++] : NULL;
         if (job->changed_seq > before->floor) continue;

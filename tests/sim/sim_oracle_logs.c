@@ -142,8 +142,16 @@ void oracle_log_add(struct oracle *o, struct oracle_log *log, const struct oracl
         uint64_t *hash = &log->key_content[oracle_key_number(o, key)];
         log->content -= *hash;
         *hash = r.op == REPLOG_OP_PUT ? oracle_entry_hash('k', log->id, key, r.seq, value) : 0;
-        log->content += *hash;
         uint64_t ttl_ms = sim_oracle_extras(o->sim, b->append, walk.index - 1).ttl_ms;
+        if (ttl_ms && o->level >= LEVEL_EXPIRIES) {
+            struct buffer dated = {0};
+            buffer_append(&dated, value.data, value.size_bytes);
+            buffer_u64(&dated, o->time_us + 1000 * ttl_ms);
+            *hash = oracle_entry_hash('k', log->id, key, r.seq | UINT64_C(1) << 63,
+                                      (struct slice){dated.data, dated.size_bytes});
+            buffer_free(&dated);
+        }
+        log->content += *hash;
         if (ttl_ms) oracle_expiry_set(o, log, &r, ttl_ms);
     }
 }
@@ -184,7 +192,9 @@ static const char *judge(struct oracle *o, uint32_t number, const struct rejecte
     if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
     if (lacks_kv) return NULL;
     if (!p->has_condition || r->actual_seq == p->condition_seq) return "its condition holds";
-    return r->actual_seq == sim_oracle_log_write(o->sim, name, p->condition_key)
+    return oracle_condition_finds(o, p->condition_key == SIM_ANY_KEY ? NULL : log,
+                                  sim_oracle_log_write(o->sim, name, p->condition_key),
+                                  r->actual_seq)
                ? NULL
                : "the last write has another seq";
 }

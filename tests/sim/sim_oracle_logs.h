@@ -11,6 +11,7 @@
 
 #include "base/hash.h"
 #include "sim_oracle.h"
+#include "wire/unary.h"
 
 enum { SIM_N_LOGS = 3, SIM_LOG_CONSUMERS = 2 };
 enum { SIM_GROUP_LOG = SIM_N_LOGS + 1 }; /* has Kafka's groups. No client names it */
@@ -105,13 +106,13 @@ enum { SIM_MOST_KEYS = 8 };
 /* One call of GetMany. */
 struct sim_get_many {
     unsigned log, n, keys[SIM_MOST_KEYS];
-    uint64_t floor, as_of_seq, seqs[SIM_MOST_KEYS];
+    uint64_t floor, as_of_seq, seqs[SIM_MOST_KEYS], expires_us[SIM_MOST_KEYS];
     struct slice values[SIM_MOST_KEYS];
 };
 void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *get);
 /* Checks a complete scan of all keys. */
 void sim_oracle_log_scan(struct sim *sim, unsigned log, uint64_t floor, uint64_t as_of_seq,
-                         const replog_pair *pairs, size_t n);
+                         const struct get_reply *pairs, size_t n);
 
 /* One call of Read. */
 struct sim_log_read {

@@ -155,6 +155,25 @@ static bool has_value(struct oracle *o, const struct oracle_write *w, struct sli
     return slice_compare(r.value, value) == 0;
 }
 
+/* Returns true if a value that a key has had since `floor` may have expired. */
+static bool may_be_hidden(const struct oracle *o, const struct oracle_log *log,
+                          const struct oracle_key *k, uint64_t floor) {
+    for (size_t i = k->n; i-- > 0;) {
+        if (oracle_may_have_expired(o, log, k->writes[i].seq, floor)) return true;
+        if (k->writes[i].seq <= floor) break;
+    }
+    return false;
+}
+
+/* Returns true if a read may have this result for a key whose last write is `w`, or NULL. */
+static bool shows(struct oracle *o, const struct oracle_log *log, const struct oracle_write *w,
+                  uint64_t floor, struct get_reply got) {
+    if (!got.seq) return !w || oracle_may_have_expired(o, log, w->seq, floor);
+    if (!w || got.seq != w->seq || !has_value(o, w, got.value)) return false;
+    oracle_check_valid(o, log, got.seq, floor, got.expires_us);
+    return true;
+}
+
 void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g) {
     struct oracle *o = oracle_of(sim);
     const char *why = "no log with keys had this name";
@@ -163,9 +182,12 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
          log = oracle_candidate(log->earlier, name, g->floor)) {
         const struct oracle_key *k = &log->keys[g->key];
         if (log->no_kv) continue;
+        if (!g->found && may_be_hidden(o, log, k, g->floor)) return;
         why = oracle_impossible(k, g->found, g->seq, g->floor);
         if (why) continue;
-        if (!g->found || has_value(o, oracle_value_at(k, g->seq), g->value)) return;
+        if (!g->found || shows(o, log, oracle_value_at(k, g->seq), g->floor,
+                               (struct get_reply){{0}, g->value, g->seq, g->expires_us}))
+            return;
         why = "the value differs";
     }
     sim_fail(sim,
@@ -183,7 +205,8 @@ void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
     bool is_right = log && !log->no_kv && g->as_of_seq >= g->floor;
     for (unsigned i = 0; is_right && i < g->n; i++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[g->keys[i]], g->as_of_seq);
-        is_right = w ? g->seqs[i] == w->seq && has_value(o, w, g->values[i]) : g->seqs[i] == 0;
+        is_right = shows(o, log, w, g->floor,
+                         (struct get_reply){{0}, g->values[i], g->seqs[i], g->expires_us[i]});
     }
     if (!is_right)
         sim_fail(sim,
@@ -193,7 +216,7 @@ void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
 }
 
 void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_t as_of_seq,
-                         const replog_pair *pairs, size_t n) {
+                         const struct get_reply *pairs, size_t n) {
     struct oracle *o = oracle_of(sim);
     const struct oracle_log *log = oracle_candidate(o->logs, name, as_of_seq);
     size_t at = 0;
@@ -202,11 +225,8 @@ void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_
     bool is_right = log && !log->no_kv && as_of_seq >= floor;
     for (unsigned key = 0; is_right && key < o->n_keys; key++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[key], as_of_seq);
-        if (!w) continue;
-        const replog_pair *p = at < n ? &pairs[at++] : NULL;
-        is_right = p && p->seq == w->seq &&
-                   oracle_key_number(o, (struct slice){p->key, p->key_bytes}) == key &&
-                   has_value(o, w, (struct slice){p->value, p->value_bytes});
+        bool is_listed = at < n && oracle_key_number(o, pairs[at].key) == key;
+        is_right = shows(o, log, w, floor, is_listed ? pairs[at++] : (struct get_reply){0});
     }
     if (!is_right || at < n)
         sim_fail(sim,

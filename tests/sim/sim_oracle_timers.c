@@ -2,7 +2,9 @@
 
 #include <inttypes.h>
 
+#include "record/levels.h"
 #include "replog/timers.h"
+#include "sim_impl.h"
 #include "sim_oracle_impl.h"
 
 enum { TIMER_BYTES = 64 }; /* that each timer counts in addition to its records */
@@ -15,6 +17,7 @@ struct oracle_timer {
     uint32_t bytes;
     unsigned key;       /* of its first record */
     unsigned n_cancels; /* requests that may have taken effect */
+    bool is_dated;      /* the entry of its key has due_us */
     bool is_cancelled, is_reported_cancelled;
 };
 
@@ -101,6 +104,7 @@ void oracle_expiry_set(struct oracle *o, struct oracle_log *log, const replog_re
                                    .last_seq = put->seq,
                                    .due_us = o->time_us + 1000 * ttl_ms,
                                    .append = ORACLE_NO_APPEND,
+                                   .is_dated = o->level >= LEVEL_EXPIRIES,
                                    .key = oracle_key_number(o, key)};
     struct buffer record = {0};
     block_encode_record(&record, REPLOG_OP_DELETE, key);
@@ -160,6 +164,38 @@ uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct
     if (t->is_cancelled) return ORACLE_NO_APPEND;
     check_turn(o, log, t);
     return is_expiry(t) ? expire(o, log, t, part->kind) : t->append;
+}
+
+/* ---- Keys that have expired, and wait for their DELETE */
+
+static const struct oracle_timer *expiry_of(const struct oracle_log *log, uint64_t seq) {
+    const struct oracle_timer *t = log && seq ? find_timer(log, seq) : NULL;
+    return t && is_expiry(t) ? t : NULL;
+}
+
+/* A stale read has the time of one member, which the oracle does not follow. */
+bool oracle_may_have_expired(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                             uint64_t floor) {
+    const struct oracle_timer *t = expiry_of(log, seq);
+    return t && (floor == 0 || t->due_us <= max_u64(o->sim->peak_time_us, o->time_us));
+}
+
+void oracle_check_valid(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                        uint64_t floor, uint64_t expires_us) {
+    const struct oracle_timer *t = expiry_of(log, seq);
+    const struct oracle_block *b = t && floor ? oracle_block_at(o, floor, NULL) : NULL;
+    if (expires_us != (t && t->is_dated ? t->due_us : 0))
+        fail_timer(o, "[expired]", seq, "differs from the expiry that a read reports");
+    if (b && t->due_us <= b->time_us)
+        fail_timer(o, "[expired]", seq, "was due before a read, which returns its key");
+}
+
+/* The lookup decides about an undated key, some time before the block. */
+bool oracle_condition_finds(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
+                            uint64_t found_seq) {
+    const struct oracle_timer *t = expiry_of(log, seq);
+    if (found_seq == seq) return !t || !t->is_dated || t->due_us > o->time_us;
+    return found_seq == 0 && oracle_may_have_expired(o, log, seq, o->end_seq);
 }
 
 /* ---- Questions */

@@ -44,7 +44,7 @@ static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
     struct buffer bytes = {0};
     CHECK(store->ops->scan_open(store, NULL, &scan, &seq, &err) == REPLOG_OK);
     while (store->ops->scan_next(scan, &entry, &err) == REPLOG_OK) {
-        if (entry.seq > end_seq)
+        if ((entry.seq & ~HISTORY_EXPIRES) > end_seq)
             sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " has one of seq %" PRIu64,
                      end_seq, entry.seq);
         buffer_clear(&bytes);

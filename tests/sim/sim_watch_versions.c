@@ -13,7 +13,7 @@ static uint32_t level_of_record(const replog_record *r) {
     if (r->op == (replog_op)LEVEL_TEST_OP) return LEVEL_TEST;
     if (r->op == REPLOG_OP_ARCHIVE)
         return *(const uint8_t *)r->value == ARCHIVE_REWRITE ? LEVEL_REWRITES : LEVEL_ARCHIVE;
-    if (r->op == REPLOG_OP_WORK) return LEVEL_WORK;
+    if (r->op == REPLOG_OP_WORK) return get_u64(r->value) >> 63 ? LEVEL_LETTERS : LEVEL_WORK;
     bool has_name = r->op == REPLOG_OP_SESSION && r->value_bytes > 0;
     return has_name || r->op == REPLOG_OP_CONSUMER || r->op == REPLOG_OP_REJECTED ? LEVEL_NAMES
                                                                                   : LEVEL_MEMBERS;
@@ -62,7 +62,8 @@ void watch_check_version(const struct sim_member *m) {
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
-    uint32_t wanted = sim->wants_topics    ? LEVEL_TOPICS
+    uint32_t wanted = sim->wants_expiries  ? LEVEL_EXPIRIES
+                      : sim->wants_topics  ? LEVEL_TOPICS
                       : sim->wants_extras  ? LEVEL_EXTRAS
                       : sim->wants_details ? LEVEL_JOBS
                       : sim->wants_archive ? LEVEL_REWRITES

@@ -214,7 +214,7 @@ static void on_get(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     struct get_request get;
     struct buffer out = {0};
     CHECK(get_decode_request(bytes, size_bytes, &get));
-    get_encode_reply(&out, &(struct get_reply){get.key, get.key, 9});
+    get_encode_reply(&out, &(struct get_reply){get.key, get.key, 9, 0});
     send_built(call, &out, true);
 }
 

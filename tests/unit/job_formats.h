@@ -35,9 +35,21 @@ static inline bool is_work_record(struct slice value) {
     struct buffer out = {0};
     if (work_record_decode(value, &r, NULL) != REPLOG_OK) return false;
     CHECK(r.jobs.size_bytes == 0 || is_job(r.jobs));
-    if (value.data[AT_HAS_SKIPPED] & 0x80 && !r.tally.n_skipped) return true; /* a needless 0 */
+    size_t letters_bytes = value.data[7] & 0x80 ? 36 + r.pieces.size_bytes : 0;
+    if (value.data[letters_bytes + AT_HAS_SKIPPED] & 0x80 && !r.tally.n_skipped)
+        return true; /* a needless 0 */
     work_record_encode(&r, &out);
     check_restored(&out, value);
+    return true;
+}
+
+static inline bool is_letter(struct slice value) {
+    struct letter l;
+    struct buffer out = {0};
+    if (!letter_decode(value, &l)) return false;
+    letter_encode(&l, &out);
+    check_restored(&out, value);
+    CHECK(!letter_find_job(&l, "", "") || l.record.seq > 0);
     return true;
 }
 

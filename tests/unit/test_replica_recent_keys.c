@@ -19,7 +19,7 @@ static struct slice text(const char *s) {
 static bool add(struct recent_keys *r, uint64_t seq, replog_op op, const char *key) {
     replog_record record = {
         .seq = seq, .op = op, .key = (const uint8_t *)key, .key_bytes = strlen(key)};
-    bool ok = recent_keys_add(r, 0, &record);
+    bool ok = recent_keys_add(r, 0, &record, 0);
     recent_keys_cover(r, seq);
     return ok;
 }
@@ -32,8 +32,8 @@ static bool add_number(struct recent_keys *r, uint64_t seq, uint64_t number) {
 
 /* Returns the seq of the key; 0: it was deleted; UINT64_MAX: it is not in the index. */
 static uint64_t find(const struct recent_keys *r, const char *key) {
-    uint64_t seq = 0;
-    return recent_keys_find(r, 0, text(key), &seq) ? seq : UINT64_MAX;
+    struct key_version found;
+    return recent_keys_find(r, 0, text(key), &found) ? found.seq : UINT64_MAX;
 }
 
 static uint64_t find_number(const struct recent_keys *r, uint64_t number) {

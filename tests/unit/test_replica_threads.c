@@ -470,10 +470,10 @@ struct late_get {
 static void get_late(struct task *task) {
     struct late_get *get = (struct late_get *)(void *)task;
     struct buffer value = {0};
-    uint64_t seq;
+    struct key_version found;
     replog_error err;
-    get->status = replica_get(get->fixture->replica, (struct slice){0},
-                              (struct slice){(const uint8_t *)"v", 1}, &value, &seq, &err);
+    get->status = replica_get(get->fixture->replica, (struct slice){0}, 0,
+                              (struct slice){(const uint8_t *)"v", 1}, &value, &found, &err);
     buffer_free(&value);
 }
 

@@ -1,5 +1,6 @@
 /* Seeded histories of a compacted log, against a list of all its records. */
 #include "base/clock.h"
+#include "state/keys.h"
 #include "state_stage.h"
 
 enum { SEEDS = 40, RECORDS = 120, KEYS = 12 /* key 0 is the empty one */ };
@@ -149,9 +150,9 @@ static void expect_keys(const struct history *h) {
     for (unsigned i = 0; i < h->n; i++) {
         struct buffer value = {0};
         if (h->records[i].key == 0 || is_replaced(h, i, UINT64_MAX)) continue;
-        assert_int_equal(history_get_named(h->s->store, slice_of_text(h->log),
-                                           (struct slice){&h->records[i].key, 1}, &value,
-                                           &(uint64_t){0}, NULL),
+        assert_int_equal(keys_get(h->s->store, slice_of_text(h->log), 0,
+                                  (struct slice){&h->records[i].key, 1}, &value,
+                                  &(struct key_version){0}, NULL),
                          h->records[i].is_delete ? REPLOG_NOT_FOUND : REPLOG_OK);
         if (!h->records[i].is_delete) assert_int_equal(value.data[0], i);
         buffer_free(&value);

@@ -196,9 +196,9 @@ static void lists_of_consumers(void **state) {
     const replog_consumer other = {.name = "other", .next_seq = 1};
     replog_consumer_v3 got;
     list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0});
+                          &(struct job_policy){0}, 0);
     list_consumers_encode(&b, &(replog_consumer_v3){.base = other, .lag = 0},
-                          &(struct job_policy){0});
+                          &(struct job_policy){0}, 0);
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -319,9 +319,9 @@ static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
     list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0});
+                          &(struct job_policy){0}, 0);
     list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0});
+                          &(struct job_policy){0}, 0);
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});

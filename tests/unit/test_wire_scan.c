@@ -64,8 +64,8 @@ static void replies(void **state) {
     struct buffer b = {0};
     struct scan_reply reply;
     struct get_reply pair;
-    scan_encode_pair(&b, &(struct get_reply){text("a"), text("1"), 300});
-    scan_encode_pair(&b, &(struct get_reply){text("b"), text(""), 5});
+    scan_encode_pair(&b, &(struct get_reply){text("a"), text("1"), 300, 0});
+    scan_encode_pair(&b, &(struct get_reply){text("b"), text(""), 5, 0});
     scan_encode_end(&b, 400, false);
     Replog__V1__ScanReply *p = reference_unpack(&replog__v1__scan_reply__descriptor, &b);
     assert_true(p->n_pairs == 2 && p->as_of_seq == 400);
@@ -104,8 +104,8 @@ static void damaged_messages_are_safe(void **state) {
                         &(struct scan_request){text("k"), text("ka"), text("kb"), true, 3, true});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
-    scan_encode_pair(&b, &(struct get_reply){text("key"), text("value"), 300});
-    scan_encode_pair(&b, &(struct get_reply){text("other"), text("value"), 200});
+    scan_encode_pair(&b, &(struct get_reply){text("key"), text("value"), 300, 0});
+    scan_encode_pair(&b, &(struct get_reply){text("other"), text("value"), 200, 0});
     scan_encode_end(&b, 400, false);
     decode_damaged(&b, decode_all);
     buffer_free(&b);

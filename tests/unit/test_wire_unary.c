@@ -41,7 +41,7 @@ static void get(void **state) {
     assert_true(get_decode_request(b.data, b.size_bytes, &request) && request.stale);
     assert_slice(request.key, "key");
     buffer_clear(&b);
-    get_encode_reply(&b, &(struct get_reply){text("key"), text("value"), 300});
+    get_encode_reply(&b, &(struct get_reply){text("key"), text("value"), 300, 0});
     Replog__V1__GetReply *p = reference_unpack(&replog__v1__get_reply__descriptor, &b);
     assert_true(p->key.len == 3 && p->value.len == 5 && p->seq == 300);
     replog__v1__get_reply__free_unpacked(p, NULL);
@@ -116,7 +116,7 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    get_encode_reply(&b, &(struct get_reply){text("key"), text("value"), 300});
+    get_encode_reply(&b, &(struct get_reply){text("key"), text("value"), 300, 0});
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     truncate_encode_reply(&b, &(replog_truncate_result){9, 5, {{1, 300, ""}, {2, 200, ""}}, 2});

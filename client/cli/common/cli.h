@@ -173,9 +173,10 @@ void cli_holder(struct buffer *b, const replog_holder *holder);
 void cli_entry(struct buffer *line, const replog_entry *e, bool json);
 
 /* Writes a key of the store as a JSON object. */
-void cli_json_pair(struct buffer *b, const replog_pair *pair);
+void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_us);
 /* Prints such an object, or KEY<TAB>VALUE, like cli_print. Overwrites `line`. */
-bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair);
+bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair,
+                    uint64_t expires_us);
 
 /* Returns true if the directory is on a tmpfs, where a sync does nothing. */
 bool cli_is_in_memory(const char *dir);

@@ -377,18 +377,20 @@ void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
     }
 }
 
-void cli_json_pair(struct buffer *b, const replog_pair *pair) {
+void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_us) {
     buffer_u8(b, '{');
     json_bytes_member(b, "key", "key_b64", pair->key, pair->key_bytes);
     json_bytes_member(b, "value", "value_b64", pair->value, pair->value_bytes);
     number_member(b, "seq", pair->seq);
+    if (expires_us) json_number_member(b, "expires_us", expires_us);
     buffer_u8(b, '}');
 }
 
-bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair) {
+bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair,
+                    uint64_t expires_us) {
     buffer_clear(line);
     if (cli->json) {
-        cli_json_pair(line, pair);
+        cli_json_pair(line, pair, expires_us);
     } else {
         terminal_field(line, pair->key, pair->key_bytes);
         buffer_u8(line, '\t');

@@ -22,7 +22,8 @@ const char help_consumer[] =
     "       replog consumer seek NAME SEQ\n"
     "       replog consumer delete NAME\n"
     "       replog consumer jobs NAME\n"
-    "       replog consumer retry NAME [SEQ]\n"
+    "       replog consumer retry NAME [SEQ] [--delayed]\n"
+    "       replog consumer retry NAME --dead-letters [--from SEQ] [--to SEQ]\n"
     "       replog consumer skip NAME SEQ\n"
     "       replog consumer skip NAME --parked\n"
     "\n"
@@ -62,6 +63,13 @@ const char help_consumer[] =
     "      --dead-letter LOG  moves parked jobs to this existing log, also those parked already\n"
     "      --no-dead-letter   jobs stay parked again\n"
     "      --parked           skips all parked jobs\n"
+    "      --delayed          retry ends the delay of the pending job SEQ instead, or all delays.\n"
+    "                         The jobs keep their attempts. Needs a named log\n"
+    "      --dead-letters     retry lets the consumer's dead letters begin again, with their old\n"
+    "                         ids. It changes no log and no key, and takes each letter once.\n"
+    "                         --from takes the letters from that seq of the dead-letter log on,\n"
+    "                         retried or not, and does not mark them as retried\n"
+    "      --to SEQ           the last letter, by its seq in the dead-letter log\n"
     "\n"
     "JSON:\n"
     "create, set, pause, resume, list and seek print one object for each consumer.\n"
@@ -85,6 +93,7 @@ const char help_consumer[] =
     "  open              jobs that are leased or pending\n"
     "  parked            jobs that have had their last attempt\n"
     "  oldest_ms         the age of the oldest job that is waiting or open; 0: none\n"
+    "  dead_letters      jobs that have become dead letters so far. Only if there are any\n"
     "\n"
     "jobs prints one object for each job.\n"
     "  seq        the seq of its record\n"
@@ -219,7 +228,8 @@ static const struct {
                     [RESUME] = {"resume", 1, 1}};
 
 /* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
-static int run_consumer(struct cli *cli, enum verb verb, const struct whole_consumer *wanted) {
+static int run_consumer(struct cli *cli, enum verb verb, const struct whole_consumer *wanted,
+                        struct retry_options retry) {
     const replog_consumer *c = &wanted->v3.base;
     struct whole_consumer result = *wanted;
     replog_error err;
@@ -229,7 +239,7 @@ static int run_consumer(struct cli *cli, enum verb verb, const struct whole_cons
     if (verb == CREATE) return create_consumer(cli, wanted);
     if (verb == LIST) return list_consumers(cli);
     if (verb == JOBS) return jobs_list(cli, c->name);
-    if (verb == RETRY) return jobs_retry(cli, c->name, c->next_seq);
+    if (verb == RETRY) return jobs_retry(cli, c->name, c->next_seq, retry);
     if (verb == SKIP) return jobs_skip(cli, c->name, c->next_seq);
     if (verb == DELETE) {
         status = replog_delete_consumer(cli->client, c->name, cli->timeout_ms, &err);
@@ -259,6 +269,9 @@ enum {
     SHARED,
     ORDERED,
     PARKED,
+    DELAYED,
+    DEAD_LETTERS,
+    TO,
     LEASE_MS,
     ATTEMPTS,
     TIME_LIMIT,
@@ -345,7 +358,8 @@ static bool take_option(int option, struct whole_consumer *whole) {
 static int complete_options(enum verb verb, bool is_parked, struct whole_consumer *whole) {
     replog_consumer_v3 *c = &whole->v3;
     unsigned given = whole->policy.changed;
-    if (((c->base.hold || c->base.next_seq || c->sharing.ordered) && verb != CREATE) ||
+    if (((c->base.hold || (c->base.next_seq && verb != RETRY) || c->sharing.ordered) &&
+         verb != CREATE) ||
         (given && verb != CREATE && verb != SET) || (is_parked && verb != SKIP))
         return cli_usage("consumer", "%s has no such option", verbs[verb].name);
     if (verb == SET && !given)
@@ -358,6 +372,21 @@ static int complete_options(enum verb verb, bool is_parked, struct whole_consume
         return cli_usage("consumer", "--ordered is for jobs, which need --shared");
     if (c->sharing.shared && c->base.hold_limit_bytes)
         return cli_usage("consumer", "a shared consumer keeps all its jobs: omit --hold-limit");
+    return CLI_DONE;
+}
+
+static int check_retry(enum verb verb, int n_arguments, uint64_t from_seq, struct retry_options o) {
+    if (verb != RETRY)
+        return o.is_dead || o.is_delayed || o.to_seq
+                   ? cli_usage("consumer", "only retry has --dead-letters, --delayed and --to")
+                   : CLI_DONE;
+    if (o.is_dead && (o.is_delayed || n_arguments > 1))
+        return cli_usage(
+            "consumer",
+            "--dead-letters excludes --delayed and SEQ: choose letters with --from and --to");
+    if (!o.is_dead && (from_seq || o.to_seq))
+        return cli_usage("consumer", "retry has --from and --to only with --dead-letters");
+    if (o.to_seq && from_seq > o.to_seq) return cli_usage("consumer", "--from lies after --to");
     return CLI_DONE;
 }
 
@@ -374,11 +403,19 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
                                         {"dead-letter", required_argument, NULL, DEAD_LETTER},
                                         {"no-dead-letter", no_argument, NULL, NO_DEAD_LETTER},
                                         {"parked", no_argument, NULL, PARKED},
+                                        {"delayed", no_argument, NULL, DELAYED},
+                                        {"dead-letters", no_argument, NULL, DEAD_LETTERS},
+                                        {"to", required_argument, NULL, TO},
                                         {0}};
     struct whole_consumer c = {0};
+    struct retry_options retry = {0};
     bool is_parked = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         is_parked |= option == PARKED;
+        retry.is_delayed |= option == DELAYED;
+        retry.is_dead |= option == DEAD_LETTERS;
+        if (option == TO && !cli_number("--to", optarg, 1, UINT64_MAX, &retry.to_seq))
+            return CLI_USAGE;
         if (!take_option(option, &c)) return CLI_USAGE;
     }
     if (cli->help) return CLI_DONE;
@@ -396,11 +433,12 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
     if (n < verbs[verb].least || n > verbs[verb].most)
         return cli_usage("consumer", "%s needs %s%d arguments, got %d", word,
                          verb == RETRY ? "1 or " : "", verbs[verb].most, n);
-    if (complete_options(verb, is_parked, &c)) return CLI_USAGE;
+    if (check_retry(verb, n, c.v3.base.next_seq, retry) || complete_options(verb, is_parked, &c))
+        return CLI_USAGE;
     if (n > 0 && check_name("consumer", argv[optind + 1], c.v3.base.name)) return CLI_USAGE;
     if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.v3.base.next_seq))
         return CLI_USAGE;
-    return run_consumer(cli, verb, &c);
+    return run_consumer(cli, verb, &c, retry);
 }
 
 /* ---- Sessions */

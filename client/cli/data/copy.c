@@ -481,6 +481,12 @@ static replog_status verify(struct copy *c) {
                        log.appended_records == start_of_copy(c) + c->records.count &&
                        (c->dropped_records || records.hash == c->records.hash);
     if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
+    if (has_records && c->timers && keys.count > c->keys.count)
+        return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
+                         "log %s has keys that have expired in the source, which has not deleted "
+                         "them yet: run the same command again when 'replog log list' shows no "
+                         "late timers there",
+                         c->name);
     if (has_records && c->imports)
         return error_set(
             &c->err, REPLOG_FAILED_PRECONDITION,

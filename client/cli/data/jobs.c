@@ -1,6 +1,7 @@
 #include "client/cli/data/jobs.h"
 
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "base/json.h"
 #include "base/visible.h"
@@ -65,9 +66,13 @@ void jobs_describe(const struct cli *cli, struct buffer *line, const struct whol
     if (cli->json) {
         describe_as_json(line, &c->v3, is_listed);
         policy_as_json(line, &c->policy);
+        if (c->n_dead_letters) json_number_member(line, "dead_letters", c->n_dead_letters);
     } else {
         describe_as_text(line, &c->v3, is_listed);
         policy_as_text(line, &c->policy);
+        if (c->n_dead_letters)
+            buffer_printf(line, "\t%" PRIu64 " dead letter%s so far", c->n_dead_letters,
+                          c->n_dead_letters == 1 ? "" : "s");
     }
 }
 
@@ -119,11 +124,18 @@ int jobs_list(struct cli *cli, const char *name) {
 }
 
 /* A valid name needs no escapes in JSON. */
-int jobs_retry(struct cli *cli, const char *name, uint64_t seq) {
+int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_options o) {
     replog_error err;
-    uint64_t n;
-    if (replog_retry_jobs(cli->client, name, seq, cli->timeout_ms, &n, &err))
-        return cli_failed(err.status, err.text);
+    uint64_t n = 0;
+    replog_status status =
+        o.is_dead
+            ? replog_retry_dead_letters(cli->client, name, seq, o.to_seq, cli->timeout_ms, &n, &err)
+            : (o.is_delayed ? replog_retry_delayed_jobs
+                            : replog_retry_jobs)(cli->client, name, seq, cli->timeout_ms, &n, &err);
+    if (status && n) return cli_failedf(status, "after %" PRIu64 " jobs: %s", n, err.text);
+    if (status) return cli_failed(status, err.text);
+    if (n == 0 && cli->log && !o.is_dead && !o.is_delayed && isatty(STDERR_FILENO))
+        fprintf(stderr, "replog: no job is parked; see also --dead-letters and --delayed\n");
     if (cli->json)
         printf("{\"name\":\"%s\",\"retried\":%" PRIu64 "}\n", name, n);
     else

@@ -10,9 +10,15 @@
 void jobs_describe(const struct cli *cli, struct buffer *line,
                    const struct whole_consumer *consumer, bool is_listed);
 
+struct retry_options {
+    bool is_delayed, is_dead; /* instead of the parked jobs */
+    uint64_t to_seq;          /* the last dead letter; 0: all */
+};
+
 /* Run `consumer jobs`, `retry` and `skip` after cli_connect, and return the exit status. */
 int jobs_list(struct cli *cli, const char *name);
-int jobs_retry(struct cli *cli, const char *name, uint64_t seq); /* 0: all parked jobs */
-int jobs_skip(struct cli *cli, const char *name, uint64_t seq);  /* likewise */
+/* `seq` is the job, or the first dead letter; 0: all. */
+int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_options o);
+int jobs_skip(struct cli *cli, const char *name, uint64_t seq); /* 0: all parked jobs */
 
 #endif

@@ -83,6 +83,7 @@ const char help_get[] =
     "  value      the value, if it is UTF-8\n"
     "  value_b64  otherwise the value in base64\n"
     "  seq        the record that wrote the value\n"
+    "  expires_us          only with a TTL: its end, in microseconds since 1970\n"
     "  as_of_seq  the seq of the state\n";
 
 enum {
@@ -315,7 +316,8 @@ static int print_values(const struct cli *cli, char **keys, const replog_value *
         if (v->value)
             cli_print_pair(
                 cli, &line,
-                &(replog_pair){keys[i], strlen(keys[i]), v->value, v->value_bytes, v->seq});
+                &(replog_pair){keys[i], strlen(keys[i]), v->value, v->value_bytes, v->seq},
+                replog_values_expiries(values, n)[i]);
         else if (n_missing++ == 0)
             first_missing = i;
     }
@@ -366,14 +368,15 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     const char *key = argv[optind];
     void *value;
     size_t value_bytes;
-    uint64_t seq;
+    uint64_t seq, expires_us;
     replog_error err;
-    replog_status status = replog_get(cli->client, key, strlen(key), stale, cli->timeout_ms, &value,
-                                      &value_bytes, &seq, &err);
+    replog_status status =
+        replog_get_with_expiry(cli->client, key, strlen(key), stale, cli->timeout_ms, &value,
+                               &value_bytes, &seq, &expires_us, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     if (cli->json) {
-        cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq});
+        cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq}, expires_us);
         cli_print(&line);
     } else if (raw) {
         terminal_release_stdout();

@@ -24,6 +24,7 @@ const char help_scan[] =
     "  key, value          strings\n"
     "  key_b64, value_b64  in Base64, instead of a key or value that is not UTF-8\n"
     "  seq                 the record that wrote the value\n"
+    "  expires_us          only with a TTL: its end, in microseconds since 1970\n"
     "  as_of_seq           the seq of the state. Without it, the scan is incomplete\n";
 
 /* Reports the seq as of which the printed keys are. */
@@ -51,7 +52,7 @@ static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
     progress_start(&progress);
     if (isatty(STDOUT_FILENO)) progress.on = false; /* the printed keys already show the progress */
     while (printed && (status = replog_scan_next(scan, &pair, &err)) == REPLOG_OK) {
-        printed = cli_print_pair(cli, &line, &pair);
+        printed = cli_print_pair(cli, &line, &pair, replog_scan_expiry(scan));
         keys++;
         if (progress_due(&progress)) progress_line("%" PRIu64 " keys", keys);
     }

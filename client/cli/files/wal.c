@@ -360,6 +360,8 @@ static replog_status add_work(struct dump *d, const replog_record *record, replo
     add_number(d, "next_seq", r.move.consumer.next_seq);
     add_number(d, "open", r.tally.n_open);
     add_number(d, "parked", r.tally.n_parked);
+    if (r.move.consumer.letters.n_moved)
+        add_number(d, "dead_letters", r.move.consumer.letters.n_moved);
     struct buffer jobs = {0};
     struct cursor at = {.data = r.jobs.data, .size_bytes = r.jobs.size_bytes};
     for (struct job_state job; job_state_next(&at, &job, NULL);) {

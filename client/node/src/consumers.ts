@@ -38,6 +38,7 @@ export function toListed(raw: RawConsumer): ListedConsumer {
   const { timeLimitMs, backoff, deadLetter, paused, ...consumer } = raw;
   const backoffMs = backoff?.delaysMs.length && backoff.delaysMs;
   const used = Object.entries({ timeLimitMs, backoffMs, deadLetter, paused }).filter(([, v]) => v);
+  if (consumer.jobs) Object.defineProperty(consumer.jobs, "deadLetters", { enumerable: false });
   return { ...consumer, ...Object.fromEntries(used) };
 }
 

@@ -1,11 +1,17 @@
-/** The get of many keys. */
+/** The pairs of gets and scans, and the get of many keys. */
 import type { Cluster } from "./cluster.js";
 import { ReplogError, validate } from "./errors.js";
-import type { Bytes, Pairs } from "./types.js";
+import type { Bytes, Pair, Pairs } from "./types.js";
 import { bytes } from "./wire.js";
 
 const MAX_KEYS = 10000;
 const MAX_KEYS_BYTES = 3 * 2 ** 20;
+
+/** Returns a pair whose expiry is not enumerable: programs compare whole pairs. */
+export function toPair({ key, value, seq, expiresUs }: Pair): Pair {
+  const pair = { key, value, seq };
+  return expiresUs ? Object.defineProperty(pair, "expiresUs", { value: expiresUs }) : pair;
+}
 
 /** Returns the pairs of the keys in a named log. */
 export async function getMany(
@@ -19,12 +25,13 @@ export async function getMany(
   const sizeBytes = keys.reduce((sum, key) => sum + key.length, 0);
   validate(sizeBytes <= MAX_KEYS_BYTES,
     `keys of getMany have ${sizeBytes} bytes, limit ${MAX_KEYS_BYTES}: split them`);
-  const { reply: { values, seqs, asOfSeq } } =
+  const { reply: { values, seqs, expiresUs, asOfSeq } } =
     await cluster.repeat("GetMany", { keys, stale, log }, { sinceVersion: "0.6" });
   if (values.length !== keys.length || seqs.length !== keys.length) {
     throw new ReplogError("INTERNAL",
       `reply has ${values.length} values and ${seqs.length} seqs for ${keys.length} keys`);
   }
-  const pairs = seqs.map((seq, i) => (seq ? { key: keys[i], value: values[i], seq } : undefined));
+  const pairs = seqs.map((seq, i) =>
+    (seq ? toPair({ key: keys[i], value: values[i], seq, expiresUs: expiresUs[i] }) : undefined));
   return Object.defineProperty(pairs, "asOfSeq", { value: asOfSeq }) as Pairs;
 }

@@ -4,7 +4,7 @@ import type { Cluster } from "./cluster.js";
 import { settingsOf, toConsumer, toListed } from "./consumers.js";
 import { expected, type Outcome, positive, ReplogError, validate, validateName } from "./errors.js";
 import type { Finish } from "./job.js";
-import { getMany } from "./keys.js";
+import { getMany, toPair } from "./keys.js";
 import { checked } from "./options.js";
 import { validatePosition } from "./position.js";
 import { Producer } from "./producer.js";
@@ -14,7 +14,7 @@ import { type Handler, Runner, type RunOptions } from "./runner.js";
 import { cancelTimer, listTimers } from "./timers.js";
 import type { Turns } from "./turns.js";
 import type {
-  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, JobSettings,
+  AppendOptions, AppendResult, Bytes, Consumer, ConsumerOptions, JobInfo, JobSettings, LetterRange,
   ListedConsumer, LogReference, Pair, Pairs, Position, ProducerOptions, ReadOptions, ScanOptions,
   Timer, Truncation, WorkOptions, Write,
 } from "./types.js";
@@ -140,7 +140,7 @@ export class Log {
   async get(key: Bytes, options: { stale?: boolean } = {}): Promise<Pair | undefined> {
     const { stale } = checked("get", options);
     try {
-      return await this.#call("Get", { key: bytes("key", key), stale });
+      return toPair(await this.#call("Get", { key: bytes("key", key), stale }));
     } catch (caught) {
       const error = expected(caught);
       if (error.status === "NOT_FOUND" && error.code !== "no-log") return undefined;
@@ -267,7 +267,23 @@ export class Log {
    * attempt whose reply was lost. Fails with FAILED_PRECONDITION if the job is open.
    */
   async retryJobs(name: string, seq?: bigint): Promise<bigint> {
-    return this.#queue(name).retry(seq);
+    return this.#queue(name).retry("RetryJobs", seq);
+  }
+
+  /**
+   * Ends the delay of one pending job of a named log, or all delays. The jobs keep their attempts.
+   * Returns their number, like `retryJobs`.
+   */
+  async retryDelayedJobs(name: string, seq?: bigint): Promise<bigint> {
+    return this.#queue(name).retry("RetryDelayedJobs", seq);
+  }
+
+  /**
+   * Lets a consumer's dead letters begin again with their old ids. Appends to no log. Each letter
+   * is retried once, however often the call is made. Returns their number, like `retryJobs`.
+   */
+  async retryDeadLetters(name: string, range: LetterRange = {}): Promise<bigint> {
+    return this.#queue(name).retryLetters(checked("retryDeadLetters", range));
   }
 
   /**

@@ -44,6 +44,7 @@ const KNOWN = {
   fail: names<FailOptions>({ delayMs: 1, retry: 1 }),
   giveBack: names<ReleaseOptions>({ delayMs: 1 }),
   release: names<ReleaseOptions>({ delayMs: 1 }),
+  retryDeadLetters: ["fromSeq", "toSeq"],
   commitPosition: ["seek"],
   createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
   setLog: names<Retention>({ retainMs: 1, retainBytes: 1 }),

@@ -6,7 +6,7 @@ import type { Ending } from "./ending.js";
 import { expected, type Outcome, ReplogError, validate, validateName } from "./errors.js";
 import { noteUnfinished } from "./exit.js";
 import type { Wait } from "./time.js";
-import type { Consumer, JobInfo } from "./types.js";
+import type { Consumer, JobInfo, LetterRange } from "./types.js";
 import { decode, encode, type Lease, type Replies, validateUint64 } from "./wire.js";
 
 const MAX_WORKER_BYTES = 64;
@@ -132,9 +132,22 @@ export class Queue {
     }
   }
 
-  async retry(seq?: bigint): Promise<bigint> {
+  async retry(method: "RetryJobs" | "RetryDelayedJobs", seq?: bigint): Promise<bigint> {
     if (seq !== undefined) validateSeq(seq);
-    return (await this.#change("RetryJobs", seq))?.retried ?? 1n;
+    return (await this.#change(method, seq))?.retried ?? 1n;
+  }
+
+  async retryLetters({ fromSeq, toSeq }: LetterRange): Promise<bigint> {
+    for (const seq of [fromSeq, toSeq]) if (seq !== undefined) validateSeq(seq);
+    const again = fromSeq !== undefined;
+    let total = 0n;
+    do {
+      const { reply } = await this.cluster.repeat(
+        "RetryDeadLetters", this.#request({ fromSeq, toSeq, again }), { sinceVersion: "0.7" });
+      ({ fromSeq, toSeq } = reply);
+      total += reply.retried;
+    } while (fromSeq);
+    return total;
   }
 
   async skip(seq: bigint): Promise<void> {
@@ -147,9 +160,10 @@ export class Queue {
   }
 
   /** Returns undefined if an attempt without a reply has made the change. */
-  async #change<M extends "RetryJobs" | "SkipJob">(method: M, seq?: bigint) {
+  async #change<M extends "RetryJobs" | "RetryDelayedJobs" | "SkipJob">(method: M, seq?: bigint) {
     try {
-      return await this.cluster.unary(method, this.#request({ seq }));
+      const sinceVersion = method === "RetryDelayedJobs" ? "0.7" : undefined;
+      return (await this.cluster.repeat(method, this.#request({ seq }), { sinceVersion })).reply;
     } catch (caught) {
       const error = expected(caught);
       const hasChanged = error.code === "no-job" || error.code === "not-parked";

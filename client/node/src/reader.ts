@@ -3,6 +3,7 @@ import type { Cluster } from "./cluster.js";
 import { Committer } from "./committer.js";
 import { itemLimit, ReplogError, validate } from "./errors.js";
 import { filtersOf } from "./features.js";
+import { toPair } from "./keys.js";
 import { abort, abortWith, onAbort, owned } from "./loops.js";
 import { receive } from "./receiver.js";
 import type { Bytes, Pair, Position, ReadOptions, ReadRecord, ScanOptions } from "./types.js";
@@ -335,7 +336,7 @@ export class Scan implements AsyncIterable<Pair> {
     for await (const reply of receive(this.#cluster, "Scan", request, { signal, ignored })) {
       hasReceived = true;
       this.#asOfSeq = reply.asOfSeq;
-      yield* reply.pairs.slice(0, left);
+      yield* reply.pairs.slice(0, left).map(toPair);
       if ((left -= reply.pairs.length) <= 0) return;
     }
   }

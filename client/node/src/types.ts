@@ -144,6 +144,11 @@ export interface Pair {
   value: Buffer;
   /** The seq of the record that wrote the value. */
   seq: bigint;
+  /**
+   * The end of its TTL by the cluster's time, in microseconds since 1970. Not enumerable. Missing
+   * without a TTL, and for a key that was written below feature level 12.
+   */
+  expiresUs?: bigint;
 }
 
 /** The result of `getMany`: for each key its pair, or undefined if it does not exist. */
@@ -297,6 +302,13 @@ export interface ListedConsumer extends Consumer {
   jobs: JobCounts | null;
 }
 
+/** Dead letters by their seqs in the dead-letter log. Both ends are included. */
+export interface LetterRange {
+  /** Takes the letters whether or not they were retried, and does not mark them as retried. */
+  fromSeq?: bigint;
+  toSeq?: bigint;
+}
+
 /** The unfinished jobs of a shared consumer. */
 export interface JobCounts {
   /** Records that no worker was offered yet. */
@@ -306,6 +318,8 @@ export interface JobCounts {
   parked: bigint;
   /** The age of the oldest job that is waiting or open. */
   oldestMs: bigint;
+  /** Jobs that have become dead letters so far. Not enumerable. */
+  deadLetters?: bigint;
 }
 
 /** An open or parked job. The optional properties need a named log, and are not enumerable. */

@@ -35,7 +35,7 @@ export interface Replies {
     records: ReadRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
   };
   Get: Pair;
-  GetMany: { values: Buffer[]; seqs: bigint[]; asOfSeq: bigint };
+  GetMany: { values: Buffer[]; seqs: bigint[]; expiresUs: bigint[]; asOfSeq: bigint };
   Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
   CreateConsumer: { consumer: RawConsumer };
   SetConsumer: { consumer: RawConsumer };
@@ -55,6 +55,8 @@ export interface Replies {
   };
   ListJobs: { jobs: JobInfo[]; nextSeq: bigint };
   RetryJobs: { retried: bigint };
+  RetryDelayedJobs: { retried: bigint };
+  RetryDeadLetters: { retried: bigint; fromSeq: bigint; toSeq: bigint };
   SkipJob: { skipped: bigint };
   ListTimers: { timers: (Omit<Timer, "kind"> & { kind: string | number })[]; nextPage: Buffer };
   CancelTimer: object;

@@ -236,6 +236,24 @@ class Log:
         """
         return run(self._core.retry_jobs(self._log_name, name, seq, timeout))
 
+    def retry_delayed_jobs(self, name: str, seq: int | None = None, *,
+                           timeout: float | None = None) -> int:
+        """Ends the delay of one pending job, or all delays. Returns the number of these jobs.
+
+        They keep their attempts. Needs a named log.
+        """
+        return run(self._core.retry_delayed_jobs(self._log_name, name, seq, timeout))
+
+    def retry_dead_letters(self, name: str, *, from_seq: int | None = None,
+                           to_seq: int | None = None, timeout: float | None = None) -> int:
+        """Lets a consumer's dead letters begin again with their old ids. Returns their number.
+
+        Appends to no log. Each letter is retried once, however often the call is made. With
+        from_seq, all letters of the range are retried instead, and the consumer does not remember
+        that. The seqs are those of the dead-letter log, and the timeout limits each step.
+        """
+        return run(self._core.retry_dead_letters(self._log_name, name, from_seq, to_seq, timeout))
+
     def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
         """Ends an unfinished job without a worker. Raises "NOT_FOUND" if there is none."""
         run(self._core.skip_job(self._log_name, name, seq, timeout))

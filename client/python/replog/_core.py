@@ -123,7 +123,7 @@ class Core:
             if error.status == "NOT_FOUND" and error.cause != "no-log":
                 return None
             raise
-        return Pair(request.key, reply.value, reply.seq)
+        return Pair(request.key, reply.value, reply.seq, expires_us=reply.expires_us)
 
     async def get_many(self, log: str, keys: Iterable[bytes | str], stale: bool,
                        timeout: float | None) -> Pairs:
@@ -134,14 +134,15 @@ class Core:
         check_size("get_many", len(wanted), "keys", MAX_KEYS)
         check_size("get_many", sum(map(len, wanted)), "bytes of keys", MAX_BATCH_BYTES)
         request = message(pb.GetManyRequest, keys=wanted, stale=stale, log=log)
-        with _needs_0_6("get_many"):
+        with _needs("0.6", "get_many"):
             reply = await self._members.call_new("GetMany", request, pb.GetManyReply,
                                                  self._limit_s(timeout))
         if not len(wanted) == len(reply.values) == len(reply.seqs):
             raise ReplogError("INTERNAL", f"reply has {len(reply.values)} values and "
                                           f"{len(reply.seqs)} seqs for {len(wanted)} keys")
-        pairs = Pairs(Pair(key, value, seq) if seq else None
-                      for key, value, seq in zip(wanted, reply.values, reply.seqs))
+        found = zip(wanted, reply.values, reply.seqs, [*reply.expires_us] + [0] * len(wanted))
+        pairs = Pairs(Pair(key, value, seq, expires_us=expires_us) if seq else None
+                      for key, value, seq, expires_us in found)
         pairs.as_of_seq = reply.as_of_seq
         return pairs
 
@@ -207,7 +208,7 @@ class Core:
         check_named(log, "a change of a consumer")
         request = pb.SetConsumerRequest(name=checked_name(name, "the name of the consumer"),
                                         log=log, **settings.fields(self))
-        with _needs_0_6("a change of a consumer"):
+        with _needs("0.6", "a change of a consumer"):
             reply = await self._members.call("SetConsumer", request, pb.SetConsumerReply,
                                              self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
@@ -271,17 +272,42 @@ class Core:
                 return found
             request.from_seq = reply.next_seq
 
-    async def retry_jobs(self, log: str, name: str, seq: int | None, timeout: float | None) -> int:
+    async def retry_jobs(self, log: str, name: str, seq: int | None, timeout: float | None,
+                         method: str = "RetryJobs") -> int:
         request = message(pb.RetryJobsRequest, consumer=name, log=log,
                           seq=0 if seq is None else checked_number("seq", seq, 1))
         try:
-            reply = await self._members.call("RetryJobs", request, pb.RetryJobsReply,
+            reply = await self._members.call(method, request, pb.RetryJobsReply,
                                              self._limit_s(timeout), writes=True)
         except ReplogError as error:
             if _is_repetition(error, "not-parked") or _is_repetition(error, "no-job"):
                 return 1
             raise
         return int(reply.retried)
+
+    async def retry_delayed_jobs(self, log: str, name: str, seq: int | None,
+                                 timeout: float | None) -> int:
+        check_named(log, "retry_delayed_jobs")
+        with _needs("0.7", "retry_delayed_jobs"):
+            return await self.retry_jobs(log, name, seq, timeout, "RetryDelayedJobs")
+
+    async def retry_dead_letters(self, log: str, name: str, from_seq: int | None,
+                                 to_seq: int | None, timeout: float | None) -> int:
+        check_named(log, "retry_dead_letters")
+        request = message(
+            pb.RetryDeadLettersRequest, consumer=name, log=log, again=from_seq is not None,
+            from_seq=0 if from_seq is None else checked_number("from_seq", from_seq, 1),
+            to_seq=0 if to_seq is None else checked_number("to_seq", to_seq, 1))
+        n_retried = 0
+        while True:
+            with _needs("0.7", "retry_dead_letters"):
+                reply = await self._members.call(
+                    "RetryDeadLetters", request, pb.RetryDeadLettersReply, self._limit_s(timeout),
+                    writes=True)
+            n_retried += reply.retried
+            if not reply.from_seq:
+                return n_retried
+            request.from_seq, request.to_seq = reply.from_seq, reply.to_seq
 
     async def skip_job(self, log: str, name: str, seq: int, timeout: float | None) -> None:
         request = message(pb.SkipJobRequest, consumer=name, seq=checked_number("seq", seq, 1),
@@ -295,7 +321,7 @@ class Core:
 
     async def skip_parked_jobs(self, log: str, name: str, timeout: float | None) -> int:
         request = message(pb.SkipJobRequest, consumer=name, parked=True, log=log)
-        with _needs_0_6("skip_parked_jobs"):
+        with _needs("0.6", "skip_parked_jobs"):
             reply = await self._members.call("SkipJob", request, pb.SkipJobReply,
                                              self._limit_s(timeout), writes=True)
         return int(reply.skipped)
@@ -305,7 +331,7 @@ class Core:
         """Returns the timers of one page, and the next page if there is one."""
         check_named(log, "timers")
         request = pb.ListTimersRequest(from_page=page, log=log)
-        with _needs_0_6("timers"):
+        with _needs("0.6", "timers"):
             reply = await self._members.call_new("ListTimers", request, pb.ListTimersReply,
                                                  self._limit_s(timeout))
         return list(map(_timer, reply.timers)), reply.next_page or None
@@ -314,7 +340,7 @@ class Core:
         check_named(log, "cancel_timer")
         request = pb.CancelTimerRequest(seq=checked_number("seq", seq, 1), log=log)
         try:
-            with _needs_0_6("cancel_timer"):
+            with _needs("0.6", "cancel_timer"):
                 await self._members.call("CancelTimer", request, pb.CancelTimerReply,
                                          self._limit_s(timeout), writes=True)
         except ReplogError as error:
@@ -545,7 +571,7 @@ class Core:
 
 
 @contextlib.contextmanager
-def _needs_0_6(function: str) -> Iterator[None]:
+def _needs(version: str, function: str) -> Iterator[None]:
     """Explains the error of a member that lacks a method or a field."""
     try:
         yield
@@ -553,7 +579,7 @@ def _needs_0_6(function: str) -> Iterator[None]:
         lacks_method = error.status == "UNIMPLEMENTED"
         if not (lacks_method or error.cause == "unknown-field"):
             raise
-        raise ReplogError(error.status, f"{function} needs version 0.6: upgrade all members",
+        raise ReplogError(error.status, f"{function} needs version {version}: upgrade all members",
                           error.outcome, "old-members" if lacks_method else error.cause) from error
 
 
@@ -586,7 +612,8 @@ def _position(name: str, at: int | Position) -> Position:
 
 
 def _consumer(c: pb.Consumer, lag: int | None = None) -> Consumer:
-    jobs = JobCounts(c.jobs.waiting, c.jobs.open, c.jobs.parked, c.jobs.oldest_ms)
+    jobs = JobCounts(c.jobs.waiting, c.jobs.open, c.jobs.parked, c.jobs.oldest_ms,
+                     dead_letters=c.jobs.dead_letters)
     return Consumer(c.name, c.next_seq, c.hold, c.hold_limit_bytes, c.lost, lag, c.shared,
                     c.ordered, c.lease_ms, c.attempts,
                     jobs if c.shared and lag is not None else None, c.time_limit_ms,

@@ -452,7 +452,7 @@ class BaseScan:
 
     def _take(self) -> Pair:
         found = self._pairs[self._n_returned]
-        pair = Pair(found.key, found.value, found.seq)
+        pair = Pair(found.key, found.value, found.seq, expires_us=found.expires_us)
         self._n_returned += 1; return pair  # noqa: E702 (see BaseReader._take)
 
     def _next_request(self) -> bytes:

@@ -51,11 +51,22 @@ class Session:
 
 @dataclass(frozen=True)
 class Pair:
-    """A key of the store with its value, and the seq of the record that wrote it."""
+    """A key of the store with its value, and the seq of the record that wrote it.
+
+    Attributes:
+        expires_us: The end of its TTL by the cluster's time, in microseconds since 1970. None: it
+            has no TTL, or was written below feature level 12.
+    """
 
     key: bytes
     value: bytes
     seq: int
+    _: KW_ONLY
+    expires_us: _Added[int | None] = None
+
+    def __post_init__(self, *added: Any) -> None:
+        if added[0]:
+            object.__setattr__(self, "expires_us", added[0])
 
 
 class Pairs(list[Pair | None]):
@@ -193,12 +204,19 @@ class JobCounts:
         open: Jobs that are leased, or wait for their delay or their key.
         parked: Jobs that have used up their attempts.
         oldest_ms: The age of the oldest job that is waiting or open.
+        dead_letters: Jobs that have become dead letters so far.
     """
 
     waiting: int
     open: int
     parked: int
     oldest_ms: int
+    _: KW_ONLY
+    dead_letters: _Added[int] = 0
+
+    def __post_init__(self, *added: Any) -> None:
+        if added[0]:
+            object.__setattr__(self, "dead_letters", added[0])
 
 
 @dataclass(frozen=True)

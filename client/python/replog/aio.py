@@ -389,6 +389,16 @@ class Log:
         """Lets one parked job or all of them begin again, and returns their number."""
         return await self._core.retry_jobs(self._log_name, name, seq, timeout)
 
+    async def retry_delayed_jobs(self, name: str, seq: int | None = None, *,
+                                 timeout: float | None = None) -> int:
+        """Ends the delay of one pending job, or all delays. Returns the number of these jobs."""
+        return await self._core.retry_delayed_jobs(self._log_name, name, seq, timeout)
+
+    async def retry_dead_letters(self, name: str, *, from_seq: int | None = None,
+                                 to_seq: int | None = None, timeout: float | None = None) -> int:
+        """Lets a consumer's dead letters begin again with their old ids. Returns their number."""
+        return await self._core.retry_dead_letters(self._log_name, name, from_seq, to_seq, timeout)
+
     async def skip_job(self, name: str, seq: int, *, timeout: float | None = None) -> None:
         """Ends an unfinished job without a worker."""
         await self._core.skip_job(self._log_name, name, seq, timeout)

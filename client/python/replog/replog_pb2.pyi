@@ -422,14 +422,16 @@ class ExportKeptRequest(_message.Message):
     def __init__(self, id: _Optional[int] = ..., from_offset: _Optional[int] = ..., max_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class GetManyReply(_message.Message):
-    __slots__ = ["as_of_seq", "seqs", "values"]
+    __slots__ = ["as_of_seq", "expires_us", "seqs", "values"]
     AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
+    EXPIRES_US_FIELD_NUMBER: _ClassVar[int]
     SEQS_FIELD_NUMBER: _ClassVar[int]
     VALUES_FIELD_NUMBER: _ClassVar[int]
     as_of_seq: int
+    expires_us: _containers.RepeatedScalarFieldContainer[int]
     seqs: _containers.RepeatedScalarFieldContainer[int]
     values: _containers.RepeatedScalarFieldContainer[bytes]
-    def __init__(self, values: _Optional[_Iterable[bytes]] = ..., seqs: _Optional[_Iterable[int]] = ..., as_of_seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, values: _Optional[_Iterable[bytes]] = ..., seqs: _Optional[_Iterable[int]] = ..., as_of_seq: _Optional[int] = ..., expires_us: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class GetManyRequest(_message.Message):
     __slots__ = ["keys", "log", "stale"]
@@ -442,14 +444,16 @@ class GetManyRequest(_message.Message):
     def __init__(self, keys: _Optional[_Iterable[bytes]] = ..., stale: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class GetReply(_message.Message):
-    __slots__ = ["key", "seq", "value"]
+    __slots__ = ["expires_us", "key", "seq", "value"]
+    EXPIRES_US_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     VALUE_FIELD_NUMBER: _ClassVar[int]
+    expires_us: int
     key: bytes
     seq: int
     value: bytes
-    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., seq: _Optional[int] = ..., expires_us: _Optional[int] = ...) -> None: ...
 
 class GetRequest(_message.Message):
     __slots__ = ["key", "log", "stale"]
@@ -520,16 +524,18 @@ class Job(_message.Message):
     def __init__(self, record: _Optional[_Union[Record, _Mapping]] = ..., attempt: _Optional[int] = ..., token: _Optional[int] = ...) -> None: ...
 
 class JobCounts(_message.Message):
-    __slots__ = ["oldest_ms", "open", "parked", "waiting"]
+    __slots__ = ["dead_letters", "oldest_ms", "open", "parked", "waiting"]
+    DEAD_LETTERS_FIELD_NUMBER: _ClassVar[int]
     OLDEST_MS_FIELD_NUMBER: _ClassVar[int]
     OPEN_FIELD_NUMBER: _ClassVar[int]
     PARKED_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
+    dead_letters: int
     oldest_ms: int
     open: int
     parked: int
     waiting: int
-    def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, waiting: _Optional[int] = ..., open: _Optional[int] = ..., parked: _Optional[int] = ..., oldest_ms: _Optional[int] = ..., dead_letters: _Optional[int] = ...) -> None: ...
 
 class JobInfo(_message.Message):
     __slots__ = ["attempts", "due_us", "leased_us", "reason", "seq", "state", "time_us", "worker"]
@@ -940,6 +946,46 @@ class Record(_message.Message):
     ttl_ms: int
     value: bytes
     def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ..., offset: _Optional[int] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., event_time_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., empty_key: bool = ..., null_value: bool = ...) -> None: ...
+
+class RetryDeadLettersReply(_message.Message):
+    __slots__ = ["from_seq", "retried", "to_seq"]
+    FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
+    RETRIED_FIELD_NUMBER: _ClassVar[int]
+    TO_SEQ_FIELD_NUMBER: _ClassVar[int]
+    from_seq: int
+    retried: int
+    to_seq: int
+    def __init__(self, retried: _Optional[int] = ..., from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ...) -> None: ...
+
+class RetryDeadLettersRequest(_message.Message):
+    __slots__ = ["again", "consumer", "from_seq", "log", "to_seq"]
+    AGAIN_FIELD_NUMBER: _ClassVar[int]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    TO_SEQ_FIELD_NUMBER: _ClassVar[int]
+    again: bool
+    consumer: str
+    from_seq: int
+    log: str
+    to_seq: int
+    def __init__(self, consumer: _Optional[str] = ..., from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., again: bool = ..., log: _Optional[str] = ...) -> None: ...
+
+class RetryDelayedJobsReply(_message.Message):
+    __slots__ = ["retried"]
+    RETRIED_FIELD_NUMBER: _ClassVar[int]
+    retried: int
+    def __init__(self, retried: _Optional[int] = ...) -> None: ...
+
+class RetryDelayedJobsRequest(_message.Message):
+    __slots__ = ["consumer", "log", "seq"]
+    CONSUMER_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    consumer: str
+    log: str
+    seq: int
+    def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class RetryJobsReply(_message.Message):
     __slots__ = ["retried"]

@@ -175,6 +175,7 @@ static uint64_t find_lacking(struct core *c, uint32_t level, bool *is_absent) {
 }
 
 bool upgrade_invite(struct core *c, uint32_t level) {
+    if (level >= LEVEL_PLEDGES && core_pledge(c) < level) return false;
     if (upgrade_has_level(c, level) || find_lacking(c, level, &(bool){0})) return false;
     demand(c, level);
     return true;

@@ -25,7 +25,8 @@ uint32_t upgrade_first_level(const struct core *c, const struct config *members)
 const struct core_peer *upgrade_find_old(struct core *c);
 
 /* Starts raising the cluster to a level that is on demand, if that is possible with all members.
- * Returns true while that is under way. Use it for a feature that can do without the level. */
+ * Returns true while that is under way. Use it for a feature that can do without the level.
+ * From LEVEL_PLEDGES on, this leader must have pledged it, so an upgraded cluster can go back. */
 bool upgrade_invite(struct core *c, uint32_t level);
 
 enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };

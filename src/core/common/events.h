@@ -10,6 +10,7 @@
 #include "raft/raft.h"
 #include "state/apply.h"
 #include "state/job_fetch.h"
+#include "state/keys.h"
 #include "state/carry_gather.h"
 #include "state/trim_points.h"
 #include "state/producer_table.h"
@@ -200,10 +201,10 @@ enum core_event_type {
 /* "The last record that wrote `key` has this seq", or "the last PUT or DELETE" for an empty key. */
 struct core_condition {
     struct slice key;
-    uint64_t seq;       /* 0: the key does not exist */
-    uint64_t found_seq; /* in the store; set by a lookup */
-    struct slice log;   /* the name of its log; empty: that of the append's block */
-    uint64_t log_id;    /* only for a lookup; 0: the default log */
+    uint64_t seq;             /* 0: the key does not exist */
+    struct key_version found; /* in the store; set by a lookup */
+    struct slice log;         /* the name of its log; empty: that of the append's block */
+    struct key_scope scope;   /* only for a lookup */
 };
 
 /* The ways in which a member can lack disk space. */
@@ -262,7 +263,7 @@ static inline struct block_job core_append_job(const struct core_append *a) {
     return block_job_of(a->block->data, a->block->size_bytes, a->flags);
 }
 
-enum work_kind { WORK_LEASES, WORK_RETRY, WORK_SKIP };
+enum work_kind { WORK_LEASES, WORK_RETRY, WORK_SKIP, WORK_WAKE, WORK_RETURN };
 
 /* A request about the jobs of a shared consumer. It must exist until the reply, and the core writes
  * the results into it. The results must be zero at first. */
@@ -270,7 +271,10 @@ struct work_request {
     enum work_kind kind;
     const char *log; /* empty: the default log */
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
-    uint64_t seq;           /* WORK_SKIP and WORK_RETRY; 0: all parked jobs */
+    uint64_t seq; /* the job of an operator's request; 0: all parked or delayed jobs */
+    /* WORK_RETURN: successive records of the dead-letter log */
+    const struct job_record *letters;
+    bool is_again;          /* see RetryDeadLettersRequest */
     uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */
     char worker[REPLOG_MAX_WORKER_BYTES + 1]; /* unique within the event's `owner`; may be empty */
     /* Returns false once nobody waits for the reply. Called within a turn, and must not block. */
@@ -279,7 +283,8 @@ struct work_request {
     /* Results */
     struct job_record *jobs; /* the new leases. The owner frees them, also after an error */
     uint32_t lease_ms;
-    uint64_t n_changed; /* WORK_SKIP and WORK_RETRY */
+    uint64_t n_changed; /* by an operator's request */
+    uint64_t left_seq;  /* the first of `letters` for which the consumer has no room; 0: none */
     uint32_t n_leases;
     struct work_lease leases[];
 };
@@ -547,7 +552,7 @@ struct replica_reply {
             uint64_t logs_version;        /* as in struct topics_view (core.h) */
             uint64_t term;                /* of this member, now */
             uint64_t now_ms;              /* for log_describe */
-            uint64_t time_us;             /* the cluster's time */
+            uint64_t time_us;             /* the cluster's time when `seq` became known */
         } read_index;
         struct {
             uint64_t seq; /* of the CHECKPOINT record */

@@ -369,6 +369,7 @@ struct conditions {
     uint64_t size_bytes;        /* of all delayed appends */
     struct recent_keys *recent; /* NULL: not needed */
     uint64_t used_ms;
+    uint64_t invited_ms; /* when an append first waited for LEVEL_EXPIRIES; 0: never */
     uint64_t last_ticket;
     uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
     struct delayed *buckets[CONDITIONS_BUCKETS]; /* the newest delayed append of each session */
@@ -694,6 +695,8 @@ struct peer_clock {
 
 struct times {
     int64_t clock_us; /* median of the voters' wall clocks, minus this member's monotonic clock */
+    int64_t leader_clock_us; /* the same, according to the last leader */
+    bool has_leader_clock;
     uint64_t last_us; /* highest timestamp in the log */
     struct ages ages;
     unsigned next_age;            /* number of the next age that a leader sends */

@@ -62,9 +62,18 @@ static int64_t median_clock(struct core *c) {
     return clocks[(n - 1) / 2];
 }
 
-uint64_t times_now_us(const struct core *c) {
-    int64_t now_us = (int64_t)(c->now_ms * 1000) + c->times.clock_us;
+static uint64_t time_by(const struct core *c, int64_t clock_us) {
+    int64_t now_us = (int64_t)(c->now_ms * 1000) + clock_us;
     return now_us > (int64_t)c->times.last_us ? (uint64_t)now_us : c->times.last_us;
+}
+
+uint64_t times_now_us(const struct core *c) {
+    return time_by(c, c->times.clock_us);
+}
+
+uint64_t times_read_us(const struct core *c) {
+    const struct times *t = &c->times;
+    return time_by(c, t->has_leader_clock && !core_is_leader(c) ? t->leader_clock_us : t->clock_us);
 }
 
 uint64_t times_stamp(struct core *c) {
@@ -88,7 +97,10 @@ void times_send(struct core *c, struct core_peer *p, struct peer_msg *msg) {
     if (c->now_ms - p->clock.sent_ms < SEND_EVERY_MS) return;
     p->clock.sent_ms = c->now_ms;
     msg->wall_ms = c->wall_us / 1000;
-    if (!core_is_leader(c) || t->ages.n == 0) return;
+    if (!core_is_leader(c)) return;
+    msg->time_us = times_now_us(c);
+    t->has_leader_clock = false;
+    if (t->ages.n == 0) return;
     unsigned i = t->next_age++ % t->ages.n;
     msg->old_seq = t->ages.points[i].seq;
     msg->age_ms = (uint64_t)((int64_t)c->now_ms - t->ages.points[i].since_ms);
@@ -117,8 +129,10 @@ static void follow_clock(struct peer_clock *clock, int64_t offset_us, uint64_t n
 void times_received(struct core *c, struct core_peer *p, const struct peer_msg *msg) {
     if (msg->wall_ms == 0 || msg->wall_ms > MAX_WALL_MS) return;
     follow_clock(&p->clock, clock_of(c, msg->wall_ms * 1000), c->now_ms);
-    if (c->leader == p->incarnation)
-        ages_learn(&c->times.ages, msg->old_seq, msg->age_ms, c->now_ms);
+    if (c->leader != p->incarnation) return;
+    ages_learn(&c->times.ages, msg->old_seq, msg->age_ms, c->now_ms);
+    c->times.has_leader_clock = msg->time_us > 0 && msg->time_us / 1000 <= MAX_WALL_MS;
+    if (c->times.has_leader_clock) c->times.leader_clock_us = clock_of(c, msg->time_us);
 }
 
 /* ---- Ages */

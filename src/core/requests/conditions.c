@@ -15,10 +15,12 @@
  * The store finds the keys of a named log by the log's id, and the index finds them by its name. A
  * seq below the id belongs to an earlier log with that name, so the key does not exist.
  *
+ * A key that has expired by the timestamp of that next record does not exist either.
+ *
  * The index begins with the first such append, and ends some time after the last. While no append
  * has conditions, the index costs nothing.
  *
- * The first appends that need LEVEL_EXTRAS are delayed in the same way, until it is in force. */
+ * The first appends that need a feature level are delayed in the same way, until it is in force. */
 #include "core/requests/conditions.h"
 
 #include <inttypes.h>
@@ -29,6 +31,7 @@
 #include "base/clock.h"
 #include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
+#include "core/common/times.h"
 #include "core/common/waits.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
@@ -178,7 +181,9 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
         if (!part_enters_log(&part)) continue;
         uint64_t log = log_name_hash(part.log);
         for (struct block_walk walk = {0}; part_next_record(&part, &walk, &record);)
-            if (!recent_keys_add(recent, log, &record)) return false;
+            if (!recent_keys_add(recent, log, &record,
+                                 part.flags & BLOCK_TTL ? timer_expiry_of(h, &record) : 0))
+                return false;
     }
     return true;
 }
@@ -203,7 +208,7 @@ static bool index_blocks(struct recent_keys *recent, const struct blob_slice *bl
         if (!(h.flags & BLOCK_KEYED)) continue;
         if (!index_parts(recent, bytes, &h)) return false;
         while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))
-            if (!recent_keys_add(recent, 0, &record)) return false;
+            if (!recent_keys_add(recent, 0, &record, 0)) return false;
     }
     return true;
 }
@@ -258,17 +263,21 @@ bool conditions_cover(struct core *c, uint64_t seq) {
 
 /* ---- Lookups */
 
-static uint64_t log_id_of(const struct core *c, const struct core_append *a, struct slice name) {
-    if (!(a->flags & BLOCK_LOG)) return 0;
+static struct key_scope scope_of(const struct core *c, const struct core_append *a,
+                                 struct slice name) {
+    if (!(a->flags & BLOCK_LOG)) return (struct key_scope){0};
     const struct named_log *log =
         log_table_find(c->catalog.table, name.size_bytes ? name : core_append_log(a));
-    return log ? log->state.id : UINT64_MAX;
+    return log ? key_scope_of(&log->state, times_now_us(c))
+               : (struct key_scope){.log_id = UINT64_MAX};
 }
 
-/* Returns true if an append waits for LEVEL_EXTRAS. An append of a stream without a session is
- * refused instead, because later appends would overtake it. */
+/* Returns true if an append waits for a feature level. An append of a stream without a session
+ * never does, because later appends would overtake it. */
 static bool awaits_level(struct core *c, const struct core_append *a) {
-    return targets_apply_to(a) && (a->session || !a->is_aborted) && targets_lack_level(c, a);
+    if (!targets_apply_to(a)) return false;
+    bool is_invited = targets_invite(c, a);
+    return (a->session || !a->is_aborted) && (is_invited || targets_lack_level(c, a));
 }
 
 /* Moves a new or waiting append on, or repeats its lookup. */
@@ -294,7 +303,7 @@ static void look(struct core *c, struct delayed *d, struct core_effects *fx) {
     e->lookup.conditions = d->copies;
     e->lookup.n = a->n_conditions;
     for (uint32_t i = 0; i < a->n_conditions; i++)
-        d->copies[i].log_id = log_id_of(c, a, a->conditions[i].log);
+        d->copies[i].scope = scope_of(c, a, a->conditions[i].log);
 }
 
 void conditions_applied(struct core *c, struct core_effects *fx) {
@@ -360,14 +369,14 @@ static bool is_covered(const struct core *c, const struct delayed *d) {
            (recent && recent_keys_begin_seq(recent) <= d->looked_seq);
 }
 
-uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
-                               const struct core_condition *condition) {
-    uint64_t seq = condition->found_seq;
+struct key_version conditions_find_key(struct core *c, struct named_log *log,
+                                       const struct core_condition *condition) {
+    struct key_version key = condition->found;
     if (condition->key.size_bytes == 0)
-        return log ? catalog_last_data_seq(c, log) : c->log.last_data_seq;
+        return (struct key_version){log ? catalog_last_data_seq(c, log) : c->log.last_data_seq, 0};
     uint64_t hash = log ? log_name_hash(slice_of_text(log->state.name)) : 0;
-    (void)recent_keys_find(c->conditions.recent, hash, condition->key, &seq);
-    return log && seq < log->state.id ? 0 : seq;
+    (void)recent_keys_find(c->conditions.recent, hash, condition->key, &key);
+    return log && key.seq < log->state.id ? (struct key_version){0} : key;
 }
 
 /* Returns the log of a condition, which is `own` unless the condition names a log. */
@@ -385,8 +394,9 @@ bool conditions_are_met(struct core *c, const struct core_append *a, struct name
         return false;
     }
     for (uint32_t i = 0; i < a->n_conditions; i++) {
-        uint64_t seq =
-            conditions_actual_seq(c, log_of(c, &a->conditions[i], log), &a->conditions[i]);
+        const struct key_version key =
+            conditions_find_key(c, log_of(c, &a->conditions[i], log), &a->conditions[i]);
+        uint64_t seq = key_has_expired(key, times_now_us(c)) ? 0 : key.seq;
         if (seq == a->conditions[i].seq) continue;
         *rejected = (struct rejected_record){.condition = i + 1, .actual_seq = seq};
         return false;
@@ -442,7 +452,7 @@ void conditions_looked_up(struct core *c, const struct core_event *event, struct
     d->state = DELAYED_READY;
     if (event->looked_up.status == REPLOG_OK) {
         for (uint32_t i = 0; i < d->event.append.n_conditions; i++)
-            d->event.append.conditions[i].found_seq = d->copies[i].found_seq;
+            d->event.append.conditions[i].found = d->copies[i].found;
         advance(c, d, fx);
         return;
     }

@@ -15,10 +15,10 @@ bool conditions_are_met(struct core *c, const struct core_append *a, struct name
 /* Returns true if the index of recent keys has all records after `seq`. Begins an index if none
  * exists, so that a later call can succeed. */
 bool conditions_cover(struct core *c, uint64_t seq);
-/* Returns the seq of a condition's key at the end of the log. The index must cover the records that
- * the store lacked when found_seq was read. */
-uint64_t conditions_actual_seq(struct core *c, struct named_log *log,
-                               const struct core_condition *condition);
+/* Returns a condition's key at the end of the log, which may have expired. The index must cover the
+ * records that the store lacked when `found` was read. */
+struct key_version conditions_find_key(struct core *c, struct named_log *log,
+                                       const struct core_condition *condition);
 /* Processes the result of a LOOKUP effect. */
 void conditions_looked_up(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Adds new blocks to the index, if it exists. Called before blocks are dropped from memory. */

@@ -1,16 +1,16 @@
 /* Copies the records of parked jobs to a dead-letter log, with headers that describe their
- * origin. */
+ * origin. Lets such letters return as jobs (record/job_letters.h). */
 #include "core/requests/dead_letters.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/array.h"
 #include "base/check.h"
+#include "base/error.h"
 #include "base/logger.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
-
-#define PREFIX "replog-dead-"
 
 struct letter_headers {
     struct buffer bytes;
@@ -42,17 +42,17 @@ static struct letter_headers headers_of(const struct job_queue *q, const struct 
     (void)snprintf(id, sizeof id, "%" PRIu64 "-%" PRIu64, job->state.seq, r->time_us);
     struct slice first_id = slice_of_text(id);
     for (struct slice rest = r->extras.headers; extras_next_header(&rest, &old);) {
-        if (slice_compare(old.name, slice_of_text(PREFIX "id")) == 0) first_id = old.value;
-        if (old.name.size_bytes < strlen(PREFIX) ||
-            memcmp(old.name.data, PREFIX, strlen(PREFIX)) != 0)
+        if (slice_compare(old.name, slice_of_text(LETTER_PREFIX "id")) == 0) first_id = old.value;
+        if (old.name.size_bytes < strlen(LETTER_PREFIX) ||
+            memcmp(old.name.data, LETTER_PREFIX, strlen(LETTER_PREFIX)) != 0)
             add(&h, &old);
     }
-    add_text(&h, PREFIX "log", slice_of_text(q->log_name));
-    add_text(&h, PREFIX "consumer", slice_of_text(q->name));
-    add_number(&h, PREFIX "seq", job->state.seq);
-    add_text(&h, PREFIX "id", first_id);
-    add_number(&h, PREFIX "attempts", job->state.attempts);
-    add_text(&h, PREFIX "reason", slice_of_text(job->reason ? job->reason : ""));
+    add_text(&h, LETTER_PREFIX "log", slice_of_text(q->log_name));
+    add_text(&h, LETTER_PREFIX "consumer", slice_of_text(q->name));
+    add_number(&h, LETTER_PREFIX "seq", job->state.seq);
+    add_text(&h, LETTER_PREFIX "id", first_id);
+    add_number(&h, LETTER_PREFIX "attempts", job->state.attempts);
+    add_text(&h, LETTER_PREFIX "reason", slice_of_text(job->reason ? job->reason : ""));
     CHECK_MEMORY(!h.bytes.failed);
     return h;
 }
@@ -95,6 +95,7 @@ void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects 
         if (log && !h.is_full) {
             append(c, q, log, record, (struct slice){h.bytes.data, h.bytes.size_bytes}, fx);
             job_window_end(w, job, true);
+            w->consumer.letters.n_moved++;
         } else {
             job_window_place(w, job);
         }
@@ -105,4 +106,67 @@ void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects 
         free(record);
         buffer_free(&h.bytes);
     }
+}
+
+/* ---- Their return */
+
+static void write_letter(struct core *c, struct job_queue *q, const struct letter *l,
+                         struct core_effects *fx) {
+    struct buffer bytes = {0};
+    struct letter_piece piece = {.seq = l->record.seq};
+    letter_encode(l, &bytes);
+    CHECK_MEMORY(!bytes.failed);
+    for (size_t at = 0; at <= bytes.size_bytes; at += LETTER_PIECE_BYTES, piece.index++) {
+        piece.bytes =
+            (struct slice){bytes.data + at, min_u64(bytes.size_bytes - at, LETTER_PIECE_BYTES)};
+        job_queues_limit_changes(c, q, fx);
+        letter_piece_encode(&piece, &q->window.pieces);
+    }
+    buffer_free(&bytes);
+}
+
+/* Returns true if a record is a letter of this queue, whose job will not run otherwise. */
+static bool may_return(struct job_queue *q, const struct job_record *record, struct letter *l) {
+    *l = (struct letter){record->record, record->extras, record->time_us};
+    return letter_find_job(l, q->log_name, q->name) && l->record.seq > q->log->state.id &&
+           job_window_has_passed(&q->window, l->record.seq);
+}
+
+static bool has_seq(const struct job_state *states, size_t n, uint64_t seq) {
+    while (n > 0 && states[n - 1].seq != seq) n--;
+    return n > 0;
+}
+
+/* The jobs and letters.next_seq change in one WORK record, so a repeated request has no effect. */
+replog_status dead_letters_return(struct core *c, struct job_queue *q, struct work_request *r,
+                                  struct core_effects *fx, replog_error *err) {
+    struct job_window *w = &q->window;
+    uint64_t next_seq = r->is_again ? 0 : w->consumer.letters.next_seq;
+    size_t n = 0;
+    const struct job_record *record = r->letters;
+    struct job_state *states = NULL;
+    for (size_t capacity = 0; record; record = record->next) {
+        struct letter l;
+        if (record->record.seq >= next_seq && may_return(q, record, &l) &&
+            !has_seq(states, n, l.record.seq)) {
+            if (!job_window_has_room(w, n + 1)) break;
+            CHECK_MEMORY(ARRAY_GROW(states, n, capacity));
+            states[n++] = job_window_state_of(w, &l.record, l.time_us, JOB_PENDING);
+            write_letter(c, q, &l, fx);
+        }
+        next_seq = max_u64(next_seq, record->record.seq + 1);
+    }
+    if (!r->is_again) w->consumer.letters.next_seq = next_seq;
+    job_window_return(w, states, n);
+    free(states);
+    job_queues_write(c, q, fx);
+    q->returned_seq = q->record_seq;
+    r->n_changed = n;
+    r->left_seq = record ? record->record.seq : 0;
+    if (!record || n > 0) return REPLOG_OK;
+    return error_set(err, REPLOG_FAILED_PRECONDITION,
+                     "consumer %.60s has reached a limit with %zu open and parked jobs: let its "
+                     "workers finish some, then retry the dead letters from seq %" PRIu64 " on",
+                     q->name, job_window_count(w, SET_OPEN) + job_window_count(w, SET_PARKED),
+                     r->left_seq);
 }

@@ -9,4 +9,8 @@
 /* Moves the parked jobs of a loaded queue whose records are in memory. */
 void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects *fx);
 
+/* Carries out a WORK_RETURN. FAILED_PRECONDITION: the window has room for no further job. */
+replog_status dead_letters_return(struct core *c, struct job_queue *q, struct work_request *r,
+                                  struct core_effects *fx, replog_error *err);
+
 #endif

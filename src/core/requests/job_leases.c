@@ -297,7 +297,11 @@ void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_wo
                    struct job_time now) {
     struct job *job = job_lease_find(w, lease->seq, lease->token);
     bool needs_time = lease->use == LEASE_RENEW || lease->use == LEASE_RELEASE;
-    if (!job || (needs_time && (job->state.is_overdue || now.ms >= overdue_ms(w, job)))) {
+    /* A passed lease must not go on beside a job of its key that has returned since then. */
+    bool is_barred =
+        job && job->state.stage != JOB_LEASED && lease->use != LEASE_DONE && job_is_blocked(job);
+    if (!job || is_barred ||
+        (needs_time && (job->state.is_overdue || now.ms >= overdue_ms(w, job)))) {
         lease->is_lost = true;
         lease->has_ended = job_window_has_ended(w, lease->seq);
         if (job && !worker && lease->use == LEASE_RENEW) revoke_lease(w, job);

@@ -1,9 +1,10 @@
-/* Retries parked jobs and skips jobs at the request of an operator. */
+/* Retries parked jobs, ends delays and skips jobs at the request of an operator. */
 #include "core/requests/job_orders.h"
 
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "core/requests/dead_letters.h"
 
 enum order_target job_orders_find(struct job_queue *q, const struct work_request *r,
                                   enum order_target known) {
@@ -24,12 +25,26 @@ static void change(struct job_window *w, struct job *job, struct work_request *r
     r->n_changed++;
 }
 
+/* Ends the delay of a job, if it has one. The job keeps its attempts. */
+static void wake(struct core *c, struct job_queue *q, struct job *job, struct work_request *r,
+                 struct core_effects *fx) {
+    if (job->state.stage != JOB_PENDING || !job->due_ms) return;
+    job_queues_limit_changes(c, q, fx);
+    job->state.at_us = job_queues_now(c).us;
+    job_table_set_timer(&q->window.table, job, 0);
+    job_window_save(&q->window, job);
+    r->n_changed++;
+}
+
 replog_status job_orders_apply(struct core *c, struct job_queue *q, struct work_request *r,
                                enum order_target target, struct core_effects *fx,
                                replog_error *err) {
     struct job_window *w = &q->window;
     struct job *job = job_window_find(w, r->seq);
-    if (r->seq == 0) {
+    if (r->kind == WORK_RETURN) return dead_letters_return(c, q, r, fx, err);
+    if (r->seq == 0 && r->kind == WORK_WAKE) {
+        for (size_t i = 0; i < w->table.n_used; i++) wake(c, q, &w->table.jobs[i], r, fx);
+    } else if (r->seq == 0) {
         while ((job = job_table_first(&w->table, SET_PARKED))) {
             job_queues_limit_changes(c, q, fx);
             change(w, job, r);
@@ -46,10 +61,15 @@ replog_status job_orders_apply(struct core *c, struct job_queue *q, struct work_
                             r->consumer,
                             r->kind == WORK_SKIP && q->log ? ", and no waiting one"
                                                            : ": see 'replog consumer jobs'");
+    } else if (r->kind == WORK_WAKE) {
+        wake(c, q, job, r, fx);
     } else if (r->kind == WORK_RETRY && job->state.stage != JOB_PARKED) {
         return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NOT_PARKED,
-                            "job %" PRIu64 " is not parked: a worker has it, or will get it",
-                            r->seq);
+                            "job %" PRIu64 " is not parked: a worker has it, or will get it%s",
+                            r->seq,
+                            q->log && job->state.stage == JOB_PENDING && job->due_ms
+                                ? ". 'replog consumer retry --delayed' ends its delay"
+                                : "");
     } else {
         change(w, job, r);
     }

@@ -184,7 +184,8 @@ void job_queues_write(struct core *c, struct job_queue *q, struct core_effects *
 }
 
 void job_queues_limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx) {
-    if (q->window.changes.size_bytes >= CHANGE_BYTES) job_queues_write(c, q, fx);
+    if (q->window.changes.size_bytes + q->window.pieces.size_bytes >= CHANGE_BYTES)
+        job_queues_write(c, q, fx);
 }
 
 static bool may_write_details(const struct core *c, const struct job_queue *q) {
@@ -193,6 +194,7 @@ static bool may_write_details(const struct core *c, const struct job_queue *q) {
 
 void job_queues_follow_level(struct core *c, struct job_queue *q, struct core_effects *fx) {
     struct job_window *w = &q->window;
+    w->writes_letters = upgrade_has_level(c, LEVEL_LETTERS);
     if (w->writes_details || !may_write_details(c, q)) return;
     w->writes_details = true;
     for (size_t i = 0; i < w->table.n_used; i++) {
@@ -277,6 +279,8 @@ static bool choose(struct core *c, struct job_queue *q, enum job_fetch_kind *kin
         c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->load_seq);
         return c->replay.applied_seq >= q->load_seq;
     }
+    c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->returned_seq);
+    if (c->replay.applied_seq < q->returned_seq) return false;
     if (data_seq(c, q) < w->fetch_seq) job_window_skip_to(w, raft_commit(c->raft) + 1);
     c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->check_seq);
     bool finds = q->check_seq && readable_seq(c, q) >= q->check_seq;
@@ -335,7 +339,7 @@ static bool describe(struct core *c, struct job_queue *q, const struct consumer 
                      struct job_fetch *f) {
     struct job_window *w = &q->window;
     if (f->kind == FETCH_STATE) {
-        f->from_seq = consumer->next_seq;
+        f->from_seq = consumer_first_job_seq(consumer);
         return true;
     }
     /* consumers.c may have moved the consumer over control records. */
@@ -353,6 +357,7 @@ static bool describe(struct core *c, struct job_queue *q, const struct consumer 
         return true;
     }
     f->from_seq = w->fetch_seq;
+    f->returned_seq = w->consumer.letters.high_seq;
     f->max_new = f->upto_seq >= f->from_seq ? new_wanted(c, q) : 0;
     job_window_list_lacking(w, lanes_wanted(c, q), f);
     return f->max_new > 0 || f->n_seqs > 0;

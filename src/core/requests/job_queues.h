@@ -36,6 +36,7 @@ struct job_queue {
     uint64_t passed_ms;                   /* when a lease last passed */
     uint64_t check_seq;                   /* this seq needs a FETCH_FIND; 0: no seq does */
     uint64_t moved_seq;                   /* of its last dead letter */
+    uint64_t returned_seq; /* of the last WORK record with returned jobs; fetches wait for it */
 };
 
 /* Returns the queue of a consumer, or NULL if it is not shared. Only for a leader that is ready. */
@@ -64,7 +65,7 @@ void job_queues_write(struct core *c, struct job_queue *q, struct core_effects *
 /* Appends a WORK record only if there are many changes. That keeps a record below the limit of a
  * value. */
 void job_queues_limit_changes(struct core *c, struct job_queue *q, struct core_effects *fx);
-/* Stores the details of a loaded queue's jobs, when LEVEL_JOBS has come into force. */
+/* Stores the details of a loaded queue's jobs and letters, when their levels come into force. */
 void job_queues_follow_level(struct core *c, struct job_queue *q, struct core_effects *fx);
 /* Returns the log to which a loaded queue can move parked jobs now, or NULL. */
 struct named_log *job_queues_dead_letter_log(struct core *c, const struct job_queue *q);

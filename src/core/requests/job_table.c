@@ -138,6 +138,13 @@ struct job *job_table_add(struct job_table *t, const struct job_state *state) {
     return &t->jobs[t->n_used++];
 }
 
+void job_table_insert(struct job_table *t, const struct job_state *states, size_t n) {
+    job_table_fit(t, n);
+    for (size_t i = 0; i < n; i++) (void)job_table_add(t, &states[i]);
+    qsort(t->jobs, t->n_used, sizeof *t->jobs, array_compare_u64);
+    rebuild(t, 0);
+}
+
 struct job *job_table_remove(struct job_table *t, struct job *job) {
     struct job *later = job_table_later(t, job);
     if (job->earlier) t->jobs[job->earlier - 1].later = job->later;

@@ -1,7 +1,7 @@
 /* job_table.h: a container for jobs. It finds them by seq, by set, by timer and by key, without
  * visiting the others. The process ends if it runs out of memory.
  *
- * A pointer to a job is valid until job_table_add or job_table_fit, also after its removal. */
+ * A pointer to a job is valid until jobs are added or job_table_fit, also after its removal. */
 #ifndef CORE_REQUESTS_JOB_TABLE_H
 #define CORE_REQUESTS_JOB_TABLE_H
 
@@ -45,9 +45,11 @@ struct job {
     bool lacks_space;    /* full disks have refused results with its present lease */
     bool is_unconfirmed; /* no program may have received that lease */
     bool is_unmovable;   /* it is parked, and its record has no room for further headers */
+    /* It has returned as the first job of its key, while a later job of that key is leased. */
+    bool is_overtaken;
 };
 static inline bool job_is_blocked(const struct job *job) {
-    return job->earlier != 0;
+    return job->earlier != 0 || job->is_overtaken;
 }
 
 /* Begins as zeros. */
@@ -65,6 +67,8 @@ struct job_table {
 void job_table_free(struct job_table *t);
 /* Adds a job with a higher seq than all other jobs. The new job is in no set. */
 struct job *job_table_add(struct job_table *t, const struct job_state *state);
+/* Adds opened jobs with any seqs that the table lacks. They are in no set. */
+void job_table_insert(struct job_table *t, const struct job_state *states, size_t n);
 /* Puts a job after the opened jobs with its key. Jobs are opened in the order of their seqs. */
 void job_table_open(struct job_table *t, struct job *job);
 /* Removes an opened job, or the last job of the table. Returns the next job with its key, or

@@ -17,11 +17,15 @@ static size_t scaled(const struct job_window *w, size_t limit) {
     return limit / REPLOG_MAX_OPEN_JOBS * w->max_open;
 }
 
+bool job_window_has_room(const struct job_window *w, size_t n) {
+    size_t n_own = job_window_count(w, SET_OPEN) + job_window_count(w, SET_PARKED) + n;
+    return n_own <= scaled(w, REPLOG_MAX_CONSUMER_JOBS) &&
+           (n_own <= w->max_open || *w->all_jobs + n <= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
+}
+
 static bool is_at_limit(const struct job_window *w) {
-    size_t n_open = job_window_count(w, SET_OPEN), n_parked = job_window_count(w, SET_PARKED);
-    return n_parked >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
-           n_open + n_parked >= scaled(w, REPLOG_MAX_CONSUMER_JOBS) ||
-           (n_open + n_parked >= w->max_open && *w->all_jobs >= scaled(w, REPLOG_MAX_CLUSTER_JOBS));
+    return job_window_count(w, SET_PARKED) >= scaled(w, REPLOG_MAX_PARKED_JOBS) ||
+           !job_window_has_room(w, 1);
 }
 
 /* ---- The state of a job */
@@ -46,7 +50,7 @@ void job_set_reason(struct job *job, struct slice reason) {
     CHECK_MEMORY(job->reason || reason.size_bytes == 0);
 }
 
-void job_window_place(struct job_window *w, struct job *job) {
+static void place(struct job_window *w, struct job *job) {
     unsigned sets = job->record ? 1u << SET_RECORD : 0;
     unsigned lanes = 1u << (job->record ? SET_READY : SET_LACKING);
     if (job->state.stage == JOB_NEW)
@@ -60,6 +64,19 @@ void job_window_place(struct job_window *w, struct job *job) {
     else
         sets |= 1u << SET_OPEN | lanes << job_lane_of(job);
     job_table_place(&w->table, job, sets);
+}
+
+/* Blocks the first job of a key while a later job of that key is leased, and frees it afterwards. */
+static void note_overtaking(struct job_window *w, struct job *job, bool is_leased) {
+    if (!job->earlier || !(is_leased || job->sets >> SET_LEASED & 1)) return;
+    while (job->earlier) job = &w->table.jobs[job->earlier - 1];
+    job->is_overtaken = is_leased;
+    place(w, job);
+}
+
+void job_window_place(struct job_window *w, struct job *job) {
+    note_overtaking(w, job, job->state.stage == JOB_LEASED);
+    place(w, job);
 }
 
 void job_window_save(struct job_window *w, struct job *job) {
@@ -118,11 +135,6 @@ static void list_after(const struct job_window *w, uint64_t seq, struct job_fetc
         f->seqs[f->n_seqs++] = seq = job->state.seq;
 }
 
-static int compare_seqs(const void *a, const void *b) {
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 /* Adds jobs that the listed jobs block. Otherwise each job of a long line would need a fetch. */
 static void list_blocked(const struct job_window *w, struct job_fetch *f) {
     for (unsigned i = 0, n = f->n_seqs; i < n; i++) {
@@ -130,7 +142,7 @@ static void list_blocked(const struct job_window *w, struct job_fetch *f) {
         for (unsigned k = 1; k < KEY_AHEAD && (job = job_table_later(&w->table, job)); k++)
             if (!job->record && f->n_seqs < JOB_FETCH_SEQS) f->seqs[f->n_seqs++] = job->state.seq;
     }
-    qsort(f->seqs, f->n_seqs, sizeof *f->seqs, compare_seqs);
+    qsort(f->seqs, f->n_seqs, sizeof *f->seqs, array_compare_u64);
 }
 
 /* A fetch ends at an unreadable job, so the next fetch begins after that job. */
@@ -150,11 +162,15 @@ void job_window_list_lacking(struct job_window *w, unsigned lanes, struct job_fe
         list_blocked(w, f);
 }
 
+struct job_state job_window_state_of(const struct job_window *w, const replog_record *r,
+                                     uint64_t time_us, enum job_stage stage) {
+    struct job_state state = {.seq = r->seq, .time_us = time_us ? time_us : 1, .stage = stage};
+    if (w->consumer.is_ordered && r->key_bytes) state.key_hash = hash64(r->key, r->key_bytes) | 1;
+    return state;
+}
+
 static void add_new(struct job_window *w, struct job_record *r) {
-    struct job_state state = {
-        .seq = r->record.seq, .time_us = r->time_us ? r->time_us : 1, .stage = JOB_NEW};
-    if (w->consumer.is_ordered && r->record.key_bytes)
-        state.key_hash = hash64(r->record.key, r->record.key_bytes) | 1;
+    const struct job_state state = job_window_state_of(w, &r->record, r->time_us, JOB_NEW);
     give_record(w, job_table_add(&w->table, &state), r);
     w->new_bytes += job_record_bytes(r);
     w->fetch_us = 0;
@@ -225,10 +241,14 @@ static uint64_t first_seq(struct job_window *w, enum job_set set) {
     return job ? job->state.seq : w->fetch_seq;
 }
 
+bool job_window_has_passed(struct job_window *w, uint64_t seq) {
+    return seq < first_seq(w, SET_NEW) && !job_window_find(w, seq);
+}
+
 bool job_window_has_ended(struct job_window *w, uint64_t seq) {
     size_t i = ARRAY_COUNT_BELOW(w->skipped, w->n_skipped, seq);
     if (i < w->n_skipped && w->skipped[i] == seq) return true;
-    return seq < first_seq(w, SET_NEW) && !job_window_find(w, seq);
+    return job_window_has_passed(w, seq);
 }
 
 /* Frees everything that an open or parked job points to. */
@@ -242,7 +262,9 @@ static void forget(struct job_window *w, struct job *job) {
 
 void job_window_end(struct job_window *w, struct job *job, bool is_logged) {
     forget(w, job);
+    note_overtaking(w, job, false);
     struct job *later = job_table_remove(&w->table, job);
+    if (later) later->is_overtaken = job->is_overtaken && later->state.stage != JOB_LEASED;
     if (later) job_window_place(w, later);
     if (!is_logged) job_state_encode(&job->state, NULL, &w->changes);
 }
@@ -281,6 +303,21 @@ struct job *job_window_open(struct job_window *w) {
     return NULL;
 }
 
+void job_window_return(struct job_window *w, const struct job_state *states, size_t n) {
+    struct job_letters *letters = &w->consumer.letters;
+    if (n == 0) return;
+    job_table_insert(&w->table, states, n);
+    *w->all_jobs += n;
+    for (size_t i = 0; i < n; i++) {
+        job_state_encode(&states[i], NULL, &w->changes);
+        letters->high_seq = max_u64(letters->high_seq, states[i].seq);
+    }
+    for (struct job *job = w->table.jobs; job < w->table.jobs + w->table.n_used; job++) {
+        job->is_overtaken = false;
+        job_window_place(w, job);
+    }
+}
+
 static void add_skipped(struct job_window *w, uint64_t seq) {
     size_t i = ARRAY_COUNT_BELOW(w->skipped, w->n_skipped, seq);
     CHECK_MEMORY(ARRAY_GROW(w->skipped, w->n_skipped, w->skipped_capacity));
@@ -306,7 +343,9 @@ void job_window_end_drain(struct job_window *w) {
 void job_window_load(struct job_window *w, const struct job_fetch *f, struct job_workers *workers) {
     struct cursor jobs = {.data = f->jobs.data, .size_bytes = f->jobs.size_bytes};
     struct job_texts texts;
+    uint32_t n_parked = 0;
     w->written = f->tally;
+    w->written_letters = w->consumer.letters;
     w->fetch_seq = f->tally.next_seq;
     w->fetch_us = f->tally.n_open ? 0 : f->tally.oldest_us;
     w->passed = f->tally.passed;
@@ -324,7 +363,12 @@ void job_window_load(struct job_window *w, const struct job_fetch *f, struct job
         if (state.stage == JOB_LEASED) job_count_lease(job, 1);
         job_table_open(&w->table, job);
         ++*w->all_jobs;
+        n_parked += state.stage == JOB_PARKED;
     }
+    /* The last leader has moved jobs, and its next WORK record is lost. */
+    const struct job_policy *p = &w->consumer.policy;
+    if ((p->dead_letter[0] || (p->changed & SETTING_DEAD_LETTER)) && f->tally.n_parked > n_parked)
+        w->consumer.letters.n_moved += f->tally.n_parked - n_parked;
 }
 
 void job_window_clear(struct job_window *w) {
@@ -335,7 +379,16 @@ void job_window_clear(struct job_window *w) {
     job_table_free(&w->table);
     free(w->skipped);
     buffer_free(&w->changes);
+    buffer_free(&w->pieces);
     *w = (struct job_window){0};
+}
+
+/* Returns the letters for a WORK record with this position. */
+static struct job_letters update_letters(struct job_window *w, uint64_t position) {
+    struct job_letters *l = &w->consumer.letters;
+    if (l->high_seq < position) l->high_seq = 0;
+    l->low_seq = l->high_seq ? position : 0;
+    return w->writes_letters ? *l : w->written_letters;
 }
 
 /* A new position of the consumer alone causes no WORK record, because each WORK record would move
@@ -351,18 +404,24 @@ bool job_window_write(struct job_window *w, struct buffer *out) {
                                     .n_open = (uint32_t)job_window_count(w, SET_OPEN),
                                     .n_parked = (uint32_t)job_window_count(w, SET_PARKED),
                                     .n_skipped = (uint32_t)w->n_skipped};
-    CHECK_MEMORY(!w->changes.failed);
-    if (w->changes.size_bytes == 0 && tally.oldest_us == old->oldest_us &&
-        tally.counted_seq == old->counted_seq && tally.n_open == old->n_open &&
-        tally.n_parked == old->n_parked)
+    uint64_t position =
+        min_u64(oldest ? oldest->state.seq : w->fetch_seq, first_seq(w, SET_PARKED));
+    const struct job_letters letters = update_letters(w, position);
+    CHECK_MEMORY(!w->changes.failed && !w->pieces.failed);
+    if (w->changes.size_bytes + w->pieces.size_bytes == 0 &&
+        memcmp(&letters, &w->written_letters, sizeof letters) == 0 &&
+        tally.oldest_us == old->oldest_us && tally.counted_seq == old->counted_seq &&
+        tally.n_open == old->n_open && tally.n_parked == old->n_parked)
         return false;
     struct work_record r = {.move.consumer = w->consumer,
                             .tally = tally,
-                            .jobs = {w->changes.data, w->changes.size_bytes}};
-    r.move.consumer.next_seq =
-        min_u64(oldest ? oldest->state.seq : w->fetch_seq, first_seq(w, SET_PARKED));
+                            .jobs = {w->changes.data, w->changes.size_bytes},
+                            .pieces = {w->pieces.data, w->pieces.size_bytes}};
+    r.move.consumer.next_seq = position;
+    r.move.consumer.letters = w->written_letters = letters;
     work_record_encode(&r, out);
     w->written = tally;
     buffer_free(&w->changes);
+    buffer_free(&w->pieces);
     return true;
 }

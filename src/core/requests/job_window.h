@@ -22,6 +22,7 @@ struct job_window {
     size_t max_open;
     size_t *all_bytes, *all_jobs; /* sums of all windows: records, and open and parked jobs */
     bool writes_details;          /* see struct job_state */
+    bool writes_letters;          /* LEVEL_LETTERS is in force */
 
     struct job_table table; /* the new jobs are at its end */
     uint64_t *skipped;      /* the seqs with JOB_SKIPPED, ascending */
@@ -32,9 +33,11 @@ struct job_window {
     unsigned listed_lane;               /* of the last fetch with `seqs` */
     uint64_t unreadable_seq[JOB_LANES]; /* as in the last such fetch of each lane */
     struct job_round fetched_retries;
-    size_t record_bytes, new_bytes; /* of the records of all jobs, and of new jobs */
-    struct buffer changes;          /* encoded jobs */
-    struct job_tally written;       /* of the last WORK record */
+    size_t record_bytes, new_bytes;     /* of the records of all jobs, and of new jobs */
+    struct buffer changes;              /* encoded jobs */
+    struct buffer pieces;               /* of the letters of jobs that are about to return */
+    struct job_tally written;           /* of the last WORK record */
+    struct job_letters written_letters; /* likewise */
 
     /* For job_choice.c */
     bool is_turn_of_retries;
@@ -74,8 +77,7 @@ struct job_record *job_window_take_record(struct job_window *w, struct job *job)
 
 /* Returns the open or parked job with that seq, or NULL. */
 struct job *job_window_find(const struct job_window *w, uint64_t seq);
-/* Returns true if the seq was skipped, or precedes the first new job without being open or
- * parked. */
+/* Returns true if the seq was skipped, or the window has passed it. */
 bool job_window_has_ended(struct job_window *w, uint64_t seq);
 /* Opens new jobs up to the first job that is ready, and returns that job. The caller must lease it.
  * NULL: no new job is ready, or the window is at a limit. */
@@ -94,6 +96,15 @@ void job_window_place(struct job_window *w, struct job *job);
 void job_window_save(struct job_window *w, struct job *job);
 /* Removes a job for good. is_logged: a block with BLOCK_JOB has its end already. */
 void job_window_end(struct job_window *w, struct job *job, bool is_logged);
+/* Returns true if n further jobs can return from the dead letters. */
+bool job_window_has_room(const struct job_window *w, size_t n);
+/* Returns true if the seq precedes the first new job without being open or parked. */
+bool job_window_has_passed(struct job_window *w, uint64_t seq);
+/* Returns the state with which a record becomes a job. */
+struct job_state job_window_state_of(const struct job_window *w, const replog_record *r,
+                                     uint64_t time_us, enum job_stage stage);
+/* Opens different jobs again that the window has passed. Ends all pointers to jobs. */
+void job_window_return(struct job_window *w, const struct job_state *states, size_t n);
 /* Ends a record of the log that is neither opened nor skipped. Returns false at the limit. */
 bool job_window_skip_waiting(struct job_window *w, uint64_t seq);
 /* Lets the drained worker have jobs again. */

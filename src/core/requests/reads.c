@@ -39,6 +39,7 @@ struct read_wait {
     uint64_t term;               /* in which it was rejected */
     uint64_t peer, peer_context; /* the other member, and the context of its request */
     uint64_t deadline_ms;
+    uint64_t time_us; /* at its index: a later time could end a key whose renewal the index lacks */
     bool wait_applied, needs_names, outlasts_lag;
 };
 
@@ -186,7 +187,9 @@ static void answer_peer(struct core *c, const struct read_wait *r, bool ok, uint
     struct core_peer *p = r->peer ? core_find_peer(c, r->peer) : NULL;
     struct peer_msg msg = {
         .kind = PEER_READ_ANSWER, .context = r->peer_context, .read_index = {ok, seq}};
-    if (p) fx_send(c, fx, p, &msg);
+    if (!p) return;
+    times_send_soon(p); /* so that the reader's time is not behind that of an earlier read */
+    fx_send(c, fx, p, &msg);
 }
 
 static bool end_without_leadership(struct core *c, enum read_stage stage, const struct read_wait *r,
@@ -223,6 +226,7 @@ void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct
             continue;
         }
         r->position = is_refusal(r) ? final_seq(&r->refusal) : seq;
+        r->time_us = times_read_us(c);
         enqueue(c, READS_COMMITTING, r);
     }
 }
@@ -246,7 +250,7 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         reply->read_index.term = raft_term(c->raft);
         reply->read_index.ages = &c->times.ages;
         reply->read_index.now_ms = c->now_ms;
-        reply->read_index.time_us = times_now_us(c);
+        reply->read_index.time_us = r->time_us;
     }
     drop(c, r);
 }

@@ -9,11 +9,12 @@
 #include "base/hash.h"
 
 enum { FIRST_SLOTS = 1024 };
+#define DELETED UINT64_MAX
 
 struct key_slot {
     struct hash128 key;
-    uint64_t seq; /* 0: free */
-    bool is_deleted;
+    uint64_t seq;        /* 0: free */
+    uint64_t expires_us; /* DELETED for a DELETE */
 };
 
 struct table {
@@ -73,7 +74,8 @@ uint64_t recent_keys_end_seq(const struct recent_keys *r) {
     return r->end_seq;
 }
 
-bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *record) {
+bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *record,
+                     uint64_t expires_us) {
     struct table *t = &r->young;
     if (record->key_bytes == 0) return true;
     if (t->n_records + r->old.n_records >= RECENT_KEYS_TABLES * r->table_records) return false;
@@ -82,7 +84,8 @@ bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *r
     struct key_slot *slot = find(t, key);
     if (!slot->seq) t->n++;
     t->n_records++;
-    *slot = (struct key_slot){key, record->seq, record->op == REPLOG_OP_DELETE};
+    *slot =
+        (struct key_slot){key, record->seq, record->op == REPLOG_OP_DELETE ? DELETED : expires_us};
     return true;
 }
 
@@ -90,13 +93,15 @@ void recent_keys_cover(struct recent_keys *r, uint64_t seq) {
     r->end_seq = seq;
 }
 
-bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice key, uint64_t *seq) {
+bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice key,
+                      struct key_version *found) {
     const struct table *tables[] = {&r->young, &r->old};
     struct hash128 hash = hash128(key.data, key.size_bytes, r->seed ^ log);
     for (int i = 0; i < 2; i++) {
         const struct key_slot *slot = tables[i]->n_slots ? find(tables[i], hash) : NULL;
         if (!slot || !slot->seq) continue;
-        *seq = slot->is_deleted ? 0 : slot->seq;
+        *found = slot->expires_us == DELETED ? (struct key_version){0}
+                                             : (struct key_version){slot->seq, slot->expires_us};
         return true;
     }
     return false;

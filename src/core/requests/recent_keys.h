@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "replog/limits.h"
-#include "replog/wal.h"
+#include "state/timer.h"
 
 struct recent_keys;
 
@@ -24,12 +24,14 @@ uint64_t recent_keys_begin_seq(const struct recent_keys *r);
 uint64_t recent_keys_end_seq(const struct recent_keys *r);
 /* Adds the next record, which may have no key. Returns false if out of memory, or if there are too
  * many records: the index is then useless. `log` is the hash of its log's name. */
-bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *record);
+bool recent_keys_add(struct recent_keys *r, uint64_t log, const replog_record *record,
+                     uint64_t expires_us);
 /* Notes that the index covers the log up to `seq`. */
 void recent_keys_cover(struct recent_keys *r, uint64_t seq);
-/* Finds the last record with that key. Returns false if the index has no such record. Sets *seq to
- * 0 if the record was a DELETE. */
-bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice key, uint64_t *seq);
+/* Finds the last record with that key. Returns false if the index has no such record. A DELETE has
+ * the seq 0. */
+bool recent_keys_find(const struct recent_keys *r, uint64_t log, struct slice key,
+                      struct key_version *found);
 /* Notes that nobody needs the records up to `seq` any more. May raise begin_seq up to there. */
 void recent_keys_release(struct recent_keys *r, uint64_t seq);
 

@@ -213,10 +213,10 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
  * lacked. Returns false if the index of recent keys does not cover these records. */
 static bool check_expiry(struct core *c, struct output *out, struct named_log *log,
                          struct part *timer, struct core_effects *fx) {
-    const struct core_condition key = {.key = timer_key(timer), .found_seq = timer->timer_seq};
+    const struct core_condition key = {.key = timer_key(timer), .found.seq = timer->timer_seq};
     if (out->has_writes) flush(c, out, fx);
     if (!conditions_cover(c, c->timers.wanted_seq)) return false;
-    if (conditions_actual_seq(c, log, &key) != timer->timer_seq) timer->kind = PART_OUTDATED;
+    if (conditions_find_key(c, log, &key).seq != timer->timer_seq) timer->kind = PART_OUTDATED;
     return true;
 }
 

@@ -228,9 +228,14 @@ static bool prepare(struct core *c, struct job_queue *q, struct work_wait *w,
     enum upgrade_gate gate = GATE_OPEN;
     w->target = job_orders_find(q, w->request, w->target);
     w->obstacle = w->target == TARGET_UNKNOWN ? "the leader has not read the record yet" : NULL;
-    if (!q->log || q->window.writes_details) return true;
-    if (w->has_delay || w->target == TARGET_WAITING) {
-        const struct wait wait = {.started_ms = w->started_ms, .deadline_ms = w->deadline_ms};
+    const struct wait wait = {.started_ms = w->started_ms, .deadline_ms = w->deadline_ms};
+    if (w->request->letters) {
+        if (!admission_has_space(c, w->token, 0, true, fx)) return false;
+        gate =
+            upgrade_gate(c, LEVEL_LETTERS, "the first retry of dead letters", w->token, &wait, fx);
+    } else if (!q->log || q->window.writes_details) {
+        return true;
+    } else if (w->has_delay || w->target == TARGET_WAITING) {
         gate = upgrade_gate(c, LEVEL_JOBS,
                             w->has_delay ? "the first delay of a job"
                                          : "the first skip of a waiting job",
@@ -423,6 +428,8 @@ static void serve(struct core *c, struct job_queue *q, struct core_effects *fx) 
         q->due_ms = min_u64(q->due_ms, q->window.table.due_ms);
         if (q->log && !q->window.writes_details && c->now_ms < c->work.invited_ms + LEVEL_MS)
             q->due_ms = c->now_ms; /* for job_queues_follow_level */
+        if (q->window.consumer.letters.n_moved && upgrade_invite(c, LEVEL_LETTERS))
+            q->due_ms = c->now_ms; /* likewise */
     }
     for (; w; w = next) {
         next = w->next;

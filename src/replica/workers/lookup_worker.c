@@ -24,14 +24,9 @@ static void look(struct lookup_worker *l, struct lookup *lookup) {
     replog_error err = {.text = ""};
     for (uint32_t i = 0; i < lookup->n && lookup->status == REPLOG_OK; i++) {
         struct core_condition *condition = &lookup->conditions[i];
-        condition->found_seq = 0;
-        if (condition->key.size_bytes == 0) continue;
-        lookup->status =
-            condition->log_id
-                ? history_get(l->store, condition->log_id, condition->key, NULL,
-                              &condition->found_seq, &err)
-                : l->store->ops->get(l->store, condition->key, NULL, &condition->found_seq, &err);
-        if (lookup->status == REPLOG_NOT_FOUND) lookup->status = REPLOG_OK;
+        if (condition->key.size_bytes > 0)
+            lookup->status = keys_find(l->store, condition->scope, condition->key, NULL,
+                                       &condition->found, &err);
     }
     if (lookup->status == REPLOG_DATA_LOSS) l->store_damaged(l->user, &err);
 }
