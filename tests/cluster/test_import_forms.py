@@ -82,16 +82,16 @@ def test_fields_may_have_the_forms_of_jq_and_the_libraries(t: Test) -> None:
         ("value", '{"a \\" b":[true]}', [{"value": {'a " b': [True]}}]),
         ("value", '{"type":"Buffer","data":[256]}', [{"value": {**one, "data": [256]}}]),
         ("op", "PUT", [dict.fromkeys(("op", "seq", "ends_batch", "value_b64", "ttl", "header")),
-                       {"at": "2020-01-01T00:00:00.000Z", "timeUs": "1", "id": 1, "items": []}]),
+                       {"timeUs": "1", "id": 1, "items": []}]),
         ("ttl_ms", 86400000, [{"ttlMs": 864e5}, {"ttl-ms": "86400000"}, {"ttl_ms": 86399999.5},
-                              {"ttl": str(timedelta(1))}, {"ttl_ms": "P1D", "expires_us": 1}]),
+                              {"ttl_ms": str(timedelta(1))}, {"ttl_ms": "P1D", "expires_us": 1}]),
         ("event_time_ms", DUE_S * 1000,
          [{"eventTimeMs": DUE_S * 1000 + 0.5}, {"event_time_ms": str(DUE)}])]
     for field, value, records in cases:
         got = load(c, lines(*records)).ok()
         equal((stored(c, got, field), got.text), ([value] * len(records), ""), field)
-    got = load(c, lines({"at": DUE.isoformat()}, {"atMs": DUE_S * 1000}, {"at_ms": DUE_S},
-                        {"delayMs": 1e8}, {"delay": "1h"})).ok()
+    got = load(c, lines({"at_ms": DUE.isoformat()}, {"atMs": DUE_S * 1000}, {"at_ms": DUE_S},
+                        {"delayMs": 1e8}, {"delay_ms": "1h"})).ok()
     equal((stored(c, got, "key"), due_times_s(c).count(DUE_S)), ([], 3), "records for later")
     load(c, lines({"value": None})).fails("not null", "DELETE")
     load(c, lines({"if": {"key": "k", "seq": "0"}})).fails("ABORTED")
@@ -100,9 +100,11 @@ def test_fields_may_have_the_forms_of_jq_and_the_libraries(t: Test) -> None:
 def test_each_near_miss_causes_one_warning(t: Test) -> None:
     c = start(t)
     misses = {"ttl_seconds": "ttl_ms", "dealy_ms": "delay_ms", "dueAt": "at_ms", "if_seq": "if",
-              "header": "headers", "eventTime": "event_time_ms", "ttl": "ttl_ms"}
+              "header": "headers", "eventTime": "event_time_ms"}
     text = load(c, lines({}, *[dict.fromkeys(misses, 5)] * 2)).ok().text
     equal(sorted(re.findall(r'"(\w+)" is ignored.*"(\w+)"', text)), sorted(misses.items()), text)
+    got = load(c, lines({"ttl": "1h", "delay": "1h", "at": DUE.isoformat()})).ok()
+    equal((got.text.count("is ignored"), due_times_s(c)), (3, []), "fields of other programs")
     text = load(c, lines({"value": str(b"v"), "headers": {"name": "a", "value": "b"}})).ok().text
     check("Python" in text and "two headers" in text, text)
     text = load(c, lines(*({"ttl" + "_" * n: 1} for n in range(1, 28)))).ok().text

@@ -321,8 +321,8 @@ struct scalars {
     int64_t value[N_FIELDS];
 };
 
-/* Returns true if a field is set, and applies. Data of other programs may have names like "ttl" or
- * "ttlMs" by chance, so these do not stop an import into the default log. */
+/* Returns true if a field is set, and applies. Data of other programs may have names like "ttlMs"
+ * by chance, so these do not stop an import into the default log. */
 static bool applies(const struct parser *p, enum field f, bool is_named, struct append_line *line) {
     if (!has(p, f)) return false;
     if (is_named || (f <= NULL_VALUE && (p->exact[f].json || !p->is_respelled[f]))) return true;
@@ -330,25 +330,6 @@ static bool applies(const struct parser *p, enum field f, bool is_named, struct 
          "\"%s\" is ignored, because the default log has no TTLs, delays or event times: add --log",
          field_names[f]);
     return false;
-}
-
-/* Reads TTL, DELAY or AT, unless another field has given the value. */
-static void get_option_text(const struct parser *p, enum field f, uint64_t now_us,
-                            struct append_line *line, struct scalars *s) {
-    enum field in_ms = f == TTL ? TTL_MS : f == DELAY ? DELAY_MS : AT_MS;
-    if (f == TTL ? s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE
-                 : has(p, DELAY_MS) || has(p, AT_MS)) {
-        warn(line, "\"%s\" is ignored, because another field overrides it", field_names[f]);
-    } else if (parse_ms(find(p, f), in_ms, now_us, line, &s->value[in_ms], NULL)) {
-        warn(line,
-             "\"%s\" is ignored, because it is not clearly %s: write that, or a number as \"%s\"",
-             field_names[f],
-             f == AT ? "a time like \"2026-12-26T10:00:00Z\"" : "a duration like \"30s\"",
-             field_names[in_ms]);
-    } else {
-        /* A past "at" may be the time of an event. A delay of 0 keeps the order of the records. */
-        s->has[f == AT && (uint64_t)s->value[AT_MS] <= now_us / 1000 ? DELAY_MS : in_ms] = true;
-    }
 }
 
 static replog_status get_scalars(const struct parser *p, const struct append_defaults *defaults,
@@ -362,8 +343,6 @@ static replog_status get_scalars(const struct parser *p, const struct append_def
         if (f > AT_MS && !json_is_boolean(get(p, f))) return must_be(p, f, "true or false");
         if (f <= AT_MS && get_ms(p, f, now_us, line, &s->value[f])) return REPLOG_INVALID_ARGUMENT;
     }
-    for (enum field f = TTL; f <= AT; f++)
-        if (applies(p, f, is_named, line)) get_option_text(p, f, now_us, line, s);
     if (s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE ||
         !applies(p, EXPIRES_US, is_named, line))
         return REPLOG_OK;

@@ -3,10 +3,9 @@
 #include <ctype.h>
 
 const char *const field_names[N_FIELDS] = {
-    "op",         "key",       "key_b64", "value",     "value_b64",  "ends_batch",
-    "seq",        "as_of_seq", "log",     "if",        "headers",    "event_time_ms",
-    "ttl_ms",     "delay_ms",  "at_ms",   "empty_key", "null_value", "timer",
-    "expires_us", "ttl",       "delay",   "at",        "name",       "name_b64"};
+    "op",        "key",       "key_b64",    "value",   "value_b64",     "ends_batch", "seq",
+    "as_of_seq", "log",       "if",         "headers", "event_time_ms", "ttl_ms",     "delay_ms",
+    "at_ms",     "empty_key", "null_value", "timer",   "expires_us",    "name",       "name_b64"};
 
 enum { WORD_BYTES = 32 };
 

@@ -24,9 +24,6 @@ enum field {
     NULL_VALUE,
     TIMER,
     EXPIRES_US,
-    TTL, /* this and the next two take the texts of the options */
-    DELAY,
-    AT,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
     N_FIELDS
