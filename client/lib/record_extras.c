@@ -1,7 +1,9 @@
 #include "client/lib/record_extras.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/clock.h"
 #include "base/error.h"
 #include "client/lib/handle.h"
 
@@ -125,6 +127,12 @@ replog_status replog_extras_set_delay(replog_extras *x, uint64_t delay_ms, replo
 }
 
 replog_status replog_extras_set_due(replog_extras *x, int64_t at_ms, replog_error *err) {
+    bool has_ten_digits = at_ms >= 1000000000 && at_ms < INT64_C(10000000000);
+    if (has_ten_digits && (uint64_t)at_ms > clock_wall_us() / 1000000)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the due time %" PRId64
+                         " ms lies in 1970, but in the future as seconds: multiply it by 1000",
+                         at_ms);
     return set_times(x->draft, x->draft->route.delay_ms, at_ms > 0 ? (uint64_t)at_ms : 1, err);
 }
 

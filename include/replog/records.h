@@ -54,7 +54,7 @@ void replog_extras_clear_ttl(replog_extras *extras);
  * INVALID_ARGUMENT: it has a due time. */
 replog_status replog_extras_set_delay(replog_extras *extras, uint64_t delay_ms, replog_error *err);
 /* Lets the record enter its log at this time since 1970, with a new seq. A past time means at once.
- * INVALID_ARGUMENT: it has a delay. */
+ * INVALID_ARGUMENT: it has a delay, or at_ms is a future time in seconds, with 10 digits. */
 replog_status replog_extras_set_due(replog_extras *extras, int64_t at_ms, replog_error *err);
 /* Names the log of the record; NULL: the log to which its batch is appended. */
 replog_status replog_extras_set_log(replog_extras *extras, const char *log, replog_error *err);

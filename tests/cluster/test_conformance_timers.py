@@ -64,6 +64,16 @@ def a_key_expires_unless_it_is_written_again(t: Test, connect: Connect) -> None:
 
 
 @for_each_language
+def a_due_time_in_seconds_makes_no_record_early(t: Test, connect: Connect) -> None:
+    client = two_logs(connect(t.cluster(1).endpoints))
+    text = refused(client, "INVALID_ARGUMENT", "seconds", put(at=(now_ms() + HOUR_MS) // 1000))
+    check("1000" in text, f"no remedy in: {text}")
+    appended(client, put(b"past", at=(now_ms() - HOUR_MS) // 1000))
+    client.call("open", follow=1)
+    equal(offsets(client.rows("next", 1)), [(b"past", 0)], "a time that is past in both units")
+
+
+@for_each_language
 def a_time_beyond_a_limit_is_never_sent(t: Test, connect: Connect) -> None:
     c = t.cluster(1)
     client = two_logs(connect(c.endpoints))

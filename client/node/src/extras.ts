@@ -45,6 +45,8 @@ export function timeOf({ delayMs: given = 0, at }: WriteOptions): Route {
   const delayMs = durationMs("delayMs", given, 0, MAX_DELAY_MS) || undefined;
   if (at === undefined) return { delayMs };
   validate(!delayMs, "a write has both delayMs and at: remove one");
+  validate(!(isDate(at) && at.getTime() < 1e10 && at.getTime() > Date.now() / 1000),
+    "at lies in 1970, but in the future as seconds: pass new Date(seconds * 1000)");
   if (isDate(at) && at.getTime() <= MAX_DUE_MS) return { atMs: Math.max(at.getTime(), 1) };
   throw invalid(`at is ${isDate(at) ? at.toUTCString() : shown(at)}: pass a Date before the year `
     + "10000");

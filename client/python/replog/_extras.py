@@ -92,6 +92,9 @@ def _due_ms(at: datetime) -> int:
         due_ms = MAX_DUE_MS + 1
     if due_ms > MAX_DUE_MS:
         raise _invalid(f"at is {at}, limit the end of the year 9999 in UTC: use an earlier time")
+    if due_ms < 10**10 and due_ms > datetime.now(UTC).timestamp():
+        raise _invalid(f"at is {at}, which is a future time in seconds taken as milliseconds: "
+                       "multiply its timestamp by 1000")
     return max(due_ms, 1)
 
 
