@@ -114,3 +114,21 @@ def a_dead_letter_has_its_record_origin_and_reason(t: Test, connect: Connect) ->
     q.call("extras")
     equal([(*row[1:4], extras_of(row[5:])) for row in q.records()],
           [("put", b"key", b"\xff", Extras(0, (trace, *headers), 5))], "the dead letters")
+
+
+@for_each_client
+def dead_letters_and_delayed_jobs_run_again(t: Test, connect: Connect) -> None:
+    q = connect(t.cluster(1).endpoints)
+    (seq,) = q.create(1, attempts=2, backoff=HOUR_MS, dead_letter="out")
+    for attempt in (1, 2):
+        q.takes(seq, attempt)
+        q.call("fail", b"down")
+        equal(q.value("retry-delayed", "w"), (2 - attempt,), "the delayed jobs")
+    becomes(q.counts, (0, 0), 10, "the jobs")
+    ((letter, *_),) = q.records()
+    for ends, n in (((), 1), ((), 0), ((1, letter - 1), 0), ((letter, letter), 1)):
+        equal(q.value("retry-letters", "w", *ends), (n, 1), f"the letters of {ends}")
+        if n:
+            q.takes(seq)
+            q.call("finish")
+    equal(q.counts(), (0, 0), "the jobs at the end")

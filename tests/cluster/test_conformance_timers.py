@@ -180,3 +180,16 @@ def a_released_job_waits_for_its_delay(t: Test, connect: Connect) -> None:
     equal([extras_of(row[4:]) for row in client.rows("take", 1, WAIT_MS)], [Extras()], "its job")
     equal(client.status("release", 1000), "INVALID_ARGUMENT", "a delay in the default log")
     client.call("finish")
+
+
+@for_each_language
+def a_key_shows_its_expiry_and_ends_then(t: Test, connect: Connect) -> None:
+    client = two_logs(connect(t.cluster(1).endpoints))
+    appended(client, put(b"code", ttl=HOUR_MS), put(b"plain"))
+    ((_, due_us, *_),) = client.rows("timers")
+    equal([client.value("expiry", key) for key in (b"code", b"plain")], [(due_us,) * 3, (0,) * 3],
+          "the expiries")
+    for _ in range(20):  # the DELETE waits for the leader's next tick
+        appended(client, put(b"code", ttl=1))
+        time.sleep(0.005)
+        equal(client.rows("scan", b"code"), [], "the expired key")

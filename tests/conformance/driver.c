@@ -232,6 +232,26 @@ static void get_many(char **words) {
     free(values);
 }
 
+static void show_expiry(char *key) {
+    const replog_key keys[] = {{"absent", 6}, {key, decode(key)}};
+    const replog_scan_options options = {.prefix = key, .prefix_bytes = keys[1].key_bytes};
+    replog_value *values = NULL;
+    replog_scan *s = NULL;
+    void *value = NULL;
+    uint64_t expires_us = 0;
+    replog_status status = replog_get_with_expiry(client, key, keys[1].key_bytes, false, 0, &value,
+                                                  &(size_t){0}, NULL, &expires_us, &err);
+    if (!status) status = replog_get_many(client, keys, 2, false, 0, &values, NULL, &err);
+    if (!status) status = replog_scan_open(client, &options, &s, &err);
+    if (!status) status = replog_scan_next(s, &(replog_pair){0}, &err);
+    if (answer(status))
+        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64, expires_us,
+               replog_values_expiries(values, 2)[1], replog_scan_expiry(s));
+    replog_scan_close(s);
+    free(values);
+    free(value);
+}
+
 static void open_producer(char **words) {
     const replog_producer_options options = {
         .max_bytes = number(option(words, "max_bytes")),
@@ -556,6 +576,7 @@ static void run(char *line) {
     if (strcmp(name, "session") == 0) session();
     if (strcmp(name, "get") == 0) get(words);
     if (strcmp(name, "get-many") == 0) get_many(words);
+    if (strcmp(name, "expiry") == 0) show_expiry(words[0]);
     if (strcmp(name, "producer") == 0) open_producer(words);
     if (strcmp(name, "send") == 0) send_records(words);
     if (strcmp(name, "flush") == 0) flush_producer(words);

@@ -206,6 +206,11 @@ const commands = {
     if (!pair) throw new ReplogError("NOT_FOUND", "no such key", undefined, { code: "no-key" });
     return [hex(pair.value), pair.seq];
   },
+  async expiry(word) {
+    const key = bytes(word), pairs = [await log.get(key), (await log.getMany(["absent", key]))[1]];
+    for await (const pair of log.scan({ prefix: key })) pairs.push(pair);
+    return pairs.map((pair) => pair.expiresUs ?? 0);
+  },
   async "get-many"(...words) {
     const keys = words.filter((word) => !word.includes("=")).map(bytes);
     const pairs = await log.getMany(keys, { stale: words.includes("stale=1") });
@@ -337,6 +342,11 @@ const commands = {
     }
   },
   retry: async (name, seq) => [await log.retryJobs(name, seq && BigInt(seq))],
+  "retry-delayed": async (name, seq) => [await log.retryDelayedJobs(name, seq && BigInt(seq))],
+  "retry-letters": async (name, from, to) => [
+    await log.retryDeadLetters(name, from && { fromSeq: BigInt(from), toSeq: BigInt(to) }),
+    (await log.listConsumers()).find((c) => c.name === name).jobs.deadLetters,
+  ],
   skip: async (name, seq) =>
     (seq === "parked" ? [await log.skipParkedJobs(name)] : log.skipJob(name, BigInt(seq))),
   extras() {

@@ -345,6 +345,15 @@ class JobCommands:
     async def retry(self, name: str, *seq: str) -> Words:
         return [await settled(self.log.retry_jobs(name, *map(int, seq)))]
 
+    async def retry_delayed(self, name: str, *seq: str) -> Words:
+        return [await settled(self.log.retry_delayed_jobs(name, *map(int, seq)))]
+
+    async def retry_letters(self, name: str, *seqs: str) -> Words:
+        ends = dict(zip(("from_seq", "to_seq"), map(int, seqs)))
+        n = await settled(self.log.retry_dead_letters(name, **ends))
+        consumers = await settled(self.log.list_consumers())
+        return [n, *(c.jobs.dead_letters for c in consumers if c.name == name)]
+
     async def skip(self, name: str, seq: str) -> Words:
         if seq == "parked":
             return [await settled(self.log.skip_parked_jobs(name))]
@@ -391,6 +400,11 @@ class Commands(JobCommands):
         if pair := self.log.get(decode(key)):
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
+
+    def expiry(self, word: str) -> Words:
+        log, key = self.log, decode(word)
+        pairs = [log.get(key), log.get_many(["absent", key])[1], *log.scan(key)]
+        return [pair and pair.expires_us or 0 for pair in pairs]
 
     def get_many(self, *words: str) -> Words:
         keys = [decode(word) for word in words if "=" not in word]

@@ -63,6 +63,12 @@ class Commands(driver.JobCommands):
             return pair.value, pair.seq
         raise replog.ReplogError("NOT_FOUND", "no such key", cause="no-key")
 
+    async def expiry(self, word: str) -> Words:
+        log, key = self.log, decode(word)
+        pairs = [await log.get(key), (await log.get_many(["absent", key]))[1]]
+        pairs += [pair async for pair in await log.scan(key)]
+        return [pair and pair.expires_us or 0 for pair in pairs]
+
     async def get_many(self, *words: str) -> Words:
         keys = [decode(word) for word in words if "=" not in word]
         return driver.write_pairs(await self.log.get_many(keys, stale="stale=1" in words))

@@ -233,6 +233,23 @@ static void skip_jobs(char **words) {
         printf(" %" PRIu64, n);
 }
 
+static void retry_delayed(char **words) {
+    uint64_t n = 0;
+    if (answer(replog_retry_delayed_jobs(client, words[0], number(words[1]), 0, &n, &err)))
+        printf(" %" PRIu64, n);
+}
+
+static void retry_letters(char **words) {
+    replog_settings *s = NULL;
+    uint64_t n = 0;
+    replog_status status = replog_retry_dead_letters(client, words[0], number(words[1]),
+                                                     words[1] ? number(words[2]) : 0, 0, &n, &err);
+    if (!status) status = replog_settings_new(&s, &err);
+    if (!status) status = replog_get_consumer(client, words[0], 0, NULL, s, &err);
+    if (answer(status)) printf(" %" PRIu64 " %" PRIu64, n, replog_settings_dead_letter_count(s));
+    replog_settings_free(s);
+}
+
 void run_job_command(const char *name, char **words) {
     if (strcmp(name, "worker") == 0) open_worker(words);
     if (strcmp(name, "take") == 0) take(words);
@@ -253,5 +270,7 @@ void run_job_command(const char *name, char **words) {
     if (strcmp(name, "queue") == 0) show_queue(*words);
     if (strcmp(name, "jobs") == 0) list_jobs(*words);
     if (strcmp(name, "retry") == 0) retry_jobs(words);
+    if (strcmp(name, "retry-delayed") == 0) retry_delayed(words);
+    if (strcmp(name, "retry-letters") == 0) retry_letters(words);
     if (strcmp(name, "skip") == 0) skip_jobs(words);
 }

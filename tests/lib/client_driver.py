@@ -40,6 +40,7 @@ cancel-timer SEQ => ok 1; 0 if the timer does not exist
 Keys
 
 get KEY => ok VALUE SEQ; fails with NOT_FOUND if the key is absent
+expiry KEY => ok its expiry by a get, by a get of many keys, and by a scan; 0: none
 get-many KEY... [stale=1] => value VALUE SEQ, or absent, in order; ok AS_OF_SEQ
 scan PREFIX [limit=N] [reverse=1] => pair KEY VALUE SEQ; ok AS_OF_SEQ
 
@@ -137,6 +138,8 @@ resume NAME
 queue NAME => ok WAITING OPEN PARKED ORDERED, the five settings, and PAUSED
 jobs NAME => info SEQ PENDING|LEASED|PARKED ATTEMPTS TIME_US WORKER REASON DUE_US LEASED_US, of all
     pages. WORKER is written like a key.
+retry-delayed NAME [SEQ] => ok COUNT
+retry-letters NAME [FROM TO] => ok COUNT, and the count of all its dead letters
 retry NAME [SEQ] => ok COUNT, after retrying one parked job, or all
 skip NAME SEQ|parked => with "parked": ok COUNT
 """
