@@ -27,7 +27,9 @@ async def guarded(letter: str, call: Callable[..., Any]) -> None:
     """Calls `append` or `done`, with a condition that fails if it follows its buffer."""
     write, conditions = put(filled(letter), view, headers=headers), [Condition(view, 0)]
     filled("a")
-    await finished(call(write, conditions=conditions))
+    result = call(write, conditions=conditions)
+    conditions.append(Condition("a", 0))
+    await finished(result)
 
 
 async def main() -> None:
@@ -41,9 +43,10 @@ async def main() -> None:
     await guarded("c", log.append)
 
     producer = log.producer()
-    for letter in "def":
-        await finished(producer.send(filled(letter), view, headers=headers))
+    sends = [producer.send(filled(letter), view, headers=headers) for letter in "def"]
     filled("x")
+    for send in sends:
+        await finished(send)
     await finished(producer.close())
 
     worker = log.work("jobs")

@@ -13,6 +13,7 @@ from typing import Self, TypeVar
 
 from ._batch import Ack, Condition, Write
 from ._checks import checked_name, checked_number, checked_real, checked_size
+from ._copies import copies_conditions, copies_record
 from ._core import Core
 from ._endings import DONE, INTERRUPTED, RELEASE, raised
 from ._extras import Duration, Headers, checked_extras
@@ -50,6 +51,7 @@ class Producer(BaseProducer):
 
     _turn_at = 0.0
 
+    @copies_record
     async def send(self, key: Data, value: Data, on_done: OnDone | None = None,
                    headers: Headers | None = None, event_time_ms: int | None = None,
                    ttl: Duration | None = None) -> None:
@@ -157,6 +159,7 @@ class Scan(BaseScan):
 class Job(BaseJob):
     """Is like `replog.Job`. Its lease is renewed only while the event loop runs."""
 
+    @copies_conditions
     async def done(self, *writes: Write, log: "Log | None" = None,
                    conditions: Sequence[Condition] = (),
                    timeout: float | None = None) -> Appended | None:
@@ -271,6 +274,7 @@ class Log:
         self._core: Core = core
         self._log_name = name
 
+    @copies_conditions
     async def append(self, *writes: Write, conditions: Sequence[Condition] = (),
                      ack: Ack = "quorum", timeout: float | None = None) -> Appended:
         """Appends one atomic batch, and waits until it is durable.
@@ -279,6 +283,7 @@ class Log:
         """
         return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout))
 
+    @copies_conditions
     async def submit(self, *writes: Write, conditions: Sequence[Condition] = (),
                      ack: Ack = "quorum", timeout: float | None = None) -> asyncio.Future[Appended]:
         """Begins an `append`, and waits only for space in the window.
