@@ -6,12 +6,13 @@ const LEFT_EARLY: Ending = {
   reason: "its batch was left before the end of any job: call job.done(), or use log.run",
 };
 
-/** Notes how far a program has come in a batch, so that `done` finishes no job that has not run. */
+/** A job has run if the program has taken it out, and has not broken off at it or before it. */
 export class Progress {
-  readonly #taken = new Set<HeldLease>(); // since the last look at only the first job
+  readonly #taken = new Set<HeldLease>(); // since a loop last ended at its first job
   readonly #skipped = new Set<HeldLease>(); // a loop has ended at them, or before them
   readonly #loops = new Set<{ index: number }>(); // the open ones
-  #late?: HeldLease; // the last job that was first received after a stop, until a loop passes it
+  #newest?: HeldLease; // of `taken`, until a loop passes it
+  #isNewestLate = false; // it was taken after a stop
 
   /** `held` returns the leases in the present order of the batch, which a program may sort. */
   constructor(readonly leases: Leases, readonly held: () => HeldLease[]) {}
@@ -22,7 +23,8 @@ export class Progress {
 
   /** Notes that the program receives a job. */
   take(lease: HeldLease): void {
-    if (!lease.isReached && this.#isStopping) this.#late = lease;
+    if (!this.#taken.size && this.held()[0].isReached) this.#taken.add(this.held()[0]);
+    if (!this.#taken.has(lease)) [this.#newest, this.#isNewestLate] = [lease, this.#isStopping];
     lease.isReached = true;
     this.#taken.add(lease);
   }
@@ -35,13 +37,13 @@ export class Progress {
       for (; at.index < held.length; at.index++) {
         this.take(held[at.index]);
         yield itemAt(at.index);
-        if (this.#late === held[at.index]) this.#late = undefined;
+        if (this.#newest === held[at.index]) this.#newest = undefined;
       }
     } finally {
       this.#loops.delete(at);
       this.leases.returnsUnreached = true;
       for (const [index, lease] of held.entries()) {
-        if (index < at.index) this.take(lease);
+        if (index < at.index) this.#taken.add(lease);
         else if (at.index || this.#isStopping) this.#skipped.add(lease);
         else this.#taken.delete(lease); // as by `[first] = batch`: the work may still follow
       }
@@ -51,17 +53,13 @@ export class Progress {
   /** Makes `done` return the jobs that the program has not gone past. */
   holdBack(): void {
     const { leases } = this, held = this.held();
-    const hasLoop = leases.returnsUnreached || this.#loops.size > 0;
-    if (!hasLoop && !this.#isStopping && !held.slice(1).some((lease) => lease.isReached)) {
-      leases.returnsUnreached = this.#taken.size > 0;
-      return;
-    }
+    if (!this.#isStopping && !held.some((lease) => lease.isReached)) return; // it is discarded
     leases.returnsUnreached = true;
-    const first = held.findIndex((lease, i) =>
-      !lease.isReached || lease === this.#late || !this.#taken.has(held[i + 1] ?? lease));
-    const end = Math.min(first < 0 ? held.length : first, ...[...this.#loops].map((l) => l.index));
-    const rest = held.filter((lease, i) =>
-      (i >= end || this.#skipped.has(lease)) && !lease.hasEnded && !lease.isEnding);
+    const isPartial = this.#taken.size > 1 && this.#taken.size < held.length;
+    const doubted = isPartial || this.#isNewestLate ? this.#newest : undefined;
+    const end = Math.min(held.length, ...[...this.#loops].map((loop) => loop.index));
+    const rest = held.filter((lease, i) => !lease.hasEnded && !lease.isEnding
+      && (i >= end || lease === doubted || !this.#taken.has(lease) || this.#skipped.has(lease)));
     // Without a cost, the same batch would return at once.
     const isStuck = rest.length === held.length && !this.#isStopping;
     for (const lease of rest) lease.instead ??= isStuck ? LEFT_EARLY : INTERRUPTED;

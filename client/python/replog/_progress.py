@@ -7,22 +7,23 @@ from ._leases import Lease, Slot
 
 
 class Progress:
-    """The jobs of a batch that the program has taken out, and those that it has gone past."""
+    """A job has run if the program has taken it out, and has not broken off at it or before it."""
 
     def __init__(self, slot: Slot, leases: list[Lease]) -> None:
         self._slot, self._leases = slot, leases
         self.received: set[Lease] = set()
-        self._taken: set[Lease] = set()  # the same, since the last look at only the first job
-        self._passed: set[Lease] = set()  # by a loop
-        self._skipped: set[Lease] = set()  # a loop has ended at them, or before them
-        self._rests: dict[int, list[Lease]] = {}  # of each open loop, with its present job last
+        self._taken: set[Lease] = set()  # the same, since a loop last ended at its first job
+        self._rests: list[list[Lease]] = []  # what loops have not passed, the present job last
         self._has_loop = False
-        self._late: Lease | None = None  # the last job that was first received after a stop
+        self._newest: Lease | None = None  # of `_taken`, until a loop passes it
+        self._is_newest_late = False  # it was taken after a stop
 
     def take(self, lease: Lease) -> None:
         """Notes that the program receives a job."""
-        if self._slot.is_stopped and lease not in self.received:
-            self._late = lease
+        if not self._taken and self._leases[0] in self.received:
+            self._taken.add(self._leases[0])
+        if lease not in self._taken:
+            self._newest, self._is_newest_late = lease, self._slot.is_stopped
         lease.is_reached = True
         self.received.add(lease)
         self._taken.add(lease)
@@ -33,34 +34,26 @@ class Progress:
             self._has_loop = True
             for lease in self._leases:
                 lease.is_reached = lease in self.received or lease.is_ended
-        rest = list(reversed(leases))
-        self._rests[id(rest)] = rest
+        self._rests.append(rest := list(reversed(leases)))
         try:
             for index, lease in enumerate(leases):
                 if lease.left is not UNUSED:
                     self.take(lease)
                     yield index
-                self._passed.add(rest.pop())
-            self._passed.update(leases)
+                if rest.pop() is self._newest:
+                    self._newest = None
         finally:
-            if len(rest) < len(leases) or self._slot.is_stopped:
-                self._skipped.update(rest)
-            else:  # as by next(iter(batch)): the work may still follow
-                self._taken.difference_update(rest)
-                self._passed.difference_update(rest)
-            del self._rests[id(rest)]
+            self._taken.update(self.received.intersection(leases[:len(leases) - len(rest)]))
+            if len(rest) == len(leases) and not self._slot.is_stopped:
+                self._taken.difference_update(rest)  # as by next(iter(batch)): work may follow
+                rest.clear()
 
     def worked(self, is_explicit: bool, is_stop_seen: bool) -> set[Lease]:
         """Returns the jobs that `done` may finish, or without `is_explicit` the end of a block."""
-        leases, skipped = self._leases, self._skipped.union(*self._rests.values())
-        if is_stop_seen and not skipped:  # the program may have left a loop over a copy
+        if is_stop_seen and not any(self._rests):  # the program may have left a loop over a copy
             return set()
-        if (is_explicit and not (self._has_loop or self._slot.is_stopped)
-                and self.received <= {leases[0]}):
-            return set(self.received or leases)
-        worked = set(self._passed)
-        for lease, following in zip(leases, leases[1:] + leases[-1:]):
-            if lease not in self.received or following not in self._taken or lease is self._late:
-                break
-            worked.add(lease)
-        return worked - skipped
+        if not self.received:  # the program discards the batch
+            return set() if self._slot.is_stopped else set(self._leases)
+        worked = self._taken.difference(*self._rests)
+        is_partial = (1 if is_explicit else 0) < len(self._taken) < len(self._leases)
+        return worked - {self._newest} if is_partial or self._is_newest_late else worked

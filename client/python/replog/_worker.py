@@ -263,9 +263,8 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
                 if not (job._lease in worked or job._lease.wants_done or job._lease.is_ended)]
         # Without a cost, the same batch would return at once and for ever.
         is_stuck = len(rest) == len(self._jobs) and not self._slot.is_stopped
-        charged = self._progress.received or ({rest[0]._lease} if is_stuck else set())
         for job in rest:
-            job._lease.is_reached = job._is_failed or job._lease in charged
+            job._lease.is_reached = job._is_failed or job._lease in self._progress.received
             if not job._is_loss_seen:
                 job._forbid_done(job._instead or (LEFT_EARLY if is_stuck else INTERRUPTED), True)
 

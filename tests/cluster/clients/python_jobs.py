@@ -276,14 +276,16 @@ class Both(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([(job.seq, job.state, job.attempts) for job in self.own.jobs(self.name)],
                          [(seq, "PENDING", 0) for seq in seqs])
 
-    async def test_only_done_finishes_a_batch_that_was_never_accessed(self) -> None:
-        seqs = self.start(3, attempts=1)
+    async def test_a_batch_that_was_never_accessed_is_discarded(self) -> None:
+        seqs = self.start(5, attempts=1)
         async with self.log.work(self.name) as worker:
-            async with await worker.poll_batch(3, T):
+            async with await worker.poll_batch(2, T):
                 pass
-            await (await worker.poll_batch(3, T)).done()
-        self.assertEqual([job.seq for job in self.own.jobs(self.name)], seqs[:1])
-        self.assertIn("call job.done()", self.reasons()[seqs[0]])
+            await (await worker.poll_batch(2, T)).done()
+            async with await worker.poll_batch(2, T):
+                worker.stop()
+        self.assertEqual([(job.seq, job.attempts) for job in self.own.jobs(self.name)],
+                         [(seqs[4], 0)])
 
     async def test_a_block_does_not_finish_a_job_that_was_seen_lost(self) -> None:
         seqs = self.start(3, time_limit=0.3, attempts=1)
