@@ -28,7 +28,7 @@ replog_status replog_count_timers(replog_client *client, const char *name, uint3
  * first_offset. A copy of another log can thus keep its offsets. An existing log does not change.
  * In both cases, info->appended_records is the offset of the next record.
  *
- * The first use of an offset above 0 needs all members, and versions before 0.6 cannot take part
+ * The first use of an offset above 0 may need all members, and versions before 0.6 cannot take part
  * afterwards.
  *
  *     INVALID_ARGUMENT     first_offset exceeds REPLOG_MAX_FIRST_OFFSET; or, with the cause

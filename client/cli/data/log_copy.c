@@ -17,7 +17,7 @@ static const char help[] =
     "\n"
     "Copy a topic one partition at a time: orders, orders#1, and so on. The older records of\n"
     "a compacted partition keep their order, offsets and tombstones. They need a new or a\n"
-    "compacted target. The first such copy needs all members, and is final for the upgrade.\n"
+    "compacted target. The first such copy may need all members, and is final for the upgrade.\n"
     "\n"
     "NAME is created with the settings of the source, or must never have had a record. No\n"
     "other program may use it during the copy. After an interruption, run the same command\n"

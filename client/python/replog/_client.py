@@ -352,7 +352,7 @@ class Client(Log):
         """Creates a named log, or returns the existing one if it has the same settings.
 
         `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ. The first log of
-        a cluster needs all members, or raises "FAILED_PRECONDITION".
+        an upgraded cluster needs all members, or raises "FAILED_PRECONDITION".
         """
         return run(self._core.create_log(name, retain_ms, retain_bytes, no_kv, timeout))
 

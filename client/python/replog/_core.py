@@ -198,7 +198,7 @@ class Core:
         request = pb.CreateConsumerRequest(log=log, consumer=message(
             pb.Consumer, name=name, next_seq=next_seq, hold=hold, hold_limit_bytes=hold_limit_bytes,
             shared=shared, ordered=ordered, **fields))
-        with _needs_0_6(feature) if is_new else contextlib.nullcontext():
+        with _needs("0.6", feature) if is_new else contextlib.nullcontext():
             reply = await self._members.call("CreateConsumer", request, pb.CreateConsumerReply,
                                              self._limit_s(timeout), writes=True)
         return _consumer(reply.consumer)
