@@ -139,8 +139,8 @@ const struct rpc_handlers retry_jobs_handlers = {.message = retry_message};
 const struct rpc_handlers retry_delayed_handlers = {.message = wake_message};
 const struct rpc_handlers skip_job_handlers = {.message = skip_message};
 
-/* ---- RetryDeadLetters. It finds the dead-letter log, reads some of its records, and passes them to
- * the leader. A struct letters_call follows its request. */
+/* ---- RetryDeadLetters. It finds the dead-letter log, reads some of its records, and passes them
+ * to the leader. A struct letters_call follows its request. */
 
 enum { LETTERS_AT_ONCE = 1024, ARCHIVE_MS = 10 };
 

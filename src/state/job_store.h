@@ -23,7 +23,7 @@
 void job_store_place(struct store_batch *b, const struct consumer *c, const uint64_t *n_records);
 /* Deletes all entries of a consumer. */
 void job_store_forget(struct store_batch *b, const struct consumer *c);
-/* `c` is the consumer before the record. */
+/* Applies a WORK record. `c` is the consumer before the record. */
 void job_store_apply(struct store_batch *b, const struct consumer *c, const struct work_record *r);
 void job_store_end_job(struct store_batch *b, const struct consumer *c, uint64_t seq);
 void job_store_put_count(struct store_batch *b, uint64_t n_records);

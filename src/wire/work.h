@@ -102,7 +102,7 @@ struct letters_ask {
 };
 void letters_encode_request(struct buffer *out, const struct letters_ask *ask);
 bool letters_decode_request(const uint8_t *bytes, size_t size_bytes, struct letters_ask *ask);
-/* `next` has the range for the next call. */
+/* Encodes and decodes a reply. `next` has the range for the next call. */
 void letters_encode_reply(struct buffer *out, uint64_t n_retried, const struct letters_ask *next);
 bool letters_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried,
                           struct letters_ask *next);

@@ -17,7 +17,7 @@ struct retry_options {
 
 /* Run `consumer jobs`, `retry` and `skip` after cli_connect, and return the exit status. */
 int jobs_list(struct cli *cli, const char *name);
-/* `seq` is the job, or the first dead letter; 0: all. */
+/* Retries the job `seq`, or the dead letters from there on; 0: all. */
 int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_options o);
 int jobs_skip(struct cli *cli, const char *name, uint64_t seq); /* 0: all parked jobs */
 

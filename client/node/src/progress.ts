@@ -55,7 +55,8 @@ export class Progress {
     const { leases } = this, held = this.held();
     if (!this.#isStopping && !held.some((lease) => lease.isReached)) return; // it is discarded
     leases.returnsUnreached = true;
-    const isPartial = this.#taken.size > 1 && this.#taken.size < held.length;
+    const isSample = this.#taken.size === 1 && !this.#isStopping;
+    const isPartial = this.#taken.size < held.length && !isSample;
     const doubted = isPartial || this.#isNewestLate ? this.#newest : undefined;
     const end = Math.min(held.length, ...[...this.#loops].map((loop) => loop.index));
     const rest = held.filter((lease, i) => !lease.hasEnded && !lease.isEnding

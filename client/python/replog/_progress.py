@@ -55,5 +55,6 @@ class Progress:
         if not self.received:  # the program discards the batch
             return set() if self._slot.is_stopped else set(self._leases)
         worked = self._taken.difference(*self._rests)
-        is_partial = (1 if is_explicit else 0) < len(self._taken) < len(self._leases)
+        is_sample = len(self._taken) == 1 and is_explicit and not self._slot.is_stopped
+        is_partial = len(self._taken) < len(self._leases) and not is_sample
         return worked - {self._newest} if is_partial or self._is_newest_late else worked

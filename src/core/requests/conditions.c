@@ -42,6 +42,7 @@
 enum {
     MAX_DELAYED = 32768,
     RECENT_IDLE_MS = 10000, /* the index is dropped if it was not used for this time */
+    INVITE_MS = 3000,       /* the first TTLs wait this long for a level that they can do without */
     INDEX_SLICE_BYTES = 1 << 20,
     /* Sizes of the index. They follow from the size of the log in memory, so that tests with a
      * small tail also reach the limits of the index. */
@@ -277,6 +278,8 @@ static struct key_scope scope_of(const struct core *c, const struct core_append 
 static bool awaits_level(struct core *c, const struct core_append *a) {
     if (!targets_apply_to(a)) return false;
     bool is_invited = targets_invite(c, a);
+    if (is_invited && !c->conditions.invited_ms) c->conditions.invited_ms = c->now_ms;
+    is_invited &= c->now_ms < c->conditions.invited_ms + INVITE_MS;
     return (a->session || !a->is_aborted) && (is_invited || targets_lack_level(c, a));
 }
 

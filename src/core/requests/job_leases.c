@@ -297,7 +297,7 @@ void job_lease_use(struct job_window *w, struct work_lease *lease, struct job_wo
                    struct job_time now) {
     struct job *job = job_lease_find(w, lease->seq, lease->token);
     bool needs_time = lease->use == LEASE_RENEW || lease->use == LEASE_RELEASE;
-    /* A passed lease must not go on beside a job of its key that has returned since then. */
+    /* A passed lease must not go on next to a job of its key that has returned since then. */
     bool is_barred =
         job && job->state.stage != JOB_LEASED && lease->use != LEASE_DONE && job_is_blocked(job);
     if (!job || is_barred ||

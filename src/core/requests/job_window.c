@@ -66,7 +66,7 @@ static void place(struct job_window *w, struct job *job) {
     job_table_place(&w->table, job, sets);
 }
 
-/* Blocks the first job of a key while a later job of that key is leased, and frees it afterwards. */
+/* Blocks the first job of a key while a later job of that key is leased, and then frees it. */
 static void note_overtaking(struct job_window *w, struct job *job, bool is_leased) {
     if (!job->earlier || !(is_leased || job->sets >> SET_LEASED & 1)) return;
     while (job->earlier) job = &w->table.jobs[job->earlier - 1];

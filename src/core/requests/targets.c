@@ -6,8 +6,6 @@
 #include "core/common/effects.h"
 #include "core/log/catalog.h"
 
-enum { INVITE_MS = 3000 };
-
 uint32_t targets_rejection(struct core *c, const struct core_append *a) {
     const struct block_header h = core_append_header(a);
     struct part part;
@@ -24,11 +22,8 @@ bool targets_lack_level(struct core *c, const struct core_append *a) {
 }
 
 bool targets_invite(struct core *c, const struct core_append *a) {
-    if (!(a->flags & BLOCK_TTL) || upgrade_has_level(c, LEVEL_EXPIRIES) ||
-        targets_rejection(c, a) || !upgrade_invite(c, LEVEL_EXPIRIES))
-        return false;
-    if (!c->conditions.invited_ms) c->conditions.invited_ms = c->now_ms;
-    return c->now_ms < c->conditions.invited_ms + INVITE_MS;
+    return (a->flags & BLOCK_TTL) && !upgrade_has_level(c, LEVEL_EXPIRIES) &&
+           !targets_rejection(c, a) && upgrade_invite(c, LEVEL_EXPIRIES);
 }
 
 enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,

@@ -11,8 +11,8 @@ static inline bool targets_apply_to(const struct core_append *a) {
 uint32_t targets_rejection(struct core *c, const struct core_append *a);
 /* Returns true if the append needs LEVEL_EXTRAS first. An append that will be rejected does not. */
 bool targets_lack_level(struct core *c, const struct core_append *a);
-/* Has the cluster raised to LEVEL_EXPIRIES for a TTL, if possible. Returns true for some seconds
- * while that is under way. */
+/* Has the cluster raised to LEVEL_EXPIRIES for a TTL, if possible. Returns true while that is
+ * under way. */
 bool targets_invite(struct core *c, const struct core_append *a);
 /* Passes an append that lacks the level through upgrade_gate. */
 enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,
