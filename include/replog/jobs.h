@@ -133,7 +133,7 @@ replog_status replog_retry_delayed_jobs(replog_client *log, const char *consumer
 /* Lets the consumer's dead letters begin again, as jobs with their old ids. Appends to no log.
  * from_seq and to_seq (included; 0: the end) are seqs of the dead-letter log. With from_seq 0, each
  * letter is retried once, however often the call is made. Otherwise all letters of the range are
- * retried, and the consumer does not remember that.
+ * retried, and a job can run once for each of its letters.
  *
  * Works in steps, each within timeout_ms, and sets *n_retried also after an error.
  * FAILED_PRECONDITION: the consumer has no dead-letter log, or is at a limit of its jobs. */

@@ -147,6 +147,7 @@ enum { LETTERS_AT_ONCE = 1024, ARCHIVE_MS = 10 };
 struct letters_call {
     struct letters_ask ask;
     struct job_fetch fetch;
+    bool moves_mark; /* of the consumer's retried letters */
 };
 
 static struct letters_call *letters_of(const struct unary *u) {
@@ -178,6 +179,7 @@ static void read_letters(struct task *task) {
     if (err.status == REPLOG_OUT_OF_RANGE) /* a repeated call begins after the dropped letters */
         (void)error_set(&err, REPLOG_UNAVAILABLE, "the dead-letter log was trimmed: retry");
     request_of(u)->letters = f->records;
+    request_of(u)->mark_seq = letters_of(u)->moves_mark ? f->next_seq : 0;
     u->request.done = letters_returned;
     const struct core_event event = {.type = CORE_EV_WORK, .work = request_of(u)};
     if (!err.status && !server_ask(u->s, &u->request, &event, u->call, &err)) return;
@@ -206,6 +208,8 @@ static replog_status plan_letters(struct unary *u, const struct replica_reply *r
                             .upto_seq = min_u64(reply->read_index.seq, log->state.last_seq),
                             .max_new = LETTERS_AT_ONCE};
     if (q->to_seq) f->upto_seq = min_u64(f->upto_seq, q->to_seq);
+    letters_of(u)->moves_mark =
+        !q->is_again || from_seq <= max_u64(consumer->letters.next_seq, log->state.first_seq);
     memcpy(f->log, name, sizeof f->log);
     return REPLOG_OK;
 }

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "state/timer_store.h"
 
-enum { EXPIRY_BYTES = 8, MAX_EXPIRED = 1 << 18 };
+enum { EXPIRY_BYTES = 8, MAX_EXPIRED = 1 << 18, FEW_TIMERS = 256 };
 static const struct slice dated_key = {(const uint8_t *)"e", 1};
 
 static struct slice slice_of(const struct buffer *b) {
@@ -48,14 +48,20 @@ static replog_status find_dated_seq(struct store *store, struct key_scope scope,
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
-/* Lists the due expiries of the PUTs below end_seq. Read the keys afterwards: a timer that has left
- * the store by then has taken its key along. */
+/* Opens the due timers. Read the keys afterwards: a timer that has left the store by then has taken
+ * its key along. */
+static replog_status open_due(struct timer_cursor *c, struct store *store, struct key_scope scope,
+                              replog_error *err) {
+    return timer_cursor_open(c, store, scope.log_id, (struct timer_place){scope.timers_us, 0},
+                             scope.now_us + 1, err);
+}
+
+/* Lists the due expiries of the PUTs below end_seq. */
 static replog_status list_expired(struct store *store, struct key_scope scope, uint64_t end_seq,
                                   struct key_filter *f, replog_error *err) {
     struct timer_cursor c;
     uint64_t seq;
-    replog_status status = timer_cursor_open(
-        &c, store, scope.log_id, (struct timer_place){scope.timers_us, 0}, scope.now_us + 1, err);
+    replog_status status = open_due(&c, store, scope, err);
     while (!status && !(status = timer_cursor_next_put(&c, &seq, err))) {
         if (seq >= end_seq) continue;
         if (f->n == MAX_EXPIRED)
@@ -112,9 +118,48 @@ static replog_status read_entry(struct store *store, const struct buffer *key,
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+/* Finds the expiry of a PUT in its block. Returns false if the store no longer has that block. */
+static bool read_expiry(struct store *store, uint64_t log_id, struct key_version *key) {
+    struct buffer bounds[2] = {{0}};
+    struct store_scan *scan;
+    struct store_op entry;
+    struct history_block b;
+    replog_record r = {0};
+    history_put_block_key(&bounds[0], log_id, key->seq);
+    history_put_prefix(&bounds[1], HISTORY_BLOCKS, log_id + 1);
+    if (history_open_scan(store, bounds, (struct store_range){0}, &scan, &(uint64_t){0}, NULL))
+        return false;
+    if (!store->ops->scan_next(scan, &entry, NULL) && !history_decode_block(&entry, &b, NULL))
+        for (struct block_walk at = {0};
+             r.seq < key->seq && block_next(b.bytes, &b.header, &at, &r);)
+            key->expires_us = timer_expiry_of(&b.header, &r);
+    store->ops->scan_close(scan);
+    return r.seq == key->seq;
+}
+
+/* Finds out whether an undated key has expired. In a backlog, its block answers sooner than the
+ * timers do. */
+static replog_status check_undated(struct store *store, struct key_scope scope, uint64_t key_seq,
+                                   bool *has_expired, replog_error *err) {
+    struct key_version key = {.seq = key_seq};
+    struct timer_cursor c;
+    uint64_t seq = 0;
+    replog_status status = open_due(&c, store, scope, err);
+    for (size_t n = 0; !status && !*has_expired; n++) {
+        if (n == FEW_TIMERS && read_expiry(store, scope.log_id, &key)) {
+            *has_expired = key_has_expired(key, scope.now_us);
+            break;
+        }
+        status = timer_cursor_next_put(&c, &seq, err);
+        *has_expired = !status && seq == key_seq;
+    }
+    timer_cursor_close(&c);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 replog_status keys_find(struct store *store, struct key_scope scope, struct slice key,
                         struct buffer *value, struct key_version *found, replog_error *err) {
-    struct key_filter filter = {.now_us = scope.now_us};
+    const struct key_filter filter = {.now_us = scope.now_us};
     struct buffer whole = {0};
     uint64_t dated_seq = 0;
     replog_status status;
@@ -129,10 +174,12 @@ replog_status keys_find(struct store *store, struct key_scope scope, struct slic
     if (!status && found->seq && !found->expires_us)
         status = find_dated_seq(store, scope, &dated_seq, err);
     if (!status && found->seq < dated_seq) {
-        status = list_expired(store, scope, dated_seq, &filter, err);
+        uint64_t seq = found->seq;
+        bool has_expired = false;
+        status = check_undated(store, scope, seq, &has_expired, err);
         if (!status) status = read_entry(store, &whole, &filter, value, found, err);
+        if (has_expired && found->seq == seq) found->seq = 0;
     }
-    key_filter_free(&filter);
     buffer_free(&whole);
     return status;
 }

@@ -2,7 +2,7 @@
  * entry (history.h) stays until a leader has appended the DELETE.
  *
  * Below LEVEL_EXPIRIES, only the timer has the expiry. For such *undated* keys, a read passes over
- * all timers of the log that are due, and reports no expiry in advance.
+ * the timers of the log that are due, and reports no expiry in advance.
  *
  *   'e'   no value. No key from its seq on is undated. Missing below LEVEL_EXPIRIES
  *

@@ -79,6 +79,8 @@ def records(c, run):
     run("get", "k", "k", "--log", "b")
     run("append", "--log", "b", "--header", "a=b", "--header", "c=\udcff", "--time", "now",
         "--ttl", "1d", "\udcff", "v")
+    run("get", "\udcff", "--log", "b")
+    run("scan", "--log", "b")
     run("append", "--log", "b", "--file", "-", "--format", "json",
         stdin=b'{"key":"","value":"","empty_key":true,"null_value":true}')
     later = c.cli("append", "--log", "b", "--delay", "1d", "k", "v").ok().json[0]["last_seq"]
@@ -104,10 +106,12 @@ def kafka_group(t, run):
 def job_settings(c, run) -> None:
     jobs = new_queue(c).named("host:1")
     run("consumer", *"set w --log q --time-limit 1h --backoff 1m --dead-letter b".split())
-    jobs.add(2)
+    jobs.add(3)
+    jobs.fail(1, no_retry=True)
+    wait(lambda: jobs.info().jobs.dead_letters, 20, "the dead letter")
     jobs.fail(1, reason="bad", delay_ms=HOUR_MS)
     jobs.one()
-    for line in ("jobs w", "pause w", "skip w --parked"):
+    for line in ("list", "jobs w", "pause w", "skip w --parked"):
         run("consumer", *line.split(), "--log", "q")
 
 

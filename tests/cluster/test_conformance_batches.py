@@ -64,6 +64,7 @@ def records_jobs_and_keys_come_in_lists(t: Test, connect: Connect) -> None:
           [records[7:8], records[8:], []], "the records after the commit")
 
     jobs = Jobs(Logs(t, c[1]), "red").create()
+    wait(lambda: jobs.info().jobs.oldest_ms, 20, "the leader's read of only the oldest job")
     client.call("worker", "w")
     for part in (records[:16], records[16:]):
         equal(client.rows("take", 16, WAIT_MS), [(r[0], r[2], r[3], 1) for r in part], "jobs")

@@ -115,3 +115,10 @@ def each_end_in_a_lasting_outage(t: Test, find: Find) -> None:
 @for_each_program
 def each_end_with_refused_records(t: Test, find: Find) -> None:
     check_ways(t, find("ending"), "refusing")
+
+
+def test_python_keeps_its_status_after_a_handled_error(t: Test) -> None:
+    c, program = t.cluster(1), Program(t, "python", "ending")
+    cases = [("handled-block", "producer"), *product(["handled-timeout"], ("producer", "appends"))]
+    for ended in run_cases(t, c, program, "down", cases):
+        ended.ok()

@@ -41,7 +41,8 @@ def on_full_disks(t, extra):
     small_disk(disk := os.path.join(t.dir, "disk"), 240)
     c[1].dir = os.path.join(disk, "data")
     c.start().ready()
-    seq, due_us = write_keys(Logs(t, c[1]), [{"delay_ms": 2000}], ttl_ms=2000)
+    backlog = [{"key": b"z%d" % i, "ttl_ms": 2000} for i in range(300)]
+    seq, due_us = write_keys(Logs(t, c[1]), [{"delay_ms": 2000}], backlog, ttl_ms=2000)
     c[1].kill()
     ballast = fill(disk, 65)
     time.sleep(2)
@@ -52,7 +53,8 @@ def on_full_disks(t, extra):
     fails(lambda: logs("Append", conditions=[{"key": b"code", "seq": seq}], **deletion),
           "ABORTED", "")
     logs("Append", conditions=[{"key": b"code"}], **deletion)
-    equal(logs.info("a").timers, 3, "the timers that wait")
+    equal(logs.info("a").timers, 303, "the timers that wait")
+    fails(lambda: logs("Get", log="a", key=b"z0"), "NOT_FOUND", "key")
     return c, logs, ballast
 
 

@@ -45,6 +45,7 @@ def test_letters_return_once_and_only_to_their_consumer(t):
     records, letters = jobs.logs.read("q"), jobs.logs.seqs("dead")
     equal((retry(c, "--to", letters[2]), jobs.finish(1)), (1, first[:1]), "the first letter")
     equal((retry(c), retry(c), retry(c, "--from", letters[3])), (1, 0, 0), "the other letter")
+    c.cli("--log", "q", "consumer", "seek", "w", records[-1].seq).fails("retried dead letters")
     kill(jobs, 1)
     equal((retry(c), jobs.finish(1), retry(c)), (1, first[1:], 0), "after a second failure")
     equal((retry(c, "--from", 1), jobs.finish(2)), (2, first), "on purpose again")
@@ -56,6 +57,17 @@ def test_letters_return_once_and_only_to_their_consumer(t):
           "the counters")
     becomes(lambda: sorted(n for name, n in scrape(c[1]).items() if "dead_letters_total" in name),
             [2, 3], 20, "the metrics")
+
+
+def test_a_range_marks_its_letters_unless_it_leaves_some_out(t):
+    c, jobs = start(t)
+    records = [append(jobs, value=bytes(600_000)) for _ in range(5)]
+    kill(jobs, 5)
+    equal((retry(c, "--from", 1), jobs.finish(5), retry(c)), (5, records, 0), "in several steps")
+    records = jobs.add(2)
+    kill(jobs, 2)
+    equal((retry(c, "--from", jobs.logs.seqs("dead")[-1]), retry(c), jobs.finish(2)),
+          (1, 1, records), "the letter before a range")
 
 
 def test_returned_jobs_need_neither_log(t):

@@ -101,6 +101,21 @@ def handled() -> None:
         Writer().write().finish()
 
 
+def handled_block() -> None:
+    """Has more failed batches than the one that `send` reports."""
+    with contextlib.suppress(ReplogError):
+        with Writer().log.producer(batch_bytes=1000, timeout=0.3) as producer:
+            while True:
+                producer.send("k", "v")
+
+
+def handled_timeout() -> None:
+    writer = Writer().write()
+    with contextlib.suppress(ReplogError):
+        writer.client.flush(timeout=0.01)
+    writer.client.close()
+
+
 def interrupt(number: int) -> None:
     signal.raise_signal(number)
     time.sleep(60)
@@ -183,6 +198,8 @@ WAYS: dict[str, dict[str, Callable[[], object]]] = {
         "ctrl-c": lambda: inside(partial(interrupt, signal.SIGINT)),
         "caught-ctrl-c": caught_ctrl_c,
         "handled": handled,
+        "handled-block": handled_block,
+        "handled-timeout": handled_timeout,
     },
     "aio": {
         "return": lambda: asyncio.run(outside_in_loop()),

@@ -194,7 +194,7 @@ def copied(row, twins):
         result = check_warning(row, copy_log(row, twins, log.name))
         equal("timers" in result.text, bool(log.timers), f"a warning of timers in {result.text!r}")
     twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[], timers=[],
-                                           stamps={}) for log in row.logs])
+                                           stamps={}, returned=[]) for log in row.logs])
 
 
 def copied_only_into_named_log(row, twins):

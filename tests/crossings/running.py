@@ -88,15 +88,13 @@ class Worker:
         for offset, seq in log.returned:
             if offset in log.pending:
                 equal(handle.retry_delayed_jobs(self.NAME, seq), 1, "the delayed jobs")
-                self.take_returned(offset, 2).give_back(delay=86400)
+                self.take_returned(offset, 2).give_back(delay=43200)
         if not self.dead:
             return
         self.letters.settle(self.client)
-        try:
-            handle.retry_dead_letters(self.NAME)
-        except replog.ReplogError as error:
-            equal(error.cause, "old-members", "the cause of a refused retry")
+        if not handle.list_consumers()[0].jobs.dead_letters:  # a retry would finish an upgrade
             return
+        equal(handle.retry_dead_letters(self.NAME), len(self.dead), "the retried letters")
         while self.dead:
             (job := self.take_returned(offset := self.dead.pop(0), 1)).fail("busy")
             log.returned.append((offset, job.seq))

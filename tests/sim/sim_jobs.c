@@ -247,7 +247,7 @@ static void finish_jobs(struct sim_tenant *t, unsigned log) {
         sim_logs_put_off_end(sim, 3 * UINT64_C(1000) * LAST_WAIT_MS);
         if (q.is_paused)
             set_consumer(t, &q, SETTING_PAUSED);
-        else if (q.n_unfinished > 2 * n_last)
+        else if (q.n_unfinished > 2 * n_last && t->caller.status != REPLOG_FAILED_PRECONDITION)
             move_consumer(t, &q, sim_oracle_job_seq(sim, log, q.n_jobs - n_last), true);
         else /* a long backlog would keep the worker from helping */
             work_on(&w, &q, sim->now_us + STALLS_US / 2 > until_us);

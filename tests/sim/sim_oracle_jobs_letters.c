@@ -106,7 +106,8 @@ void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
     for (size_t i = 0; is_fresh && i < k->n_deaths; i++) {
         const struct oracle_death *d = &k->deaths[i];
         if (d->job_seq == state->seq && d->letter->time_us == state->time_us &&
-            k->asked[q->log] & (is_marked_now(q, d, next) ? RETRY_LETTERS : RETRY_AGAIN))
+            k->asked[q->log] &
+                (is_marked_now(q, d, next) ? RETRY_LETTERS | RETRY_AGAIN : RETRY_AGAIN))
             return;
     }
     oracle_fail_job(o, "[job-returns]", state->seq,

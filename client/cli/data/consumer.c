@@ -68,7 +68,7 @@ const char help_consumer[] =
     "      --dead-letters     retry lets the consumer's dead letters begin again, with their old\n"
     "                         ids. It changes no log and no key, and takes each letter once.\n"
     "                         --from takes the letters from that seq of the dead-letter log on,\n"
-    "                         retried or not, and does not mark them as retried\n"
+    "                         retried or not. A job can then run once for each of its letters\n"
     "      --to SEQ           the last letter, by its seq in the dead-letter log\n"
     "\n"
     "JSON:\n"

@@ -304,7 +304,7 @@ export interface ListedConsumer extends Consumer {
 
 /** Dead letters by their seqs in the dead-letter log. Both ends are included. */
 export interface LetterRange {
-  /** Takes the letters whether or not they were retried, and does not mark them as retried. */
+  /** Takes the letters whether or not they were retried. A job can run once for each letter. */
   fromSeq?: bigint;
   toSeq?: bigint;
 }

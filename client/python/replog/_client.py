@@ -249,8 +249,8 @@ class Log:
         """Lets a consumer's dead letters begin again with their old ids. Returns their number.
 
         Appends to no log. Each letter is retried once, however often the call is made. With
-        from_seq, all letters of the range are retried instead, and the consumer does not remember
-        that. The seqs are those of the dead-letter log, and the timeout limits each step.
+        from_seq, all letters of the range are retried instead, and a job can run once for each of
+        its letters. The seqs are those of the dead-letter log. The timeout limits each step.
         """
         return run(self._core.retry_dead_letters(self._log_name, name, from_seq, to_seq, timeout))
 

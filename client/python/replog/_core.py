@@ -458,7 +458,7 @@ class Core:
         try:
             if may_wait:
                 with contextlib.suppress(ReplogError):
-                    await self._flush(pending, None)
+                    await self._flush(pending, None, is_of_program=False)
         finally:
             for window, appends in pending.items():
                 if lost := [a for a in appends if _may_be_lost(a)]:
@@ -539,14 +539,23 @@ class Core:
     def _incomplete(self) -> dict[Window, set[Append]]:
         return {lane.window: lane.window.incomplete() for lane in list(self._lanes.values())}
 
-    async def _flush(self, pending: dict[Window, set[Append]], timeout: float | None) -> None:
+    async def _flush(self, pending: dict[Window, set[Append]], timeout: float | None,
+                     is_of_program: bool = True) -> None:
         began, timeout_s = monotonic(), self._timeout_s if timeout is None else checked_s(timeout)
         is_patient = self._is_patient and timeout is None
         ends = [(producer, producer._hurry()) for producer in self._all_producers()]
-        for window, appends in pending.items():
-            await window.flush(appends, began, timeout_s, is_patient)
-        for producer, end in ends:
-            await producer._wait_for(end, began, timeout_s, is_patient)
+        try:
+            for window, appends in pending.items():
+                await window.flush(appends, began, timeout_s, is_patient)
+            for producer, end in ends:
+                await producer._wait_for(end, began, timeout_s, is_patient)
+        except ReplogError:
+            if is_of_program:
+                for append in set().union(*pending.values()):
+                    append.future.is_overdue = True
+                for producer, end in ends:
+                    producer._overdue = end
+            raise
 
     def _all_producers(self) -> list[BaseProducer]:
         with self._lock:

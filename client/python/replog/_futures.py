@@ -44,6 +44,7 @@ class Watched:
     """The common part of both futures. A caller that waits gets the result or an interruption."""
 
     series: Series
+    is_overdue = False  # the program has received the timeout of a wait for it
     _is_awaited = _is_counted = _has_failed = False
 
     def note_failure(self, error: ReplogError) -> None:
@@ -57,7 +58,7 @@ class Watched:
     def note_loss(self, cause: object) -> None:
         """Counts the append as lost, unless the program knows about that."""
         series = self.series
-        if not (self._is_counted or series.is_seen):
+        if not (self._is_counted or series.is_seen or self.is_overdue):
             self._is_counted = True
             series.n_lost += 1
             series.note(f"{series.n_lost} appends may be lost ({cause}): check the futures of "
@@ -92,6 +93,9 @@ class ThreadFuture(Watched, concurrent.futures.Future[Any]):
         self._is_awaited = timeout is None
         try:
             return wait(timeout)
+        except TimeoutError:
+            self.is_overdue = True
+            raise
         finally:
             self._note_received()
 

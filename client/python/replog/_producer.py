@@ -22,6 +22,7 @@ from ._errors import ReplogError, closed_error, copy_of
 from ._exit import Loss, is_failing_exit, report_losses, warn, watch_thread
 from ._extras import Duration, Extras, Headers, checked_extras
 from ._fork import Owner, inherited_error
+from ._futures import is_loss
 from ._io import SIGNAL_S, Latch, Work, run
 from ._members import Members
 from ._records import encode_records
@@ -65,12 +66,13 @@ class _Failures:
         self.needs_warning = False
         self.loss = Loss()
 
-    def add_records(self, error: ReplogError, n_records: int) -> None:
+    def add_records(self, error: ReplogError, n_records: int, is_known: bool) -> None:
         self._error = self._error or copy_of(error, error.outcome)
         self._n_records += n_records
         if error.outcome == "unknown":
             self._error.outcome = "unknown"
-        self.loss.note(self._text())
+        if not is_known:
+            self.loss.note(self._text())
 
     def add_exceptions(self, exceptions: list[BaseException]) -> None:
         self._exception = self._exception or exceptions[0]
@@ -140,6 +142,7 @@ class BaseProducer:
         self._completed = 0  # also the callbacks have returned
         self._warned = 0  # stderr has reported that the records before this place may be lost
         self._unanswered = Loss()  # of those records, until each has its result
+        self._overdue = 0  # the program has received the timeout of a flush up to this place
         self._failures: _Failures | None = None
         self._is_closed = False
 
@@ -270,7 +273,8 @@ class BaseProducer:
         exceptions = _call_back(batch.callbacks, result)
         with self._changed:
             if isinstance(result, ReplogError) and (n_silent := batch.callbacks.count(None)):
-                self._failures_locked(batch.end > self._warned).add_records(result, n_silent)
+                self._failures_locked(batch.end > self._warned).add_records(
+                    result, n_silent, batch.end <= self._overdue)
             if exceptions:
                 self._failures_locked(True).add_exceptions(exceptions)
             self._completed = self._submitted.popleft().end
@@ -300,7 +304,12 @@ class BaseProducer:
         self._check_may_wait()
         end = self._hurry()
         if timeout is not None:
-            await self._wait_for(end, monotonic(), checked_s(timeout), False)
+            timeout_s = checked_s(timeout)
+            try:
+                await self._wait_for(end, monotonic(), timeout_s, False)
+            except ReplogError:
+                self._overdue = end
+                raise
         with self._changed:
             while self._completed < end:  # each batch has a deadline
                 await self._changed.wait(SIGNAL_S)
@@ -323,6 +332,8 @@ class BaseProducer:
         self._hurry()
         if exception_type is None or issubclass(exception_type, Exception):
             await self._flush(None, may_raise=exception_type is None)
+            if exception_type and is_loss(sys.exception()) and (failures := self._failures):
+                failures.loss.forget()  # the error of the block stands for them
         elif issubclass(exception_type, SystemExit):
             is_failing = is_failing_exit(sys.exception())
             await self._flush(None, may_raise=not is_failing)
@@ -339,7 +350,7 @@ class BaseProducer:
             n_records = (sum(len(s.callbacks) for s in self._submitted if s.end > known)
                          + sum(len(g.items) // 3 for g in self._gathered if self._taken > known))
             self._warned, failures = self._taken, self._failures
-            if n_records:
+            if n_records and self._taken > self._overdue:
                 self._unanswered.note(f"{self._name}: {n_records} records have no result")
         if failures:
             failures.warn()

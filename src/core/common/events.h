@@ -274,7 +274,8 @@ struct work_request {
     uint64_t seq; /* the job of an operator's request; 0: all parked or delayed jobs */
     /* WORK_RETURN: successive records of the dead-letter log */
     const struct job_record *letters;
-    bool is_again;          /* see RetryDeadLettersRequest */
+    uint64_t mark_seq; /* the seq after `letters`; 0: letters before them may not be retried yet */
+    bool is_again;     /* see RetryDeadLettersRequest */
     uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */
     char worker[REPLOG_MAX_WORKER_BYTES + 1]; /* unique within the event's `owner`; may be empty */
     /* Returns false once nobody waits for the reply. Called within a turn, and must not block. */

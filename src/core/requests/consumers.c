@@ -171,6 +171,14 @@ static bool may_change_once(struct core *c, const struct core_event *event, cons
     return false;
 }
 
+/* Returns true for a seek that does not go forwards, but would end jobs that have returned. */
+static bool drops_returned_jobs(const struct core_event *event, const struct scope *s) {
+    const struct consumer_record *record = event->consumer.record;
+    return record->change == CONSUMER_SEEK && s->present && !is_overtaken(event, s) &&
+           record->consumer.next_seq > consumer_first_job_seq(s->present) &&
+           record->consumer.next_seq <= s->present->next_seq;
+}
+
 /* Returns true if a shared consumer can be created now. Otherwise fails the request. */
 static bool may_share(struct core *c, const struct core_event *event, const struct scope *s,
                       struct core_effects *fx) {
@@ -264,6 +272,13 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     if ((event->consumer.prepares || event->consumer.prepared_seq) &&
         !may_change_once(c, event, s, fx))
         return false;
+    if (drops_returned_jobs(event, s)) {
+        fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                  "this seek would end retried dead letters of consumer %.60s, first job %" PRIu64
+                  ": let them finish, or skip them",
+                  record->consumer.name, consumer_first_job_seq(s->present));
+        return false;
+    }
     /* Moves are always possible: they let a full disk be truncated. */
     if (record->change == CONSUMER_CREATE && !is_idle_create(c, s, record) &&
         !admission_has_space(c, event->token, 0, false, fx))

@@ -141,22 +141,22 @@ static bool has_seq(const struct job_state *states, size_t n, uint64_t seq) {
 replog_status dead_letters_return(struct core *c, struct job_queue *q, struct work_request *r,
                                   struct core_effects *fx, replog_error *err) {
     struct job_window *w = &q->window;
-    uint64_t next_seq = r->is_again ? 0 : w->consumer.letters.next_seq;
+    uint64_t *mark = &w->consumer.letters.next_seq;
     size_t n = 0;
     const struct job_record *record = r->letters;
     struct job_state *states = NULL;
     for (size_t capacity = 0; record; record = record->next) {
         struct letter l;
-        if (record->record.seq >= next_seq && may_return(q, record, &l) &&
+        if ((r->is_again || record->record.seq >= *mark) && may_return(q, record, &l) &&
             !has_seq(states, n, l.record.seq)) {
             if (!job_window_has_room(w, n + 1)) break;
             CHECK_MEMORY(ARRAY_GROW(states, n, capacity));
             states[n++] = job_window_state_of(w, &l.record, l.time_us, JOB_PENDING);
             write_letter(c, q, &l, fx);
         }
-        next_seq = max_u64(next_seq, record->record.seq + 1);
     }
-    if (!r->is_again) w->consumer.letters.next_seq = next_seq;
+    if (r->letters && r->mark_seq)
+        *mark = max_u64(*mark, record ? record->record.seq : r->mark_seq);
     job_window_return(w, states, n);
     free(states);
     job_queues_write(c, q, fx);
