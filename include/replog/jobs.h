@@ -126,7 +126,8 @@ replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, 
  * (may be NULL), which can be too low as above. */
 
 /* Ends the delay of the pending job `seq`; 0: all delays. The jobs keep their attempts, and a job
- * without a delay stays as it is. NOT_FOUND: the job is neither open nor parked. */
+ * without a delay stays as it is. `seq` may also be that of records for later, which then enter the
+ * log at once. NOT_FOUND: it has no such timer, and no open or parked job. */
 replog_status replog_retry_delayed_jobs(replog_client *log, const char *consumer, uint64_t seq,
                                         uint32_t timeout_ms, uint64_t *n_retried,
                                         replog_error *err);

@@ -126,8 +126,8 @@ static void cancel_message(struct rpc_call *call, const uint8_t *bytes, size_t s
     struct unary *u =
         unary_take_log(unary_new(call, (struct slice){0}, cancelled), bytes, size_bytes);
     if (u)
-        unary_ask(
-            u, &(struct core_event){.type = CORE_EV_CANCEL_TIMER, .cancel_timer = {u->log, seq}});
+        unary_ask(u, &(struct core_event){.type = CORE_EV_CANCEL_TIMER,
+                                          .cancel_timer = {u->log, seq, false}});
 }
 
 const struct rpc_handlers cancel_timer_handlers = {.message = cancel_message};

@@ -1,5 +1,6 @@
 /* The methods about jobs. ListJobs reads the store, and each other method sends one request to the
  * replica. `key` of a call has its request. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "base/error.h"
@@ -103,6 +104,36 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     ask(u);
 }
 
+static void fired(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    replog_error err;
+    replica_reply_copy_error(reply, &err);
+    request_of(u)->n_changed = 1;
+    if (!err.status || replog_error_cause(&err) != REPLOG_CAUSE_NO_TIMER) {
+        answered(request, reply);
+        return;
+    }
+    (void)error_caused(&err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_JOB,
+                       "seq %" PRIu64 " is no open job, and no record for later: see 'replog "
+                       "consumer jobs' and 'replog timer list'",
+                       request_of(u)->seq);
+    unary_fail(u, &err);
+}
+
+/* Looks among the timers for a delayed job that the consumer does not have yet. */
+static void woken(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    replog_error err;
+    replica_reply_copy_error(reply, &err);
+    if (!err.status || replog_error_cause(&err) != REPLOG_CAUSE_NO_JOB) {
+        answered(request, reply);
+        return;
+    }
+    request->done = fired;
+    unary_ask(u, &(struct core_event){.type = CORE_EV_CANCEL_TIMER,
+                                      .cancel_timer = {u->log, request_of(u)->seq, true}});
+}
+
 static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
                    enum work_kind kind) {
     struct jobs_ask q;
@@ -118,6 +149,9 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     if (!u) return;
     request_of(u)->kind = kind;
     request_of(u)->seq = q.seq;
+    struct access_caller caller;
+    access_find_caller(u->s, call, slice_of_text(u->log), &caller);
+    if (kind == WORK_WAKE && caller.role >= ROLE_APPEND) u->request.done = woken;
     ask(u);
 }
 

@@ -57,8 +57,13 @@ static replog_status add_record(struct walk *w, const replog_record *r, struct e
 }
 
 static replog_status copy(struct walk *w, const replog_record *r, const struct source_block *b) {
-    return add_record(w, r, block_extras_of(r), b->offset + (r->seq - b->header.first_seq),
-                      b->header.timestamp_us);
+    const struct block_header *h = &b->header;
+    struct job_record **made = w->end;
+    replog_status status =
+        add_record(w, r, block_extras_of(r), b->offset + (r->seq - h->first_seq), h->timestamp_us);
+    if (*made && (h->flags & BLOCK_JOB))
+        (*made)->is_letter = block_job_of(b->bytes, h->length, h->flags).token == 0;
+    return status;
 }
 
 /* Copies the letters of the next listed jobs, up to a job that has not returned. */

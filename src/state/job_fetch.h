@@ -17,6 +17,7 @@ struct job_record {
     uint64_t time_us;
     uint64_t token; /* token and attempt are set when the job is leased */
     uint32_t attempt;
+    bool is_letter; /* a leader of this cluster has written it as a dead letter */
     uint8_t bytes[];
 };
 static inline size_t job_record_bytes(const struct job_record *r) {

@@ -31,10 +31,27 @@ static replog_status find_due(struct store *store, struct timer_search *s, struc
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+static replog_status find_early(struct store *store, struct timer_search *s) {
+    const struct timer_cancel *k = &s->cancels[0];
+    const struct timer_place place = {k->timer.time_us, k->timer.timer_seq};
+    struct timer_cursor c;
+    struct part timer = {0};
+    replog_status status =
+        timer_cursor_open(&c, store, k->log_id, place, place.due_us + 1, &s->error);
+    if (!status) status = timer_cursor_next(&c, &timer, &s->error);
+    if (!status && timer.timer_seq != place.seq) status = REPLOG_NOT_FOUND;
+    if (!status) buffer_append(&s->records, timer.records.data, timer.records.size_bytes);
+    s->early =
+        (struct part){.flags = timer.flags, .n_records = timer.n_records, .records = timer.records};
+    timer_cursor_close(&c);
+    return status;
+}
+
 /* Lets the timers point to the copies of their records, which no longer move. */
 static void link_records(struct timer_search *s) {
     struct part *timers = (struct part *)(void *)s->found.data;
-    const uint8_t *at = s->records.data;
+    const uint8_t *at = s->early.records.data = s->records.data;
+    if (at) at += s->early.records.size_bytes;
     for (size_t i = 0; i < s->found.size_bytes / sizeof *timers; i++) {
         timers[i].records.data = at;
         at += timers[i].records.size_bytes;
@@ -47,6 +64,7 @@ void timer_search_find(struct store *store, struct timer_search *s) {
         status = timer_store_find(store, k->log_id, k->seq, &k->timer, &s->error);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     }
+    if (!status && s->fires_early && s->cancels[0].timer.timer_seq) status = find_early(store, s);
     for (unsigned i = 0; !status && i < s->n_logs && s->records.size_bytes <= 2 * s->max_bytes; i++)
         status = find_due(store, s, &s->logs[i]);
     s->is_cut_short = s->n_logs == TIMER_SEARCH_LOGS;

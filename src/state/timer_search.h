@@ -25,10 +25,12 @@ struct timer_search {
         struct part timer; /* result; zeros: no such timer waits */
         bool is_done;      /* for the core: it has appended the part */
     } cancels[TIMER_SEARCH_CANCELS];
+    bool fires_early; /* the round has one cancellation, which needs its records */
 
     /* Results. After an error, no result is valid. */
     struct buffer found;   /* the due timers of one log after the other, as struct part */
     struct buffer records; /* the records to which the parts in `found` point */
+    struct part early;     /* with fires_early, the first in `records`, as PART_PLAIN */
     bool is_cut_short;     /* further timers may be due */
     replog_error error;
 };

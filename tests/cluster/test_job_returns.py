@@ -68,6 +68,8 @@ def test_a_range_marks_its_letters_unless_it_leaves_some_out(t):
     kill(jobs, 2)
     equal((retry(c, "--from", jobs.logs.seqs("dead")[-1]), retry(c), jobs.finish(2)),
           (1, 1, records), "the letter before a range")
+    jobs.logs("Append", log="dead", records=[{"headers": jobs.logs.read("dead")[-1].headers}])
+    equal(retry(c), 0, "a letter that a client has written")
 
 
 def test_returned_jobs_need_neither_log(t):
@@ -126,6 +128,15 @@ def test_a_delayed_job_runs_now(t):
         equal(command(c, "--delayed", *words).ok().json[0]["retried"], len(woken), "the count")
         equal([(j.record.seq, j.attempt) for j in jobs.take()], [(s, 2) for s in woken], "the jobs")
     fails(lambda: jobs("RetryDelayedJobs", seq=1), "NOT_FOUND", "no open")
+    _, seq = (append(jobs, key=key, delay_ms=HOUR_MS, ttl_ms=HOUR_MS) for key in (b"a", b"b"))
+    command(c, "--delayed", seq).ok()
+    command(c, "--delayed", seq).fails("NOT_FOUND")
+    timers = jobs.logs("ListTimers", log="q").timers
+    equal((jobs.one().record.key, [(x.key, x.kind) for x in timers]),
+          (b"b", [(b"a", jobs.pb.TIMER_RECORDS), (b"b", jobs.pb.TIMER_EXPIRY)]), "for later")
+    seq = jobs.logs("Append", log="q", records=[{"delay_ms": HOUR_MS}] * 65535).first_seq
+    command(c, "--delayed", seq).fails("limit of a batch")
+    equal(jobs.logs.info("q").timers, 3, "the timers after a refusal")
 
 
 def test_more_letters_than_a_consumer_takes_return_through_a_failover(t):

@@ -31,3 +31,17 @@ def keys_letters_and_the_backup_command_of(t, old):
               [("2", has_expiry), ("1", False)], "the keys")
     run = old.client_of(copy).cli("--log", "q", "work", "w", "--until-empty", "--", "cat").ok()
     equal(sorted(run.out.decode()), ["1", "2"], "the jobs")
+
+
+@for_releases(min_level=9, max_level=11, is_long=True)
+def a_timer_that_fires_early_reaches_a_follower_of(t, old):
+    c = old.cluster(3)
+    c[1].stop()
+    install(c[1], current(t))
+    c.ready()
+    c.cli("member", "lead", 1).ok()
+    jobs = new_queue(c)
+    later = c.cli("--log", "q", "append", "--delay", "1d", "--ttl", "1d", "k", "v").ok().json[0]
+    jobs("RetryDelayedJobs", seq=later["first_seq"])
+    equal(jobs.one().record.key, b"k", "the job")
+    c.cli("verify").ok()

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "sim_impl.h"
+#include "sim_oracle_timers.h"
 #include "wire/consumer.h"
 
 enum {
@@ -128,7 +129,9 @@ static void retry_letters(struct sim_tenant *t, const struct sim_queue *q) {
 
 static void retry_delayed(struct sim_tenant *t, const struct sim_queue *q) {
     struct buffer request = {0};
-    jobs_encode_request(&request, &(struct jobs_ask){.consumer = SIM_SHARED_NAME});
+    uint64_t seq = sim_tenant_one_in(t, 3) ? 0 : sim_oracle_recent_timer(t->sim, q->log, 0);
+    if (seq) sim_oracle_fire_asked(t->sim, q->log, seq);
+    jobs_encode_request(&request, &(struct jobs_ask){.consumer = SIM_SHARED_NAME, .seq = seq});
     sim_oracle_retry_asked(t->sim, q->log, RETRY_DELAYED);
     (void)sim_tenant_call(t, SIM_LOGS("RetryDelayedJobs"), &request, q->log);
 }
@@ -193,7 +196,7 @@ static void manage(struct sim_tenant *t) {
                          kind == 12 ? SETTING_PAUSED : sim_tenant_pick(t, 1, SETTING_PAUSED - 1));
     } else if (kind >= 22 && q.dead_letter && may_hold) {
         retry_letters(t, &q);
-    } else if (kind == 21 && q.log) {
+    } else if (kind >= 20 && kind <= 23 && q.log) {
         retry_delayed(t, &q);
     } else if (kind % 2) {
         list_jobs(t, &q);

@@ -236,7 +236,8 @@ void oracle_timer_set(struct oracle *o, struct oracle_log *log, uint32_t append,
 void oracle_expiry_set(struct oracle *o, struct oracle_log *log, const replog_record *put,
                        uint64_t ttl_ms);
 /* Checks the end of a timer. Returns the append that must enter the log, or ORACLE_NO_APPEND. */
-uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct part *part);
+uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct part *part,
+                          bool is_early);
 
 /* ---- sim_oracle.c */
 struct oracle_session *oracle_find_session(struct oracle *o, uint64_t id);

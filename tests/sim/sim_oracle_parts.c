@@ -126,7 +126,11 @@ void oracle_end_timers(struct oracle *o, const struct block_header *h, const uin
     struct part part;
     for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
         struct oracle_log *log = oracle_log_of_part(o, &part);
-        uint32_t append = oracle_timer_end(o, log, &part);
+        struct part_walk after = at;
+        struct part next;
+        bool is_early = part.kind == PART_CANCELLED && parts_next(bytes, h, &after, &next);
+        uint32_t append = oracle_timer_end(o, log, &part, is_early);
+        if (is_early) CHECK(parts_next(bytes, h, &at, &part) && part.kind == PART_PLAIN);
         if (append == ORACLE_NO_APPEND) continue;
         check_content(o, &part, append);
         enter_log(o, log, h, &part, append);

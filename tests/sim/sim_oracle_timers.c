@@ -18,7 +18,7 @@ struct oracle_timer {
     unsigned key;       /* of its first record */
     unsigned n_cancels; /* requests that may have taken effect */
     bool is_dated;      /* the entry of its key has due_us */
-    bool is_cancelled, is_reported_cancelled;
+    bool is_cancelled, is_reported_cancelled, may_fire_early;
 };
 
 static _Noreturn void fail_timer(const struct oracle *o, const char *rule, uint64_t seq,
@@ -149,18 +149,22 @@ static uint32_t expire(struct oracle *o, const struct oracle_log *log, const str
     return sim_oracle_part(o->sim, &plan);
 }
 
-uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct part *part) {
+uint32_t oracle_timer_end(struct oracle *o, struct oracle_log *log, const struct part *part,
+                          bool is_early) {
     struct oracle_timer *t = find_timer(log, part->timer_seq);
     if (!t || is_expiry(t) != (part->kind == PART_EXPIRED || part->kind == PART_OUTDATED))
         fail_timer(o, "[timer-once]", part->timer_seq, "ends, but this log never had it");
     if (!is_waiting(t)) fail_timer(o, "[timer-once]", t->first_seq, "ends for the second time");
     t->ended_seq = part->first_seq;
-    t->is_cancelled = part->kind == PART_CANCELLED;
+    t->is_cancelled = part->kind == PART_CANCELLED && !is_early;
     log->content -= t->content;
     check_cancels(o, t);
     sim_counters(o->sim)->fired += part->kind == PART_FIRED;
     sim_counters(o->sim)->cancelled += t->is_cancelled;
-    if (t->is_cancelled) check_floor(o, log, part->floor_us);
+    if (part->kind == PART_CANCELLED) check_floor(o, log, part->floor_us);
+    if (is_early && !t->may_fire_early)
+        fail_timer(o, "[timer-early]", t->first_seq, "fires unasked");
+    if (is_early) return t->append;
     if (t->is_cancelled) return ORACLE_NO_APPEND;
     check_turn(o, log, t);
     return is_expiry(t) ? expire(o, log, t, part->kind) : t->append;
@@ -217,6 +221,10 @@ uint64_t sim_oracle_due_timer(struct sim *sim, uint64_t floor, uint64_t time_us)
 uint64_t sim_oracle_recent_timer(struct sim *sim, unsigned name, size_t n_back) {
     const struct oracle_log *log = oracle_find_log(oracle_of(sim), name);
     return log && n_back < log->n_timers ? log->timers[log->n_timers - 1 - n_back].first_seq : 0;
+}
+
+void sim_oracle_fire_asked(struct sim *sim, unsigned name, uint64_t seq) {
+    find_timer(oracle_find_log(oracle_of(sim), name), seq)->may_fire_early = true;
 }
 
 /* ---- Answers */

@@ -15,6 +15,9 @@ uint64_t sim_oracle_due_timer(struct sim *sim, uint64_t floor, uint64_t time_us)
 /* Returns the first seq of the timer that a log has got n_back before its last one; 0: none. */
 uint64_t sim_oracle_recent_timer(struct sim *sim, unsigned log, size_t n_back);
 
+/* Notes a request to fire such a timer at once, before it is sent. */
+void sim_oracle_fire_asked(struct sim *sim, unsigned log, uint64_t seq);
+
 /* One cancellation. */
 struct sim_cancel {
     unsigned log;

@@ -1,7 +1,6 @@
 #include "client/cli/data/jobs.h"
 
 #include <inttypes.h>
-#include <unistd.h>
 
 #include "base/json.h"
 #include "base/visible.h"
@@ -134,7 +133,7 @@ int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_opt
                             : replog_retry_jobs)(cli->client, name, seq, cli->timeout_ms, &n, &err);
     if (status && n) return cli_failedf(status, "after %" PRIu64 " jobs: %s", n, err.text);
     if (status) return cli_failed(status, err.text);
-    if (n == 0 && cli->log && !o.is_dead && !o.is_delayed && isatty(STDERR_FILENO))
+    if (n == 0 && cli->log && !o.is_dead && !o.is_delayed && !cli->json)
         fprintf(stderr, "replog: no job is parked; see also --dead-letters and --delayed\n");
     if (cli->json)
         printf("{\"name\":\"%s\",\"retried\":%" PRIu64 "}\n", name, n);

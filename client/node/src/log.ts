@@ -272,6 +272,7 @@ export class Log {
 
   /**
    * Ends the delay of one pending job of a named log, or all delays. The jobs keep their attempts.
+   * `seq` may also be that of records for later, which then enter the log at once.
    * Returns their number, like `retryJobs`.
    */
   async retryDelayedJobs(name: string, seq?: bigint): Promise<bigint> {

@@ -240,7 +240,8 @@ class Log:
                            timeout: float | None = None) -> int:
         """Ends the delay of one pending job, or all delays. Returns the number of these jobs.
 
-        They keep their attempts. Needs a named log.
+        They keep their attempts. Needs a named log. `seq` may also be that of records for later,
+        which then enter the log at once.
         """
         return run(self._core.retry_delayed_jobs(self._log_name, name, seq, timeout))
 

@@ -427,6 +427,7 @@ struct core_event {
         struct {
             const char *log;
             uint64_t seq;
+            bool fires; /* its records enter the log at once */
         } cancel_timer;
         struct {
             bool outlasts_lag; /* do not fail because this member is behind */

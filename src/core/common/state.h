@@ -103,6 +103,7 @@ struct wait {
         struct {
             uint64_t seq;
             unsigned number; /* among the cancellations of the running round, from 1; 0: none */
+            bool fires;
         } timer;
         struct {
             struct core_upgrade request;

@@ -128,8 +128,8 @@ static void write_letter(struct core *c, struct job_queue *q, const struct lette
 /* Returns true if a record is a letter of this queue, whose job will not run otherwise. */
 static bool may_return(struct job_queue *q, const struct job_record *record, struct letter *l) {
     *l = (struct letter){record->record, record->extras, record->time_us};
-    return letter_find_job(l, q->log_name, q->name) && l->record.seq > q->log->state.id &&
-           job_window_has_passed(&q->window, l->record.seq);
+    return record->is_letter && letter_find_job(l, q->log_name, q->name) &&
+           l->record.seq > q->log->state.id && job_window_has_passed(&q->window, l->record.seq);
 }
 
 static bool has_seq(const struct job_state *states, size_t n, uint64_t seq) {

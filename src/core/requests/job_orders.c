@@ -60,7 +60,9 @@ replog_status job_orders_apply(struct core *c, struct job_queue *q, struct work_
                             "seq %" PRIu64 " is no open or parked job of consumer %s%s", r->seq,
                             r->consumer,
                             r->kind == WORK_SKIP && q->log ? ", and no waiting one"
-                                                           : ": see 'replog consumer jobs'");
+                            : w->consumer.policy.dead_letter[0]
+                                ? ": see 'replog consumer jobs', and retry's --dead-letters"
+                                : ": see 'replog consumer jobs'");
     } else if (r->kind == WORK_WAKE) {
         wake(c, q, job, r, fx);
     } else if (r->kind == WORK_RETRY && job->state.stage != JOB_PARKED) {

@@ -90,6 +90,8 @@ static void choose_cancels(struct core *c) {
         struct wait *w = &waits->items[i];
         const struct named_log *log = catalog_find(c, slice_of_text(w->name));
         struct timer_search *s = open_round(c);
+        if (i > 0 && (s->fires_early || w->timer.fires)) return;
+        s->fires_early = w->timer.fires;
         s->cancels[s->n_cancels++] =
             (struct timer_cancel){.log_id = log ? log->state.id : 0,
                                   .seq = w->timer.seq,
@@ -184,6 +186,23 @@ static bool is_cancelled(const struct timer_search *s, uint64_t timer_seq) {
     return false;
 }
 
+/* Adds the records of a timer to the block with its cancellation. If they do not fit, discards the
+ * block, fails the request, and returns false. */
+static bool add_early(struct core *c, struct output *out, const struct named_log *log,
+                      uint64_t token, struct core_effects *fx) {
+    struct part early = c->timers.round->early;
+    early.log = slice_of_text(log->state.name);
+    if (parts_check_room(&out->parts, &early, NULL) == REPLOG_OK) {
+        parts_add(&out->parts, &early);
+        return true;
+    }
+    blob_unref(parts_finish(&out->parts, NULL, &(uint32_t){0}, &(uint16_t){0}));
+    fx_refuse(c, fx, token, REPLOG_FAILED_PRECONDITION,
+              "these records are at the limit of a batch, and cannot fire early: wait for them, or "
+              "cancel and append them again");
+    return false;
+}
+
 /* Decides a cancellation of this round, and returns true then. */
 static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
     struct timer_search *s = c->timers.round;
@@ -197,11 +216,12 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
         struct refusal why = {.verdict = log ? SESSION_NO_TIMER : SESSION_NO_LOG, .number = k->seq};
         reads_refuse(c, &(struct core_event){.token = w->token, .deadline_ms = w->deadline_ms},
                      &why, fx);
-    } else if (admission_has_space(c, w->token, 0, false, fx)) {
+    } else if (admission_has_space(c, w->token, s->early.records.size_bytes, s->fires_early, fx)) {
         struct output out = {0};
         /* Otherwise the bound would never move in a log whose timers are all cancelled. */
         k->timer.floor_us = min_u64(s->now_us, min_u64(k->wake_us, log->proposed.wake_us));
         if (!is_cancelled(s, k->timer.timer_seq)) add(c, &out, log, k->timer, fx);
+        if (s->fires_early && !add_early(c, &out, log, w->token, fx)) return true;
         flush(c, &out, fx);
         k->is_done = true;
         admission_await(c, w, tail_end(&c->log.tail).seq, fx);
@@ -277,6 +297,7 @@ void timers_cancel(struct core *c, const struct core_event *event, struct core_e
     }
     (void)snprintf(w.name, sizeof w.name, "%s", event->cancel_timer.log);
     w.timer.seq = event->cancel_timer.seq;
+    w.timer.fires = event->cancel_timer.fires;
     w.timer.number = 0;
     waits_add(c, WAIT_TIMER, &w);
     begin_round(c, fx);
