@@ -122,8 +122,10 @@ void replog_jobs_close(replog_jobs *jobs);
 replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, uint32_t timeout_ms,
                                       uint64_t *n_skipped, replog_error *err);
 
-/* The next calls need a named log, and members of version 0.7. They count the jobs in *n_retried
- * (may be NULL), which can be too low as above. */
+/* ---- Running jobs again
+ *
+ * These calls need a named log, and members of version 0.7. They count the jobs in *n_retried (may
+ * be NULL). That can be too low if the library had to repeat a call. */
 
 /* Ends the delay of the pending job `seq`; 0: all delays. The jobs keep their attempts, and a job
  * without a delay stays as it is. `seq` may also be that of records for later, which then enter the

@@ -73,6 +73,7 @@ uint64_t date_take_fraction(const char **at) {
 /* Reads the time of day, if there is one. `is_iso`: it follows a T, and needs no colons. */
 static const char *take_clock(const char **at, bool is_iso, struct date *d) {
     skip_gap(at);
+    if (strncasecmp(*at, "at ", 3) == 0 && strspn(*at + 3, digits)) *at += 3;
     size_t n = strspn(*at, digits);
     if (!is_iso && !n) return NULL;
     bool is_compact = is_iso && (n == 4 || n == 6);

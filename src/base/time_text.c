@@ -74,6 +74,7 @@ static bool remove_ending(char *text, const char *ending) {
 
 /* Changes the text. */
 static const char *parse_any(char *text, struct reading *r) {
+    if (*text == '@' && strspn(text + 1, digits) == 10) text++; /* as for date -d */
     size_t n = strspn(text, digits);
     size_t n_number = n + (text[n] == '.' ? 1 + strspn(text + n + 1, digits) : 0);
     bool has_digits = n > 0 || n_number > 1;
@@ -86,7 +87,8 @@ static const char *parse_any(char *text, struct reading *r) {
     if (strncasecmp(text, "in ", 3) == 0) return parse_distance(text + 3, true, r);
     if (has_digits && strchr("-/.", text[n_number]))
         return "such a date is ambiguous; write it as YYYY-MM-DD";
-    if (has_digits && text[n_number] == ':')
+    if (has_digits && (text[n_number] == ':' || !strncasecmp(text + n, "am", 2) ||
+                       !strncasecmp(text + n, "pm", 2)))
         return "the date is missing; begin with YYYY-MM-DD, today or tomorrow";
     if (!has_digits && *text != 'P')
         return "write it as 2026-12-26, \"2026-12-26 10:00:00\", 2026-12-26T10:00:00Z, '1h ago', "

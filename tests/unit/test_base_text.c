@@ -136,6 +136,8 @@ static void times_have_their_value(void **state) {
                  {"2026-10-25 02:00 CEST", TEN_US - (62 * 24 + 10) * HOUR_US, TIME_CERTAIN},
                  {"2026-10-25 02:00 CET", TEN_US - (62 * 24 + 9) * HOUR_US, TIME_CERTAIN},
                  {"tomorrow 00:00 +14", TEN_US + 24 * HOUR_US, TIME_CERTAIN},
+                 {"tomorrow at 12am +14", TEN_US + 24 * HOUR_US, TIME_CERTAIN},
+                 {"@1800000000", UINT64_C(1800000000000000), TIME_CERTAIN},
                  {"-1h", TEN_US - HOUR_US, TIME_CERTAIN},
                  {"1:00:00 ago", TEN_US - HOUR_US, TIME_CERTAIN},
                  {"+1h", TEN_US + HOUR_US, TIME_CERTAIN},

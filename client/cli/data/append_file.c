@@ -30,7 +30,7 @@ static replog_status send_batch(struct append_file *f, bool single, replog_error
     bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
     if (goes_on && f->may_be_rejected && f->await) goes_on = f->await(f->user);
     replog_batch_clear(f->batch);
-    f->in_exported_batch = f->may_be_rejected = f->has_conditions = false;
+    f->in_exported_batch = f->may_be_rejected = f->has_conditions = f->has_timers = false;
     f->split_records = 0;
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
@@ -90,7 +90,7 @@ static replog_status split_batch(struct append_file *f, struct line_record r, si
     replog_status status = add_to(alone, f, r, err);
     replog_batch_free(alone);
     if (status) return status;
-    if (f->whole_batches || f->has_conditions)
+    if (f->whole_batches || f->has_conditions || !f->has_timers)
         return error_set(err, limit.status, "%s; only --batch %zu or less keeps these lines atomic",
                          limit.text, n_before);
     warn_once(
@@ -107,6 +107,7 @@ static replog_status add_record(struct append_file *f, struct line_record r, rep
     if (!f->batch) return error_no_memory(err, "a batch");
     size_t n_before = replog_batch_count(f->batch);
     f->has_conditions |= f->parsed.n_conditions > 0;
+    f->has_timers |= f->parsed.has_timer;
     if (f->split_records && (f->whole_batches || f->has_conditions))
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,

@@ -46,6 +46,7 @@ struct append_file {
     bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
     bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
     bool has_conditions;   /* in `batch` */
+    bool has_timers;       /* of single lines, which do not enter the log together anyway */
     struct json_t *warned; /* its keys are the warnings so far */
     struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
     replog_batch *batch;

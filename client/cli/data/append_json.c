@@ -386,9 +386,9 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
         !ignores_log && json_is_string(get(p, LOG)) ? get_log(p, defaults, line->log) : REPLOG_OK;
     if (!status) status = get_scalars(p, defaults, line, &s);
     if (status) return status;
-    bool has_timer = s.has[DELAY_MS] || s.has[AT_MS];
-    status =
-        replog_extras_copy(line->extras, has_timer ? defaults->immediate : defaults->all, p->err);
+    line->has_timer = s.has[DELAY_MS] || s.has[AT_MS];
+    status = replog_extras_copy(line->extras, line->has_timer ? defaults->immediate : defaults->all,
+                                p->err);
     if (line->kind == APPEND_LINE_DELETE) replog_extras_clear_ttl(line->extras);
     if (!status && line->log[0]) status = replog_extras_set_log(line->extras, line->log, p->err);
     for (enum field f = EVENT_TIME_MS; !status && f <= NULL_VALUE; f++)
