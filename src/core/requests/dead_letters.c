@@ -157,6 +157,7 @@ replog_status dead_letters_return(struct core *c, struct job_queue *q, struct wo
     }
     if (r->letters && r->mark_seq)
         *mark = max_u64(*mark, record ? record->record.seq : r->mark_seq);
+    if (n > 1) qsort(states, n, sizeof *states, array_compare_u64);
     job_window_return(w, states, n);
     free(states);
     job_queues_write(c, q, fx);

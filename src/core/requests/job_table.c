@@ -140,8 +140,12 @@ struct job *job_table_add(struct job_table *t, const struct job_state *state) {
 
 void job_table_insert(struct job_table *t, const struct job_state *states, size_t n) {
     job_table_fit(t, n);
-    for (size_t i = 0; i < n; i++) (void)job_table_add(t, &states[i]);
-    qsort(t->jobs, t->n_used, sizeof *t->jobs, array_compare_u64);
+    size_t n_old = t->n_used;
+    t->n_used += n;
+    for (struct job *to = t->jobs + t->n_used; n > 0;) {
+        bool is_old = n_old > 0 && t->jobs[n_old - 1].state.seq > states[n - 1].seq;
+        *--to = is_old ? t->jobs[--n_old] : (struct job){.state = states[--n]};
+    }
     rebuild(t, 0);
 }
 

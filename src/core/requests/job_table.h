@@ -67,7 +67,7 @@ struct job_table {
 void job_table_free(struct job_table *t);
 /* Adds a job with a higher seq than all other jobs. The new job is in no set. */
 struct job *job_table_add(struct job_table *t, const struct job_state *state);
-/* Adds opened jobs with any seqs that the table lacks. They are in no set. */
+/* Adds opened jobs with ascending seqs that the table lacks. They are in no set. */
 void job_table_insert(struct job_table *t, const struct job_state *states, size_t n);
 /* Puts a job after the opened jobs with its key. Jobs are opened in the order of their seqs. */
 void job_table_open(struct job_table *t, struct job *job);

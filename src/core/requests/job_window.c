@@ -314,7 +314,7 @@ void job_window_return(struct job_window *w, const struct job_state *states, siz
     }
     for (struct job *job = w->table.jobs; job < w->table.jobs + w->table.n_used; job++) {
         job->is_overtaken = false;
-        job_window_place(w, job);
+        if (!job->sets || job->state.key_hash) job_window_place(w, job);
     }
 }
 

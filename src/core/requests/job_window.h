@@ -103,7 +103,7 @@ bool job_window_has_passed(struct job_window *w, uint64_t seq);
 /* Returns the state with which a record becomes a job. */
 struct job_state job_window_state_of(const struct job_window *w, const replog_record *r,
                                      uint64_t time_us, enum job_stage stage);
-/* Opens different jobs again that the window has passed. Ends all pointers to jobs. */
+/* Opens jobs again that the window has passed, ascending by seq. Ends all pointers to jobs. */
 void job_window_return(struct job_window *w, const struct job_state *states, size_t n);
 /* Ends a record of the log that is neither opened nor skipped. Returns false at the limit. */
 bool job_window_skip_waiting(struct job_window *w, uint64_t seq);
