@@ -114,9 +114,10 @@ static void fired(struct replica_request *request, const struct replica_reply *r
         return;
     }
     (void)error_caused(&err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_JOB,
-                       "seq %" PRIu64 " is no open job, and no record for later: see 'replog "
-                       "consumer jobs' and 'replog timer list'",
-                       request_of(u)->seq);
+                       "seq %" PRIu64
+                       " is no open or parked job of consumer %.60s, and no record for later: "
+                       "see 'replog consumer jobs' and 'replog timer list'",
+                       request_of(u)->seq, request_of(u)->consumer);
     unary_fail(u, &err);
 }
 
