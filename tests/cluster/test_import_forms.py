@@ -158,6 +158,6 @@ def test_a_limit_splits_only_a_batch_that_need_not_be_whole(t: Test) -> None:
     equal(due_times_s(c), [DUE_S + n for n in range(200)], "due times")
     load(c, lines(*timed[:70], {"log": "b"}), "--batch", 100).fails("whole batch", "--skip 64$")
     large = json.dumps([{"key": "", "value": "v" * 10**6}] * 8)  # exceeds the limit of a line
-    load(c, large, "--batch", 100).fails("--batch 3 ")
+    load(c, large, "--batch", 100, "--whole-batches").fails("--batch 3 ")
     got = load(c, large, "--batch", 3).ok()
     equal(sum(a["last_seq"] - a["first_seq"] for a in got.json), 8, "large records")

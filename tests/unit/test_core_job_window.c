@@ -452,6 +452,42 @@ static void a_new_leader_loads_the_same_jobs(void **state) {
     }
 }
 
+static void return_job(struct queue *q, uint64_t seq) {
+    const replog_record r = {.seq = seq, .key = &(uint8_t){(uint8_t)(seq % 5)}, .key_bytes = 1};
+    const struct job_state job = job_window_state_of(&q->w, &r, seq, JOB_PENDING);
+    if (job_window_has_passed(&q->w, seq)) job_window_return(&q->w, &job, 1);
+}
+
+static void returned_jobs_run_one_at_a_time_for_each_key(void **state) {
+    enum { N_JOBS = 30 };
+    (void)state;
+    for (uint64_t seed = 1; seed <= 50; seed++) {
+        struct work_lease leases[N_JOBS + 1] = {{0}}, lease;
+        stage_begin(seed);
+        struct queue *q = queue_new(
+            (struct consumer){.is_ordered = true, .lease_ms = 100, .attempts = 9999}, 8, N_JOBS);
+        for (int step = 0; step < 1000; step++) {
+            uint64_t seq = 1 + below(N_JOBS);
+            struct job *job = job_window_find(&q->w, seq);
+            if (job && below(10) == 0) job_window_end(&q->w, job, false);
+            (void)use(q, NULL, leases[seq], (enum lease_use)below(LEASE_UNUSED + 1));
+            if (below(4) == 0) return_job(q, 1 + below(N_JOBS));
+            lease = take(q, NULL);
+            leases[lease.seq] = lease;
+            pass_time(below(6));
+            if (below(50) == 0) elect();
+            unsigned n_leased[5] = {0};
+            for (seq = 0; (job = job_table_after(&q->w.table, SET_LEASED, seq));
+                 seq = job->state.seq)
+                assert_int_equal(++n_leased[job->state.seq % 5], 1);
+        }
+        for (int i = 0; i < 2; i++) pass_time(1000000); /* the leases, and then their delays */
+        while ((lease = take(q, NULL)).seq) assert_true(use(q, NULL, lease, LEASE_DONE));
+        assert_int_equal(stage.all_jobs, 0);
+        stage_end();
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_job_that_kills_its_process_is_parked_alone),
@@ -466,6 +502,7 @@ int main(void) {
         cmocka_unit_test(a_consumer_opens_jobs_up_to_its_limits),
         cmocka_unit_test(a_full_cluster_leaves_each_consumer_some_jobs),
         cmocka_unit_test(a_new_leader_loads_the_same_jobs),
+        cmocka_unit_test(returned_jobs_run_one_at_a_time_for_each_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -117,12 +117,40 @@ static void scans_need_not_pass_old_cancelled_timers(void **state) {
         assert_int_equal(append(1500), REPLOG_OK);
         const struct core_event cancel = {
             .type = CORE_EV_CANCEL_TIMER,
-            .cancel_timer = {"log", world_snapshot(w, leader).last_seq}};
+            .cancel_timer = {"log", world_snapshot(w, leader).last_seq, false}};
         assert_int_equal(ask(cancel), REPLOG_OK);
     }
     assert_true(stored().timers.bound.due_us > began_us + 8000000);
     world_run(w, 11000);
     assert_int_equal(n_entered(), 1);
+}
+
+static void a_timer_that_fires_early_leaves_the_earlier_ones(void **state) {
+    (void)state;
+    assert_int_equal(append(5000), REPLOG_OK);
+    assert_int_equal(append(HOUR_MS), REPLOG_OK);
+    const struct core_event fire = {
+        .type = CORE_EV_CANCEL_TIMER,
+        .cancel_timer = {"log", world_snapshot(w, leader).last_seq, true}};
+    assert_int_equal(ask(fire), REPLOG_OK);
+    assert_int_equal(ask(fire), REPLOG_NOT_FOUND);
+    world_run(w, 1000);
+    assert_int_equal(n_entered(), 1);
+    world_run(w, 5000);
+    assert_true(n_entered() == 2 && stored().timers.n == 0);
+}
+
+static void a_follower_reads_by_the_time_of_its_leader(void **state) {
+    (void)state;
+    uint64_t slow = leader % 3 + 1, absent = slow % 3 + 1;
+    world_crash(w, absent);
+    world_crash(w, slow);
+    sim_member_clock(sim_member(w->sim, slow), 0, -INT64_C(1000) * HOUR_MS, 1000000);
+    world_start(w, slow);
+    world_run(w, 20000);
+    assert_int_equal(world_leader(w, 1000), leader);
+    uint64_t time_us = world_snapshot(w, leader).time_us;
+    assert_in_range(world_snapshot(w, slow).time_us, time_us - 200000, time_us + 200000);
 }
 
 static replog_status check_copy(unsigned n_lost) {
@@ -158,6 +186,8 @@ int main(void) {
         TEST(late_messages_do_not_shorten_a_delay),
         TEST(a_timer_beyond_the_search_fires_in_time),
         TEST(scans_need_not_pass_old_cancelled_timers),
+        TEST(a_timer_that_fires_early_leaves_the_earlier_ones),
+        TEST(a_follower_reads_by_the_time_of_its_leader),
         TEST(a_copy_that_lacks_a_timer_is_not_whole),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
