@@ -459,19 +459,19 @@ static void return_job(struct queue *q, uint64_t seq) {
 }
 
 static void returned_jobs_run_one_at_a_time_for_each_key(void **state) {
-    enum { N_JOBS = 30 };
+    enum { N_SEQS = 30 };
     (void)state;
     for (uint64_t seed = 1; seed <= 50; seed++) {
-        struct work_lease leases[N_JOBS + 1] = {{0}}, lease;
+        struct work_lease leases[N_SEQS + 1] = {{0}}, lease;
         stage_begin(seed);
         struct queue *q = queue_new(
-            (struct consumer){.is_ordered = true, .lease_ms = 100, .attempts = 9999}, 8, N_JOBS);
+            (struct consumer){.is_ordered = true, .lease_ms = 100, .attempts = 9999}, 8, N_SEQS);
         for (int step = 0; step < 1000; step++) {
-            uint64_t seq = 1 + below(N_JOBS);
+            uint64_t seq = 1 + below(N_SEQS);
             struct job *job = job_window_find(&q->w, seq);
             if (job && below(10) == 0) job_window_end(&q->w, job, false);
             (void)use(q, NULL, leases[seq], (enum lease_use)below(LEASE_UNUSED + 1));
-            if (below(4) == 0) return_job(q, 1 + below(N_JOBS));
+            if (below(4) == 0) return_job(q, 1 + below(N_SEQS));
             lease = take(q, NULL);
             leases[lease.seq] = lease;
             pass_time(below(6));
