@@ -60,7 +60,7 @@ def test_a_delay_survives_an_election_and_a_restart(t):
 
 
 def test_the_first_delay_needs_all_members(t):
-    c = t.cluster(3, calm=True)
+    c = t.cluster(3, calm=True, extra=["--feature-level", "10"])  # no member pledges a level
     jobs, (job,) = leased(t, c, 1, lease_ms=600000)
     absent = c.others(c.leader())[0]
     absent.stop()
