@@ -124,7 +124,7 @@ def test_a_follower_shows_the_jobs_that_matter_and_totals_of_all(t: Test) -> Non
     equal([values[f"replog_consumer_jobs_{name}{{{labels}}}"]
            for name in ("waiting", "open", "parked", "at_limit", "paused")],
           [75, MAX_JOBS - 1, 1, 1, 1], "its series")
-    equal([v for s, v in values.items() if 'log="idle",consumer=' in s], [0] * 40 * 6, "idle ones")
+    equal([v for s, v in values.items() if 'log="idle",consumer=' in s], [0] * 40 * 7, "idle ones")
 
     ages = ["replog_jobs_oldest_seconds", f"replog_consumer_jobs_oldest_seconds{{{labels}}}"]
     wait(lambda: all(scrape(follower)[age] > values[age] + 0.2 for age in ages), 10,

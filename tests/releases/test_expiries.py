@@ -25,6 +25,7 @@ def keys_letters_and_the_backup_command_of(t, old):
     equal(jobs.follow(c)("RetryDeadLetters").retried, 1, "the retried letters")
     old_c.cli("--log", "q", "append", "--ttl", "1d", "after", "2").ok()
     old_c.cli("backup", path := f"{t.dir}/backup").ok()
+    old_c.cli("backup", "verify", path).ok()
     copy = restored(t, path, "copy")[0]
     for client, has_expiry in ((copy, True), (old.client_of(copy), False)):
         equal([(x["value"], "expires_us" in x) for x in client.cli("--log", "q", "scan").json[:-1]],

@@ -79,7 +79,7 @@ def new_members_and_settings_serve_the_workers_of(t: Test, old: Version) -> None
                lambda log: old.client_of(c).cli("--log", log, "work", "w", "--until-empty", "--",
                                                 "sh", "-c", SHELL).out.decode().splitlines()]
     policy = {"backoff": {"delays_ms": [1]}, "time_limit_ms": 600_000}
-    for level, settings in ((WORK_LEVEL, {}), (LEVEL, policy), (9, {"dead_letter": "dead"})):
+    for level, settings in ((WORK_LEVEL, {}), (LEVEL, policy), (12, {"dead_letter": "dead"})):
         for i, work in enumerate(workers):
             jobs = new_queue(c, log := f"q{level}-{i}", attempts=2, **settings)
             jobs.add(1, b"good")
