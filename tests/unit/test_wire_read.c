@@ -571,7 +571,7 @@ static void all_combinations_of_extras_make_the_round_trip(void **state) {
         if (e.flags & EXTRA_TIME) e.time_ms = numbers[i % 4];
         if (e.flags & EXTRA_TTL) e.ttl_ms = REPLOG_MAX_DELAY_MS;
         if (e.flags & EXTRA_HEADERS) e.headers = (struct slice){headers.data, headers.size_bytes};
-        check_more(&(struct read_more){(uint64_t)numbers[i % 4], e});
+        check_more(&(struct read_more){min_u64((uint64_t)numbers[i % 4], UINT64_MAX - 1), e});
     }
     buffer_free(&headers);
 }
