@@ -212,8 +212,10 @@ static void pairs(struct fuzz *f) {
     while (scan_decode_pair(&reply, &pair)) {
         CHECK(is_valid);
         buffer_clear(&line);
-        cli_json_pair(&line, &(replog_pair){pair.key.data, pair.key.size_bytes, pair.value.data,
-                                            pair.value.size_bytes, pair.seq});
+        cli_json_pair(&line,
+                      &(replog_pair){pair.key.data, pair.key.size_bytes, pair.value.data,
+                                     pair.value.size_bytes, pair.seq},
+                      pair.expires_us);
         check_json(&line);
     }
     buffer_free(&line);
