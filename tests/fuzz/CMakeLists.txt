@@ -52,6 +52,7 @@ replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_values.c
   ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/partition.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/terminal.c)
