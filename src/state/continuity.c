@@ -43,16 +43,11 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
     return REPLOG_OK;
 }
 
-static int compare_ids(const void *a, const void *b) {
-    uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-    return (x > y) - (x < y);
-}
-
 static struct continuity_log *find_log(struct continuity *c, uint64_t id) {
     if (c->n == 0) return NULL;
-    if (!c->is_sorted) qsort(c->logs, c->n, sizeof *c->logs, compare_ids);
+    if (!c->is_sorted) qsort(c->logs, c->n, sizeof *c->logs, array_compare_u64);
     c->is_sorted = true;
-    return bsearch(&id, c->logs, c->n, sizeof *c->logs, compare_ids);
+    return bsearch(&id, c->logs, c->n, sizeof *c->logs, array_compare_u64);
 }
 
 static void note_gap(struct continuity *c, const struct continuity_log *log, uint64_t end_bytes) {
