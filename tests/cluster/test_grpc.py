@@ -334,3 +334,15 @@ def test_clients_may_compress_requests(t):
     except grpc.RpcError as e:
         equal(e.code(), grpc.StatusCode.RESOURCE_EXHAUSTED, "status")
     s.Status(s.pb.StatusRequest(), timeout=20)
+
+
+def test_commands_start_right_after_the_last_stub_is_dropped(t):
+    """Tests keep_grpc_running. The abort is rare, so the test also looks for the threads."""
+    c = t.cluster(1)
+    for _ in range(20):
+        s = Stub(t, c[1])
+        s.Status(s.pb.StatusRequest(), timeout=T)
+        del s
+        t.run("true").ok()
+    time.sleep(0.2)
+    check(len(os.listdir("/proc/self/task")) > threading.active_count(), "grpcio has no threads")

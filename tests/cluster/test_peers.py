@@ -19,9 +19,7 @@ channels = {}  # one per node; the process runs only one test
 
 
 def channel_to(node):
-    """Returns one channel for the whole test. grpcio 1.51 may abort or hang in fork() while its
-    threads end, which happens after the last channel is closed. Each command of a test is started
-    with fork()."""
+    """Returns one channel for the whole test, for the reason in keep_grpc_running."""
     if node.address not in channels:
         channels[node.address] = grpc.insecure_channel(node.address)
     return channels[node.address]

@@ -1,5 +1,6 @@
 """Calls members with grpcio, a standard gRPC client."""
 
+import functools
 import importlib
 import os
 import shutil
@@ -21,6 +22,14 @@ T = 10 * SLOW
 RESERVED = (b"\x78\x07", b"\x78\x00", b"\x7a\x03log")
 # Otherwise a new channel shares the connection of an older one, even if a restart has broken it.
 OWN_CONNECTION = [("grpc.use_local_subchannel_pool", 1)]
+
+
+@functools.cache
+def keep_grpc_running():
+    """Opens a channel that never connects, and lives as long as the process of the test. After
+    its last channel, grpcio 1.51 ends its threads in the background. A fork at that time aborts
+    the process, and each command of a test begins with a fork."""
+    return grpc.insecure_channel("unix:/dev/null")
 
 
 def messages_of(t, name):
@@ -51,6 +60,7 @@ class Stub:
     def __init__(self, t, node=None, channel=None):
         replog_pb2, health_pb2 = messages_of(t, "replog"), messages_of(t, "health")
         self.pb, self.health_pb = replog_pb2, health_pb2
+        keep_grpc_running()
         self.channel = channel or grpc.insecure_channel(node.address, OWN_CONNECTION)
         log, health = "/replog.v1.Log/", "/grpc.health.v1.Health/"
         unary = self.channel.unary_unary
@@ -107,6 +117,7 @@ def keys(s, prefix):
 def outcome(channel, path, metadata=(), request=b""):
     """Calls any method, and returns the code and the text of its failure. Cancels the call after
     the first reply."""
+    keep_grpc_running()
     call = channel.stream_stream(path)(iter([request]), timeout=T, metadata=metadata)
     try:
         next(call, None)
