@@ -133,7 +133,8 @@ LINES = (b"key\tvalue\nplain entry\n\tempty key\nk\t\n\n" + b"tab\tin\tvalue\n" 
 
 def stock_client(address):
     """Calls the health and reflection services, as standard tools do."""
-    import grpc
+    from stock_grpc import grpc, keep_grpc_running
+    keep_grpc_running()
     with grpc.insecure_channel(address) as channel:
         def call(path, request, stream=False):
             kind = channel.stream_stream if stream else channel.unary_unary
