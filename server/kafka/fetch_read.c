@@ -1,75 +1,147 @@
+/* A block that two replies share is read twice. So a reply ends between large blocks, and its first
+ * block may exceed the client's limits, like a batch in Kafka. While memory is scarce, only its
+ * first record may exceed SCARCE_REPLY_BYTES. */
 #include "server/kafka/fetch_read.h"
 
 #include "server/kafka/request.h"
+#include "kafka/packed.h"
 
 enum {
+    ZSTD_VERSION = 10,
+    LARGE_BLOCK_BYTES = 8 << 10, /* a smaller block may be read twice */
     REPLY_BYTES = 4 << 20,
     SCARCE_REPLY_BYTES = 128 << 10 /* while many replies wait for their clients */
 };
 
-static size_t reply_limit_bytes(const struct request *r) {
-    const struct kafka_fetch_request *in = r->in;
-    size_t held_bytes = atomic_load(&r->c->port->held_bytes);
-    size_t own_bytes = held_bytes > PORT_HELD_BYTES / 2 ? SCARCE_REPLY_BYTES : REPLY_BYTES;
-    return in->max_bytes > 0 ? min_u64((uint64_t)in->max_bytes, own_bytes) : 0;
+/* The reading of one partition. */
+struct filling {
+    struct reader reader;
+    struct fetched *f;
+    size_t others_bytes; /* of the other partitions in the reply */
+    size_t limit_bytes;  /* for this partition */
+    bool fills_reply;    /* that limit is the rest of the reply's */
+    bool is_scarce;
+    struct place place; /* at which the next fetch continues */
+};
+
+static void find_limit(const struct request *r, const struct partition *p, struct filling *g) {
+    int64_t asked_bytes = ((const struct kafka_fetch_request *)r->in)->max_bytes;
+    int64_t own_bytes = ((const struct kafka_fetch_partition *)p->in)->max_bytes;
+    g->is_scarce = atomic_load(&r->c->port->held_bytes) > PORT_HELD_BYTES / 2;
+    size_t room_bytes = min_u64(asked_bytes > 0 ? (size_t)asked_bytes : 0,
+                                g->is_scarce ? SCARCE_REPLY_BYTES : REPLY_BYTES);
+    room_bytes -= min_u64(g->others_bytes, room_bytes);
+    g->limit_bytes = min_u64(own_bytes > 0 ? (size_t)own_bytes : 0, room_bytes);
+    g->fills_reply = g->limit_bytes == room_bytes;
 }
 
-/* Adds the records of a block, up to the limits. The first record of a reply may exceed them. */
-static void add_block(struct request *r, struct partition *p, struct fetched *f,
-                      const struct source_block *block) {
-    struct fetch *x = r->state;
-    const struct kafka_fetch_partition *in = p->in;
-    struct buffer *bytes = &f->batches.bytes;
-    size_t others_bytes = x->size_bytes - bytes->size_bytes, reply_bytes = reply_limit_bytes(r);
-    size_t room_bytes = reply_bytes - min_u64(others_bytes, reply_bytes);
-    size_t own_bytes = in->max_bytes > 0 ? (size_t)in->max_bytes : 0;
+static bool is_reply_empty(const struct filling *g) {
+    return g->others_bytes + g->f->batches.bytes.size_bytes == 0;
+}
+
+static bool has_room(const struct filling *g, size_t size_bytes) {
+    return g->f->batches.bytes.size_bytes + size_bytes <= g->limit_bytes;
+}
+
+/* Returns true if the next block is probably too large for the reply, and would be read in vain. */
+static bool expects_no_room(const struct filling *g, const struct partition *p) {
+    return g->place.block_bytes >= LARGE_BLOCK_BYTES && g->f->offset < p->end_offset &&
+           !is_reply_empty(g) && !has_room(g, g->place.block_bytes);
+}
+
+static void add_records(struct filling *g, const struct source_block *block, size_t limit_bytes) {
+    struct fetched *f = g->f;
     uint64_t offset = block->offset, end = offset + block_data_count(&block->header);
     replog_record record;
     for (struct block_walk at = {0};
          offset < end && block_next(block->bytes, &block->header, &at, &record); offset++) {
         if (offset < f->offset) continue;
-        size_t limit_bytes = x->size_bytes ? min_u64(room_bytes, own_bytes) : SIZE_MAX;
-        if (!kafka_batches_add(&f->batches, &record, offset, block->header.timestamp_us,
-                               limit_bytes)) {
-            f->is_full = true;
-            x->is_full = room_bytes <= own_bytes;
-            reader_note_place(r->c->port, p->log_id, offset, record.seq);
-            break;
-        }
+        f->is_full = !kafka_batches_add(&f->batches, &record, offset, block->header.timestamp_us,
+                                        is_reply_empty(g) ? SIZE_MAX : limit_bytes);
+        if (f->is_full) return;
         f->offset = offset + 1;
-        x->size_bytes = others_bytes + bytes->size_bytes;
+    }
+}
+
+/* Returns true if the client can take the batch of a block as it is stored. */
+static bool takes_batch(const struct filling *g, const struct source_block *block) {
+    if (!(block->header.flags & BLOCK_PACKED) || block->offset < g->f->offset) return false;
+    const struct packing p = block_packing(block->bytes);
+    if (g->is_scarce && is_reply_empty(g) && p.batch.size_bytes > SCARCE_REPLY_BYTES) return false;
+    return !(p.flags & PACKING_PRIVATE) &&
+           (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(p.batch) != KAFKA_ZSTD);
+}
+
+static void add_batch(struct filling *g, const struct source_block *block) {
+    struct fetched *f = g->f;
+    const struct slice batch = block_packing(block->bytes).batch;
+    g->place.block_bytes = batch.size_bytes;
+    f->is_full = !is_reply_empty(g) && !has_room(g, batch.size_bytes);
+    if (f->is_full) return;
+    kafka_batches_add_whole(&f->batches, batch, block->offset, block->header.timestamp_us);
+    f->offset = block->offset + block_data_count(&block->header);
+}
+
+static enum read_result add_block(struct filling *g, struct source_block *block) {
+    struct partition *p = g->reader.p;
+    uint64_t end = block->offset + block_data_count(&block->header);
+    if (takes_batch(g, block)) {
+        add_batch(g, block);
+    } else {
+        enum read_result result = reader_unpack(&g->reader, block);
+        if (result != READ_OK) return result;
+        g->place.block_bytes = block->header.length;
+        bool is_whole =
+            is_reply_empty(g) && !g->is_scarce && block->header.length >= LARGE_BLOCK_BYTES;
+        add_records(g, block, is_whole ? SIZE_MAX : g->limit_bytes);
     }
     p->end_offset = max_u64(p->end_offset, end);
-    r->own_bytes = x->size_bytes;
-    if (bytes->failed) connection_drop(r->c, "out of memory for a reply");
+    if (block->last_seq) /* a kept record has no seq */
+        g->place.seq = g->f->offset < end ? block->header.first_seq + (g->f->offset - block->offset)
+                                          : block->last_seq + 1;
+    return READ_OK;
+}
+
+static enum read_result add_blocks(struct request *r, struct partition *p, struct filling *g) {
+    struct fetched *f = g->f;
+    struct source_block block;
+    enum read_result result = reader_open(&g->reader, r, p, &((struct fetch *)r->state)->archive);
+    if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
+    g->place.seq = g->reader.seq;
+    while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
+        if (block.offset > max_u64(f->offset, g->reader.kept_end)) {
+            request_log_refusal(r, p->log, "the store lacks records before its next block");
+            p->error = KAFKA_STORAGE_ERROR;
+            break;
+        }
+        f->offset = max_u64(f->offset, block.offset);
+        result = add_block(g, &block);
+        f->is_full |= expects_no_room(g, p);
+    }
+    reader_close(&g->reader);
+    g->place.log_id = p->log_id;
+    g->place.offset = f->offset;
+    if (g->place.seq) reader_note_place(r->c->port, g->place);
+    return result;
 }
 
 void fetch_read(struct request *r, struct partition *p, struct fetched *f) {
     struct fetch *x = r->state;
-    struct reader reader;
-    struct source_block block;
     replog_error err;
     (void)access_review_client(r->s, &r->c->client, &err); /* the fetch may have waited long */
     if (!partitions_permit(r, p->log, ROLE_READ)) {
         p->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         return;
     }
-    enum read_result result = reader_open(&reader, r, p, &x->archive);
-    if (result == READ_OK) result = reader_seek(&reader, f->offset);
-    while (result == READ_OK && !f->is_full) {
-        uint64_t seq = reader.seq;
-        result = reader_next(&reader, &block);
-        if (result == READ_OK && block.offset > max_u64(f->offset, reader.kept_end)) {
-            request_log_refusal(r, p->log, "the store lacks records before its next block");
-            p->error = KAFKA_STORAGE_ERROR;
-            break;
-        }
-        if (result == READ_OK)
-            add_block(r, p, f, &block);
-        else
-            reader_note_place(r->c->port, p->log_id, f->offset, seq);
-    }
-    reader_close(&reader);
+    struct filling g = {.f = f,
+                        .others_bytes = x->size_bytes - f->batches.bytes.size_bytes,
+                        .place = reader_find_place(r->c->port, p->log_id, f->offset)};
+    find_limit(r, p, &g);
+    f->is_full = expects_no_room(&g, p);
+    enum read_result result = f->is_full ? READ_OK : add_blocks(r, p, &g);
+    x->is_full = f->is_full && g.fills_reply;
+    r->own_bytes = x->size_bytes = g.others_bytes + f->batches.bytes.size_bytes;
+    if (f->batches.bytes.failed) connection_drop(r->c, "out of memory for a reply");
     f->is_due = result == READ_PENDING || result == READ_AGAIN;
     if (result == READ_AGAIN) connection_wake(r->c);
 }

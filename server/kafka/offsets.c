@@ -4,6 +4,7 @@
 #include "server/kafka/plans.h"
 #include "server/kafka/reader.h"
 #include "server/kafka/request.h"
+#include "kafka/packed.h"
 
 enum { LATEST = -1, EARLIEST = -2, SEARCH_MS = 60000, STEP_BYTES = 1 << 20, ARCHIVE_MS = 100 };
 
@@ -83,7 +84,9 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     else if (result == READ_OK && (!x->seq || read_source_lacks(&reader.source, x->seq)))
         result = reader_seek_time(&reader, (uint64_t)in->time_ms);
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
-        if (find_time(p, &block)) break;
+        bool is_older = (block.header.flags & BLOCK_PACKED) &&
+                        kafka_latest_ms(block.bytes, &block.header) < in->time_ms;
+        if (!is_older && ((result = reader_unpack(&reader, &block)) || find_time(p, &block))) break;
         x->offset = block.offset + block_data_count(&block.header);
         if (r->c->work_bytes >= until_bytes) result = READ_AGAIN;
     }

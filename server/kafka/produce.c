@@ -44,6 +44,7 @@ struct produce {
     atomic_bool is_left; /* the connection is closed */
     uint64_t deadline_ms, retry_ms;
     bool has_indexed;
+    bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
     struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
 };
 enum pacing { PACE_NEEDED, PACE_PARKED, PACE_PASSED };
@@ -156,7 +157,11 @@ static struct batch *decode(struct request *r, struct partition *p) {
     if (!log) log = &missing;
     struct kafka_intake intake = {.log = slice_of_text(p->log),
                                   .drops_times = log->topic[TOPIC_APPEND_TIME],
-                                  .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES};
+                                  .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES,
+                                  .packs = ((const struct produce *)r->state)->packs,
+                                  .no_kv = log->no_kv,
+                                  .compression =
+                                      (enum topic_compression)log->topic[TOPIC_COMPRESSION]};
     uint64_t limit_bytes = log->topic[TOPIC_MAX_BATCH_BYTES] - 1;
     enum kafka_error error = KAFKA_MESSAGE_TOO_LARGE;
     if (in->records.size_bytes <= limit_bytes)
@@ -208,7 +213,7 @@ static bool cannot_wait(const struct pace_entry *entry) {
 /* Returns true if the held batch has to wait for the stores. */
 static bool is_paced(struct request *r, struct produce *x) {
     const struct batch *b = x->held;
-    uint64_t cost = apply_cost_of(b->flags, b->n_records, b->size_bytes);
+    uint64_t cost = apply_cost_of(b->block->data, b->flags, b->n_records, b->size_bytes);
     if (atomic_load(&x->pacing) == PACE_PASSED || pace_admit(appends_pace(r->s), &r->c->flow, cost))
         return false;
     x->entry = (struct pace_entry){
@@ -274,7 +279,9 @@ static bool lacks_a_log(const struct request *r) {
 static enum step find_logs(struct request *r) {
     struct produce *x = r->state;
     if (!x->has_indexed) {
-        r->topics = topics_acquire(r->c->port, replica_topics(r->s->replica).logs_version);
+        const struct topics_view view = replica_topics(r->s->replica);
+        r->topics = topics_acquire(r->c->port, view.logs_version);
+        x->packs = view.packs;
         x->has_indexed = true;
         if (!r->topics || lacks_a_log(r))
             return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, find_logs);
@@ -326,7 +333,10 @@ static enum step prepare(struct request *r) {
     x->question = &q->request;
     q->request.done = prepared;
     q->r = r;
-    (void)request_ask(r, &q->request, &(struct core_event){.type = CORE_EV_PREPARE_BATCHES}, 0);
+    const struct core_event event = {.type = CORE_EV_PREPARE_BATCHES,
+                                     .wants_packs = x->wants_packs &&
+                                                    r->c->now_ms < r->began_ms + PREPARE_MS / 2};
+    (void)request_ask(r, &q->request, &event, 0);
     return request_await(r, check_prepared);
 }
 
@@ -347,9 +357,15 @@ enum step produce_begin(struct request *r) {
         return refuse_rest(r, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, KAFKA_NO_TRANSACTIONS);
     if (r->c->cut_error) return refuse_rest(r, r->c->cut_error, NULL);
     size_t n_permitted = 0;
-    for (size_t i = 0; i < x->list.n; i++) n_permitted += !x->list.items[i].error;
+    for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
+        const struct kafka_produce_partition *sent = p->in;
+        n_permitted += !p->error;
+        x->wants_packs |= !p->error && kafka_batch_is_worth_packing(sent->records);
+    }
     if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
-    return request_continue(r, replica_topics(r->s->replica).takes_batches ? find_logs : prepare);
+    const struct topics_view view = replica_topics(r->s->replica);
+    bool lacks_packs = x->wants_packs && view.may_pack && !view.packs;
+    return request_continue(r, view.takes_batches && !lacks_packs ? find_logs : prepare);
 }
 
 /* An id is random, and needs no record. A counter would repeat ids after a restore, and a new batch

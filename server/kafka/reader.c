@@ -16,18 +16,17 @@ static struct place *place_of(struct kafka_port *port, uint64_t log_id, uint64_t
     return &port->places[rng_next(&state) % PORT_PLACES];
 }
 
-void reader_note_place(struct kafka_port *port, uint64_t log_id, uint64_t offset, uint64_t seq) {
+void reader_note_place(struct kafka_port *port, struct place place) {
     mutex_lock(&port->place_lock);
-    *place_of(port, log_id, offset) = (struct place){log_id, offset, seq};
+    *place_of(port, place.log_id, place.offset) = place;
     mutex_unlock(&port->place_lock);
 }
 
-/* Returns 0 if the place is not known. */
-static uint64_t find_place(struct kafka_port *port, uint64_t log_id, uint64_t offset) {
+struct place reader_find_place(struct kafka_port *port, uint64_t log_id, uint64_t offset) {
     mutex_lock(&port->place_lock);
     struct place place = *place_of(port, log_id, offset);
     mutex_unlock(&port->place_lock);
-    return place.log_id == log_id && place.offset == offset ? place.seq : 0;
+    return place.log_id == log_id && place.offset == offset ? place : (struct place){0};
 }
 
 /* ---- Reading */
@@ -54,7 +53,9 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
     replog_error err;
     if (!wait->c) *wait = (struct archive_wait){{.wake = wake}, r->c};
     *reader = (struct reader){
-        .r = r, .p = p, .source = {.replica = r->s->replica, .waiter = &wait->waiter}};
+        .r = r,
+        .p = p,
+        .source = {.replica = r->s->replica, .waiter = &wait->waiter, .takes_packed = true}};
     memcpy(reader->source.log.name, p->log, strlen(p->log) + 1);
     r->c->work_bytes += OPEN_BYTES;
     const struct store *store = replica_store(r->s->replica);
@@ -65,7 +66,7 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
     const struct log_state *log = &reader->source.log;
     p->start_offset = max_u64(p->start_offset, log_state_start_offset(log));
     if (log->end.records > p->end_offset) {
-        reader_note_place(r->c->port, p->log_id, p->end_offset, p->end_seq);
+        reader_note_place(r->c->port, (struct place){p->log_id, p->end_offset, p->end_seq, 0});
         p->end_offset = log->end.records;
         p->end_seq = log->last_seq + 1;
     }
@@ -102,7 +103,7 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
     if (offset >= reader->source.log.end.records) return READ_ENDS;
     if (reader->p->compacts && offset < reader->source.log.dropped.records)
         return open_kept(reader, offset);
-    reader->seq = find_place(reader->r->c->port, reader->p->log_id, offset);
+    reader->seq = reader_find_place(reader->r->c->port, reader->p->log_id, offset).seq;
     if (reader->seq && !read_source_lacks(&reader->source, reader->seq)) return READ_OK;
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
     replog_status status = read_source_find_offset(&reader->source, offset, &reader->seq, &err);
@@ -162,4 +163,11 @@ enum read_result reader_next(struct reader *reader, struct source_block *block) 
     } while (!block->bytes);
     reader->r->c->work_bytes += block->header.length;
     return READ_OK;
+}
+
+enum read_result reader_unpack(struct reader *reader, struct source_block *block) {
+    replog_error err;
+    if (!(block->header.flags & BLOCK_PACKED)) return READ_OK;
+    reader->r->c->work_bytes += block_packing(block->bytes).plain_bytes;
+    return result_of(reader, read_source_unpack(&reader->source, block, &err), &err);
 }

@@ -43,9 +43,13 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset);
 enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms);
 /* Returns the next block, whose bytes are valid until the next call. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
+/* Makes the records of that block readable, if it is packed. */
+enum read_result reader_unpack(struct reader *reader, struct source_block *block);
 void reader_close(struct reader *reader);
 
 /* Notes a seq from which the next record of a log has that offset, for a later reader_seek. */
-void reader_note_place(struct kafka_port *port, uint64_t log_id, uint64_t offset, uint64_t seq);
+void reader_note_place(struct kafka_port *port, struct place place);
+/* Returns zeros if the place is not known. */
+struct place reader_find_place(struct kafka_port *port, uint64_t log_id, uint64_t offset);
 
 #endif

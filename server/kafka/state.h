@@ -190,6 +190,7 @@ struct kafka_port {
     struct mutex place_lock; /* guards `places` (reader.c) */
     struct place {
         uint64_t log_id, offset, seq;
+        size_t block_bytes; /* of the last block that was read there; 0: unknown */
     } places[PORT_PLACES];
 
     atomic_size_t held_bytes, parked_bytes; /* of all connections */

@@ -353,7 +353,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .n_conditions = q.n_conditions,
                                        .is_aborted = a->stream ? &a->stream->is_aborted : NULL}};
     if (is_named) ev.owner = scope_owner(call);
-    uint64_t cost = apply_cost_of(block.flags, block.n_records, block.blob->size_bytes);
+    uint64_t cost =
+        apply_cost_of(block.blob->data, block.flags, block.n_records, block.blob->size_bytes);
     if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
         return park(a, &ev, call, cost, err);
     return submit(a, &ev, call, gate, err);

@@ -349,7 +349,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         timers_cancel(c, event, fx);
         break;
     case CORE_EV_PREPARE_BATCHES:
-        batches_prepare(c, event->token, fx);
+        batches_prepare(c, event, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);
@@ -632,8 +632,9 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
-    out->topics = (struct topics_view){c->catalog.version, batches_are_taken(c),
-                                       c->role == RAFT_LEADER, out->term};
+    out->topics = (struct topics_view){c->catalog.version,     batches_are_taken(c),
+                                       c->role == RAFT_LEADER, out->term,
+                                       upgrade_packs(c),       core_pledge(c) >= LEVEL_PACKS};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

@@ -61,6 +61,8 @@ struct topics_view {
     bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
     bool leads;
     uint64_t term;
+    bool packs;    /* as in the committed CONFIG */
+    bool may_pack; /* this member has pledged LEVEL_PACKS */
 };
 
 /* A copy of the core's state, for other threads. */

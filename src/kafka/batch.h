@@ -5,8 +5,8 @@
 #ifndef KAFKA_BATCH_H
 #define KAFKA_BATCH_H
 
-#include "kafka/errors.h"
-#include "record/block.h"
+#include "kafka/inflate.h"
+#include "record/log_record.h"
 #include "record/producer.h"
 
 /* The places of the fields in the header of a batch. */
@@ -27,7 +27,16 @@ enum {
 };
 /* The attributes after the codec, which has the lowest three bits. */
 enum { KAFKA_APPEND_TIME = 8, KAFKA_TRANSACTIONAL = 16, KAFKA_CONTROL = 32 };
+/* The attribute of a record whose kind of time differs from its batch's. Kafka has none. */
+enum { KAFKA_OTHER_TIME = 1 };
+#define KAFKA_MALFORMED_RECORDS "the records do not match their lengths and counts"
 
+/* Returns the codec of a batch with a whole header. */
+static inline enum kafka_codec kafka_batch_codec(struct slice batch) {
+    return (enum kafka_codec)(batch.data[KAFKA_AT_ATTRIBUTES + 1] & 7);
+}
+/* Appends a copy of a batch without a codec, compressed like kafka_deflate. */
+void kafka_batch_compress(struct slice batch, enum kafka_codec codec, struct buffer *out);
 /* Sets the length and the CRC of a batch. */
 void kafka_batch_seal(uint8_t *batch, size_t size_bytes);
 
@@ -36,6 +45,9 @@ void kafka_batch_seal(uint8_t *batch, size_t size_bytes);
 struct kafka_intake {
     struct slice log;
     bool drops_times, needs_keys;
+    bool packs; /* the block may be packed, according to these settings of its log: */
+    bool no_kv;
+    enum topic_compression compression;
     /* Results. The caller releases the block, which is NULL after an error. */
     struct blob *block;
     uint32_t n_records;
@@ -44,10 +56,13 @@ struct kafka_intake {
     size_t inflated_bytes;         /* also after an error */
     char text[200];                /* explains an error */
 };
+/* Returns true if an unchecked batch is compressed or large. A fetch merges other batches, which
+ * saves their headers. */
+bool kafka_batch_is_worth_packing(struct slice batch);
 /* Checks one batch, and builds its block. */
 enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *intake);
 
-/* ---- For a consumer. The batches are not compressed, and have no producer. */
+/* ---- For a consumer. New batches are not compressed, and have no producer. */
 
 /* Begins as zeros. */
 struct kafka_batches {
@@ -57,6 +72,8 @@ struct kafka_batches {
     uint64_t first_offset, last_offset;
     int64_t first_ms, latest_ms;
     bool has_append_time;
+    bool is_single;   /* set by the caller: all records enter one batch, whatever their times */
+    unsigned packing; /* the enum packing_flag that this needs */
 };
 /* Returns the time of a record in a block with that timestamp. */
 int64_t kafka_time_of(const replog_record *record, uint64_t timestamp_us);
@@ -64,6 +81,10 @@ int64_t kafka_time_of(const replog_record *record, uint64_t timestamp_us);
  * exceed limit_bytes, or if out of memory. */
 bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uint64_t offset,
                        uint64_t timestamp_us, size_t limit_bytes);
+/* Adds a copy of a whole batch that begins at that offset. If the batch has KAFKA_APPEND_TIME, it
+ * gets the timestamp of its block. */
+void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64_t offset,
+                             uint64_t timestamp_us);
 /* Completes the last batch. */
 void kafka_batches_finish(struct kafka_batches *b);
 

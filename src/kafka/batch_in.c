@@ -1,16 +1,16 @@
-/* The batches of producers. Their offsets, leader epoch and latest time are not used. */
+/* The batches of producers. Their offsets, leader epoch and latest time are not trusted. */
 #include <isa-l/crc.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-#include "base/json.h"
+#include "base/error.h"
 #include "kafka/batch.h"
 #include "kafka/codec.h"
-#include "kafka/inflate.h"
+#include "kafka/packed.h"
+#include "kafka/records.h"
 #include "record/block_parts.h"
 
-enum { LEAST_RECORD_BYTES = 7, ADDED_RECORD_BYTES = 9 /* in a block, with its time */ };
+enum { LARGE_BATCH_BYTES = 1200, ADDED_RECORD_BYTES = 9 /* in a block, with its time */ };
 
 static uint32_t crc_of(const uint8_t *batch, size_t size_bytes) {
     return ~crc32_iscsi((uint8_t *)batch + KAFKA_AT_ATTRIBUTES,
@@ -32,108 +32,102 @@ __attribute__((format(printf, 3, 4))) static enum kafka_error refuse(struct kafk
     return error;
 }
 
-static enum kafka_error refuse_as(struct kafka_intake *in, const replog_error *err) {
-    bool is_too_large = err->status == REPLOG_INVALID_ARGUMENT;
-    return refuse(in, is_too_large ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_STORAGE_ERROR, "%.199s",
-                  err->text);
-}
-
-static enum kafka_error malformed(struct kafka_intake *in) {
-    return refuse(in, KAFKA_INVALID_RECORD, "the records do not match their lengths and counts");
-}
-
 /* ---- Records */
 
-static inline int64_t take_varint(struct cursor *c) {
-    uint64_t value = 0;
-    for (unsigned shift = 0; shift < 64 && c->offset < c->size_bytes; shift += 7) {
-        uint8_t byte = c->data[c->offset++];
-        value |= (uint64_t)(byte & 0x7f) << shift;
-        if (byte < 0x80) return (int64_t)(value >> 1 ^ -(value & 1));
-    }
-    c->failed = true;
-    return 0;
-}
-
-/* Returns a NULL pointer for null. */
-static inline struct slice take_slice(struct cursor *c) {
-    int64_t n = take_varint(c);
-    if (n == -1) return (struct slice){0};
-    c->failed |= n < 0 || n > INT32_MAX;
-    const uint8_t *data = cursor_bytes(c, (size_t)n);
-    return (struct slice){data, data ? (size_t)n : 0};
+bool kafka_batch_is_worth_packing(struct slice batch) {
+    return batch.size_bytes >= LARGE_BATCH_BYTES ||
+           (batch.size_bytes > KAFKA_BATCH_HEADER_BYTES && kafka_batch_codec(batch));
 }
 
 struct decoder {
     struct kafka_intake *in;
+    struct slice batch;
+    struct kafka_records records;
     struct block_builder block;
-    struct buffer headers;
-    int64_t first_ms;
+    int64_t latest_ms;
 };
 
-static enum kafka_error take_headers(struct decoder *d, struct cursor *c, struct extras *extras) {
-    int64_t n = take_varint(c);
-    replog_error err;
-    buffer_clear(&d->headers);
-    for (int64_t i = 0; i < n; i++) {
-        struct record_header h = {.name = take_slice(c)};
-        h.value = take_slice(c);
-        h.is_null = !h.value.data;
-        if (c->failed || !h.name.data) return malformed(d->in);
-        if (extras_add_header(&d->headers, (size_t)i, &h, &err) == REPLOG_OK) continue;
-        enum kafka_error error = refuse_as(d->in, &err);
-        return json_is_utf8(h.name.data, h.name.size_bytes) ? error : KAFKA_INVALID_RECORD;
-    }
-    if (n > 0) extras->flags |= EXTRA_HEADERS;
-    extras->headers = (struct slice){d->headers.data, d->headers.size_bytes};
-    return n < 0 || c->failed || c->offset != c->size_bytes ? malformed(d->in) : KAFKA_OK;
+static void begin_block(struct decoder *d, size_t size_bytes) {
+    block_begin_sized(
+        &d->block, size_bytes + PART_MAX_ROW_BYTES + PRODUCER_BYTES + d->in->log.size_bytes, NULL);
 }
 
-static enum kafka_error take_record(struct decoder *d, struct slice bytes) {
-    struct cursor c = {.data = bytes.data, .size_bytes = bytes.size_bytes};
-    struct extras extras = {0};
-    replog_error err;
-    (void)cursor_bytes(&c, 1); /* its attributes */
-    uint64_t time_ms = (uint64_t)d->first_ms + (uint64_t)take_varint(&c);
-    (void)take_varint(&c); /* its offset */
-    struct slice key = take_slice(&c);
-    struct slice value = take_slice(&c);
-    if (!d->in->drops_times)
-        extras = (struct extras){.flags = EXTRA_TIME, .time_ms = (int64_t)time_ms};
-    enum kafka_error error = take_headers(d, &c, &extras);
-    if (error) return error;
-    if (!key.data && d->in->needs_keys)
-        return refuse(d->in, KAFKA_INVALID_RECORD, "a compacted topic needs a key in each record");
-    if (key.size_bytes == 0)
-        extras.flags |= (key.data ? EXTRA_EMPTY_KEY : 0u) | (value.data ? 0u : EXTRA_NULL_VALUE);
-    replog_op op = key.size_bytes && !value.data ? REPLOG_OP_DELETE : REPLOG_OP_PUT;
-    if (block_add_with(&d->block, op, key, value, &extras, &err)) return refuse_as(d->in, &err);
+/* Checks the records, and copies them into d->block, or only counts them there. */
+static enum kafka_error take_records(struct decoder *d, bool copies) {
+    struct kafka_records *all = &d->records;
+    for (struct kafka_record r; all->n_left > 0;) {
+        enum kafka_error error = kafka_records_next(all, &r);
+        if (error) return error;
+        if (!r.key.data && d->in->needs_keys) {
+            (void)error_set(&all->why, REPLOG_INVALID_ARGUMENT,
+                            "a compacted topic needs a key in each record");
+            return KAFKA_INVALID_RECORD;
+        }
+        if (r.delta != d->block.n_records) all->is_unusual = true;
+        if (r.extras.time_ms > d->latest_ms) d->latest_ms = r.extras.time_ms;
+        if ((copies ? block_add_with : block_count_with)(&d->block, r.op, r.key, r.value, &r.extras,
+                                                         &all->why))
+            return kafka_records_error(all);
+    }
     return KAFKA_OK;
 }
 
-static enum kafka_error take_records(struct slice records, const uint8_t *header,
-                                     struct kafka_intake *in) {
-    struct cursor c = {.data = records.data, .size_bytes = records.size_bytes};
-    struct decoder d = {.in = in, .first_ms = kafka_get(header + KAFKA_AT_FIRST_TIME, 8)};
-    size_t n = (size_t)kafka_get(header + KAFKA_AT_COUNT, 4);
-    if (n > records.size_bytes / LEAST_RECORD_BYTES) return malformed(in);
-    enum kafka_error error = KAFKA_OK;
-    block_begin_sized(&d.block,
-                      records.size_bytes + n * ADDED_RECORD_BYTES + PART_MAX_ROW_BYTES +
-                          PRODUCER_BYTES + in->log.size_bytes,
-                      NULL);
-    for (size_t i = 0; i < n && !error; i++) error = take_record(&d, take_slice(&c));
-    if (!error && c.offset != c.size_bytes) error = malformed(in);
-    if (!error && n > 1) block_add_control(&d.block, REPLOG_OP_COMMIT, (struct slice){0});
-    if (!error && kafka_get(header + KAFKA_AT_PRODUCER, 8) >= 0) {
-        in->block = parts_finish_produced(&d.block, in->log, &in->n_records, &in->flags);
-    } else if (!error) {
-        block_set_log(&d.block, in->log);
-        in->block = block_finish(&d.block, &in->n_records, &in->flags);
+/* Puts the batch in the place of the counted records, and corrects its header. */
+static void keep_batch(struct decoder *d) {
+    const struct block_builder counted = d->block;
+    bool has_commit = counted.n_records > 1, drops_times = d->in->drops_times;
+    const struct packing packing = {.flags = drops_times ? PACKING_UNTIMED : 0,
+                                    .plain_bytes = (uint32_t)counted.payload_bytes +
+                                                   (has_commit ? BLOCK_RECORD_HEADER_BYTES : 0),
+                                    .batch = d->batch};
+    begin_block(d, PACKING_HEAD_BYTES + d->batch.size_bytes);
+    block_add_packed(&d->block, &packing, counted.n_records + has_commit,
+                     counted.flags | (has_commit ? BLOCK_BATCH : 0));
+    if (d->block.failed) return;
+    uint8_t *h = d->block.blob->data + BLOCK_HEADER_BYTES + PACKING_HEAD_BYTES;
+    kafka_put(h + KAFKA_AT_ATTRIBUTES, 2,
+              kafka_batch_codec(d->batch) | (drops_times ? KAFKA_APPEND_TIME : 0));
+    kafka_put(h + KAFKA_AT_LATEST_TIME, 8, d->latest_ms);
+    if (memcmp(h, d->batch.data, KAFKA_BATCH_HEADER_BYTES) != 0)
+        kafka_batch_seal(h, d->batch.size_bytes);
+}
+
+/* Fills d->block with the batch itself if possible. Otherwise encodes its records again. */
+static enum kafka_error fill_block(struct decoder *d) {
+    const struct kafka_intake *in = d->in;
+    enum kafka_codec sent = kafka_batch_codec(d->batch),
+                     codec = kafka_codec_for(in->compression, sent);
+    uint32_t n = d->records.n_left;
+    enum kafka_error error;
+    if (in->packs && codec == sent && kafka_batch_is_worth_packing(d->batch) &&
+        PACKING_HEAD_BYTES + d->batch.size_bytes <= REPLOG_MAX_BATCH_BYTES) {
+        error = take_records(d, false);
+        if (!error && !d->records.is_unusual) keep_batch(d);
+        if (error || !d->records.is_unusual) return error;
+        d->records.bytes.offset = 0;
+        d->records.n_left = n;
     }
-    block_builder_free(&d.block);
-    buffer_free(&d.headers);
-    return error || in->block ? error : refuse(in, KAFKA_STORAGE_ERROR, "out of memory");
+    begin_block(d, d->records.bytes.size_bytes + (size_t)n * ADDED_RECORD_BYTES);
+    if ((error = take_records(d, true))) return error;
+    if (n > 1) block_add_control(&d->block, REPLOG_OP_COMMIT, (struct slice){0});
+    struct block_builder packed;
+    if (in->packs && !d->block.failed && kafka_pack(&d->block, codec, 0, &packed)) {
+        block_builder_free(&d->block);
+        d->block = packed;
+    }
+    return KAFKA_OK;
+}
+
+static enum kafka_error finish_block(struct decoder *d) {
+    struct kafka_intake *in = d->in;
+    if ((d->block.flags & BLOCK_PACKED) && in->no_kv) d->block.flags &= (uint16_t)~BLOCK_KEYED;
+    if (kafka_get(d->batch.data + KAFKA_AT_PRODUCER, 8) >= 0) {
+        in->block = parts_finish_produced(&d->block, in->log, &in->n_records, &in->flags);
+    } else {
+        block_set_log(&d->block, in->log);
+        in->block = block_finish(&d->block, &in->n_records, &in->flags);
+    }
+    return in->block ? KAFKA_OK : refuse(in, KAFKA_STORAGE_ERROR, "out of memory");
 }
 
 /* ---- The header */
@@ -160,7 +154,8 @@ static enum kafka_error check_header(struct slice batch, struct kafka_intake *in
     if (attributes & KAFKA_TRANSACTIONAL)
         return refuse(in, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, KAFKA_NO_TRANSACTIONS);
     int64_t n = kafka_get(h + KAFKA_AT_COUNT, 4);
-    if (n < 1 || kafka_get(h + KAFKA_AT_LAST_DELTA, 4) != n - 1) return malformed(in);
+    if (n < 1 || kafka_get(h + KAFKA_AT_LAST_DELTA, 4) != n - 1)
+        return refuse(in, KAFKA_INVALID_RECORD, KAFKA_MALFORMED_RECORDS);
     int64_t id = kafka_get(h + KAFKA_AT_PRODUCER, 8), epoch = kafka_get(h + KAFKA_AT_EPOCH, 2),
             sequence = kafka_get(h + KAFKA_AT_SEQUENCE, 4);
     if (id >= 0 && (epoch < 0 || sequence < 0))
@@ -175,22 +170,13 @@ enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *in) {
     in->inflated_bytes = 0;
     enum kafka_error error = check_header(batch, in);
     if (error) return error;
-    enum kafka_codec codec = (enum kafka_codec)(batch.data[KAFKA_AT_ATTRIBUTES + 1] & 7);
-    struct slice records = {batch.data + KAFKA_BATCH_HEADER_BYTES,
-                            batch.size_bytes - KAFKA_BATCH_HEADER_BYTES};
-    if (codec == KAFKA_PLAIN) return take_records(records, batch.data, in);
-    uint8_t *inflated = malloc(KAFKA_MAX_INFLATED_BYTES);
-    error = inflated ? kafka_inflate(codec, records, inflated, &in->inflated_bytes)
-                     : KAFKA_STORAGE_ERROR;
-    if (error) in->inflated_bytes = KAFKA_MAX_INFLATED_BYTES;
-    if (error == KAFKA_MESSAGE_TOO_LARGE)
-        (void)refuse(in, error,
-                     "the batch has over %d bytes without compression, limit %u: split it",
-                     KAFKA_MAX_INFLATED_BYTES, REPLOG_MAX_BATCH_BYTES);
-    else if (error)
-        (void)refuse(in, error, "the batch cannot be decompressed with codec %d", (int)codec);
-    else
-        error = take_records((struct slice){inflated, in->inflated_bytes}, batch.data, in);
-    free(inflated);
+    struct decoder d = {
+        .in = in, .batch = batch, .records.drops_times = in->drops_times, .latest_ms = INT64_MIN};
+    error = kafka_records_open(&d.records, batch);
+    if (kafka_batch_codec(batch)) in->inflated_bytes = d.records.bytes.size_bytes;
+    if (!error) error = fill_block(&d);
+    error = error ? refuse(in, error, "%.199s", d.records.why.text) : finish_block(&d);
+    block_builder_free(&d.block);
+    kafka_records_close(&d.records);
     return error;
 }

@@ -78,7 +78,12 @@ bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uin
                        uint64_t timestamp_us, size_t limit_bytes) {
     const struct outgoing o = outgoing_of(record, timestamp_us);
     bool is_first = !continues(b, &o, offset);
-    int64_t delta_ms = is_first ? 0 : o.time_ms - b->first_ms;
+    if (o.has_append_time) b->packing |= PACKING_UNTIMED;
+    if (is_first && b->is_single && b->n_records) {
+        b->packing |= PACKING_PRIVATE;
+        is_first = false;
+    }
+    int64_t delta_ms = is_first ? 0 : (int64_t)((uint64_t)o.time_ms - (uint64_t)b->first_ms);
     int64_t delta = is_first ? 0 : (int64_t)(offset - b->first_offset);
     size_t length = o.size_bytes + varint_bytes(delta_ms) + varint_bytes(delta);
     size_t header_bytes = is_first ? KAFKA_BATCH_HEADER_BYTES : 0;
@@ -94,7 +99,7 @@ bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uin
     uint8_t *at = buffer_extend(&b->bytes, size_bytes);
     if (!at) return false;
     at = put_varint(at + header_bytes, (int64_t)length);
-    *at++ = 0; /* its attributes */
+    *at++ = o.has_append_time == b->has_append_time ? 0 : KAFKA_OTHER_TIME;
     at = put_varint(put_varint(at, delta_ms), delta);
     at = put_varint(put_slice(put_slice(at, o.key), o.value), o.n_headers);
     struct record_header h;
@@ -119,4 +124,30 @@ void kafka_batches_finish(struct kafka_batches *b) {
     kafka_put(h + KAFKA_AT_COUNT, 4, b->n_records);
     kafka_batch_seal(h, b->bytes.size_bytes - b->begin);
     b->n_records = 0;
+}
+
+/* The CRC covers neither the offset nor the leader epoch. */
+void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64_t offset,
+                             uint64_t timestamp_us) {
+    kafka_batches_finish(b);
+    uint8_t *h = buffer_extend(&b->bytes, batch.size_bytes);
+    if (!h) return;
+    memcpy(h, batch.data, batch.size_bytes);
+    kafka_put(h, 8, (int64_t)offset);
+    kafka_put(h + KAFKA_AT_LEADER_EPOCH, 4, -1);
+    if (!(kafka_get(h + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME)) return;
+    kafka_put(h + KAFKA_AT_FIRST_TIME, 8, (int64_t)(timestamp_us / 1000));
+    kafka_put(h + KAFKA_AT_LATEST_TIME, 8, (int64_t)(timestamp_us / 1000));
+    kafka_batch_seal(h, batch.size_bytes);
+}
+
+void kafka_batch_compress(struct slice batch, enum kafka_codec codec, struct buffer *out) {
+    const struct slice records = {batch.data + KAFKA_BATCH_HEADER_BYTES,
+                                  batch.size_bytes - KAFKA_BATCH_HEADER_BYTES};
+    size_t begin = out->size_bytes;
+    buffer_append(out, batch.data, KAFKA_BATCH_HEADER_BYTES);
+    kafka_deflate(codec, records, out);
+    if (out->failed) return;
+    out->data[begin + KAFKA_AT_ATTRIBUTES + 1] |= (uint8_t)codec;
+    kafka_batch_seal(out->data + begin, out->size_bytes - begin);
 }

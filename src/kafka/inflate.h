@@ -1,4 +1,4 @@
-/* inflate.h: decompresses the records of a batch. Thread-safe. */
+/* inflate.h: compresses and decompresses the records of a batch. Thread-safe. */
 #ifndef KAFKA_INFLATE_H
 #define KAFKA_INFLATE_H
 
@@ -8,10 +8,15 @@
 enum kafka_codec { KAFKA_PLAIN, KAFKA_GZIP, KAFKA_SNAPPY, KAFKA_LZ4, KAFKA_ZSTD };
 enum { KAFKA_MAX_INFLATED_BYTES = 4 << 20 };
 
-/* Writes the result to `out`, which has room for KAFKA_MAX_INFLATED_BYTES, and sets *size_bytes.
- * Trusts no size in the input. Returns CORRUPT_MESSAGE, MESSAGE_TOO_LARGE,
- * UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out of memory. */
-enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, uint8_t *out,
-                               size_t *size_bytes);
+struct kafka_inflated {
+    uint8_t *data; /* has room for KAFKA_MAX_INFLATED_BYTES */
+    size_t size_bytes;
+    bool is_unusual; /* some clients reject the input, such as a second frame */
+};
+/* Fills *out, of which only `data` is set. Trusts no size in the input. Returns CORRUPT_MESSAGE,
+ * MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out of memory. */
+enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);
+/* Appends a frame of KAFKA_LZ4 or KAFKA_ZSTD. Sets out->failed if out of memory. */
+void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out);
 
 #endif

@@ -24,7 +24,7 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = 2 * BLOCK_PRODUCER - 1,
+    ALL_FLAGS = 2 * BLOCK_PACKED - 1,
     KEY_BITS = 17,
     KEY_MASK = (1 << KEY_BITS) - 1,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
@@ -171,6 +171,31 @@ replog_status block_add_with(struct block_builder *b, replog_op op, struct slice
     return REPLOG_OK;
 }
 
+replog_status block_count_with(struct block_builder *b, replog_op op, struct slice key,
+                               struct slice value, const struct extras *extras, replog_error *err) {
+    size_t more_bytes = extras_bytes(extras);
+    replog_status status = check_user_record(b, op, key, value, more_bytes, err);
+    if (!status) status = extras_check(extras, op, key.size_bytes, value.size_bytes, err);
+    if (status) return status;
+    b->n_records++;
+    b->payload_bytes += BLOCK_RECORD_HEADER_BYTES + key.size_bytes + value.size_bytes + more_bytes;
+    b->flags |= flags_of((uint8_t)op, key.size_bytes);
+    if (extras->flags) b->flags |= flags_of_extras(extras->flags);
+    return REPLOG_OK;
+}
+
+void block_add_packed(struct block_builder *b, const struct packing *packing, uint32_t n_records,
+                      uint16_t flags) {
+    uint8_t head[PACKING_HEAD_BYTES];
+    packing_encode(packing, head);
+    block_add_bytes(b, (struct slice){head, sizeof head}, 0, BLOCK_PACKED);
+    block_add_bytes(b, packing->batch, n_records, flags);
+}
+
+uint64_t block_content(const struct blob *block) {
+    return hash64(block->data + BLOCK_HEADER_BYTES, block->size_bytes - BLOCK_HEADER_BYTES) | 1;
+}
+
 void block_add_bytes(struct block_builder *b, struct slice bytes, uint32_t n_records,
                      uint16_t flags) {
     b->failed = !reserve(b, bytes.size_bytes);
@@ -288,7 +313,8 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
                          h.length, BLOCK_HEADER_BYTES + BLOCK_RECORD_HEADER_BYTES,
                          (int)BLOCK_MAX_BYTES);
     uint32_t room = (h.length - BLOCK_HEADER_BYTES) / BLOCK_RECORD_HEADER_BYTES;
-    if (h.n_records == 0 || h.n_records > MAX_RECORDS || h.n_records > room)
+    if (h.n_records == 0 || h.n_records > MAX_RECORDS ||
+        (h.n_records > room && !(h.flags & BLOCK_PACKED)))
         return error_set(err, REPLOG_DATA_LOSS,
                          "invalid record count %" PRIu32 " in a block of %" PRIu32 " bytes",
                          h.n_records, h.length);
@@ -435,13 +461,38 @@ static replog_status take_parts(struct cursor *c, const struct block_header *h, 
     return REPLOG_OK;
 }
 
+/* Does the same for a packed block, as far as that is possible without its records. */
+static replog_status take_packed(struct cursor *c, const struct block_header *h, uint16_t *implied,
+                                 replog_error *err) {
+    const uint8_t *head = cursor_bytes(c, PACKING_HEAD_BYTES);
+    const struct packing p = head ? packing_decode(head) : (struct packing){0};
+    uint16_t own = (h->flags & (BLOCK_KEYED | BLOCK_EXTRAS)) | (h->n_records > 1 ? BLOCK_BATCH : 0);
+    bool ok = head && head[0] == PACKING_MARK && p.flags < 2 * PACKING_PRIVATE &&
+              p.plain_bytes <= REPLOG_MAX_BATCH_BYTES + BLOCK_RECORD_HEADER_BYTES &&
+              p.batch.size_bytes >= PACKING_LEAST_BATCH_BYTES &&
+              cursor_bytes(c, p.batch.size_bytes);
+    *implied = own | BLOCK_PACKED | BLOCK_LOG;
+    if (ok && (h->flags & BLOCK_PARTS)) {
+        struct cursor table = block_table_of(c->data, h);
+        struct part part;
+        ok = c->data[h->length - 1] == 0 && table.data == c->data + c->offset &&
+             part_decode(&table, &part) && table.offset == table.size_bytes && part.producer &&
+             name_is_valid(part.log) && part.flags == own && part.n_records == h->n_records &&
+             part.records.size_bytes == c->offset - BLOCK_HEADER_BYTES;
+        c->offset += table.size_bytes + 2;
+        *implied |= BLOCK_PARTS | BLOCK_PRODUCER;
+    }
+    return ok ? REPLOG_OK : error_set(err, REPLOG_DATA_LOSS, "the packed block is malformed");
+}
+
 /* Checks that the records are valid, fill the block exactly, and match its flags. */
 static replog_status check_records(const uint8_t *bytes, const struct block_header *h,
                                    replog_error *err) {
     struct cursor c = {.data = bytes, .size_bytes = h->length, .offset = BLOCK_HEADER_BYTES};
     uint16_t flags = 0;
-    replog_status status = h->flags & BLOCK_PARTS ? take_parts(&c, h, &flags, err)
-                                                  : take_records(&c, h->n_records, &flags, err);
+    replog_status status = h->flags & BLOCK_PACKED  ? take_packed(&c, h, &flags, err)
+                           : h->flags & BLOCK_PARTS ? take_parts(&c, h, &flags, err)
+                                                    : take_records(&c, h->n_records, &flags, err);
     if (status) return status;
     if (flags & BLOCK_EXTRAS) flags |= BLOCK_LOG;
     if (h->flags & BLOCK_JOB) {
@@ -517,7 +568,10 @@ size_t block_read_record(const uint8_t *head, replog_record *record) {
 bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
                 replog_record *record) {
     if (at->index >= header->n_records) return false;
-    if (at->offset == 0) at->offset = BLOCK_HEADER_BYTES;
+    if (at->offset == 0) {
+        CHECK(!(header->flags & BLOCK_PACKED));
+        at->offset = BLOCK_HEADER_BYTES;
+    }
     at->offset += read_record(bytes + at->offset, record);
     record->seq = header->first_seq + at->index++;
     record->term = header->term;

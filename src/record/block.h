@@ -21,6 +21,7 @@
  *    72     8  chain: hash of the previous block, 0 in the first block
  *    80        records. Each: op (1), key length (17 bits), enum extra_flag (7 bits), value
  *              length (4), key, value, extras (extras.h)
+ *              with BLOCK_PACKED: one batch instead of these records (packing.h)
  *              with BLOCK_PARTS: a row for each part (part.h), and the size of these rows (2)
  *              with BLOCK_JOB: seq (8), token (8), the names of the consumer and of its log, and
  *              their lengths (1 each)
@@ -47,6 +48,7 @@
 
 #include "base/bytes.h"
 #include "record/extras.h"
+#include "record/packing.h"
 #include "record/part.h"
 #include "replog/limits.h"
 #include "replog/status.h"
@@ -65,15 +67,18 @@ enum {
 };
 
 enum block_flag {
-    BLOCK_BATCH = 1,     /* ends with a COMMIT */
-    BLOCK_KEYED = 2,     /* has a PUT or DELETE with a key, which changes the store */
-    BLOCK_CONTROL = 4,   /* has a control record other than COMMIT, which concerns the replica */
-    BLOCK_LOG = 8,       /* does not belong to the default log */
-    BLOCK_JOB = 16,      /* its records are the results of a job; never with BLOCK_CONTROL */
-    BLOCK_EXTRAS = 32,   /* has a record with extras; only with BLOCK_LOG */
-    BLOCK_PARTS = 64,    /* see block_parts.h; has BLOCK_LOG with an empty name */
-    BLOCK_TTL = 128,     /* has a record with EXTRA_TTL */
-    BLOCK_PRODUCER = 256 /* has a PART_PRODUCED */
+    BLOCK_BATCH = 1,      /* ends with a COMMIT */
+    BLOCK_KEYED = 2,      /* has a PUT or DELETE with a key, which changes the store */
+    BLOCK_CONTROL = 4,    /* has a control record other than COMMIT, which concerns the replica */
+    BLOCK_LOG = 8,        /* does not belong to the default log */
+    BLOCK_JOB = 16,       /* its records are the results of a job; never with BLOCK_CONTROL */
+    BLOCK_EXTRAS = 32,    /* has a record with extras; only with BLOCK_LOG */
+    BLOCK_PARTS = 64,     /* see block_parts.h; has BLOCK_LOG with an empty name */
+    BLOCK_TTL = 128,      /* has a record with EXTRA_TTL */
+    BLOCK_PRODUCER = 256, /* has a PART_PRODUCED */
+    /* Only with BLOCK_LOG, without timers, and with at most one part. The other flags are those of
+     * the plain block, but a log without a key-value view gets no BLOCK_KEYED. */
+    BLOCK_PACKED = 512
 };
 
 /* The lease with which a block finishes a job. */
@@ -130,6 +135,12 @@ replog_status block_add(struct block_builder *b, replog_op op, struct slice key,
 /* Does the same for a record with extras, and also has the errors of extras_check. */
 replog_status block_add_with(struct block_builder *b, replog_op op, struct slice key,
                              struct slice value, const struct extras *extras, replog_error *err);
+/* Checks and counts a record like block_add_with, but does not copy it. */
+replog_status block_count_with(struct block_builder *b, replog_op op, struct slice key,
+                               struct slice value, const struct extras *extras, replog_error *err);
+/* Adds a batch in the place of that many records, like block_add_bytes. */
+void block_add_packed(struct block_builder *b, const struct packing *packing, uint32_t n_records,
+                      uint16_t flags);
 /* Adds encoded records or a trailer, with their flags. Does not check limits. If out of memory,
  * block_finish returns NULL. */
 void block_add_bytes(struct block_builder *b, struct slice bytes, uint32_t n_records,
@@ -176,7 +187,13 @@ static inline struct slice block_log_name(const uint8_t *bytes, size_t length) {
 struct block_job block_job_of(const uint8_t *bytes, size_t length, uint16_t flags);
 /* Returns the rows of a block, sealed or not, that has BLOCK_PARTS. */
 struct cursor block_table_of(const uint8_t *bytes, const struct block_header *h);
-/* Returns the type of the first record. */
+/* Returns the batch of a block, sealed or not, that has BLOCK_PACKED. */
+static inline struct packing block_packing(const uint8_t *bytes) {
+    return packing_decode(bytes + BLOCK_HEADER_BYTES);
+}
+/* Returns the `content` (packing.h) of a plain block, sealed or not. It is never 0. */
+uint64_t block_content(const struct blob *block);
+/* Returns the type of the first record, or PACKING_MARK. */
 static inline replog_op block_first_op(const uint8_t *bytes) {
     return (replog_op)bytes[BLOCK_HEADER_BYTES];
 }
@@ -186,7 +203,7 @@ struct block_walk {
     uint32_t index;
 };
 /* Returns the next record of a block that block_check has accepted, or false after the last one.
- * *at must be zero at the first call. */
+ * *at must be zero at the first call. The block must not be packed. */
 bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
                 replog_record *record);
 /* Decodes the valid record at `head`, except for its seq and term. Returns its size. */

@@ -1,5 +1,6 @@
 #include "record/block_parts.h"
 
+#include "base/check.h"
 #include "base/error.h"
 #include "record/producer.h"
 
@@ -81,6 +82,7 @@ bool parts_next(const uint8_t *bytes, const struct block_header *h, struct part_
     if (h->flags & BLOCK_PARTS) {
         if (at->records.index == 0) at->table = block_table_of(bytes, h);
         if (!part_decode(&at->table, part)) return false;
+        part->flags |= h->flags & BLOCK_PACKED;
     } else {
         *part = (struct part){.flags = h->flags,
                               .n_records = h->n_records,
@@ -96,6 +98,7 @@ bool parts_next(const uint8_t *bytes, const struct block_header *h, struct part_
 
 bool part_next_record(const struct part *part, struct block_walk *at, replog_record *record) {
     if (at->index == part->n_records) return false;
+    CHECK(!(part->flags & BLOCK_PACKED));
     at->offset += block_read_record(part->records.data + at->offset, record);
     record->seq = part->first_seq + at->index++;
     return true;

@@ -3,7 +3,8 @@
  *   offset size
  *     0     4  number of members. The highest bit is set if states follow, and the second highest
  *              if this is the first CONFIG of a new cluster that has adopted an older log. It ends
- *              all sessions. The third highest is set if a feature level above 1 is in force
+ *              all sessions. The third highest is set if a feature level above 1 is in force,
+ *              and the fourth highest for `packs`
  *     4        for each member, ascending by id:
  *     0     8    id, not 0
  *     8     8    incarnation of its directory
@@ -51,6 +52,7 @@ struct config {
     uint32_t n_members;
     struct config_member members[CONFIG_MAX_MEMBERS]; /* ascending by id, then by incarnation */
     bool is_adoption; /* a new cluster begins here with the log of another one */
+    bool packs;       /* blocks may be packed from here on. It needs LEVEL_PACKS, and never ends */
     uint32_t level;   /* feature level from here on (levels.h); 0 means 1 */
 };
 

@@ -40,6 +40,8 @@ static const struct level levels[] = {
                        "copies of compacted partitions"},
     [LEVEL_EXPIRIES] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
                         "keys show their expiry, and dead letters are counted and can run again"},
+    [LEVEL_PACKS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
+                     "compressed batches stay compressed, and event times have an index"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TOPICS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false, "test records"},
@@ -65,9 +67,9 @@ bool level_has_same_blocks(const struct level *a, const struct level *b) {
     return a->last_op == b->last_op && a->block_flags == b->block_flags;
 }
 
-uint32_t level_to_copy(uint32_t level) {
+uint32_t level_to_copy(uint32_t level, bool packs) {
     while (level > 1 && level_has_same_blocks(level_info(level - 1), level_info(level))) level--;
-    return level;
+    return packs && level < LEVEL_PACKS ? LEVEL_PACKS : level;
 }
 
 void level_encode(uint32_t level, struct buffer *out) {

@@ -49,7 +49,9 @@ enum {
     LEVEL_EXPIRIES = 12, /* the entry of a key has its expiry; if pledged, at the first TTL */
     LEVEL_LETTERS = 12,  /* also dead letters are counted, and can return; at the first return, or
                             if pledged, at the first letter */
-    LEVEL_LAST = LEVEL_EXPIRIES,
+    LEVEL_PACKS = 13,    /* a CONFIG may have `packs`; if pledged, at the first Produce. No level
+                            implies that flag, so the backups of version 0.6 go on without it */
+    LEVEL_LAST = LEVEL_PACKS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
@@ -79,8 +81,8 @@ const struct level *level_info(uint32_t level);
 /* Returns true if two levels permit the same record types and block flags. */
 bool level_has_same_blocks(const struct level *a, const struct level *b);
 /* Returns the lowest level whose programs can check and copy the blocks of `level`: the first one
- * with the same blocks. */
-uint32_t level_to_copy(uint32_t level);
+ * with the same blocks. `packs` is that of the CONFIG. */
+uint32_t level_to_copy(uint32_t level, bool packs);
 
 /* The form in files: the level (4), and the first version of replog that supports it, padded with
  * zeros (20). So an older version can report which one is necessary. */

@@ -96,6 +96,7 @@ static bool take_rest(struct cursor *c, struct log_record *r) {
         if (r->topic_mask & 1u << i) r->topic[i] = cursor_u64(c);
     return !c->failed && c->offset == c->size_bytes && r->topic_mask >> TOPIC_SETTINGS == 0 &&
            r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_HAS_GROUPS &&
+           r->topic[TOPIC_COMPRESSION] <= TOPIC_ZSTD &&
            r->topic[TOPIC_LAST_PARTITION] < REPLOG_MAX_LOGS;
 }
 

@@ -65,9 +65,12 @@ enum topic_setting {
     TOPIC_TOMBSTONE_MS,    /* compaction keeps a DELETE for this time, plus 1 */
     TOPIC_MIN_LAG_MS,      /* compaction keeps all records for this time, plus 1 */
     TOPIC_MAX_LAG_MS,      /* and for at most this time, plus 1 */
+    TOPIC_COMPRESSION,     /* enum topic_compression; needs `packs` (config.h) */
     TOPIC_SETTINGS
 };
 enum { TOPIC_USUAL_TOMBSTONE_MS = 86400000 };
+/* How the leader stores the batches of a log, also of one that is no partition. */
+enum topic_compression { TOPIC_AS_SENT, TOPIC_UNCOMPRESSED, TOPIC_LZ4, TOPIC_ZSTD };
 enum topic_policy {
     TOPIC_DELETES,
     TOPIC_COMPACTS, /* see state/compaction.h */

@@ -19,6 +19,11 @@ void part_encode(const struct part *part, struct buffer *table) {
     buffer_append(table, part->log.data, part->log.size_bytes);
 }
 
+void part_set_records(uint8_t *row, uint32_t size_bytes, uint16_t flags) {
+    put_u32(row + 4, size_bytes);
+    row[8] = (uint8_t)flags;
+}
+
 bool part_decode(struct cursor *c, struct part *part) {
     const uint8_t *head = c->offset < c->size_bytes ? cursor_bytes(c, 10) : NULL;
     if (!head) return false;

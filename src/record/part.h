@@ -56,6 +56,8 @@ static inline bool part_enters_log(const struct part *p) {
 }
 
 void part_encode(const struct part *part, struct buffer *table);
+/* Changes the size and the flags of the records in an encoded row. */
+void part_set_records(uint8_t *row, uint32_t size_bytes, uint16_t flags);
 /* Decodes the next row. Returns false at the end, or if it is malformed, which sets c->failed. */
 bool part_decode(struct cursor *c, struct part *part);
 

@@ -3,11 +3,14 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "kafka/packed.h"
 
 void read_source_pause(struct read_source *s) {
     history_close(&s->stored);
     if (s->cold) cold_cache_release(replica_cold_cache(s->replica), s->cold);
     s->cold = NULL;
+    blob_unref(s->unpacked);
+    s->unpacked = NULL;
 }
 
 void read_source_close(struct read_source *s) {
@@ -202,6 +205,11 @@ static replog_status next_logged(struct read_source *s, uint64_t readable_seq,
     return block->is_end ? REPLOG_OK : status;
 }
 
+replog_status read_source_unpack(struct read_source *s, struct source_block *block,
+                                 replog_error *err) {
+    return kafka_unpack(&block->bytes, &block->header, &s->unpacked, err);
+}
+
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err) {
     struct wal *wal = replica_log(s->replica);
@@ -224,6 +232,9 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
     } else {
         block->is_pending = status == REPLOG_OK;
     }
+    if (status == REPLOG_OK && (block->header.flags & BLOCK_PACKED) && block->bytes &&
+        !s->takes_packed)
+        status = read_source_unpack(s, block, err);
     if (status != REPLOG_OK) read_source_close(s);
     return status;
 }

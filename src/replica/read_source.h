@@ -8,7 +8,8 @@
 #include "replica/cold_cache.h"
 #include "replica/replica.h"
 
-/* Set `replica`, the name in `log`, and optionally `waiter`, and leave the rest zero. */
+/* Set `replica`, the name in `log`, and optionally `waiter` and `takes_packed`, and leave the rest
+ * zero. */
 struct read_source {
     struct replica *replica;
     struct log_state log;     /* its part in the store, at the last look */
@@ -22,6 +23,8 @@ struct read_source {
     struct slice cold_blocks;
     uint64_t cold_end_seq;
     uint64_t cold_offset; /* of the first record in cold_blocks */
+    bool takes_packed;    /* the caller gets packed blocks as they are stored */
+    struct blob *unpacked;
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {
@@ -68,6 +71,9 @@ struct source_block {
  *   ABORTED       call it again */
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err);
+/* Makes the records of that block readable, if it is packed. */
+replog_status read_source_unpack(struct read_source *s, struct source_block *block,
+                                 replog_error *err);
 /* Releases the snapshot of the store, which would keep deleted records on the disk, and the
  * piece from the archive. */
 void read_source_pause(struct read_source *s);

@@ -1,1 +1,1 @@
-replog_module(state replog_wal replog_wire)
+replog_module(state replog_kafka replog_wal replog_wire)

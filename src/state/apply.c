@@ -334,7 +334,7 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
         if (h->flags & BLOCK_JOB) end_job(a, block_job_of(bytes, h->length, h->flags));
     }
     if (h->session == 0) return REPLOG_OK;
-    if (session_append(a->sessions, h, is_rejected ? &rejected : NULL) != REPLOG_OK ||
+    if (session_append_block(a->sessions, h, bytes, is_rejected ? &rejected : NULL) != REPLOG_OK ||
         !touch(a, h->session))
         return no_memory(err);
     session_remove_ended(a->sessions, block_last_seq(h), evicted, a);
@@ -482,7 +482,7 @@ replog_status apply_step(struct applier *a, uint64_t upto, size_t max_bytes, uin
         }
         reached = block_last_seq(&h);
         done_bytes += h.length;
-        a->cost += apply_cost_of(h.flags, h.n_records, h.length);
+        a->cost += apply_cost_of(bytes, h.flags, h.n_records, h.length);
     }
     bool is_checkpoint = a->checkpoint_touched;
     status = reached > a->applied ? write_batch(a, reached, err) : REPLOG_OK;

@@ -58,8 +58,10 @@ uint64_t apply_durable_seq(const struct applier *a);
 uint64_t apply_bytes(const struct applier *a);
 /* Estimates the work of the store for a block, in the unit of one byte of a value. The result is 0
  * for a block of the default log without keys. */
-static inline uint64_t apply_cost_of(uint16_t flags, uint32_t n_records, uint64_t size_bytes) {
+static inline uint64_t apply_cost_of(const uint8_t *bytes, uint16_t flags, uint32_t n_records,
+                                     uint64_t size_bytes) {
     uint64_t for_keys = flags & BLOCK_KEYED ? 256 * (uint64_t)n_records + size_bytes : 0;
+    if ((flags & BLOCK_PACKED) && for_keys) for_keys += block_packing(bytes).plain_bytes;
     if ((flags & (BLOCK_PARTS | BLOCK_TTL)) && !(flags & BLOCK_PRODUCER))
         for_keys += 256 * (uint64_t)n_records; /* for timers */
     return flags & BLOCK_LOG ? for_keys + 256 + size_bytes : for_keys;

@@ -13,6 +13,7 @@
 #include "state/producer_table.h"
 #include "state/time_leads.h"
 #include "state/timer_store.h"
+#include "kafka/packed.h"
 
 /* Remembers that apply_logs_finish has to store the state of the log. */
 static void note(struct log_applier *a, struct named_log *log) {
@@ -47,6 +48,8 @@ void apply_logs_clear(struct log_applier *a) {
     a->n_touched = 0;
     a->has_change = false;
     buffer_free(&a->part_block);
+    blob_unref(a->unpacked);
+    a->unpacked = NULL;
 }
 
 /* ---- Blocks and keys */
@@ -65,17 +68,35 @@ static void put_keys(struct store_batch *b, uint64_t id, const struct block_head
         if (r.key_bytes) history_put_key(b, id, &r);
 }
 
-static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
+static void add_keys(struct log_applier *a, const struct log_state *s, const struct block_header *h,
                      const uint8_t *bytes) {
-    struct log_state *s = &log->state;
-    put_block(a->batch, s->id, s->end, h, bytes);
     if ((h->flags & BLOCK_TTL) && a->has_expiries && !s->no_kv)
         keys_put_expiring(a->batch, s->id, h, bytes);
     else if ((h->flags & BLOCK_KEYED) && !s->no_kv)
         put_keys(a->batch, s->id, h, bytes);
-    if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
     if ((h->flags & BLOCK_EXTRAS) && log_state_compacts(s))
         compaction_note(a->batch, s->id, h, bytes);
+}
+
+/* The leader has checked the batch, so only a lack of memory can prevent its unpacking. */
+static void add_packed_keys(struct log_applier *a, const struct log_state *s, struct block_header h,
+                            const uint8_t *bytes) {
+    if (!(h.flags & BLOCK_KEYED) && !log_state_compacts(s)) return;
+    if (kafka_unpack(&bytes, &h, &a->unpacked, NULL) == REPLOG_OK)
+        add_keys(a, s, &h, bytes);
+    else
+        a->batch->bytes.failed = true;
+}
+
+static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
+                     const uint8_t *bytes) {
+    struct log_state *s = &log->state;
+    put_block(a->batch, s->id, s->end, h, bytes);
+    if (h->flags & BLOCK_PACKED)
+        add_packed_keys(a, s, *h, bytes);
+    else
+        add_keys(a, s, h, bytes);
+    if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
     note(a, log);
 }

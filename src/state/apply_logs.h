@@ -9,7 +9,8 @@
 struct log_applier {
     struct log_table *table;
     struct store_batch *batch;
-    bool has_expiries; /* LEVEL_EXPIRIES is in force */
+    struct blob *unpacked; /* the records of the last packed block with keys */
+    bool has_expiries;     /* LEVEL_EXPIRIES is in force */
     /* The logs that the batch changes. */
     struct touched_log {
         uint64_t id;

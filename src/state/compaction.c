@@ -2,6 +2,7 @@
 #include "state/compaction.h"
 
 #include "base/error.h"
+#include "kafka/packed.h"
 
 enum { KIND = 'i', LOOKUP_BYTES = 64 /* the cost of a key's lookup in the budget */ };
 
@@ -139,9 +140,11 @@ static replog_status keep_block(struct store *store, const struct log_state *log
                                 uint64_t cleanable_seq, const struct history_block *block,
                                 struct compaction_budget *budget, struct buffer *kept,
                                 replog_error *err) {
-    const struct block_header *h = &block->header;
-    const uint8_t *at = block->bytes + BLOCK_HEADER_BYTES;
-    replog_status status = REPLOG_OK;
+    struct block_header header = block->header, *h = &header;
+    const uint8_t *at = block->bytes;
+    struct blob *plain = NULL;
+    replog_status status = kafka_unpack(&at, h, &plain, err);
+    at += BLOCK_HEADER_BYTES;
     for (uint32_t i = 0; i < block_data_count(h) && status == REPLOG_OK; i++) {
         const struct kept_record record = {block->before.records + i,
                                            h->first_seq + i,
@@ -153,6 +156,7 @@ static replog_status keep_block(struct store *store, const struct log_state *log
         spend(&budget->read_bytes, LOOKUP_BYTES + record.bytes.size_bytes);
         at += record.bytes.size_bytes;
     }
+    blob_unref(plain);
     return status;
 }
 

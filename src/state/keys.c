@@ -129,10 +129,13 @@ static bool read_expiry(struct store *store, uint64_t log_id, struct key_version
     history_put_prefix(&bounds[1], HISTORY_BLOCKS, log_id + 1);
     if (history_open_scan(store, bounds, (struct store_range){0}, &scan, &(uint64_t){0}, NULL))
         return false;
-    if (!store->ops->scan_next(scan, &entry, NULL) && !history_decode_block(&entry, &b, NULL))
+    if (!store->ops->scan_next(scan, &entry, NULL) && !history_decode_block(&entry, &b, NULL) &&
+        b.header.first_seq <= key->seq) {
+        if (!(b.header.flags & BLOCK_TTL)) r.seq = key->seq;
         for (struct block_walk at = {0};
              r.seq < key->seq && block_next(b.bytes, &b.header, &at, &r);)
             key->expires_us = timer_expiry_of(&b.header, &r);
+    }
     store->ops->scan_close(scan);
     return r.seq == key->seq;
 }

@@ -115,6 +115,16 @@ bool session_was_rejected(const struct session_table *t, uint64_t session, uint6
  * memory. */
 replog_status session_append(struct session_table *t, const struct block_header *h,
                              const struct rejected_record *rejected);
+/* Does the same for a block that may be packed. Its proof has its content instead of its hash: a
+ * repetition may meet another setting of the log, or another version of the codec. */
+static inline replog_status session_append_block(struct session_table *t,
+                                                 const struct block_header *h, const uint8_t *bytes,
+                                                 const struct rejected_record *rejected) {
+    if (!(h->flags & BLOCK_PACKED)) return session_append(t, h, rejected);
+    struct block_header proven = *h;
+    proven.hash = block_packing(bytes).content;
+    return session_append(t, &proven, rejected);
+}
 replog_status session_change(struct session_table *t, uint64_t seq,
                              const struct session_record *record);
 /* Sets the seq up to which blocks are committed; it is UINT64_MAX in a new table. The results of

@@ -2,6 +2,7 @@
 #include "state/time_leads.h"
 
 #include "state/history.h"
+#include "kafka/packed.h"
 
 enum { KIND = 'l', RANKS = 16, LEAST_MS = 1000 };
 
@@ -23,12 +24,8 @@ static uint64_t rank_start_ms(unsigned rank) {
 
 void time_leads_note(struct store_batch *b, struct named_log *log, const struct block_header *h,
                      const uint8_t *bytes) {
-    int64_t own_ms = (int64_t)(h->timestamp_us / 1000), latest_ms = own_ms;
-    replog_record r;
-    for (struct block_walk at = {0}; block_next(bytes, h, &at, &r);) {
-        int64_t time_ms = block_extras_of(&r).time_ms;
-        if (time_ms > latest_ms) latest_ms = time_ms;
-    }
+    int64_t own_ms = (int64_t)(h->timestamp_us / 1000), latest_ms = kafka_latest_ms(bytes, h);
+    if (latest_ms < own_ms) return;
     uint64_t lead_ms = (uint64_t)(latest_ms - own_ms);
     unsigned rank = 0;
     if (lead_ms <= LEAST_MS) return;

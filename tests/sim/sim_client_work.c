@@ -120,7 +120,7 @@ static uint64_t share_us_of(struct sim *sim, uint32_t append, unsigned log,
         (void)sim_oracle_record(sim, append, i, &key, &value);
         if (key.size_bytes) flags |= BLOCK_KEYED;
     }
-    uint64_t cost = apply_cost_of(flags, n, replog_batch_bytes(batch));
+    uint64_t cost = apply_cost_of(NULL, flags, n, replog_batch_bytes(batch));
     return cost * sim_pace_floor_ns(sim) * sim_clients_n(sim) / 1000;
 }
 

@@ -97,7 +97,7 @@ void watch_sessions_committed(struct sim *sim, const struct block_header *h, con
         CHECK(!session_record_decode((struct slice){r.value, r.value_bytes}, &change, NULL));
         CHECK(!session_change(w->table, r.seq, &change));
     }
-    CHECK(!session_append(w->table, h, NULL));
+    CHECK(!session_append_block(w->table, h, bytes, NULL));
     session_remove_ended(w->table, block_last_seq(h), check_ended, sim);
     w->seq = block_last_seq(h);
     check_claims(sim, w);

@@ -330,7 +330,7 @@ static void older_programs_copy_only_blocks_that_they_know(void **state) {
         uint32_t to_copy, flags;
     } released[] = {{1, 7}, {2, 7}, {2, 7}, {4, 15}, {4, 15}, {6, 31}, {7, 31}};
     for (uint32_t i = 0; i < sizeof released / sizeof released[0]; i++) {
-        assert_int_equal(level_to_copy(i + 1), released[i].to_copy);
+        assert_int_equal(level_to_copy(i + 1, false), released[i].to_copy);
         assert_int_equal(level_info(i + 1)->block_flags, released[i].flags);
     }
     struct level next = *level_info(level_newest());

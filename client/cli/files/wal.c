@@ -18,6 +18,7 @@
 #include "state/timer.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
+#include "kafka/packed.h"
 
 const char help_wal[] =
     "usage: replog wal verify DIR [--at SEQ]\n"
@@ -274,8 +275,8 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
         [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim", [LOG_KEEP] = "keep",
         [LOG_IMPORT] = "import"};
     static const char *const settings[TOPIC_SETTINGS] = {
-        "last_partition",  "start_offset", "policy",     "append_time",
-        "max_batch_bytes", "tombstone_ms", "min_lag_ms", "max_lag_ms"};
+        "last_partition", "start_offset", "policy",     "append_time", "max_batch_bytes",
+        "tombstone_ms",   "min_lag_ms",   "max_lag_ms", "compression"};
     struct log_record r;
     replog_status status =
         log_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
@@ -495,8 +496,8 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
     return status;
 }
 
-static replog_status dump_block(struct dump *d, const struct block_header *header,
-                                const uint8_t *bytes, replog_error *err) {
+static replog_status dump_records(struct dump *d, const struct block_header *header,
+                                  const uint8_t *bytes, replog_error *err) {
     struct block_walk at = {0};
     struct part_walk parts = {0};
     struct part part = {0};
@@ -518,6 +519,16 @@ static replog_status dump_block(struct dump *d, const struct block_header *heade
         d->stdout_gone = !cli_print(&d->line);
     }
     return REPLOG_OK;
+}
+
+static replog_status dump_block(struct dump *d, const struct block_header *header,
+                                const uint8_t *bytes, replog_error *err) {
+    struct block_header h = *header;
+    struct blob *plain = NULL;
+    replog_status status = kafka_unpack(&bytes, &h, &plain, err);
+    if (!status) status = dump_records(d, &h, bytes, err);
+    blob_unref(plain);
+    return status;
 }
 
 /* Prints a log that is too damaged to be opened: from seq d->from on, up to the first lost

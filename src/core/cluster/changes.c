@@ -264,6 +264,7 @@ static void advance(struct core *c, struct core_effects *fx) {
         if (!any) return;
     }
     bool is_rise = next.level > current->config.level;
+    bool begins_packing = next.packs && !current->config.packs;
     uint64_t seq = append_config(c, &next, fx);
     if (!seq) return;
     c->changes.end_due = false;
@@ -271,6 +272,8 @@ static void advance(struct core *c, struct core_effects *fx) {
     if (is_rise)
         log_event(c->options.log, LOG_INFO, "feature_level_raised",
                   log_u64("feature_level", next.level));
+    else if (begins_packing)
+        log_event(c->options.log, LOG_INFO, "packing_began", log_u64("seq", seq));
     else
         log_members(c, seq);
 }

@@ -2,8 +2,8 @@
  * level can then rise without a member: no version that lacks the level can open its directory.
  *
  * Pledges begin with a new cluster (init, restore, recover), or with `replog upgrade`. Every other
- * member then follows, also a later one. The first use of a feature never causes a pledge, so an
- * upgraded cluster keeps its way back.
+ * member then follows, also a later one. An upgraded cluster keeps its way back, unless it begins
+ * to use the Kafka port or a later feature (upgrade.c).
  *
  * A member announces its pledge in its hello, once the pledge is durable. The receivers keep it in
  * their manifests, because any of them may lead after a restart. The log contains no pledges: older

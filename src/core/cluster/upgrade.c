@@ -15,6 +15,10 @@
  * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
  * LEVEL_LOGS, or as soon after it as all members support it.
  *
+ * Packed blocks also need the flag `packs` in the CONFIG. Only a leader that has pledged their level
+ * sets it. A cluster pledges that level when it rises to LEVEL_TOPICS, if all members support it. So
+ * only a cluster that has used the Kafka port with version 0.6 waits for `replog upgrade`.
+ *
  * A new cluster begins with the highest level that is not on demand, and that all its members
  * support. They store that level before they create the cluster. */
 #include "core/cluster/upgrade.h"
@@ -226,11 +230,41 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     return GATE_REFUSED;
 }
 
+bool upgrade_packs(const struct core *c) {
+    return members_committed(c)->config.packs;
+}
+
+bool upgrade_invite_packs(struct core *c) {
+    if (upgrade_packs(c) || core_pledge(c) < LEVEL_PACKS) return false;
+    if (!upgrade_has_level(c, LEVEL_PACKS) && !upgrade_invite(c, LEVEL_PACKS)) return false;
+    c->upgrade.packs_ms = c->now_ms + DEMAND_MS;
+    return true;
+}
+
+enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w,
+                                     struct core_effects *fx) {
+    if (upgrade_packs(c)) return GATE_OPEN;
+    if (upgrade_has_level(c, LEVEL_TOPICS) && c->pledging.known.own < LEVEL_PACKS) {
+        fx_refuse_caused(c, fx, w->token, REPLOG_FAILED_PRECONDITION, CAUSE(OLD_MEMBERS),
+                         "compression needs all members and backups at version 0.7: upgrade "
+                         "them, run 'replog upgrade', then retry");
+        return GATE_REFUSED;
+    }
+    if (upgrade_gate(c, LEVEL_PACKS, "compression", w->token, w, fx) == GATE_REFUSED)
+        return GATE_REFUSED;
+    (void)upgrade_invite_packs(c);
+    return GATE_WAIT;
+}
+
 bool upgrade_raise(struct core *c, struct config *next) {
     struct upgrade *u = &c->upgrade;
     uint32_t level = level_of(next) + 1;
     bool is_stored;
     uint32_t demanded = c->now_ms < u->demanded_ms ? u->demanded : 0;
+    if (level > LEVEL_PACKS && !next->packs && c->now_ms < u->packs_ms) {
+        next->packs = true;
+        return true;
+    }
     if (level == LEVEL_RUNS) demanded = LEVEL_RUNS;
     while (level <= level_newest() && level_info(level)->is_on_demand && level > demanded) level++;
     if (level == LEVEL_LOGS && is_supported(c, next, LEVEL_RUNS, &is_stored)) level = LEVEL_RUNS;
@@ -272,7 +306,7 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
         }
     } else if (!request->is_dry_run) {
         pledging_give(c, request->level, fx);
-        if (!is_pledged(c, request->level)) return wait_expire(c, w, fx);
+        if (!is_pledged(c, request->level) || upgrade_invite_packs(c)) return wait_expire(c, w, fx);
     }
     fx_reply(fx, w->token)->upgrade.previous_level = w->upgrade.previous_level;
     return true;
@@ -318,6 +352,8 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) u->wanted = 0;
     waits_advance(c, WAIT_UPGRADE, settle, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
+    if (u->wanted == LEVEL_TOPICS && !find_lacking(c, LEVEL_PACKS, &(bool){0}))
+        pledging_give(c, LEVEL_PACKS, fx);
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
     upgrade_save(c, upgrade_needed(c), fx);
     if (u->sent != upgrade_needed(c)) {

@@ -40,6 +40,12 @@ enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx);
 
+/* Returns true if blocks may be packed. */
+bool upgrade_packs(const struct core *c);
+/* These are like upgrade_invite and upgrade_gate, for packed blocks. */
+bool upgrade_invite_packs(struct core *c);
+enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w, struct core_effects *fx);
+
 /* Carries out CORE_EV_UPGRADE. */
 void upgrade_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 

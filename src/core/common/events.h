@@ -245,6 +245,8 @@ struct core_append {
      * also sets the flag if the client may send that batch again. */
     bool *is_aborted;
     const struct core_batch *batch; /* must exist until the reply; NULL: not from Kafka */
+    /* Enters the log instead of `block`; must exist until the reply. NULL: none. */
+    struct blob *packed;
 };
 
 /* Returns the name of the log of an append that has BLOCK_LOG. */
@@ -442,6 +444,7 @@ struct core_event {
         } transfer;
         struct core_change change_member;
         struct core_upgrade upgrade;
+        bool wants_packs; /* PREPARE_BATCHES: also fails while packed blocks are being permitted */
         struct core_limits limits;
         struct {
             uint64_t id; /* identifies the hold: random, not 0 */

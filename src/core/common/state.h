@@ -134,6 +134,7 @@ struct upgrade {
     uint32_t wanted;      /* on a leader: the next level, if all members support it; 0: not now */
     uint64_t demanded_ms; /* until then, a request waits for a level that is on demand */
     uint32_t demanded;    /* the highest level that such a request needs */
+    uint64_t packs_ms;    /* until then, a request waits for `packs` in the CONFIG */
     uint32_t sent;        /* level_needed in the last hello to all */
     uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
     uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */

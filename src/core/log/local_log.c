@@ -135,7 +135,8 @@ static bool note_block(struct core *c, const uint8_t *bytes, const struct block_
         c->log.last_data_seq = data_seq;
     else if (data_seq ? !catalog_add(c, bytes, h) : !note_control_records(c, bytes, h, &rejected))
         return false;
-    return session_append(c->log.sessions, h, rejected.condition ? &rejected : NULL) == REPLOG_OK;
+    return session_append_block(c->log.sessions, h, bytes, rejected.condition ? &rejected : NULL) ==
+           REPLOG_OK;
 }
 
 /* Forgets the newest pending records, and keeps the first n. */

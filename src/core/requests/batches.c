@@ -73,8 +73,12 @@ static bool is_prepared(struct core *c, uint64_t token, struct core_effects *fx)
     return false;
 }
 
-void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx) {
-    if (is_prepared(c, token, fx)) (void)fx_reply(fx, token);
+void batches_prepare(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    if (!is_prepared(c, event->token, fx)) return;
+    if (event->wants_packs && upgrade_invite_packs(c))
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "the members prepare for packed blocks");
+    else
+        (void)fx_reply(fx, event->token);
 }
 
 /* ---- Appends */
@@ -223,6 +227,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     }
     if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
     if (!has_space(c, event, fx)) return false;
+    if (!a->batch->term) (void)upgrade_invite(c, LEVEL_PACKS);
     if (append(c, &k, &p, fx)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED, "out of memory for an append");
     return false;

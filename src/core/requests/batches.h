@@ -12,7 +12,7 @@ void batches_free(struct core *c);
 /* Returns true if this member leads, and knows the producers. */
 bool batches_are_taken(const struct core *c);
 /* Answers CORE_EV_PREPARE_BATCHES, and has the level raised. */
-void batches_prepare(struct core *c, uint64_t token, struct core_effects *fx);
+void batches_prepare(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Decides about an append that has a `batch`. */
 void batches_append(struct core *c, const struct core_event *event, struct core_effects *fx);
 /* Loads the producers on a new leader, and drops them on another member. Call it after each tick

@@ -38,6 +38,7 @@
 #include "core/requests/admission.h"
 #include "core/requests/recent_keys.h"
 #include "core/requests/targets.h"
+#include "kafka/packed.h"
 
 enum {
     MAX_DELAYED = 32768,
@@ -189,6 +190,13 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
     return true;
 }
 
+static bool index_packed(struct recent_keys *recent, const uint8_t *bytes, struct block_header h) {
+    struct blob *plain = NULL;
+    bool ok = kafka_unpack(&bytes, &h, &plain, NULL) == REPLOG_OK && index_parts(recent, bytes, &h);
+    blob_unref(plain);
+    return ok;
+}
+
 /* Returns true for a LOG_IMPORT. The index leaves its keys to the store. */
 static bool is_import(const uint8_t *bytes) {
     replog_record record;
@@ -207,7 +215,9 @@ static bool index_blocks(struct recent_keys *recent, const struct blob_slice *bl
         CHECK(block_peek(bytes, blocks->size_bytes - at, &h, NULL) == REPLOG_OK);
         if (is_import(bytes)) return false;
         if (!(h.flags & BLOCK_KEYED)) continue;
-        if (!index_parts(recent, bytes, &h)) return false;
+        if (h.flags & BLOCK_PACKED ? !index_packed(recent, bytes, h)
+                                   : !index_parts(recent, bytes, &h))
+            return false;
         while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))
             if (!recent_keys_add(recent, 0, &record, 0)) return false;
     }

@@ -180,6 +180,8 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
     w.log.record = *event->log.record;
     (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
     if (!is_possible(c, event, &w.log.record, fx)) return;
+    if (!upgrade_packs(c) && !w.log.record.topic[TOPIC_COMPRESSION])
+        w.log.record.topic_mask &= ~(1u << TOPIC_COMPRESSION); /* unknown to version 0.6 */
     /* An existing log keeps its offsets, so its CREATE must not raise the level. */
     if (w.log.record.change == LOG_CREATE && catalog_find(c, slice_of_text(w.name)))
         w.log.record.mark.records = 0;
