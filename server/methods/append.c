@@ -14,6 +14,8 @@
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "wire/append.h"
+#include "kafka/packed.h"
+#include "replica/compressed_logs.h"
 
 enum {
     STREAM_MAX_INFLIGHT = 4096,
@@ -60,6 +62,7 @@ struct append {
     struct rpc_call *call;        /* only for a unary Append */
     struct append *next;          /* the next one in the stream's queue, or in its list `spare` */
     struct blob *block;           /* its records; a small one is kept for reuse */
+    struct blob *packed;          /* the same block for a compressed log; NULL: none */
     uint64_t bytes;
     struct gate *gate; /* counts the bytes */
     /* Its conditions, followed by their keys and names; NULL: none */
@@ -150,6 +153,7 @@ static void append_free(struct append *a) {
     if (a->call) rpc_call_unref(a->call);
     free(a->conditions);
     blob_unref(a->block);
+    blob_unref(a->packed);
     free(a->error);
     free(a);
 }
@@ -320,6 +324,20 @@ static replog_status park(struct append *a, const struct core_event *ev, struct 
     return REPLOG_RESOURCE_EXHAUSTED;
 }
 
+/* Adds the packed block for a compressed log, and changes *block to describe it. */
+static void compress(struct append *a, struct slice name, struct append_block *block) {
+    const struct compressed_log log =
+        compressed_logs_find(replica_compressed_logs(a->s->replica), name);
+    if (!log.codec) return;
+    const struct block_builder plain = {
+        .blob = block->blob, .n_records = block->n_records, .flags = block->flags};
+    struct block_builder packed;
+    if (!kafka_pack(&plain, log.codec, block_content(plain.blob), &packed)) return;
+    block->blob = a->packed = packed.blob;
+    block->flags = block_packed_flags(block->flags, log.no_kv);
+    a->bytes += packed.blob->size_bytes;
+}
+
 /* Decodes a request, and submits or parks it. If it succeeds, `a` may be freed at any time. Does
  * not set *gate for a parked one. */
 static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_bytes,
@@ -353,6 +371,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
                                        .n_conditions = q.n_conditions,
                                        .is_aborted = a->stream ? &a->stream->is_aborted : NULL}};
     if (is_named) ev.owner = scope_owner(call);
+    if (block.flags & BLOCK_LOG) compress(a, core_append_log(&ev.append), &block);
+    ev.append.packed = a->packed;
     uint64_t cost =
         apply_cost_of(block.blob->data, block.flags, block.n_records, block.blob->size_bytes);
     if (cost && !pace_admit(a->s->appends->pace, a->stream ? &a->stream->flow : NULL, cost))
@@ -438,7 +458,7 @@ static bool raise_share(struct append_stream *st) {
 }
 
 static void put_spare(struct append_stream *st, struct append *a) {
-    if (a->error || a->conditions || a->bytes > SPARE_BLOCK_BYTES ||
+    if (a->error || a->conditions || a->packed || a->bytes > SPARE_BLOCK_BYTES ||
         (st->n_spare == st->spare_share && !raise_share(st))) {
         append_free(a);
         return;

@@ -120,7 +120,8 @@ static enum kafka_error fill_block(struct decoder *d) {
 
 static enum kafka_error finish_block(struct decoder *d) {
     struct kafka_intake *in = d->in;
-    if ((d->block.flags & BLOCK_PACKED) && in->no_kv) d->block.flags &= (uint16_t)~BLOCK_KEYED;
+    if (d->block.flags & BLOCK_PACKED)
+        d->block.flags = block_packed_flags(d->block.flags, in->no_kv);
     if (kafka_get(d->batch.data + KAFKA_AT_PRODUCER, 8) >= 0) {
         in->block = parts_finish_produced(&d->block, in->log, &in->n_records, &in->flags);
     } else {

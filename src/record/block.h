@@ -81,6 +81,11 @@ enum block_flag {
     BLOCK_PACKED = 512
 };
 
+/* Returns the flags of a block after its packing, in a log with or without a key-value view. */
+static inline uint16_t block_packed_flags(uint16_t flags, bool no_kv) {
+    return (uint16_t)((flags | BLOCK_PACKED) & ~(no_kv ? BLOCK_KEYED : 0));
+}
+
 /* The lease with which a block finishes a job. */
 struct block_job {
     uint64_t seq, token;

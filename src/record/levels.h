@@ -62,7 +62,7 @@ enum { SESSION_MAX = 1024, SESSION_MAX_LARGE = 32768 }; /* `max_sessions` below 
 struct level {
     const char *since;         /* the first version of replog that supports it */
     replog_op last_op;         /* the highest record type that it permits */
-    uint16_t block_flags;      /* all flags of blocks that it permits (block.h) */
+    uint16_t block_flags;      /* that it permits (block.h). BLOCK_PACKED needs `packs` instead */
     size_t max_sessions;       /* sessions without a name that the store keeps */
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */

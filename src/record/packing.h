@@ -5,7 +5,7 @@
  *     1     1  enum packing_flag
  *     2     4  size of the batch
  *     6     4  size of the records in a plain block, with their COMMIT
- *    10     8  content: identifies the plain block for the repetition of an append; 0: no session
+ *    10     8  content: identifies the plain block for the repetition of an append; 0: from Kafka
  *    18        one record batch in Kafka's format, usually compressed (kafka/packed.h)
  *
  * Only the leader compresses, and checks the records. After that the block's hash protects them, so

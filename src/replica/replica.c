@@ -55,6 +55,8 @@ static void publish(void *user) {
     if (fresh->n_waiting > 0 || r->n_waiting > 0) r->n_waiting = core_waiting(r->core, r->waiting);
     if (fresh->n_holding > 0 || r->n_holding > 0) r->n_holding = core_holding(r->core, r->holding);
     mutex_unlock(&r->view_lock);
+    if (fresh->topics.packs && fresh->topics.leads)
+        compressed_logs_update(&r->compressed, core_logs(r->core), fresh->topics.logs_version);
     uint64_t commit_seq = fresh->commit_seq, durable_seq = fresh->durable_seq;
     uint64_t readable = commit_seq < durable_seq ? commit_seq : durable_seq;
     bool grew = readable != atomic_load(&r->readable_seq);
@@ -311,6 +313,7 @@ replog_status replica_open(const struct replica_options *options, const struct r
     r->owner = *owner;
     r->observer = observer;
     mutex_init(&r->view_lock);
+    compressed_logs_init(&r->compressed);
     mutex_init(&r->damage_lock);
     r->inbox = (struct inbox){.io = io, .help = replica_help, .fail = fail, .user = r};
     queue_init(&r->inbox.events, options->inbox_bytes ? options->inbox_bytes : INBOX_BYTES);
@@ -674,6 +677,7 @@ void replica_free(struct replica *r) {
     store_space_destroy(&r->store_space);
     queue_destroy(&r->inbox.events);
     mutex_destroy(&r->view_lock);
+    compressed_logs_free(&r->compressed);
     mutex_destroy(&r->damage_lock);
     free(r);
 }

@@ -182,6 +182,7 @@ bool replica_kafka_address(struct replica *r, uint64_t incarnation,
                            char address[CONFIG_MAX_ADDRESS + 1]);
 /* Returns that part of the view. */
 struct topics_view replica_topics(struct replica *r);
+struct compressed_logs *replica_compressed_logs(struct replica *r);
 const struct replica_stats *replica_stats(const struct replica *r);
 size_t replica_inbox_bytes(struct replica *r);       /* size of the events that wait for the loop */
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the

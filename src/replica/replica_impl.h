@@ -7,6 +7,7 @@
 #include "replica/run_loop.h"
 #include "replica/workers/store_space.h"
 #include "replica/workers/run_workers.h"
+#include "replica/compressed_logs.h"
 
 struct replica {
     struct replica_options options;
@@ -45,6 +46,7 @@ struct replica {
     struct run_loop *loop;
     struct watchdog *watchdog;
 
+    struct compressed_logs compressed;
     struct mutex view_lock;
     struct replica_view view;
     struct replica_waiting waiting[REPLICA_MAX_WAITING]; /* under the same lock */

@@ -95,6 +95,10 @@ struct topics_view replica_topics(struct replica *r) {
     return topics;
 }
 
+struct compressed_logs *replica_compressed_logs(struct replica *r) {
+    return &r->compressed;
+}
+
 const struct replica_stats *replica_stats(const struct replica *r) {
     return &r->stats;
 }

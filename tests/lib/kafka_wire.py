@@ -11,6 +11,7 @@ import socket
 import struct
 
 from harness import PATIENCE, SLOW, equal
+from kafka_codecs import compress, decompress
 
 (PRODUCE, FETCH, LIST_OFFSETS, METADATA, FIND_COORDINATOR, SASL_HANDSHAKE, API_VERSIONS,
  CREATE_TOPICS, DELETE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, DESCRIBE_CONFIGS,
@@ -135,16 +136,17 @@ def sealed(body, count=1, attributes=0, producer=(-1, -1, -1)):
     return pack(BATCH[:5], 0, len(rest) + 9, -1, 2, crc32c(rest)) + rest
 
 
-def batch(records, **fields):
-    return sealed(encoded(records), len(records), **fields)
+def batch(records, codec=0, attributes=0, **fields):
+    return sealed(compress(codec, encoded(records)), len(records), attributes | codec, **fields)
 
 
 def records_of(data, partition):
     stream, records = io.BytesIO(data), []
     while stream.tell() < len(data):
-        offset, _, _, _, _, attributes, _, time, latest, _, _, _, count = unpack(BATCH, stream)
+        offset, size, _, _, _, attributes, _, time, latest, _, _, _, count = unpack(BATCH, stream)
+        body = io.BytesIO(decompress(attributes & 7, stream.read(size - 49)))
         for _ in range(count):
-            r = io.BytesIO(read_sized(stream)[1:])
+            r = io.BytesIO(read_sized(body)[1:])
             delay, index, key, value = read_varint(r), read_varint(r), read_sized(r), read_sized(r)
             headers = tuple((read_sized(r).decode(), read_sized(r)) for _ in range(read_varint(r)))
             records.append(Record(key, value, headers, latest if attributes & 8 else time + delay,

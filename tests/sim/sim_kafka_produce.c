@@ -47,7 +47,7 @@ static void add_batch(struct kafka_producer *p) {
     p->last_append = append + 1;
 }
 
-/* Uses the encoder for consumers, and adds the producer. */
+/* Uses the encoder for consumers, and adds the producer. Some clients omit the latest time. */
 static struct buffer encode(const struct kafka_producer *p, const struct batch *batch) {
     struct sim *sim = p->k->t->sim;
     struct block_builder builder;
@@ -69,8 +69,14 @@ static struct buffer encode(const struct kafka_producer *p, const struct batch *
     kafka_put(out.bytes.data + KAFKA_AT_PRODUCER, 8, p->id);
     kafka_put(out.bytes.data + KAFKA_AT_EPOCH, 2, p->epoch);
     kafka_put(out.bytes.data + KAFKA_AT_SEQUENCE, 4, batch->first_sequence);
+    if (batch->append % 5 == 0) kafka_put(out.bytes.data + KAFKA_AT_LATEST_TIME, 8, -1);
     kafka_batch_seal(out.bytes.data, out.bytes.size_bytes);
-    return out.bytes;
+    if (batch->append % 3 == 0) return out.bytes;
+    struct buffer compressed = {0};
+    kafka_batch_compress((struct slice){out.bytes.data, out.bytes.size_bytes},
+                         batch->append % 3 == 1 ? KAFKA_LZ4 : KAFKA_ZSTD, &compressed);
+    buffer_free(&out.bytes);
+    return compressed;
 }
 
 static void send_batch(struct kafka_producer *p, const struct batch *b) {

@@ -10,6 +10,7 @@
 #include "sim_oracle_impl.h"
 #include "tally.h"
 #include "wal/wal.h"
+#include "kafka/packed.h"
 
 static struct oracle the_oracle;
 
@@ -411,7 +412,15 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     struct oracle *o = oracle_of(sim);
     struct block_walk walk = {0};
     replog_record first;
-    CHECK(block_next(bytes, header, &walk, &first));
+    struct block_header plain = *header;
+    const uint8_t *plain_bytes = bytes;
+    if ((header->flags & BLOCK_PACKED) && !o->packs)
+        sim_fail(sim, "[version] block %" PRIu64 " is packed before a CONFIG permits that",
+                 header->first_seq);
+    if (kafka_unpack(&plain_bytes, &plain, &o->unpacked, NULL) != REPLOG_OK)
+        sim_fail(sim, "[whole-batch] block %" PRIu64 " cannot be unpacked", header->first_seq);
+    sim_counters(sim)->packed += plain_bytes != bytes;
+    CHECK(block_next(plain_bytes, &plain, &walk, &first));
     if (header->first_seq != o->end_seq + 1 || header->prev_chain != o->end_chain)
         sim_fail(sim,
                  "[log] block %" PRIu64
@@ -437,6 +446,8 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     } else {
         oracle_note_control(o, header, &first);
     }
+    blob_unref(o->unpacked);
+    o->unpacked = NULL;
     o->blocks = oracle_grow(o->blocks, o->n_blocks, &o->blocks_capacity, sizeof *o->blocks);
     o->blocks[o->n_blocks++] = b;
     o->end_seq = b.last_seq;

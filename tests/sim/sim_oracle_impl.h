@@ -192,6 +192,8 @@ struct oracle {
     struct oracle_carry *carries;
     size_t n_carries, carries_capacity;
     uint32_t level;                 /* the feature level */
+    bool packs;                     /* as in the last CONFIG */
+    struct blob *unpacked;          /* the plain form of the packed block that is being committed */
     uint64_t n_counted;             /* records of the default log since LEVEL_WORK */
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */
     struct oracle_groups *groups;   /* NULL: none was stored yet */

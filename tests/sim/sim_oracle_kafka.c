@@ -6,6 +6,7 @@
 #include "kafka/codec.h"
 #include "sim_oracle_impl.h"
 #include "sim_thread.h"
+#include "kafka/records.h"
 
 enum { LOOK_US = 5000, SETTLES_US = 200000 };
 
@@ -78,58 +79,34 @@ static struct seen seen_at(struct oracle *o, const struct oracle_log *log, int64
     return s;
 }
 
-static int64_t take_varint(struct cursor *c) {
-    uint64_t value = 0;
-    for (unsigned shift = 0, byte = 0x80; byte & 0x80; shift += 7)
-        value |= (uint64_t)((byte = cursor_u8(c)) & 0x7f) << shift;
-    return (int64_t)(value >> 1 ^ -(value & 1));
-}
-
-/* Returns the difference between the offset of the next record and that of its batch. */
-static int64_t take_delta(struct cursor *records) {
-    struct cursor c = {.size_bytes = (size_t)take_varint(records)};
-    c.data = cursor_bytes(records, c.size_bytes);
-    (void)cursor_u8(&c);
-    (void)take_varint(&c);
-    return take_varint(&c);
-}
-
-/* Decodes a batch as if it had no gaps, like that of a producer. */
-static bool take_batch(struct slice batch, struct kafka_intake *in) {
+static bool is_sealed(struct slice batch) {
     struct buffer copy = {0};
     buffer_append(&copy, batch.data, batch.size_bytes);
     kafka_batch_seal(copy.data, copy.size_bytes);
-    bool is_sealed = memcmp(copy.data, batch.data, KAFKA_BATCH_HEADER_BYTES) == 0;
-    kafka_put(copy.data + KAFKA_AT_LAST_DELTA, 4, kafka_get(copy.data + KAFKA_AT_COUNT, 4) - 1);
-    kafka_batch_seal(copy.data, copy.size_bytes);
-    bool ok = is_sealed && !kafka_batch_take((struct slice){copy.data, copy.size_bytes}, in);
+    bool is_same = memcmp(copy.data, batch.data, KAFKA_BATCH_HEADER_BYTES) == 0;
     buffer_free(&copy);
-    return ok;
+    return is_same;
 }
 
 /* Returns true if the batch has the records from *offset on, and moves *offset behind them. */
 static bool is_batch(struct oracle *o, const struct oracle_log *log, struct slice batch,
                      int64_t *offset) {
-    struct kafka_intake in = {.log = slice_of_text("a")};
-    struct cursor records = {batch.data, batch.size_bytes, KAFKA_BATCH_HEADER_BYTES, false};
+    struct kafka_records records = {0};
     int64_t first = kafka_get(batch.data, 8);
-    replog_record r;
-    bool is_right = take_batch(batch, &in);
-    const struct block_header h = {.n_records = in.n_records, .flags = in.flags};
-    for (struct block_walk at = {0}; is_right && at.index < block_data_count(&h); ++*offset) {
-        CHECK(block_next(in.block->data, &h, &at, &r));
-        int64_t own = first + take_delta(&records);
+    bool is_right = is_sealed(batch) && !kafka_records_open(&records, batch);
+    for (struct kafka_record r; is_right && records.n_left > 0; ++*offset) {
+        int64_t own = kafka_records_next(&records, &r) ? -1 : first + r.delta;
         while (*offset < own && oracle_is_compacted(log, (uint64_t)*offset)) ++*offset;
-        is_right = *offset == own && own < (int64_t)log->records;
+        is_right = *offset == own && own < (int64_t)log->records && !records.is_unusual;
         if (!is_right) break;
+        if (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME)
+            r.extras.time_ms = kafka_get(batch.data + KAFKA_AT_LATEST_TIME, 8);
         const struct seen s = seen_at(o, log, *offset);
-        is_right =
-            sim_extras_hash(s.extras) == sim_extras_hash(block_extras_of(&r)) &&
-            oracle_matches(o, s.block->append, s.index, r.op, (struct slice){r.key, r.key_bytes},
-                           (struct slice){r.value, r.value_bytes});
+        is_right = sim_extras_hash(s.extras) == sim_extras_hash(r.extras) &&
+                   oracle_matches(o, s.block->append, s.index, r.op, r.key, r.value);
         sim_counters(o->sim)->fetched++;
     }
-    blob_unref(in.block);
+    kafka_records_close(&records);
     return is_right && *offset == first + kafka_get(batch.data + KAFKA_AT_LAST_DELTA, 4) + 1;
 }
 

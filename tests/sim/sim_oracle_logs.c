@@ -68,7 +68,7 @@ uint64_t oracle_entry_hash(char kind, uint64_t id, struct slice rest, uint64_t s
     return hash;
 }
 
-static uint64_t block_content(const struct oracle_log *log, const struct oracle_part *p) {
+static uint64_t stored_content(const struct oracle_log *log, const struct oracle_part *p) {
     const struct oracle_block *b = &p->block;
     uint64_t offset = log->id ? p->records - (b->data_seq - b->first_seq + 1) : 0;
     uint8_t seq[8], chain[8];
@@ -91,13 +91,13 @@ void oracle_add_part(struct oracle_log *log, const struct oracle_block *b) {
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
     log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX, 0};
-    log->content += block_content(log, &log->parts[log->n - 1]);
+    log->content += stored_content(log, &log->parts[log->n - 1]);
     if (b->data_seq) log->data_seq = b->data_seq;
 }
 
 void oracle_move_part(struct oracle_log *log, uint64_t piece_seq) {
     struct oracle_part *p = &log->parts[log->n_moved++];
-    log->content -= block_content(log, p);
+    log->content -= stored_content(log, p);
     p->piece_seq = piece_seq;
 }
 

@@ -170,6 +170,9 @@ static void note_config(struct oracle *o, const replog_record *r) {
     struct config config;
     CHECK(config_decode((struct slice){r->value, r->value_bytes}, &config, NULL) == REPLOG_OK);
     o->level = config.level;
+    if (o->packs && !config.packs)
+        sim_fail(o->sim, "[version] the CONFIG at %" PRIu64 " forgets the packed blocks", r->seq);
+    o->packs = config.packs;
     if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
     for (uint32_t i = 0; i < config.n_members; i++)
         if (config.members[i].is_released) o->released_seq = UINT64_MAX;

@@ -11,13 +11,21 @@ void oracle_need_extras_level(const struct oracle *o, const char *what) {
                  o->end_seq, o->level);
 }
 
+/* Returns the part with readable records. */
+static struct part plain_part(const struct oracle *o, struct part part) {
+    if (part.flags & BLOCK_PACKED) part.records.data = o->unpacked->data + BLOCK_HEADER_BYTES;
+    part.flags &= (uint16_t)~BLOCK_PACKED;
+    return part;
+}
+
 /* Checks that the part has exactly the records of the append, and a COMMIT at the end. */
 static void check_content(struct oracle *o, const struct part *part, uint32_t number) {
     const struct sim_append *p = &o->appends[number].plan;
     replog_record r;
     uint32_t index = 0;
     bool commit = false;
-    for (struct block_walk walk = {0}; part_next_record(part, &walk, &r); index++) {
+    const struct part plain = plain_part(o, *part);
+    for (struct block_walk walk = {0}; part_next_record(&plain, &walk, &r); index++) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         if (index == p->n_records) {
             commit = r.op == REPLOG_OP_COMMIT;
@@ -78,8 +86,9 @@ static void enter_log(struct oracle *o, struct oracle_log *log, const struct blo
     const struct block_header own = stored_header(h, part);
     struct oracle_block b = oracle_block_of(&own, REPLOG_OP_PUT);
     b.append = append;
-    write_keys(o, log->keys, h, part, append);
-    oracle_log_add(o, log, &b, part);
+    const struct part plain = plain_part(o, *part);
+    write_keys(o, log->keys, h, &plain, append);
+    oracle_log_add(o, log, &b, &plain);
     oracle_jobs_enter(o, log->name, &b);
 }
 

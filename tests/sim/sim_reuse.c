@@ -4,6 +4,7 @@
 
 #include "base/check.h"
 #include "record/levels.h"
+#include "kafka/packed.h"
 
 enum { EVERY_BLOCKS = 32, PATIENCE_MS = 2000 };
 #define REUSE_TOKEN (UINT64_MAX - (UINT64_C(1) << 22)) /* less than the tokens of sim_witness.c */
@@ -66,7 +67,11 @@ void sim_reuse_committed(struct sim *sim, struct sim_reuse *reuse, const struct 
         size_t i = h->session % SIM_REUSE_SESSIONS;
         reuse->last[i].header = *h;
         buffer_clear(&reuse->last[i].records);
-        if (!(h->flags & BLOCK_CONTROL)) buffer_append(&reuse->last[i].records, bytes, h->length);
+        struct blob *plain = NULL;
+        if (!(h->flags & BLOCK_CONTROL) &&
+            !kafka_unpack(&bytes, &reuse->last[i].header, &plain, NULL))
+            buffer_append(&reuse->last[i].records, bytes, reuse->last[i].header.length);
+        blob_unref(plain);
     }
     bool is_due = h->term != reuse->term || ++reuse->n_blocks % EVERY_BLOCKS == 0;
     for (size_t i = 0; is_due && i < SIM_REUSE_SESSIONS; i++) use_again(sim, reuse, i);

@@ -319,7 +319,8 @@ static void the_newest_level_lists_exactly_the_known_flags(void **state) {
         h.flags = (uint16_t)(1u << bit);
         block_seal(blob->data, &h);
         bool is_known = block_peek(blob->data, blob->size_bytes, &seen, NULL) == REPLOG_OK;
-        assert_int_equal(is_known, (level_info(level_newest())->block_flags & h.flags) != 0);
+        assert_int_equal(is_known,
+                         ((level_info(level_newest())->block_flags | BLOCK_PACKED) & h.flags) != 0);
     }
     blob_unref(blob);
 }
@@ -333,6 +334,8 @@ static void older_programs_copy_only_blocks_that_they_know(void **state) {
         assert_int_equal(level_to_copy(i + 1, false), released[i].to_copy);
         assert_int_equal(level_info(i + 1)->block_flags, released[i].flags);
     }
+    assert_int_equal(level_to_copy(LEVEL_PACKS, false), LEVEL_TOPICS);
+    assert_int_equal(level_to_copy(LEVEL_PACKS, true), LEVEL_PACKS);
     struct level next = *level_info(level_newest());
     next.block_flags |= 0x8000;
     assert_false(level_has_same_blocks(level_info(level_newest()), &next));

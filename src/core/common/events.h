@@ -245,7 +245,7 @@ struct core_append {
      * also sets the flag if the client may send that batch again. */
     bool *is_aborted;
     const struct core_batch *batch; /* must exist until the reply; NULL: not from Kafka */
-    /* Enters the log instead of `block`; must exist until the reply. NULL: none. */
+    /* Enters a compressed log instead of `block`; must exist until the reply. NULL: none. */
     struct blob *packed;
 };
 
