@@ -1,20 +1,20 @@
 /* ListOffsets and DeleteRecords. */
-#include "kafka/batch.h"
+#include "kafka/packed.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/plans.h"
 #include "server/kafka/reader.h"
 #include "server/kafka/request.h"
-#include "kafka/packed.h"
 
 enum { LATEST = -1, EARLIEST = -2, SEARCH_MS = 60000, STEP_BYTES = 1 << 20, ARCHIVE_MS = 100 };
 
 struct search {
     struct partitions list;
     struct archive_wait archive;
-    size_t next;        /* the partition whose turn it is */
-    uint64_t seq;       /* at which its search continues; 0: it has not begun */
-    uint64_t offset;    /* likewise, in a compacted partition */
-    struct plans plans; /* for DeleteRecords, one for each partition */
+    size_t next;         /* the partition whose turn it is */
+    uint64_t offset;     /* no earlier record of that partition has the time */
+    uint64_t seq;        /* at which the reading continues; 0: the search has to seek */
+    uint64_t end_offset; /* at which the search seeks again */
+    struct plans plans;  /* for DeleteRecords, one for each partition */
 };
 
 static void leave(struct request *r) {
@@ -70,7 +70,7 @@ static bool find_time(const struct partition *p, const struct source_block *bloc
     return false;
 }
 
-/* The times have no order, so the search reads all blocks from the first possible one on. */
+/* Reads the next blocks that may have the time. */
 static enum read_result search_time(struct request *r, struct partition *p) {
     const struct kafka_list_partition *in = p->in;
     struct search *x = r->state;
@@ -78,17 +78,17 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     struct source_block block;
     size_t until_bytes = r->c->work_bytes + STEP_BYTES;
     enum read_result result = reader_open(&reader, r, p, &x->archive);
-    reader.seq = p->compacts ? 0 : x->seq;
-    if (result == READ_OK && p->compacts)
-        result = reader_seek(&reader, max_u64(x->offset, p->start_offset));
-    else if (result == READ_OK && (!x->seq || read_source_lacks(&reader.source, x->seq)))
-        result = reader_seek_time(&reader, (uint64_t)in->time_ms);
+    x->offset = max_u64(x->offset, p->start_offset);
+    if (x->seq && x->offset < x->end_offset && !read_source_lacks(&reader.source, x->seq))
+        reader.seq = x->seq;
+    else if (result == READ_OK)
+        result = reader_seek_time(&reader, x->offset, in->time_ms, &x->end_offset);
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
         bool is_older = (block.header.flags & BLOCK_PACKED) &&
                         kafka_latest_ms(block.bytes, &block.header) < in->time_ms;
         if (!is_older && ((result = reader_unpack(&reader, &block)) || find_time(p, &block))) break;
-        x->offset = block.offset + block_data_count(&block.header);
-        if (r->c->work_bytes >= until_bytes) result = READ_AGAIN;
+        x->offset = max_u64(x->offset, block.offset + block_data_count(&block.header));
+        if (r->c->work_bytes >= until_bytes || x->offset >= x->end_offset) result = READ_AGAIN;
     }
     x->seq = reader.seq;
     reader_close(&reader);

@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "server/kafka/request.h"
 #include "state/compaction.h"
-#include "state/time_leads.h"
+#include "state/time_index.h"
 
 enum { OPEN_BYTES = 16 << 10 }; /* the work of a look at the store */
 
@@ -110,18 +110,20 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
     return status == REPLOG_OK && !reader->seq ? READ_PENDING : result_of(reader, status, &err);
 }
 
-enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms) {
+enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,
+                                  uint64_t *end_offset) {
+    const struct log_state *log = &reader->source.log;
+    struct time_stretch stretch = {0};
     struct store *store;
     replog_error err;
-    uint64_t lead_ms = 0;
-    reader->seq = reader->source.log.first_seq;
+    *end_offset = log->dropped.records;
+    if (reader->p->compacts && offset < *end_offset) return reader_seek(reader, offset);
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
     replog_status status = replica_find_store(reader->source.replica, &store, &err);
-    if (status == REPLOG_OK) status = time_leads_find(store, reader->p->log_id, &lead_ms, &err);
-    if (status == REPLOG_OK && time_ms > lead_ms) {
-        uint64_t since_us = min_u64(time_ms - lead_ms, UINT64_MAX / 1000) * 1000;
-        status = read_source_find_time(&reader->source, since_us, &reader->seq, &err);
-    }
+    if (status == REPLOG_OK) status = time_index_find(store, log, offset, time_ms, &stretch, &err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, &err);
+    reader->seq = stretch.seq;
+    *end_offset = stretch.end_offset;
     return result_of(reader, status, &err);
 }
 

@@ -39,8 +39,10 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
                              struct archive_wait *wait);
 /* Moves to the block with an offset. One below the start fails with OFFSET_OUT_OF_RANGE. */
 enum read_result reader_seek(struct reader *reader, uint64_t offset);
-/* Moves to the first block that may have a record with that time, or a later one. */
-enum read_result reader_seek_time(struct reader *reader, uint64_t time_ms);
+/* Moves to the first block that may have a record from `offset` on with that time, or a later one.
+ * If the blocks up to *end_offset have no such record, seek again from there. */
+enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,
+                                  uint64_t *end_offset);
 /* Returns the next block, whose bytes are valid until the next call. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
 /* Makes the records of that block readable, if it is packed. */

@@ -173,7 +173,7 @@ static replog_status open_stored(struct read_source *s, uint64_t seq, replog_err
     if (!store || (!s->log.id && seq > s->log.last_seq)) return REPLOG_OUT_OF_RANGE;
     if (log_state_is_archived(&s->log, seq)) return open_cold(s, store, seq, err);
     s->stored_end_seq = s->log.last_seq;
-    status = checked(s, history_open(&s->stored, store, &s->log, seq, err), err);
+    status = checked(s, history_open_for_client(&s->stored, store, &s->log, seq, err), err);
     if (status == REPLOG_OK) status = look(s, &store, err);
     if (status == REPLOG_OK && read_source_lacks(s, seq)) return REPLOG_OUT_OF_RANGE;
     return status == REPLOG_OK && log_state_is_archived(&s->log, seq) ? REPLOG_ABORTED : status;

@@ -20,6 +20,7 @@ enum {
     MAX_RUNS = 1024,
     MAX_FILES = 64,
     MAX_BATCH_BYTES = 1 << 20,
+    RECENT_MS = 5000, /* for which the run of a reader stays in memory */
     SPLIT_AFTER_MS = 10 * 60 * 1000,
     /* Every few flushes rewrite a part of the index, so a larger index is flushed less often. */
     LEAST_FLUSH_WAIT_MS = 1000,
@@ -39,7 +40,7 @@ struct step {
     struct runs *runs;
     uint64_t now_ms, raw_bytes;
     struct store_batch batch;
-    struct buffer memory;
+    struct blob *memory;
     size_t n_works, n_dead, n_files;
     struct floor_work works[MAX_LOGS];
     struct run dead[MAX_RUNS];
@@ -263,6 +264,7 @@ replog_status runs_clean(struct store *store, bool *has_more, replog_error *err)
     bool has_floors = r->n_floors > 0, flushes = needs_flush(r, now_ms);
     mutex_unlock(&r->lock);
     *has_more = false;
+    recent_runs_forget(&r->recent, RECENT_MS);
     if (!has_floors) return REPLOG_OK;
     replog_status flushed = flushes ? runs_flush_index(r, err) : REPLOG_OK;
     struct step *s = calloc(1, sizeof *s);
@@ -275,7 +277,7 @@ replog_status runs_clean(struct store *store, bool *has_more, replog_error *err)
     *has_more = status == REPLOG_OK && (r->next_id || r->has_rest);
     mutex_unlock(&r->cleaning);
     store_batch_free(&s->batch);
-    buffer_free(&s->memory);
+    blob_unref(s->memory);
     free(s);
     return flushed ? flushed : status;
 }

@@ -10,7 +10,7 @@ enum { FIRST_SLOTS = 16 };
 /* The number of slots in the blob is a power of two. The blob's size_bytes is the size of the slots
  * that have a key. */
 struct end_slot {
-    uint8_t key_bytes, value_bytes;
+    uint8_t key_bytes, value_bytes, seq[8];
     uint8_t bytes[1 + REPLOG_MAX_NAME_BYTES + HISTORY_MAX_STATE_BYTES];
 };
 
@@ -40,12 +40,13 @@ static struct end_slot *find(const struct blob *ends, struct slice key) {
     }
 }
 
-static void put(struct blob *ends, struct slice key, struct slice value) {
+static void put(struct blob *ends, struct slice key, uint64_t seq, struct slice value) {
     struct end_slot *slot = find(ends, key);
     CHECK(key.size_bytes + value.size_bytes <= sizeof slot->bytes);
     if (slot->key_bytes == 0) ends->size_bytes += sizeof *slot;
     slot->key_bytes = (uint8_t)key.size_bytes;
     slot->value_bytes = (uint8_t)value.size_bytes;
+    put_u64(slot->seq, seq);
     memcpy(slot->bytes, key.data, key.size_bytes);
     if (value.size_bytes) memcpy(slot->bytes + key.size_bytes, value.data, value.size_bytes);
 }
@@ -58,7 +59,8 @@ static void rebuild(struct blob **ends, size_t n_slots) {
     (*ends)->size_bytes = 0;
     for (size_t i = 0; i < count_slots(old); i++)
         if (slot_at(old, i)->value_bytes)
-            put(*ends, key_of(slot_at(old, i)), value_of(slot_at(old, i)));
+            put(*ends, key_of(slot_at(old, i)), get_u64(slot_at(old, i)->seq),
+                value_of(slot_at(old, i)));
     blob_unref(old);
 }
 
@@ -67,18 +69,19 @@ bool run_ends_is_key(struct slice key) {
            !memchr(key.data, 0, key.size_bytes);
 }
 
-void run_ends_set(struct blob **ends, struct slice key, struct slice value) {
-    if (value.size_bytes == 0 && !run_ends_get(*ends, key, &(struct slice){0})) return;
+void run_ends_set(struct blob **ends, struct slice key, uint64_t seq, struct slice value) {
+    if (value.size_bytes == 0 && !run_ends_get(*ends, key, &seq, &(struct slice){0})) return;
     if (!*ends || (*ends)->size_bytes > (*ends)->capacity / 4 * 3)
         rebuild(ends, *ends ? 2 * count_slots(*ends) : FIRST_SLOTS);
     else if (!blob_is_ours(*ends))
         rebuild(ends, count_slots(*ends));
-    put(*ends, key, value);
+    put(*ends, key, seq, value);
 }
 
-bool run_ends_get(const struct blob *ends, struct slice key, struct slice *value) {
+bool run_ends_get(const struct blob *ends, struct slice key, uint64_t *seq, struct slice *value) {
     const struct end_slot *slot = ends && run_ends_is_key(key) ? find(ends, key) : NULL;
     if (!slot || slot->value_bytes == 0) return false;
+    *seq = get_u64(slot->seq);
     *value = value_of(slot);
     return true;
 }
@@ -87,6 +90,6 @@ void run_ends_put_all(const struct blob *ends, struct store_batch *batch) {
     for (size_t i = 0; i < count_slots(ends); i++) {
         const struct end_slot *slot = slot_at(ends, i);
         if (slot->value_bytes)
-            store_batch_add(batch, STORE_LOG_PUT, 0, key_of(slot), value_of(slot));
+            store_batch_add(batch, STORE_LOG_PUT, get_u64(slot->seq), key_of(slot), value_of(slot));
     }
 }

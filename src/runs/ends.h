@@ -13,9 +13,9 @@
 /* Returns true if this is the key of a log's state. */
 bool run_ends_is_key(struct slice key);
 /* Sets the state of a log. An empty value removes the state. */
-void run_ends_set(struct blob **ends, struct slice key, struct slice value);
-/* Replaces *value if the table has that key. */
-bool run_ends_get(const struct blob *ends, struct slice key, struct slice *value);
+void run_ends_set(struct blob **ends, struct slice key, uint64_t seq, struct slice value);
+/* Replaces *seq and *value if the table has that key. */
+bool run_ends_get(const struct blob *ends, struct slice key, uint64_t *seq, struct slice *value);
 void run_ends_put_all(const struct blob *ends, struct store_batch *batch);
 
 #endif

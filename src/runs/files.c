@@ -10,7 +10,9 @@
 #include "base/cause.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "kafka/batch.h"
 #include "runs/runs.h"
+#include "state/history.h"
 
 /* Each write to a file of runs delays the writes of the WAL. So a chunk is written in parts of
  * GENTLE_BYTES, unless the writer is hurried. */
@@ -142,12 +144,25 @@ static struct slice pack(struct buffer *packed, struct slice raw) {
     return n > 0 ? (struct slice){packed->data, (size_t)n} : raw;
 }
 
+/* Returns true if compressed batches fill so much of a run that `pack` would save too little. */
+static bool is_compressed(struct slice raw) {
+    size_t batch_bytes = 0;
+    struct run_item item;
+    for (struct slice rest = raw; run_item_take(&rest, &item);) {
+        struct slice batch = history_packed_batch(item.value);
+        if (batch.size_bytes && kafka_batch_codec(batch) != KAFKA_PLAIN)
+            batch_bytes += batch.size_bytes;
+    }
+    return batch_bytes > raw.size_bytes / 8 * 7;
+}
+
 replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error *err) {
     replog_status status = w->file ? REPLOG_OK : begin_file(w, err);
     if (status != REPLOG_OK) return status;
+    bool may_pack = !w->skips_packing && !is_compressed(run->bytes);
     bool tries = w->n_unpacked < PACK_TRIES || w->n_unpacked % PACK_EVERY == 0;
-    struct slice stored = tries && !w->skips_packing ? pack(&w->packed, run->bytes) : run->bytes;
-    if (!w->skips_packing) w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
+    struct slice stored = tries && may_pack ? pack(&w->packed, run->bytes) : run->bytes;
+    if (may_pack) w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
     run->file = w->number;
     run->offset = w->size_bytes;
     run->raw_bytes = run->bytes.size_bytes;
@@ -183,14 +198,22 @@ static replog_status damaged(const struct run_dir *dir, const struct run *run, c
                         path_of(dir, run->file, &path), run->offset, how);
 }
 
-replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
+/* Returns NULL if out of memory. */
+static uint8_t *reserve(struct blob **memory, size_t bytes) {
+    struct blob *b = *memory;
+    if (b && blob_is_ours(b) && b->capacity >= bytes && b->capacity / 4 <= bytes) return b->data;
+    blob_unref(b);
+    *memory = blob_new(bytes + bytes / 16); /* the next run may be a little larger */
+    return *memory ? (*memory)->data : NULL;
+}
+
+replog_status run_read(const struct run_dir *dir, struct run *run, struct blob **memory,
                        replog_error *err) {
     if (run->file == 0) return REPLOG_OK;
     size_t packed_bytes = run->stored_bytes < run->raw_bytes ? run->stored_bytes : 0;
     size_t got = run->stored_bytes;
     struct disk_file *file = NULL;
-    buffer_clear(memory);
-    uint8_t *stored = buffer_extend(memory, packed_bytes + run->raw_bytes);
+    uint8_t *stored = reserve(memory, packed_bytes + run->raw_bytes);
     if (!stored) return error_no_memory(err, "a run of %" PRIu64 " bytes", run->raw_bytes);
     replog_status status = open_file(dir, run->file, DISK_READ, &file, err);
     if (status == REPLOG_NOT_FOUND) return damaged(dir, run, "is missing with its file", err);

@@ -39,9 +39,9 @@ replog_status run_writer_finish(struct run_writer *w, replog_error *err);
 void run_writer_close(struct run_writer *w, bool keeps_file);
 
 /* Reads a run from its file, and sets run->bytes. Does nothing for a run that is stored in the
- * index. The bytes are valid as long as `memory` is unchanged. DATA_LOSS: the run is damaged or
- * missing. */
-replog_status run_read(const struct run_dir *dir, struct run *run, struct buffer *memory,
+ * index. The bytes lie in *memory, which is replaced if it is NULL, shared or of an unfit size.
+ * DATA_LOSS: the run is damaged or missing. */
+replog_status run_read(const struct run_dir *dir, struct run *run, struct blob **memory,
                        replog_error *err);
 
 /* Adjacent runs. */

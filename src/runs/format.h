@@ -78,7 +78,8 @@ struct run {
     uint64_t stored_bytes; /* if fewer than raw_bytes, the run is stored as one LZ4 block */
     uint64_t hash;         /* of the stored bytes */
     struct slice bytes;
-    bool missed_cache; /* not stored: run_read has missed the page cache */
+    bool missed_cache;   /* not stored: run_read has missed the page cache */
+    bool follows_recent; /* not stored: a reader has just finished the run before it (recent.h) */
 };
 void run_put(struct store_batch *b, struct run_place last, const struct run *run);
 /* Decodes an entry with RUN_ENTRY_SEQ. run->bytes points into the entry. */

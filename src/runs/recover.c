@@ -10,8 +10,10 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "kafka/packed.h"
 #include "runs/runs_impl.h"
 #include "state/history.h"
+#include "state/time_index.h"
 
 struct refill {
     struct runs *runs;
@@ -104,15 +106,16 @@ static replog_status find_data_seq(const struct runs *r, struct log_state *s, ui
 
 /* Adds a block that the state in the index does not have (ends.h). */
 static replog_status advance(struct refill *f, struct log_state *s, const struct block_header *h,
-                             replog_error *err) {
+                             const uint8_t *bytes, replog_error *err) {
     struct buffer *b = &f->value;
+    time_index_advance(s, h, kafka_latest_ms(bytes, h));
     log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
     buffer_clear(b);
     history_put_name(b, slice_of_text(s->name), NULL);
     size_t n = b->size_bytes;
     history_put_state(b, s);
     if (b->failed) return error_no_memory(err, "the state of a log");
-    run_ends_set(&f->runs->ends, (struct slice){b->data, n},
+    run_ends_set(&f->runs->ends, (struct slice){b->data, n}, s->time_bound,
                  (struct slice){b->data + n, b->size_bytes - n});
     return REPLOG_OK;
 }
@@ -133,7 +136,7 @@ static replog_status put_again(struct refill *f, struct named_log *log,
     run_buffer_add(f->runs->buffers[FROZEN], s->id,
                    &(struct run_item){
                        block_last_seq(h), s->end.data_seq, {f->value.data, f->value.size_bytes}});
-    if (h->first_seq > s->last_seq) return advance(f, s, h, err);
+    if (h->first_seq > s->last_seq) return advance(f, s, h, bytes, err);
     log_mark_add(&s->end, log_mark_of(h));
     return REPLOG_OK;
 }

@@ -49,6 +49,7 @@ static struct sizes measure(struct runs *r) {
         sizes.in_buffers += r->buffers[i] ? r->buffers[i]->used_bytes : 0;
         sizes.memory += r->options.buffer_bytes;
     }
+    if (runs_are_used(&r->header)) sizes.memory += r->recent.limit_bytes;
     mutex_unlock(&r->lock);
     return sizes;
 }
@@ -98,6 +99,8 @@ static void close_runs(struct store *s) {
     run_buffer_free(r->spare);
     store_batch_free(&r->added);
     blob_unref(r->ends);
+    recent_runs_forget(&r->recent, 0);
+    mutex_destroy(&r->recent.lock);
     free(r->passed);
     free(r->floors);
     mutex_destroy(&r->cleaning);
@@ -121,6 +124,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .scan_open = runs_scan_open,
                               .scan_next = runs_scan_next,
                               .scan_rewind = runs_scan_rewind,
+                              .scan_has_checked = runs_scan_has_checked,
                               .scan_close = runs_scan_close,
                               .content_bytes = index->content_bytes ? content_bytes : NULL,
                               .range_bytes = index->range_bytes ? range_bytes : NULL,
@@ -144,6 +148,8 @@ replog_status runs_open(const struct runs_options *options, struct store **store
     r->base.ops = &r->ops;
     r->dir.disk = options->disk;
     (void)snprintf(r->dir.path, sizeof r->dir.path, "%s/runs", options->dir);
+    r->recent.limit_bytes = r->options.buffer_bytes;
+    mutex_init(&r->recent.lock);
     mutex_init(&r->cleaning);
     mutex_init(&r->sealing);
     mutex_init(&r->order);

@@ -7,7 +7,7 @@
 #include "base/thread.h"
 #include "runs/buffer.h"
 #include "runs/ends.h"
-#include "runs/files.h"
+#include "runs/recent.h"
 #include "runs/runs.h"
 
 /* The floor of a log: its blocks below now.seq are trimmed or deleted, but some are still on the
@@ -55,9 +55,11 @@ struct runs {
     struct runs_options options;
     struct store *index;
     struct run_dir dir;
+    struct recent_runs recent;
     atomic_bool is_short;              /* the disk is short of space */
     _Atomic uint64_t index_room_bytes; /* as last measured */
-    _Atomic uint64_t n_clears; /* of STORE_CLEAR, so that scans and seals detect a new store */
+    _Atomic uint64_t n_clears;    /* of STORE_CLEAR, so that scans and seals detect a new store */
+    _Atomic uint64_t writing_seq; /* the applied seq of the last `write` that has begun */
 
     /* For the thread that calls `write`. */
     struct store_op *passed; /* the operations for the index */
@@ -155,6 +157,7 @@ replog_status runs_scan_open(struct store *s, const struct store_range *range,
 replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err);
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                replog_error *err);
+bool runs_scan_has_checked(struct store_scan *scan);
 void runs_scan_close(struct store_scan *scan);
 replog_status runs_get_log(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                            replog_error *err);

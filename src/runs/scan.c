@@ -15,7 +15,7 @@ struct runs_scan {
     uint64_t applied_seq, n_clears;
     struct pin pin; /* other scans change its links, with `lock` of struct runs */
     bool is_pinned; /* false if the range has neither blocks nor states of named logs */
-    bool has_states;
+    bool has_states, is_for_client;
     struct blob *ends;
     struct run_buffer *buffers[BUFFERS];
     struct run_place *floors;
@@ -25,7 +25,8 @@ struct runs_scan {
     struct store_op ahead; /* the next entry of the index, if has_ahead */
     bool has_ahead, has_index_ended;
     struct slice rest; /* the unread blocks of the present run, of the log at.id */
-    struct buffer memory;
+    struct blob *memory;
+    bool has_checked;   /* the present run is from a file */
     struct run_key key; /* of the last returned block */
     unsigned n_covered; /* the number of coming runs that a prefetch already covers */
 };
@@ -62,12 +63,14 @@ static replog_status capture(struct runs *r, struct runs_scan *s, replog_error *
  * pin if a write has changed that state in between. */
 static replog_status try_open(struct runs *r, struct runs_scan *s, const struct store_range *range,
                               replog_error *err) {
+    struct store_range own = range ? *range : (struct store_range){0};
     mutex_lock(&r->lock);
     uint64_t version = r->version;
+    own.fills_cache = s->is_for_client && s->at.seq > r->header.plain_seq;
     mutex_unlock(&r->lock);
     if (version % 2) return REPLOG_OK;
     replog_status status =
-        r->index->ops->scan_open(r->index, range, &s->index, &s->applied_seq, err);
+        r->index->ops->scan_open(r->index, range ? &own : NULL, &s->index, &s->applied_seq, err);
     mutex_lock(&r->lock);
     /* A scan can skip buffered blocks after its applied_seq. But newer ends have replaced the older
      * ends, so a scan of states needs the same applied seq. */
@@ -77,10 +80,33 @@ static replog_status try_open(struct runs *r, struct runs_scan *s, const struct 
     return status;
 }
 
+/* Returns true if the index has no block of the log from `at` on. The oldest buffered block names
+ * the last PUT or DELETE before it, and only a COMMIT can follow that. Needs `lock`. */
+static bool is_past_index(const struct runs *r, struct run_place at) {
+    struct run_item oldest = {0};
+    for (int i = 0; i < BUFFERS; i++)
+        if (r->buffers[i] &&
+            run_buffer_find(r->buffers[i], (struct run_place){at.id, 0}, &oldest).id == at.id)
+            return at.seq > oldest.entry_seq + 1;
+    return false;
+}
+
+/* Opens a scan near the end of a log without the index, in which a seek reads each table. Returns
+ * false during a write, whose other entries the caller may have seen already. */
+static bool open_buffered(struct runs *r, struct runs_scan *s) {
+    mutex_lock(&r->lock);
+    s->applied_seq = r->applied_seq;
+    if (s->applied_seq == r->writing_seq && is_past_index(r, s->at)) (void)capture(r, s, NULL);
+    mutex_unlock(&r->lock);
+    s->has_index_ended = s->is_pinned;
+    return s->is_pinned;
+}
+
 /* Tries first without `order`, so that writes are not delayed. If a write interferes, tries again
  * with `order` locked, which keeps all writes out. */
 static replog_status open_pinned(struct runs *r, struct runs_scan *s,
                                  const struct store_range *range, replog_error *err) {
+    if (s->is_for_client && open_buffered(r, s)) return REPLOG_OK;
     replog_status status = try_open(r, s, range, err);
     if (status != REPLOG_OK || s->is_pinned) return status;
     if (s->index) r->index->ops->scan_close(s->index);
@@ -106,6 +132,7 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
     if (!s) return error_no_memory(err, "a scan of the store");
     s->runs = r;
     if (range && range->is_of_logs) {
+        s->is_for_client = range->is_for_client;
         s->at = run_place_of(STORE_LOG_PUT, range->from);
         if (range->to.size_bytes) end = run_place_of(STORE_LOG_PUT, range->to);
     }
@@ -138,7 +165,7 @@ void runs_scan_close(struct store_scan *scan) {
         for (int i = 0; i < BUFFERS; i++) runs_release_buffer(r, s->buffers[i]);
         mutex_unlock(&r->lock);
     }
-    buffer_free(&s->memory);
+    blob_unref(s->memory);
     blob_unref(s->ends);
     free(s->floors);
     free(s);
@@ -195,7 +222,7 @@ static replog_status look_ahead(struct runs_scan *s, replog_error *err) {
 static void read_ahead(struct runs_scan *s, struct run_place last, const struct run *run) {
     if (s->n_covered > 0)
         s->n_covered--;
-    else if (run->missed_cache && s->key.size_bytes > 0)
+    else if (run->missed_cache && (s->key.size_bytes > 0 || run->follows_recent))
         s->n_covered = runs_read_ahead(s->runs, last) / 2;
 }
 
@@ -206,7 +233,12 @@ static replog_status enter_run(struct runs_scan *s, struct run_place last, replo
     replog_status status = REPLOG_OK;
     s->at = wanted_of(s, last.id);
     if (last.seq >= s->at.seq) status = run_decode(&s->ahead, &run, err);
-    if (status == REPLOG_OK) status = run_read(&s->runs->dir, &run, &s->memory, err);
+    if (status == REPLOG_OK && s->is_for_client)
+        status = recent_runs_read(&s->runs->recent, &s->runs->dir, s->at, last.seq, &run,
+                                  &s->memory, err);
+    else if (status == REPLOG_OK)
+        status = run_read(&s->runs->dir, &run, &s->memory, err);
+    s->has_checked = run.file != 0;
     if (status != REPLOG_OK && s->n_clears != s->runs->n_clears)
         return error_set(err, REPLOG_UNAVAILABLE, "the store was replaced during this read");
     if (status == REPLOG_OK) s->rest = run.bytes;
@@ -231,6 +263,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
         while (run_item_take(&s->rest, &item))
             if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
         s->rest = (struct slice){0};
+        s->has_checked = false;
         replog_status status = look_ahead(s, err);
         if (status != REPLOG_OK) return status;
         struct run_place place =
@@ -242,12 +275,16 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
             s->at = place;
             *entry = s->ahead;
             if (entry->type == STORE_LOG_PUT)
-                (void)run_ends_get(s->ends, entry->key, &entry->value);
+                (void)run_ends_get(s->ends, entry->key, &entry->seq, &entry->value);
             return REPLOG_OK;
         }
         status = enter_run(s, place, err);
         if (status != REPLOG_OK) return status;
     }
+}
+
+bool runs_scan_has_checked(struct store_scan *scan) {
+    return scan_of(scan)->has_checked;
 }
 
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
@@ -270,16 +307,16 @@ replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *l
 
 /* Reads a log's state from the ends. Waits for a running change to complete, because the caller may
  * already have seen other entries of that change in the index. */
-static bool get_end(struct runs *r, struct slice key, struct buffer *value) {
+static bool get_end(struct runs *r, struct slice key, struct buffer *value, uint64_t *seq) {
     struct slice found;
     mutex_lock(&r->lock);
-    if (r->version % 2 && run_ends_get(r->ends, key, &found)) {
+    if (r->version % 2 && run_ends_get(r->ends, key, seq, &found)) {
         mutex_unlock(&r->lock);
         mutex_lock(&r->order);
         mutex_lock(&r->lock);
         mutex_unlock(&r->order);
     }
-    bool is_there = run_ends_get(r->ends, key, &found);
+    bool is_there = run_ends_get(r->ends, key, seq, &found);
     if (is_there && value) buffer_append(value, found.data, found.size_bytes);
     mutex_unlock(&r->lock);
     return is_there;
@@ -289,13 +326,12 @@ replog_status runs_get_log(struct store *s, struct slice key, struct buffer *val
                            replog_error *err) {
     struct store *index = runs_of(s)->index;
     struct run_place place = run_place_of(STORE_LOG_PUT, key);
-    if (run_ends_is_key(key) && get_end(runs_of(s), key, value)) {
-        *seq = 0;
+    if (run_ends_is_key(key) && get_end(runs_of(s), key, value, seq))
         return value && value->failed ? error_no_memory(err, "the state of a log") : REPLOG_OK;
-    }
     if (!run_place_is_named(place)) return index->ops->get_log(index, key, value, seq, err);
     struct run_key end = run_block_key((struct run_place){place.id + 1, 0});
-    const struct store_range range = {.from = key, .to = run_key_slice(&end), .is_of_logs = true};
+    const struct store_range range = {
+        .from = key, .to = run_key_slice(&end), .is_of_logs = true, .is_for_client = true};
     struct store_scan *scan = NULL;
     struct store_op entry = {0};
     replog_status status = runs_scan_open(s, &range, &scan, seq, err);

@@ -98,7 +98,8 @@ static void publish(struct runs *r, const struct write *w) {
     for (const struct store_op *op = w->ops; op < w->ops + w->n; op++) {
         struct run_place last = last_place(op);
         if (is_state(op))
-            run_ends_set(&r->ends, op->key, is_deferred(w, op) ? op->value : (struct slice){0});
+            run_ends_set(&r->ends, op->key, op->seq,
+                         is_deferred(w, op) ? op->value : (struct slice){0});
         if (last.seq <= w->plain_seq)
             r->plain_upto = max_u64(r->plain_upto, last.seq);
         else if (op->type == STORE_LOG_PUT)
@@ -204,6 +205,7 @@ replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
                          uint64_t applied_seq, replog_error *err) {
     struct runs *r = runs_of(s);
     replog_status status = REPLOG_OK;
+    r->writing_seq = applied_seq;
     if (n > 0 && ops->type == STORE_CLEAR) {
         status = clear(r, ops++, err);
         n--;

@@ -21,6 +21,7 @@
 #include "state/apply_logs.h"
 #include "state/job_store.h"
 #include "state/keys.h"
+#include "state/time_index.h"
 
 #define SESSION_PREFIX   "session/"
 #define CHECKPOINT_ENTRY "checkpoint"
@@ -152,6 +153,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         status = job_store_get_count(a->store, &a->n_stored_records, err);
     a->n_records = a->n_stored_records;
     if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, a->logs.table, err);
+    if (status == REPLOG_OK) status = time_index_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {
         session_table_free(a->sessions);
@@ -164,6 +166,7 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         session_table_free(before);
         log_table_free(logs);
         a->logs.has_expiries = a->config.config.level >= LEVEL_EXPIRIES;
+        a->logs.indexes_times = a->config.config.level >= LEVEL_PACKS;
         consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
     }
     return status;
@@ -195,6 +198,7 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
         keys_begin_expiries(&a->batch, a->logs.table, a->config.seq);
         a->logs.has_expiries = true;
     }
+    a->logs.indexes_times = a->config.config.level >= LEVEL_PACKS;
     if (!a->config.config.is_adoption) return REPLOG_OK;
     struct session_info info;
     session_clear(a->sessions, evicted, a);

@@ -11,6 +11,7 @@
 #include "state/job_store.h"
 #include "state/keys.h"
 #include "state/producer_table.h"
+#include "state/time_index.h"
 #include "state/time_leads.h"
 #include "state/timer_store.h"
 #include "kafka/packed.h"
@@ -37,7 +38,8 @@ void apply_logs_finish(struct log_applier *a) {
     for (size_t i = 0; i < a->n_touched; i++) {
         const struct named_log *log = a->touched[i].log;
         if (!log) continue;
-        history_put_name(store_batch_key(a->batch, type, 0), slice_of_text(log->state.name), NULL);
+        history_put_name(store_batch_key(a->batch, type, log->state.time_bound),
+                         slice_of_text(log->state.name), NULL);
         history_put_state(store_batch_value(a->batch), &log->state);
     }
 }
@@ -54,11 +56,12 @@ void apply_logs_clear(struct log_applier *a) {
 
 /* ---- Blocks and keys */
 
+/* If `bytes` is NULL, the caller appends the block to the batch. */
 static void put_block(struct store_batch *b, uint64_t id, struct log_mark before,
                       const struct block_header *h, const uint8_t *bytes) {
     history_put_block_key(store_batch_key(b, STORE_LOG_PUT, before.data_seq), id,
                           block_last_seq(h));
-    history_put_block(store_batch_value(b), before, (struct slice){bytes, h->length});
+    history_put_block(store_batch_value(b), before, (struct slice){bytes, bytes ? h->length : 0});
 }
 
 static void put_keys(struct store_batch *b, uint64_t id, const struct block_header *h,
@@ -88,6 +91,18 @@ static void add_packed_keys(struct log_applier *a, const struct log_state *s, st
         a->batch->bytes.failed = true;
 }
 
+/* Moves the end of the log past a block with that latest time. */
+static void advance(struct log_applier *a, struct named_log *log, const struct block_header *h,
+                    int64_t latest_ms) {
+    if (a->indexes_times && !log->state.time_bound) {
+        time_index_begin(a->batch, &log->state);
+        touch(a, log); /* runs/recover.c only continues an index */
+    }
+    (a->indexes_times ? time_index_add : time_leads_note)(a->batch, log, h, latest_ms);
+    log_state_add(&log->state, h->first_seq, block_last_seq(h), log_mark_of(h));
+    note(a, log);
+}
+
 static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
                      const uint8_t *bytes) {
     struct log_state *s = &log->state;
@@ -96,9 +111,18 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
         add_packed_keys(a, s, *h, bytes);
     else
         add_keys(a, s, h, bytes);
-    if (h->flags & BLOCK_EXTRAS) time_leads_note(a->batch, log, h, bytes);
-    log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
-    note(a, log);
+    advance(a, log, h, kafka_latest_ms(bytes, h));
+}
+
+/* Saves one copy of the records, by cutting the part directly into the batch. */
+static void add_keyless_part(struct log_applier *a, struct named_log *log,
+                             const struct block_header *h, const struct part *part) {
+    const struct block_header own = part_header(h, part);
+    struct buffer *out = &a->batch->bytes;
+    put_block(a->batch, log->state.id, log->state.end, &own, NULL);
+    part_cut(h, part, out);
+    if (out->failed) return;
+    advance(a, log, &own, kafka_latest_ms(out->data + out->size_bytes - own.length, &own));
 }
 
 static void add_part(struct log_applier *a, struct named_log *log, const struct block_header *h,
@@ -110,6 +134,10 @@ static void add_part(struct log_applier *a, struct named_log *log, const struct 
         touch(a, log); /* not `note`: runs/recover.c would not restore the count of the timers */
     }
     if (!part_enters_log(part)) return;
+    if (log->state.no_kv && !log_state_compacts(&log->state)) {
+        add_keyless_part(a, log, h, part);
+        return;
+    }
     struct block_header own = part_header(h, part);
     buffer_clear(&a->part_block);
     part_cut(h, part, &a->part_block);
@@ -172,6 +200,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     delete_blocks(a->batch, s, s->last_seq + 1, s->end.bytes);
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (s->end.records > 0) time_leads_forget(a->batch, s->id);
+    time_index_forget(a->batch, s);
     if (log_state_compacts(s) && s->end.records > 0) compaction_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
@@ -198,6 +227,7 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
+    if (r.change == LOG_TRIM) time_index_trim(a->batch, &before, r.mark.bytes);
     touch(a, log ? log : log_table_find(a->table, name));
     return REPLOG_OK;
 }

@@ -11,6 +11,7 @@ struct log_applier {
     struct store_batch *batch;
     struct blob *unpacked; /* the records of the last packed block with keys */
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */
+    bool indexes_times;    /* LEVEL_PACKS is in force */
     /* The logs that the batch changes. */
     struct touched_log {
         uint64_t id;

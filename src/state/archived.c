@@ -90,7 +90,7 @@ replog_status archived_get_state(struct store *store, struct archive_state *to, 
 static replog_status open_at(struct archived_cursor *c, struct store *store, uint8_t kind,
                              struct buffer *from, replog_error *err) {
     const uint8_t end = (uint8_t)(kind + 1);
-    struct store_range range = {{from->data, from->size_bytes}, {&end, 1}, false, true, false};
+    struct store_range range = {{from->data, from->size_bytes}, {&end, 1}, .is_of_logs = true};
     *c = (struct archived_cursor){.store = store};
     replog_status status =
         from->failed ? error_no_memory(err, "a scan of the store")

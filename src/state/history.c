@@ -33,8 +33,8 @@ static replog_status malformed(replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS, "an entry of a named log in the store is malformed");
 }
 
-replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
-                                   replog_error *err) {
+static replog_status decode_block(const struct store_op *entry, bool is_checked,
+                                  struct history_block *block, replog_error *err) {
     struct cursor c = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
     block->before.data_seq = entry->seq;
     block->before.bytes = cursor_u64(&c);
@@ -42,16 +42,33 @@ replog_status history_decode_block(const struct store_op *entry, struct history_
     if (c.failed || entry->key.size_bytes < HISTORY_PREFIX_BYTES) return malformed(err);
     block->log_id = __builtin_bswap64(get_u64(entry->key.data + 1));
     block->bytes = c.data + c.offset;
-    return block_check(block->bytes, c.size_bytes - c.offset, &block->header, err);
+    size_t size_bytes = c.size_bytes - c.offset;
+    if (is_checked && block_peek(block->bytes, size_bytes, &block->header, NULL) == REPLOG_OK &&
+        block->header.length == size_bytes)
+        return REPLOG_OK;
+    return block_check(block->bytes, size_bytes, &block->header, err);
+}
+
+replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
+                                   replog_error *err) {
+    return decode_block(entry, false, block, err);
+}
+
+static bool peek(struct slice value, struct block_header *h) {
+    return value.size_bytes >= HISTORY_MARK_BYTES &&
+           !block_peek(value.data + HISTORY_MARK_BYTES, value.size_bytes - HISTORY_MARK_BYTES, h,
+                       NULL);
 }
 
 uint64_t history_data_seq(struct slice value) {
     struct block_header h;
-    if (value.size_bytes < HISTORY_MARK_BYTES ||
-        block_peek(value.data + HISTORY_MARK_BYTES, value.size_bytes - HISTORY_MARK_BYTES, &h,
-                   NULL))
-        return 0;
-    return block_data_seq(&h);
+    return peek(value, &h) ? block_data_seq(&h) : 0;
+}
+
+struct slice history_packed_batch(struct slice value) {
+    struct block_header h;
+    bool is_packed = peek(value, &h) && (h.flags & BLOCK_PACKED);
+    return is_packed ? block_packing(value.data + HISTORY_MARK_BYTES).batch : (struct slice){0};
 }
 
 void history_put_name(struct buffer *out, struct slice name, const char *consumer) {
@@ -87,11 +104,11 @@ void history_put_state(struct buffer *out, const struct log_state *state) {
 #undef PUT
 }
 
-static replog_status decode_state(struct slice name, struct slice value, struct log_state *state,
-                                  replog_error *err) {
+static replog_status decode_state(struct slice name, struct slice value, uint64_t seq,
+                                  struct log_state *state, replog_error *err) {
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
     if (name.size_bytes && !name_is_valid(name)) return malformed(err);
-    *state = (struct log_state){.no_kv = cursor_u8(&c)};
+    *state = (struct log_state){.no_kv = cursor_u8(&c), .time_bound = seq};
     if (name.size_bytes) memcpy(state->name, name.data, name.size_bytes);
 #define GET(field) state->field = cursor_u64(&c);
     STATE_NUMBERS(GET)
@@ -110,7 +127,7 @@ replog_status history_decode_log(const struct store_op *entry, struct log_state 
                                  replog_error *err) {
     struct slice name = {entry->key.data + 1, entry->key.size_bytes - 1};
     if (memchr(name.data, 0, name.size_bytes)) return REPLOG_NOT_FOUND;
-    return decode_state(name, entry->value, state, err);
+    return decode_state(name, entry->value, entry->seq, state, err);
 }
 
 /* ---- Access to the store */
@@ -158,7 +175,7 @@ static replog_status load_entry(struct log_table *table, const struct store_op *
             return malformed(err);
         return consumer_table_load_stored((*last)->consumers, consumer, entry->value, err);
     }
-    replog_status status = decode_state(name, entry->value, &state, err);
+    replog_status status = decode_state(name, entry->value, entry->seq, &state, err);
     if (status != REPLOG_OK) return status;
     *last = log_table_load(table, &state);
     return *last ? REPLOG_OK : error_no_memory(err, "the table of logs");
@@ -204,10 +221,10 @@ replog_status history_load(struct store *store, struct log_table *table, replog_
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
                                replog_error *err) {
     struct buffer key = {0}, value = {0};
-    uint64_t seq;
+    uint64_t seq = 0;
     history_put_name(&key, name, NULL);
     replog_status status = get(store, &key, &value, &seq, err);
-    if (status == REPLOG_OK) status = decode_state(name, slice_of(&value), state, err);
+    if (status == REPLOG_OK) status = decode_state(name, slice_of(&value), seq, state, err);
     buffer_free(&value);
     if (status != REPLOG_NOT_FOUND) return status;
     if (name.size_bytes)
@@ -254,18 +271,21 @@ replog_status history_miscount(const char *log, uint64_t seq, replog_error *err)
 static replog_status read_block(struct history_cursor *c, struct history_block *block,
                                 replog_error *err) {
     struct store_op entry;
-    replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
-    return status ? status : history_decode_block(&entry, block, err);
+    const struct store_ops *ops = c->store->ops;
+    replog_status status = ops->scan_next(c->scan, &entry, err);
+    bool is_checked = c->is_for_client && ops->scan_has_checked && ops->scan_has_checked(c->scan);
+    return status ? status : decode_block(&entry, is_checked, block, err);
 }
 
 /* Opens the scan at next_seq, and reads its first block, if it has one. */
 static replog_status begin(struct history_cursor *c, bool may_skip_damage, replog_error *err) {
     struct buffer bounds[2] = {{0}};
+    const struct store_range range = {.may_skip_damage = may_skip_damage,
+                                      .is_for_client = c->is_for_client};
     history_put_block_key(&bounds[0], c->log.id, c->next_seq);
     history_put_prefix(&bounds[1], HISTORY_BLOCKS, c->log.id + 1);
-    replog_status status = history_open_scan(
-        c->store, bounds, (struct store_range){.may_skip_damage = may_skip_damage}, &c->scan,
-        &c->applied_seq, err);
+    replog_status status =
+        history_open_scan(c->store, bounds, range, &c->scan, &c->applied_seq, err);
     if (status == REPLOG_OK) status = read_block(c, &c->first, err);
     c->is_empty = status == REPLOG_NOT_FOUND;
     return c->is_empty ? REPLOG_OK : status;
@@ -322,15 +342,26 @@ static replog_status check_beginning(const struct history_cursor *c, replog_erro
     return missing(c, last_seq, err);
 }
 
-replog_status history_open(struct history_cursor *c, struct store *store,
-                           const struct log_state *log, uint64_t seq, replog_error *err) {
-    *c = (struct history_cursor){.store = store, .log = *log};
-    replog_status status = history_refresh(store, &c->log, err);
+static replog_status open_cursor(struct history_cursor *c, uint64_t seq, replog_error *err) {
+    replog_status status = history_refresh(c->store, &c->log, err);
     c->next_seq = max_u64(seq, log_state_local_seq(&c->log));
     if (status == REPLOG_OK) status = begin(c, true, err);
     c->next_bytes = c->first.before.bytes;
     c->next_offset = c->first.before.records;
     return status ? status : check_beginning(c, err);
+}
+
+replog_status history_open(struct history_cursor *c, struct store *store,
+                           const struct log_state *log, uint64_t seq, replog_error *err) {
+    *c = (struct history_cursor){.store = store, .log = *log};
+    return open_cursor(c, seq, err);
+}
+
+replog_status history_open_for_client(struct history_cursor *c, struct store *store,
+                                      const struct log_state *log, uint64_t seq,
+                                      replog_error *err) {
+    *c = (struct history_cursor){.store = store, .log = *log, .is_for_client = true};
+    return open_cursor(c, seq, err);
 }
 
 replog_status history_next(struct history_cursor *c, struct history_block *block,

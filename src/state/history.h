@@ -5,7 +5,8 @@
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
  *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
  *                        archived, timers, and the settings in `topic`, up to the last of these
- *                        that is not zero
+ *                        that is not zero. time_bound is the entry's seq, because `replog backup`
+ *                        of 0.6 rejects a longer value
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT. If that seq
  *                        has the bit HISTORY_EXPIRES, the time of its expiry follows the value
@@ -97,6 +98,8 @@ replog_status history_decode_block(const struct store_op *entry, struct history_
 /* Returns the seq of the last PUT or DELETE in a value of HISTORY_BLOCKS; 0: the block has no such
  * record. */
 uint64_t history_data_seq(struct slice value);
+/* Returns the batch in such a value; it is empty unless the block is packed. */
+struct slice history_packed_batch(struct slice value);
 
 struct history_cursor {
     struct store *store;
@@ -108,6 +111,7 @@ struct history_cursor {
     /* The block that history_open has read. history_next returns it first, and clears `bytes`. */
     struct history_block first;
     bool is_empty; /* history_open has found no block */
+    bool is_for_client;
 };
 /* Opens a cursor at the first block that ends at `seq` or later. Uses the name and the id of `log`.
  * The cursor fails at a gap, which is a block that the store should have and lacks. Blocks that
@@ -116,6 +120,10 @@ struct history_cursor {
  * cursor also after an error. NOT_FOUND: the store does not have that log. */
 replog_status history_open(struct history_cursor *c, struct store *store,
                            const struct log_state *log, uint64_t seq, replog_error *err);
+/* Does the same for blocks that only go to a client (store_range.is_for_client). The cursor does not
+ * hash a block again that the store has checked. */
+replog_status history_open_for_client(struct history_cursor *c, struct store *store,
+                                      const struct log_state *log, uint64_t seq, replog_error *err);
 /* Returns the next block. NOT_FOUND: no block is left, without an error text. */
 replog_status history_next(struct history_cursor *c, struct history_block *block,
                            replog_error *err);

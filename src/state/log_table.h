@@ -45,6 +45,8 @@ struct log_state {
     struct log_mark archived; /* the mark after archived_seq */
     struct log_timers timers;
     uint64_t topic[TOPIC_SETTINGS];
+    /* Of the lowest open span (time_index.h); 0: no index yet. The core does not update it. */
+    uint64_t time_bound;
 };
 
 /* Returns true if the block at `seq`, or the log's next block, has to be read from the archive. */
@@ -120,6 +122,8 @@ static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct lo
     return carried_seq + 1 >= wal.first_seq && carried.first_seq < wal.first_seq ? carried : wal;
 }
 
+enum { TIME_HEIGHTS = 5 };
+
 struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
@@ -130,6 +134,10 @@ struct named_log {
     bool is_touched;
     uint16_t stored_leads;  /* time_leads.c: a bit for each rank that this process has stored */
     uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
+    /* time_index.c: the bounds of the open spans, up to the lowest span with that number. */
+    struct open_spans {
+        uint64_t number, bounds[TIME_HEIGHTS];
+    } spans;
     /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
     struct log_proposed {
         uint64_t term, data_seq;

@@ -2,7 +2,6 @@
 #include "state/time_leads.h"
 
 #include "state/history.h"
-#include "kafka/packed.h"
 
 enum { KIND = 'l', RANKS = 16, LEAST_MS = 1000 };
 
@@ -23,8 +22,8 @@ static uint64_t rank_start_ms(unsigned rank) {
 }
 
 void time_leads_note(struct store_batch *b, struct named_log *log, const struct block_header *h,
-                     const uint8_t *bytes) {
-    int64_t own_ms = (int64_t)(h->timestamp_us / 1000), latest_ms = kafka_latest_ms(bytes, h);
+                     int64_t latest_ms) {
+    int64_t own_ms = (int64_t)(h->timestamp_us / 1000);
     if (latest_ms < own_ms) return;
     uint64_t lead_ms = (uint64_t)(latest_ms - own_ms);
     unsigned rank = 0;
@@ -42,8 +41,9 @@ void time_leads_forget(struct store_batch *b, uint64_t log_id) {
         store_batch_add(b, STORE_LOG_DELETE, 0, make_key(&key, log_id, rank), (struct slice){0});
 }
 
-replog_status time_leads_find(struct store *store, uint64_t log_id, uint64_t *lead_ms,
-                              replog_error *err) {
+/* Finds an upper bound for the leads of the log's records. */
+static replog_status find_lead(struct store *store, uint64_t log_id, uint64_t *lead_ms,
+                               replog_error *err) {
     struct lead_key key;
     uint64_t seq;
     for (unsigned above = RANKS; above > 0; above--) {
@@ -54,4 +54,17 @@ replog_status time_leads_find(struct store *store, uint64_t log_id, uint64_t *le
     }
     *lead_ms = LEAST_MS;
     return REPLOG_OK;
+}
+
+replog_status time_leads_find(struct store *store, const struct log_state *log, int64_t time_ms,
+                              uint64_t *seq, replog_error *err) {
+    struct history_place place;
+    uint64_t lead_ms;
+    *seq = log->first_seq;
+    replog_status status = find_lead(store, log->id, &lead_ms, err);
+    if (status != REPLOG_OK || (uint64_t)time_ms <= lead_ms) return status;
+    uint64_t since_us = min_u64((uint64_t)time_ms - lead_ms, UINT64_MAX / 1000) * 1000;
+    status = history_find(store, log, HISTORY_BY_TIME, since_us - 1, &place, err);
+    if (status == REPLOG_OK && place.before.bytes > log->dropped.bytes) *seq = place.seq;
+    return status;
 }

@@ -106,7 +106,7 @@ static bool is_still_deleted(const struct store_rocksdb *r, const struct range_k
     struct rocks_iterator it;
     if (max_u64(pair[0].size_bytes, pair[1].size_bytes) > sizeof pair->bytes) return false;
     rocks_iterator_open(&it, r, (struct slice){pair[0].bytes, pair[0].size_bytes},
-                        (struct slice){pair[1].bytes, pair[1].size_bytes}, false);
+                        (struct slice){pair[1].bytes, pair[1].size_bytes}, false, false);
     bool is_empty = rocks_iterator_seek(&it, it.first, NULL) == REPLOG_NOT_FOUND;
     rocks_iterator_close(&it);
     return is_empty;

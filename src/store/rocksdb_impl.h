@@ -83,7 +83,8 @@ struct rocks_iterator {
 };
 /* Borrows both keys; `end` is excluded. Without a witness, damage may cause wrong entries. */
 void rocks_iterator_open(struct rocks_iterator *it, const struct store_rocksdb *r,
-                         struct slice first, struct slice end, bool wants_witness);
+                         struct slice first, struct slice end, bool wants_witness,
+                         bool fills_cache);
 void rocks_iterator_close(struct rocks_iterator *it);
 /* Moves to `key`, or to the next one. NOT_FOUND: there is none, without an error text. */
 replog_status rocks_iterator_seek(struct rocks_iterator *it, struct slice key, replog_error *err);

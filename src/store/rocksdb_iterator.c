@@ -12,9 +12,9 @@
 #include "base/error.h"
 #include "store/rocksdb_impl.h"
 
-static rocksdb_readoptions_t *options_upto(struct slice end) {
+static rocksdb_readoptions_t *options_upto(struct slice end, bool fills_cache) {
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
-    rocksdb_readoptions_set_fill_cache(options, 0);
+    rocksdb_readoptions_set_fill_cache(options, fills_cache);
     /* Otherwise the iterator would also read entries after the end, if those at the end are
      * deleted. */
     if (end.size_bytes)
@@ -24,15 +24,17 @@ static rocksdb_readoptions_t *options_upto(struct slice end) {
 }
 
 rocksdb_readoptions_t *rocks_witness_options(struct slice end) {
-    rocksdb_readoptions_t *options = options_upto(end);
+    rocksdb_readoptions_t *options = options_upto(end, false);
     /* Otherwise each version seeks past deleted ranges, whose blocks a compaction still reads. */
     rocksdb_readoptions_set_ignore_range_deletions(options, 1);
     return options;
 }
 
 void rocks_iterator_open(struct rocks_iterator *it, const struct store_rocksdb *r,
-                         struct slice first, struct slice end, bool wants_witness) {
-    *it = (struct rocks_iterator){.store = r, .first = first, .options = options_upto(end)};
+                         struct slice first, struct slice end, bool wants_witness,
+                         bool fills_cache) {
+    *it = (struct rocks_iterator){
+        .store = r, .first = first, .options = options_upto(end, fills_cache)};
     it->main = rocksdb_create_iterator(r->db, it->options);
     if (!ROCKSDB_HIDES_ERRORS || !wants_witness) return;
     it->witness_options = rocks_witness_options(end);

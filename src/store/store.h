@@ -47,6 +47,10 @@ struct store_range {
     /* The caller notices missing entries. The scan may then be faster, but omit entries of a
      * damaged store without an error. */
     bool may_skip_damage;
+    /* The scan serves a client with the blocks of one log, and the next scan probably continues it.
+     * The store may keep what it has read, so the scan proves nothing about the disk. */
+    bool is_for_client;
+    bool fills_cache; /* the entries are small, and will be read again */
 };
 
 /* The keys of `get_logs`, and the receiver of their values. */
@@ -112,6 +116,9 @@ struct store_ops {
      * and its key. INVALID_ARGUMENT: the scan has no such entry, and continues after its place. */
     replog_status (*scan_rewind)(struct store_scan *scan, const struct store_op *last,
                                  replog_error *err);
+    /* Returns true if the last entry is a block whose bytes have matched a hash of the store since
+     * they came from the disk. May be NULL. */
+    bool (*scan_has_checked)(struct store_scan *scan);
     void (*scan_close)(struct store_scan *scan);
     /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read
      * from the disk. NULL: the store has no estimate. */

@@ -275,7 +275,7 @@ static replog_status walk(struct store_rocksdb *r, char prefix, entry_fn fn, voi
                           replog_error *err) {
     const uint8_t first = (uint8_t)prefix, end = (uint8_t)(prefix + 1);
     struct rocks_iterator it;
-    rocks_iterator_open(&it, r, (struct slice){&first, 1}, (struct slice){&end, 1}, true);
+    rocks_iterator_open(&it, r, (struct slice){&first, 1}, (struct slice){&end, 1}, true, false);
     replog_status status = rocks_iterator_seek(&it, it.first, err);
     while (status == REPLOG_OK) {
         status = fn((struct slice){it.key.data + 1, it.key.size_bytes - 1}, it.value, user, err);
@@ -352,7 +352,8 @@ static struct store_scan *scan_new(const struct store_rocksdb *r, const struct s
     scan->is_reversed = range->is_reversed;
     struct slice first = put_bound(scan->bounds, prefix, range->from);
     struct slice end = put_bound(scan->bounds + first.size_bytes, end_prefix, range->to);
-    rocks_iterator_open(&scan->iterator, r, first, end, !range->may_skip_damage);
+    rocks_iterator_open(&scan->iterator, r, first, end, !range->may_skip_damage,
+                        range->fills_cache);
     return scan;
 }
 

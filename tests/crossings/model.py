@@ -137,6 +137,14 @@ class Log:
         self.check_fetched(got, self.start, self.end, "a fetch")
         if self.start:
             equal(k.fetch(topic, self.start - 1, p).error, OUT_OF_RANGE, "a fetch before the start")
-        for time in {r.time for r in got[:1] + got[-1:]} if not self.is_compacted else ():
-            equal(k.offset(topic, time, p), (0, next(r.offset for r in got if r.time >= time)),
-                  f"the search for the time {time} in {self.name}")
+        self.check_searches(k, got)
+
+    def check_searches(self, k, got):
+        """Searches for times among the fetched records, of which compaction may remove more."""
+        stays = {r.offset for r in {r.key: r for r in got}.values() if r.value is not None}
+        times = sorted(r.time for r in got) or [0]
+        for time in {times[0], times[len(times) // 2], times[-1], times[-1] + 1}:
+            error, found = k.offset(self.topic, time, self.partition)
+            wanted = next((r.offset for r in got if r.time >= time and (
+                r.offset >= self.first or r.offset in stays or r.offset == found)), -1)
+            equal((error, found), (0, wanted), f"the search for the time {time} in {self.name}")

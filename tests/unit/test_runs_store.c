@@ -581,6 +581,86 @@ static void only_cold_scans_read_ahead_and_only_in_their_log(void **state) {
     assert_int_equal(watch.prefetched_bytes, 0);
 }
 
+/* ---- Readers that open a cursor for each block */
+
+static struct { uint64_t bytes, n_scans; } reads;
+
+static replog_status count_read(struct disk_file *file, void *data, size_t size_bytes,
+                                uint64_t offset, size_t *got, replog_error *err) {
+    reads.bytes += size_bytes;
+    return disk_mem_table(t.mem)->read(file, data, size_bytes, offset, got, err);
+}
+
+static replog_status count_scan(struct store *s, const struct store_range *range,
+                                struct store_scan **scan, uint64_t *seq, replog_error *err) {
+    reads.n_scans++;
+    return t.plain->store->ops->scan_open(s, range, scan, seq, err);
+}
+
+/* Compares a client's block with that of the plain store, and returns the seq after it. */
+static uint64_t serve(const char *name, uint64_t seq) {
+    const struct log_state log = state_of(t.plain, name);
+    struct history_cursor got, wanted;
+    OK(history_open_for_client(&got, t.store, &log, seq, &t.err));
+    OK(history_open(&wanted, t.plain->store, &log, seq, &t.err));
+    assert_false(got.is_empty);
+    assert_memory_equal(got.first.bytes, wanted.first.bytes, wanted.first.header.length);
+    history_close(&got);
+    history_close(&wanted);
+    return block_last_seq(&got.first.header) + 1;
+}
+
+static void clients_read_each_run_once(void **state) {
+    fill_files();
+    t.disk.read = count_read;
+    t.disk.read_cached = NULL;
+    reads.bytes = 0;
+    for (uint64_t a = 1, b = 1; a <= state_of(*state, "a").last_seq; b = serve("b", b))
+        a = serve("a", a);
+    assert_in_range(reads.bytes, 60 * 3000, 60 * 3200);
+    assert_int_equal(runs_of(t.store)->recent.n, 2);
+    clean_for(1);
+    assert_int_equal(runs_of(t.store)->recent.size_bytes, 0);
+}
+
+static void clients_at_the_tail_need_no_scan_of_the_index(void **state) {
+    static struct store_ops counting;
+    permit_runs();
+    uint64_t commit_seq = put(*state, "a", 2, 10);
+    catch_up();
+    flush(t.store);
+    fill(6);
+    catch_up();
+    uint64_t seq = serve("a", commit_seq);
+    counting = *t.index->ops;
+    counting.scan_open = count_scan;
+    t.index->ops = &counting;
+    reads.n_scans = 0;
+    for (int i = 0; i < 3; i++) seq = serve("a", seq);
+    assert_int_equal(reads.n_scans, 0);
+}
+
+static void clients_get_no_damaged_block_and_hide_none_from_the_scrub(void **state) {
+    const struct log_state log = state_of(*state, "a");
+    struct history_cursor c;
+    struct history_block block;
+    fill_files();
+    fill(1);
+    catch_up();
+    runs_of(t.store)->buffers[ACTIVE]->bytes[1000] ^= 1;
+    OK(history_open_for_client(&c, t.store, &log, 1, &t.err));
+    for (int i = 0; i < 30; i++) OK(history_next(&c, &block, &t.err));
+    assert_int_equal(history_next(&c, &block, &t.err), REPLOG_DATA_LOSS);
+    history_close(&c);
+    (void)serve("a", 1);
+    OK(disk_mem_damage(t.mem, "./runs/00000001.run", 1000, 1));
+    assert_int_equal(history_open(&c, t.store, &log, 1, &t.err), REPLOG_DATA_LOSS);
+    history_close(&c);
+    clean_for(1);
+    assert_int_equal(history_open_for_client(&c, t.store, &log, 1, &t.err), REPLOG_DATA_LOSS);
+    history_close(&c);
+}
+
 /* ---- Drawn histories, from fixed seeds */
 
 static void write_anything(void) {
@@ -734,6 +814,9 @@ int main(int argc, char **argv) {
         TEST(a_short_disk_always_gets_compressed_runs),
         TEST(a_new_member_always_gets_compressed_runs),
         TEST(only_cold_scans_read_ahead_and_only_in_their_log),
+        TEST(clients_read_each_run_once),
+        TEST(clients_at_the_tail_need_no_scan_of_the_index),
+        TEST(clients_get_no_damaged_block_and_hide_none_from_the_scrub),
         TEST(power_cuts_and_disk_errors_lose_and_leave_nothing),
         TEST(scans_see_one_moment_while_threads_write_seal_and_clean),
     };

@@ -314,7 +314,7 @@ static struct store_scan *open_scan(struct fixture *f, const struct store_range 
 
 static void assert_range(struct fixture *f, const char *from, const char *to, uint64_t applied,
                          const char *expected) {
-    const struct store_range range = {text(from), text(to), false, false, false};
+    const struct store_range range = {.from = text(from), .to = text(to)};
     assert_scan(f, open_scan(f, &range, applied), expected);
 }
 
@@ -342,8 +342,8 @@ static void a_scan_returns_a_range(void **state) {
                                               {"c", "h", ""}};
     for (int is_flushed = 0; is_flushed < 2; is_flushed++, flush(f, 7)) {
         for (size_t i = 0; i < sizeof reversed / sizeof *reversed; i++) {
-            const struct store_range range = {text(reversed[i][0]), text(reversed[i][1]), true,
-                                              false, false};
+            const struct store_range range = {text(reversed[i][0]), text(reversed[i][1]),
+                                              .is_reversed = true};
             assert_scan(f, open_scan(f, &range, 7), reversed[i][2]);
         }
     }
@@ -353,7 +353,7 @@ static void writes_do_not_change_an_open_scan(void **state) {
     struct fixture *f = *state;
     struct store_op ops[] = {op(STORE_PUT, "a", "1", 1), op(STORE_PUT, "b", "1", 2)};
     write_ops(f, ops, 2, 2);
-    const struct store_range range = {text("a"), text("c"), false, false, false};
+    const struct store_range range = {.from = text("a"), .to = text("c")};
     struct store_scan *scan = open_scan(f, &range, 2);
     struct store_op later[] = {op(STORE_PUT, "a", "2", 3), op(STORE_PUT, "aa", "2", 4),
                                op(STORE_DELETE, "b", "", 5)};
