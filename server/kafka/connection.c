@@ -48,18 +48,21 @@ static void free_oldest(struct connection *c) {
     free(r);
 }
 
-static void reply(struct request *r) {
+/* Returns false if out of memory. */
+static bool reply(struct request *r) {
     struct connection *c = r->c;
+    struct kafka_gaps gaps;
     size_t begin = c->out.size_bytes;
+    gaps.n = gaps.size_bytes = 0;
     (void)buffer_extend(&c->out, 8);
-    kafka_encode(r->api->reply, r->version, r->out, &c->out);
-    if (c->out.failed) {
-        connection_drop(c, "out of memory for a reply");
-        return;
-    }
-    kafka_put(c->out.data + begin, 4, (int64_t)(c->out.size_bytes - begin - 4));
+    kafka_encode_with_gaps(r->api->reply, r->version, r->out, &c->out, begin ? NULL : &gaps);
+    if (c->out.failed) return false;
+    size_t size_bytes = c->out.size_bytes - begin + gaps.size_bytes;
+    kafka_put(c->out.data + begin, 4, (int64_t)size_bytes - 4);
     kafka_put(c->out.data + begin + 4, 4, r->header.correlation_id);
-    c->work_bytes += (c->out.size_bytes - begin) / 4;
+    c->work_bytes += size_bytes / 4;
+    if (gaps.n > 0) frames_write_gaps(c, &gaps);
+    return !c->out.failed;
 }
 
 /* ---- Steps */
@@ -95,7 +98,7 @@ static bool advance(struct request *r) {
     count(r);
     if (r->arena.failed) drop_request(r, "needs more than 16 MiB: ask for less at once");
     if (step != STEP_DONE || c->is_over) return step != STEP_WAIT;
-    if (!r->has_no_reply) reply(r);
+    if (!r->has_no_reply && !reply(r)) connection_drop(c, "out of memory for a reply");
     if (c->out.size_bytes == 0 || c->sent_bytes == 0) c->moved_ms = c->now_ms;
     leave(r);
     free_oldest(c);

@@ -112,6 +112,33 @@ bool frames_write(struct connection *c) {
     return true;
 }
 
+/* After an error of the stream, `out` keeps both pieces, and frames_write gets that error again. */
+static void write_or_keep(struct connection *c, const struct iovec pieces[2]) {
+    bool is_next = c->out.size_bytes == 0 && !c->out.failed;
+    ssize_t n = is_next ? c->stream->ops->writev(c->stream, pieces, 2) : 0;
+    size_t sent_bytes = n > 0 ? (size_t)n : 0;
+    stats_add(&c->port->bytes_out, sent_bytes);
+    for (const struct iovec *p = pieces; p < pieces + 2; p++) {
+        size_t own_bytes = min_u64(sent_bytes, p->iov_len);
+        buffer_append(&c->out, (uint8_t *)p->iov_base + own_bytes, p->iov_len - own_bytes);
+        sent_bytes -= own_bytes;
+    }
+}
+
+void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps) {
+    struct buffer fields = c->out;
+    size_t offset = 0;
+    c->out = (struct buffer){0};
+    for (const struct kafka_gap *gap = gaps->items; gap < gaps->items + gaps->n; gap++) {
+        const struct iovec pieces[2] = {{fields.data + offset, gap->offset - offset},
+                                        {(void *)gap->bytes.data, gap->bytes.size_bytes}};
+        write_or_keep(c, pieces);
+        offset = gap->offset;
+    }
+    buffer_append(&c->out, fields.data + offset, fields.size_bytes - offset);
+    buffer_free(&fields);
+}
+
 /* ---- Memory */
 
 bool frames_park(struct request *r) {

@@ -104,25 +104,36 @@ static void put_number(const struct kafka_field *f, int64_t number, struct buffe
 
 // NOLINTNEXTLINE(misc-no-recursion)
 static void encode_field(const struct kafka_field *f, int version, const void *field,
-                         struct buffer *out) {
+                         struct buffer *out, struct kafka_gaps *gaps) {
     if (f->kind == KAFKA_INTEGER) {
         put_number(f, *(const int64_t *)field, out);
     } else if (f->kind == KAFKA_SLICE) {
         const struct slice *s = field;
         put_number(f, !s->data && f->may_be_null ? -1 : (int64_t)s->size_bytes, out);
-        if (s->size_bytes) buffer_append(out, s->data, s->size_bytes);
+        if (gaps && gaps->n < KAFKA_MAX_GAPS && s->size_bytes >= KAFKA_GAP_BYTES) {
+            gaps->items[gaps->n++] = (struct kafka_gap){out->size_bytes, *s};
+            gaps->size_bytes += s->size_bytes;
+        } else {
+            buffer_append(out, s->data, s->size_bytes);
+        }
     } else {
         const struct kafka_array *a = field;
         put_number(f, !a->items && f->may_be_null ? -1 : (int64_t)a->n, out);
         for (size_t i = 0; i < a->n; i++)
-            kafka_encode(f->item, version, (uint8_t *)a->items + i * f->item->size_bytes, out);
+            kafka_encode_with_gaps(f->item, version, (uint8_t *)a->items + i * f->item->size_bytes,
+                                   out, gaps);
     }
 }
 
 // NOLINTNEXTLINE(misc-no-recursion)
-void kafka_encode(const struct kafka_type *type, int version, const void *message,
-                  struct buffer *out) {
+void kafka_encode_with_gaps(const struct kafka_type *type, int version, const void *message,
+                            struct buffer *out, struct kafka_gaps *gaps) {
     const uint8_t *field = message;
     for (const struct kafka_field *f = type->fields; f->kind; field += size_in_struct(f++))
-        if (is_in(f, version)) encode_field(f, version, field, out);
+        if (is_in(f, version)) encode_field(f, version, field, out, gaps);
+}
+
+void kafka_encode(const struct kafka_type *type, int version, const void *message,
+                  struct buffer *out) {
+    kafka_encode_with_gaps(type, version, message, out, NULL);
 }

@@ -53,4 +53,18 @@ bool kafka_decode(const struct kafka_type *type, int version, struct cursor *in,
 void kafka_encode(const struct kafka_type *type, int version, const void *message,
                   struct buffer *out);
 
+/* The large slices of a message, which are sent from their own memory. */
+enum { KAFKA_GAP_BYTES = 32 << 10, KAFKA_MAX_GAPS = 128 };
+struct kafka_gaps {
+    size_t n, size_bytes; /* of all items */
+    struct kafka_gap {
+        size_t offset; /* the slice belongs before this byte of the buffer */
+        struct slice bytes;
+    } items[KAFKA_MAX_GAPS];
+};
+/* Appends a message, but adds slices of at least KAFKA_GAP_BYTES to `gaps` instead, unless that is
+ * NULL or full. */
+void kafka_encode_with_gaps(const struct kafka_type *type, int version, const void *message,
+                            struct buffer *out, struct kafka_gaps *gaps);
+
 #endif
