@@ -134,6 +134,7 @@ static void appended(struct replica_request *request, const struct replica_reply
     request_answered(b->r);
 }
 
+/* The batch must have entered the gate of the appends. */
 static void submit(struct request *r, struct batch *b) {
     const struct produce *x = r->state;
     const struct core_event event = {.type = CORE_EV_APPEND,
@@ -142,7 +143,6 @@ static void submit(struct request *r, struct batch *b) {
                                                 .flags = b->flags,
                                                 .is_aborted = &r->c->is_aborted,
                                                 .batch = &b->core}};
-    gate_enter(appends_gate(r->s), b->size_bytes);
     /* The core cuts the connection, unless the batch does not reach it. */
     if (!request_ask(r, &b->request, &event, x->deadline_ms)) cut(r->c, b->p->error);
     blob_unref(b->block);
@@ -258,6 +258,10 @@ static enum step submit_next(struct request *r) {
         if (atomic_load(&x->pacing) != PACE_NEEDED) return STEP_WAIT;
         drop_held(r); /* too many are parked, and the frame is smaller than its blocks */
         x->retry_ms = c->now_ms + RETRY_MS;
+        return STEP_AGAIN;
+    }
+    if (!gate_try_enter(appends_gate(r->s), x->held->size_bytes)) {
+        drop_held(r); /* other threads have filled the gate, and the core would refuse the batch */
         return STEP_AGAIN;
     }
     submit(r, x->held);

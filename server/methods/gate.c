@@ -6,6 +6,13 @@ void gate_init(struct gate *gate, uint64_t limit) {
     TAILQ_INIT(&gate->waiters);
 }
 
+bool gate_try_enter(struct gate *gate, uint64_t size) {
+    uint64_t limit = atomic_load(&gate->limit), inflight = atomic_load(&gate->inflight);
+    while (inflight <= limit || inflight + size <= limit / 4 * 7)
+        if (atomic_compare_exchange_weak(&gate->inflight, &inflight, inflight + size)) return true;
+    return false;
+}
+
 static void remove_locked(struct gate *gate, struct gate_waiter *waiter) {
     TAILQ_REMOVE(&gate->waiters, waiter, link);
     waiter->is_waiting = false;

@@ -1,4 +1,4 @@
-/* gate.h: limits the total size of work in flight. Work always enters; its source then waits until
+/* gate.h: limits the total size of work in flight. Work enters first; its source then waits until
  * the gate is half empty, if it is above its limit. Thread-safe. */
 #ifndef SERVER_METHODS_GATE_H
 #define SERVER_METHODS_GATE_H
@@ -29,6 +29,9 @@ void gate_open(struct gate *gate);
 static inline void gate_enter(struct gate *gate, uint64_t size) {
     (void)atomic_fetch_add(&gate->inflight, size);
 }
+/* Enters, unless the gate is full and would then exceed its limit by more than three quarters. That
+ * bounds the work of several threads that have all found the gate open before. */
+bool gate_try_enter(struct gate *gate, uint64_t size);
 static inline void gate_leave(struct gate *gate, uint64_t size) {
     uint64_t left = atomic_fetch_sub(&gate->inflight, size) - size;
     if (left <= gate->limit / 2 && atomic_load(&gate->n_waiters) > 0) gate_open(gate);
