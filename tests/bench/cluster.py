@@ -92,6 +92,11 @@ class Members:
         for i in ids:
             self.group.stop(self.nodes.pop(i))
 
+    def freeze(self, i: int) -> None:
+        """Suspends a node until it is killed. Its connections stay open."""
+        self.group.frozen.add(self.nodes[i])
+        self.nodes[i].send_signal(signal.SIGSTOP)
+
     def stop(self) -> None:
         self.kill(*self.nodes)
         self.group.stop()
@@ -112,6 +117,11 @@ class Members:
     def fetched_bytes(self) -> int:
         """Returns the bytes that all members have read from the disk."""
         return sum(counter(process.pid, "io", "read_bytes") for process in self.nodes.values())
+
+    def disk_bytes(self, part: str = "") -> int:
+        out = subprocess.run(["du", "-s", "-B1", os.path.join(self.data(1), part)],
+                             capture_output=True, text=True)
+        return int(out.stdout.split()[0])
 
     def memory_bytes(self, i: int) -> int:
         return 1024 * counter(self.nodes[i].pid, "status", "RssAnon")
@@ -246,17 +256,17 @@ class Cluster(Members):
     def written_bytes(self) -> int:
         return counter(self.nodes[1].pid, "io", "wchar")
 
+    def checkpoint(self) -> None:
+        """Makes all members write their buffers to their stores."""
+        self.wait_whole()
+        self.call("--timeout", 60000, "checkpoint")
+
     def rest(self) -> None:
         """Waits until the store has ended its compactions."""
         before = -MIB
         while (now := self.written_bytes()) >= before + MIB:
             before = now
             time.sleep(3)
-
-    def disk_bytes(self, part: str = "") -> int:
-        out = subprocess.run(["du", "-s", "-B1", os.path.join(self.data(1), part)],
-                             capture_output=True, text=True)
-        return int(out.stdout.split()[0])
 
     def read_lines(self, endpoints, *args):
         """Returns the number of records that `replog read` prints. Values must not contain

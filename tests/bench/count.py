@@ -68,7 +68,7 @@ def instructions(o: argparse.Namespace) -> Figures:
     """Counts with callgrind, in this build and in the last release. The counts also vary with the
     random shape of RocksDB's skip list, and by 1 % on a busy machine."""
     for log in ("", "named"):
-        yield from counted(o, "release", install.last_release(), log)
+        yield from counted(o, "release", install.release(), log)
         yield from counted(o, "current", o.bin, log)
 
 

@@ -50,9 +50,10 @@ def replog(source: pathlib.Path = ROOT, *targets: str) -> pathlib.Path:
     return source / "build/bin"
 
 
-def last_release() -> pathlib.Path:
-    """Returns a directory with its replogd and bench-workers."""
-    commit = re.findall(r"\b[0-9a-f]{40}\b", (ROOT / "tests/releases/releases.txt").read_text())[-1]
+def release(name: str = r"\w+") -> pathlib.Path:
+    """Returns a directory with the replogd and bench-workers of a release, by default the last."""
+    commit = re.findall(rf"(?m)^{name} (\w+)",
+                        (ROOT / "tests/releases/releases.txt").read_text())[-1]
 
     def fill(directory: pathlib.Path) -> None:
         step("git", "clone", "-q", "--no-checkout", ROOT, source := directory / "source")
@@ -130,7 +131,8 @@ def node_load(bin_dir: str, directory: str) -> list[str]:
 
 def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
     """Builds all that these groups need, so that a missing tool ends the run at its start."""
-    needs = {("kafka", "jetstream", "etcd", "links", "libraries"): lambda: go_program("load"),
+    needs = {("kafka", "jetstream", "etcd", "links", "libraries", "threads"):
+             lambda: go_program("load"),
              ("replog", "kafka"): lambda: {"python", "python-small"} & {*loads} and python_load(),
              ("libraries",): lambda: (python_load(), node_client.installed(Test(bin_dir, ""))),
              ("archive",): lambda: s3_servers.program("minio"),
@@ -139,7 +141,7 @@ def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
              ("kafka", "libraries"): kafka_classes,
              ("jetstream",): lambda: (go_program("nats"), nats_tool()),
              ("etcd", "links"): lambda: go_program("etcd"),
-             ("instructions", "empty-jobs"): last_release}
+             ("instructions", "empty-jobs"): release}
     for prefixes, build in needs.items():
         if any(name.startswith(prefixes) for name in groups):
             build()

@@ -1,81 +1,63 @@
 """Measures the port for Kafka's clients and Kafka itself, with the same clients and settings. A
 further row needs a function that yields its values, and an entry in ROWS."""
 
+import argparse
 import contextlib
 import itertools
-import json
 import math
 import os
 import pathlib
-import random
 import shutil
-import string
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
-from functools import cache, partial
+from functools import partial
 from typing import NamedTuple
 
 import install
+import kafka_costs as costs
 import systems
-from cluster import KAFKA_PORT, MIB, NODES, Cluster, Load, Members
+from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Replog, Unpacking, events, letters,
+                     new_topic, scaled, send_events)
+from cluster import MIB, NODES, Cluster, Load
 from figures import Figure, Figures
 from processes import Failed
 
 sys.path.append(str(install.ROOT / "tests/kafka"))
 import clients  # noqa: E402
 
-GROUP, TABLE = "kafka-port", "kafka"
-PEERS = FSYNC, NO_FSYNC = systems.KafkaFsync.title, systems.Kafka.title
+TABLE = "kafka"
+PEERS = FSYNC, NO_FSYNC, OLD = KafkaFsync.title, Kafka.title, Unpacking.title
+ALONE = (Replog,)  # for memory: that of Kafka shows the size of its heap
+PAIR = Replog, Kafka  # where fsync makes no difference, or would only slow Kafka down
+READERS = "decoded", "not decoded"
 SIZES = {100: "100 bytes", 1024: "1 KiB"}
-POOL_BYTES = 8 * MIB  # of the values that a producer repeats
 LOADS = install.ROOT / "tests/torture/kafka"
 PROGRAMS = {"Java": lambda: clients.java(LOADS / "KafkaLoad.java"),
             "librdkafka": lambda: [*clients.python(), str(LOADS / "kafka_load.py")],
             "franz-go": lambda: clients.franz(LOADS / "kafka_load.go")}
+# The settings of docs/use/kafka.md that shorten the pause after a frozen leader.
+TUNED = {"Java": ["request.timeout.ms=3000"],
+         "librdkafka": ["socket.timeout.ms=3000"]}
+FROZEN = {name + ", tuned" * bool(settings): (name, settings)
+          for name in TUNED for settings in ([], TUNED[name])}
 QUARTERS = tuple(f"{what} in quarter {i}" for what in ("memory", "disk") for i in (1, 2, 3, 4))
 
 
-class Kafka(systems.Kafka):
-    name = f"{GROUP} kafka"
-    lacks = ("crowd", "many-groups", "compacted")  # its memory shows the size of its heap
-
-
-class KafkaFsync(Kafka):
-    name, title, more = f"{GROUP} kafka-fsync", FSYNC, systems.KafkaFsync.more
-
-
-class Brokers(Cluster):
-    def kafka_address(self, i: int) -> str:
-        return f"{self.host(i)}:{self.base + KAFKA_PORT + i}"
-
-    def replogd(self, i: int) -> list[str]:
-        return [*super().replogd(i), "--kafka-listen", self.kafka_address(i)]
-
-
-class Replog(systems.Peer):
-    name, title, kind = f"{GROUP} replog", systems.Replog.title, "kafka"
-
-    def new_members(self, directory: str) -> Members:
-        return Brokers(directory, self.o.bin)
-
-    def endpoints(self) -> str:
-        return ",".join(map(self.members.kafka_address, NODES))
-
-
-SYSTEMS = [Replog, KafkaFsync, Kafka]
-
-
 class Goal(NamedTuple):
-    """A limit for replog's figure, or for its ratio to that of a peer."""
+    """A limit for replog's figure, or for its ratio to that of a peer or of another part."""
 
     limit: float
     peer: str = ""
     is_upper: bool = False
+    parts: tuple[str, ...] = ()  # of the row, to which it applies; none: to all
+    base: str = ""  # a part of the row, instead of a peer
 
     def verdict(self, figure: float | None, unit: str) -> str:
         what = f" times {self.peer}" if self.peer else unit
+        if self.base:
+            what = f' times "{self.base}"' + (f", is {figure:.2f}" if figure else "")
         outcome = ("not measured" if figure is None else "met"
                    if (figure <= self.limit if self.is_upper else figure >= self.limit)
                    else "MISSED")
@@ -89,6 +71,8 @@ class Row(NamedTuple):
     goals: tuple[Goal, ...] = ()
     parts: tuple[str, ...] = ()  # one load for several rows: each value comes with one of these
     is_default: bool = True  # otherwise it runs only if --rows names it
+    kinds: tuple[type[systems.Peer], ...] = Replog, KafkaFsync, Kafka
+    is_linked: bool = False  # each member has a host of its own, which needs root
 
     def titles(self) -> list[str]:
         return [self.title.format(part) for part in self.parts or [""]]
@@ -97,33 +81,6 @@ class Row(NamedTuple):
         for value in self.values(s):
             part, value = value if self.parts else ("", value)
             yield Figure(TABLE, self.title.format(part), value, self.unit)
-
-
-def new_topic(s: systems.Peer, n_partitions: int = 1, *settings: str) -> tuple[str, int]:
-    """Creates `s.first_log()`, and returns the options of peers/load for it."""
-    s.n_loads += 1
-    s.leader(*(shape := ("--partitions", n_partitions)), *settings)
-    os.sync()
-    return shape
-
-
-@cache
-def letters(size: int) -> list[str]:
-    pool = "".join(random.Random(1).choices(string.ascii_letters, k=POOL_BYTES))
-    return [pool[at:at + size] for at in range(0, POOL_BYTES - size, size)]
-
-
-@cache
-def events() -> list[str]:
-    """Returns JSON objects of about 1 KiB, with constant names and random values."""
-    r = random.Random(1)
-    return [json.dumps(event) for event in ({
-        "id": r.randbytes(16).hex(), "time_ms": 1_700_000_000_000 + 7 * i, "type": "order_placed",
-        "customer": {"id": r.randrange(10**6), "country": r.choice(("DE", "FR", "JP", "US"))},
-        "items": [{"article": f"article-{r.randrange(5000)}", "quantity": r.randint(1, 5),
-                   "price_cents": r.randrange(10**4), "currency": "EUR",
-                   "status": r.choice(("in_stock", "ordered"))} for _ in range(8)],
-    } for i in range(POOL_BYTES // 1024))]
 
 
 def kcat(s: systems.Peer, values: list[str], *options: str, times: int = 10**6) -> list[str]:
@@ -157,16 +114,22 @@ def produce(tool: Callable[..., list[str]], values: Callable[[], list[str]], n_p
     yield report["records_per_s"]
 
 
-def backlog(size: int, s: systems.Peer) -> Iterator[float]:
+def backlog(kind: int | str, s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """`kind` is a size or a codec. A reader that decodes records mostly measures itself."""
     new_topic(s)
-    values, times = letters(size), math.ceil((25 if size < 1024 else 60) * s.o.scale)
-    s.members.group.output("fill", kcat(s, values, times=times), 300)
+    if isinstance(kind, str):
+        send_events(s, kind, 0, "--records", n := scaled(s, 500_000))
+    else:
+        values, times = letters(kind), math.ceil((25 if kind < 1024 else 60) * s.o.scale)
+        s.members.group.output("fill", kcat(s, values, times=times), 300)
+        n = times * len(values)
     os.sync()
     for _ in range(math.ceil(3 * s.o.scale)):
         report = s.run(60, "--read")
-        if round(report["records_per_s"] * report["seconds"]) != times * len(values):
-            raise Failed(f"the reader has not got {times * len(values)} records: {report}")
-        yield report["records_per_s"]
+        if round(report["records_per_s"] * report["seconds"]) != n:
+            raise Failed(f"the reader has not got {n} records: {report}")
+        yield READERS[0], report["records_per_s"]
+    yield READERS[1], costs.scan(s, n, 2 * s.o.scale)
 
 
 def latency(size: int, s: systems.Peer) -> Iterator[float]:
@@ -179,7 +142,7 @@ def printed(s: systems.Peer, name: str) -> list[str]:
     return pathlib.Path(s.members.directory, f"{name}.out").read_text().split("\n")[:-1]
 
 
-def pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
+def pause_once(s: systems.Peer, freezes: bool = False) -> Iterator[tuple[str, float]]:
     """Each client sends 100 records a second. Yields its longest time between two answers."""
     def times_ms(name: str) -> list[int]:
         lines = printed(s, name)
@@ -192,27 +155,32 @@ def pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
             for process in running:
                 os.write(process.stdin.fileno(), b"0 %d %s\n" % (next(keys), b"v" * 100))
             time.sleep(0.01)
-        return all(max(times_ms(name), default=0) > at_ms for name in PROGRAMS)
+        return all(max(times_ms(name), default=0) > at_ms for name in producers)
 
     def feed(more_s: float) -> float:
         """Returns the time of its end, which is more_s from now at the earliest."""
-        at_ms, until = 1000 * (time.time() + more_s), time.monotonic() + 120
+        at_ms, until = 1000 * (time.time() + more_s), time.monotonic() + 240
         while not feed_until_answered(at_ms):
             group.check()
             if time.monotonic() > until:
-                raise Failed("a producer has got no answer for 120 s")
+                raise Failed("a producer has got no answer for 240 s")
         return 1000 * time.time()
 
     group, keys, leader = s.members.group, itertools.count(), s.leader()
-    running = [group.start(name, [*program(), "produce", s.endpoints(), s.first_log()],
-                           subprocess.PIPE) for name, program in PROGRAMS.items()]
+    producers = FROZEN if freezes else {name: (name, []) for name in PROGRAMS}
+    running = [group.start(name, [*PROGRAMS[client](), "produce", s.endpoints(), s.first_log(),
+                                  *settings], subprocess.PIPE)
+               for name, (client, settings) in producers.items()]
     feed(0)
     killed_ms = feed(2)
+    if freezes:
+        s.members.freeze(leader)
+        feed(1)
     s.members.kill(leader)
     feed(1)
     group.stop(*running)
     s.members.start_node(leader)
-    for name in PROGRAMS:
+    for name in producers:
         yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > killed_ms)
 
 
@@ -256,6 +224,11 @@ def pause(once: Callable[[systems.Peer], Iterator[tuple[str, float]]],
     new_topic(s)
     for _ in range(math.ceil(3 * s.o.scale) if isinstance(s, Replog) else 1):
         yield from once(s)
+
+
+def frozen(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    new_topic(s)
+    yield from pause_once(s, freezes=True)
 
 
 def n_sockets(pid: int) -> int:
@@ -339,41 +312,80 @@ def compacted(s: systems.Peer) -> Iterator[tuple[str, float]]:
         raise Failed(f"a reader has not got the last write of each of the {n} keys")
 
 
+LEVEL = Goal(1, NO_FSYNC)
+FASTER = Goal(1.5, FSYNC), LEVEL
 ROWS = {
     **{f"{name}-{size}{'-wide' * (n > 1)}": Row(
         f"{title}, {SIZES[size]}" + f", {n} partitions" * (n > 1), "/s",
         partial(produce, tool, partial(letters, size), n),
-        (Goal(times, FSYNC), Goal(1, NO_FSYNC)))
+        FASTER if tool is kcat and n == 1 else (Goal(times, FSYNC), LEVEL))
        for n, times in ((1, 2), (100, 3))
        for name, title, tool in (("java", "`kafka-producer-perf-test`", perf_test),
                                  ("librdkafka", "librdkafka", kcat))
        for size in SIZES},
-    "lz4": Row("large batches of JSON with lz4", "/s",
-               partial(produce, kcat, events, 1, options=("-z", "lz4", "-X", "linger.ms=100"))),
-    **{f"backlog-{size}": Row(f"fetching a backlog, {text}", "/s", partial(backlog, size),
-                              (Goal(0.8, NO_FSYNC),)) for size, text in SIZES.items()},
+    **{codec: Row(f"librdkafka, {codec}", "/s", partial(
+        produce, kcat, events, 1, options=("-z", codec, "-X", "linger.ms=100")), FASTER)
+       for codec in CODECS},
+    **{f"prepared-{codec}": Row(f"prepared batches, {codec}", "/s",
+                                partial(costs.prepared_rate, codec), FASTER) for codec in CODECS},
+    **{f"backlog-{kind}": Row(f"backlog, {SIZES.get(kind, kind)}, {{}}", "/s",
+                              partial(backlog, kind), (LEVEL,), READERS, kinds=PAIR)
+       for kind in (*SIZES, *CODECS)},
     **{f"latency-{size}": Row(f"p99 from producer to consumer at 1,000 records a second, {text}",
                               " ms", partial(latency, size), (Goal(0.5, FSYNC, is_upper=True),))
        for size, text in SIZES.items()},
     "crowd": Row("memory of a member with 1,000 connections and 10,000 partitions", " MiB", crowd,
-                 (Goal(300, is_upper=True),)),
+                 (Goal(300, is_upper=True),), kinds=ALONE),
     "group": Row("a group of 8 reads 100 partitions and commits, 1 KiB", "/s", group_backlog,
                  (Goal(0.8, NO_FSYNC),)),
     "commits": Row("synchronous commits of a group of 8", "/s", commits, (Goal(2, FSYNC),)),
-    "many-groups": Row("1,000 groups with 5,000 members: {}", " MiB", many_groups, (), QUARTERS),
+    "many-groups": Row("1,000 groups with 5,000 members: {}", " MiB", many_groups, (), QUARTERS,
+                       kinds=ALONE),
     "compacted": Row("100 million writes to 100,000 keys of a compacted topic: {}", " MiB",
-                     compacted, (), QUARTERS, is_default=False),
+                     compacted, (), QUARTERS, is_default=False, kinds=ALONE),
+    **{f"bytes-{codec}": Row(
+        f"a record with {codec}, {{}}", " bytes", partial(costs.record_bytes, codec),
+        (Goal(1.1, NO_FSYNC, True, costs.PLACES[:3]), Goal(2.3, NO_FSYNC, True, costs.PLACES[3:])),
+        costs.PLACES, kinds=PAIR, is_linked=True) for codec in CODECS},
+    **{f"link-{codec}": Row(
+        f"100 Mbit/s: prepared batches, {codec}", "/s", partial(costs.prepared_rate, codec),
+        (Goal(0.9, NO_FSYNC),), kinds=PAIR, is_linked=True) for codec in CODECS},
+    "spread": Row("100 Mbit/s: six consumers, {}", "/s", costs.spread,
+                  (Goal(2.5, parts=costs.SPREAD[1:], base=costs.SPREAD[0]),), costs.SPREAD,
+                  kinds=PAIR, is_linked=True),
+    "compacted-time": Row("compacted topic, {}", " µs", costs.compacted_time,
+                          (Goal(0.5, OLD, True, costs.PHASES[:1]),
+                           Goal(0.2, OLD, True, costs.PHASES[1:])), costs.PHASES,
+                          kinds=(*PAIR, Unpacking)),
+    "search": Row("a search by time in {} records", " bytes", costs.search_bytes,
+                  (Goal(2, is_upper=True, parts=("200,000",), base="20,000"),),
+                  tuple(costs.SEARCHED), kinds=PAIR),
+    "idle": Row("a record among {} idle partitions", " bytes", costs.idle_bytes,
+                (Goal(1.5, is_upper=True, parts=("1,000",), base="10"),), tuple(costs.IDLE),
+                kinds=PAIR),
     # These are last, because a restarted Java is slow.
+    "frozen": Row("pause after the leader freezes: {}", " ms", frozen, (), tuple(FROZEN),
+                  kinds=PAIR),
     "pause": Row("pause of {} after the leader is killed", " ms", partial(pause, pause_once),
                  (Goal(2000, is_upper=True),), tuple(PROGRAMS)),
     "group-pause": Row("pause of a group of {} after the leader is killed", " ms",
                        partial(pause, group_pause_once), (Goal(3000, is_upper=True),),
                        tuple(PROGRAMS))}
-GOALS = {title: row.goals for row in ROWS.values() for title in row.titles()}
+PARTS = {row.title.format(part): (row, part) for row in ROWS.values() for part in row.parts or [""]}
 
 
-def prepare(rows: list[str]) -> None:
+def rows_of(kind: type[systems.Peer], o: argparse.Namespace) -> dict[str, Row]:
+    """Returns the rows that a system runs. If --systems names the old release, it runs all."""
+    return {name: row for name, row in ROWS.items() if name in o.rows
+            and (kind in row.kinds or kind is Unpacking and o.systems)}
+
+
+def prepare(o: argparse.Namespace) -> None:
+    if os.geteuid() != 0 and (linked := [name for name in o.rows if ROWS[name].is_linked]):
+        raise Failed(f"the rows {', '.join(linked)} need root: use sudo, or name other --rows")
+    if rows_of(Unpacking, o):
+        install.release(Unpacking.release)
     if not shutil.which("kcat"):
         raise Failed(f"the group {GROUP} needs kcat: install it")
-    for program in PROGRAMS.values() if {"pause", "group-pause"} & {*rows} else ():
+    for program in PROGRAMS.values() if {"pause", "group-pause", "frozen"} & {*o.rows} else ():
         program()

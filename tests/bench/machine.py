@@ -1,5 +1,7 @@
 """Looks at the machine and its processes."""
 
+import collections
+import contextlib
 import os
 import pathlib
 import platform
@@ -27,6 +29,25 @@ def counter(pid: int, file: str, name: str) -> int:
 def processor_seconds(pid: int) -> float:
     fields = pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def of_threads(pid: int, file: str, pattern: str) -> collections.Counter[str]:
+    """Returns a counter from /proc for each name of a thread. A pool counts as one thread."""
+    sums: collections.Counter[str] = collections.Counter()
+    for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            name = (task / "comm").read_text().rstrip("0123456789 \n")
+            sums[name] += int(re.findall(pattern, (task / file).read_text())[0])
+    return sums
+
+
+def worked_ns(pid: int) -> collections.Counter[str]:
+    return of_threads(pid, "schedstat", r"\d+")
+
+
+def written_bytes(pid: int) -> int:
+    """Returns the bytes for the disk, without the zeros with which replog prepares new segments."""
+    return counter(pid, "io", "write_bytes") - of_threads(pid, "io", r"write_bytes: (\d+)")["fill"]
 
 
 def ticks() -> list[int]:

@@ -6,6 +6,8 @@ import textwrap
 from statistics import median
 from typing import NamedTuple
 
+import brokers
+import costs
 import kafka_port
 import loads
 from figures import Table, replace_files
@@ -14,15 +16,16 @@ from processes import Failed
 from systems import SYSTEMS, DefaultLog
 from tables import markdown, number, with_range
 
-PAGES = "docs/performance.md", "README.md"
+PAGES = "docs/performance.md", "README.md", "docs/operate/sizing.md"
 PART = re.compile(r"<!-- figures: ([\w-]+) -->.*?<!-- end -->", re.DOTALL)
 Values = dict[str, dict[str, list[float]]]  # row: column: the value of each round
 
 
 class Row(NamedTuple):
-    load: str
+    load: str  # empty if its group has only one
     table: str  # of the results
     title: str  # in that table
+    columns: list[str]
     unit: str = ""  # empty for records per second
 
     def label(self) -> str:
@@ -32,50 +35,75 @@ class Row(NamedTuple):
 class Published(NamedTuple):
     name: str  # of its marker, and for the command line
     groups: list[str]
-    systems: list[type]
     rows: list[Row]
-    rounds: int
+    rounds: int = 3
 
     @property
     def options(self) -> dict[str, list[str]]:
         """Returns the options of run.py that measure all cells."""
-        names = [*dict.fromkeys(row.load for row in self.rows)]
+        names = [*dict.fromkeys(row.load for row in self.rows if row.load)]
         option = "rows" if kafka_port.GROUP in self.groups else "loads"
         return {"groups": self.groups, option: names}
 
     def values(self, results: dict[str, Table]) -> Values:
         """Returns the values of all cells. Those that the results lack are empty."""
-        return {row.label(): {s.title: cells.get(s.title, {}).get("values", [])
-                              for s in self.systems if row.load not in s.lacks}
+        return {row.label(): {column: cells.get(column, {}).get("values", [])
+                              for column in row.columns}
                 for row in self.rows for cells in [results.get(row.table, {}).get(row.title, {})]}
 
 
 def kafka_rows(*names: str) -> list[Row]:
-    return [Row(name, kafka_port.TABLE, title, row.unit.replace("/s", "").strip())
+    return [Row(name, kafka_port.TABLE, title, [kind.title for kind in row.kinds],
+                row.unit.replace("/s", "").strip())
             for name in names for row in [kafka_port.ROWS[name]] for title in row.titles()]
+
+
+def headline(load: str, table: str, title: str, unit: str = "") -> Row:
+    return Row(load, table, title, [s.title for s in COMPARED if load not in s.lacks], unit)
 
 
 COMPARED = [kind for kind in SYSTEMS if kind is not DefaultLog]
 PLOTTED_LOADS = "one", "256", "batches"
-HEADLINES = Published("headlines", [kind.name for kind in COMPARED], COMPARED, [
-    *(Row(load, "appends", loads.APPENDS[load][4]) for load in PLOTTED_LOADS),
-    Row("keyed", "appends", loads.KEYED),
-    Row("keyed-view", "appends", loads.VIEW),
-    Row("python", "appends", loads.PYTHON),
-    *(Row("replay", "readers", loads.REPLAY.format(source)) for source in ("page cache", "disk")),
-    Row("fixed-rate", "waits", loads.WAIT.format("p99"), "ms"),
-    Row("failover", "waits", loads.PAUSE, "ms"),
-    Row("256", "costs", loads.MEMORY, "MiB")], 3)
-KAFKA_CLIENTS = Published("kafka-clients", [kafka_port.GROUP], kafka_port.SYSTEMS, kafka_rows(
-    "java-1024", "java-1024-wide", "librdkafka-1024", "lz4", "backlog-1024", "latency-1024",
-    "group", "commits", "crowd", "pause"), 3)
-TABLES = HEADLINES, KAFKA_CLIENTS
+HEADLINES = Published("headlines", [kind.name for kind in COMPARED], [
+    *(headline(load, "appends", loads.APPENDS[load][4]) for load in PLOTTED_LOADS),
+    headline("keyed", "appends", loads.KEYED),
+    headline("keyed-view", "appends", loads.VIEW),
+    headline("python", "appends", loads.PYTHON),
+    *(headline("replay", "readers", loads.REPLAY.format(source))
+      for source in ("page cache", "disk")),
+    headline("fixed-rate", "waits", loads.WAIT.format("p99"), "ms"),
+    headline("failover", "waits", loads.PAUSE, "ms"),
+    headline("256", "costs", loads.MEMORY, "MiB")])
+THREADS = Published("busiest-threads", ["threads"],
+                    [Row("", "threads", row, [*costs.THREADS]) for row in costs.LOADS])
+TABLES = (
+    HEADLINES,
+    Published("kafka-clients", [brokers.GROUP], kafka_rows(
+        "java-1024", "java-1024-wide", "latency-1024", "group", "commits", "crowd", "pause")),
+    Published("kafka-rates", [brokers.GROUP], kafka_rows(
+        "librdkafka-100", "librdkafka-1024", "lz4", "zstd", "prepared-lz4", "prepared-zstd",
+        "backlog-100", "backlog-1024", "backlog-lz4", "backlog-zstd")),
+    Published("kafka-links", [brokers.GROUP], kafka_rows(
+        "bytes-lz4", "bytes-zstd", "link-lz4", "link-zstd", "spread")),
+    Published("kafka-costs", [brokers.GROUP], kafka_rows(
+        "compacted-time", "search", "idle", "frozen")),
+    Published("native-codecs", ["compression"], [
+        Row("", "compression", row, [*costs.CODECS]) for row in (costs.RATE, *costs.BYTES)]),
+    THREADS)
+
+
+def busiest(cells: dict[str, list[float]]) -> dict[str, str]:
+    """Returns the thread with the highest median of a load, and the rate that fills its core."""
+    us, name = max((median(cell), name) for name, cell in cells.items())
+    return {"busiest thread": f"`{name}`", "µs for a record": with_range(cells[name]),
+            "allows records a second": number(1e6 / us)}
 
 
 def parts_of(table: Published, values: Values, machine: str) -> dict[str, str]:
     """Returns the text for each marker. The README repeats the medians of the headlines."""
     parts = {table.name: "\n\n".join((
-        markdown({row: {column: with_range(cell) for column, cell in cells.items()}
+        markdown({row: busiest(cells) if table is THREADS
+                  else {column: with_range(cell) for column, cell in cells.items()}
                   for row, cells in values.items()}),
         textwrap.fill(f"`tests/bench/run.sh {table.name}` on {' '.join(machine.split())}", 100)))}
     if table is HEADLINES:

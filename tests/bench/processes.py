@@ -54,6 +54,7 @@ class Group:
     def __init__(self, directory):
         self.directory = directory
         self.processes = []  # (name, Popen)
+        self.frozen = set()  # the processes that are suspended on purpose
 
     def start(self, name, command, stdin=subprocess.DEVNULL):
         base = os.path.join(self.directory, name)
@@ -75,7 +76,7 @@ class Group:
         """Fails if a server is suspended or has ended. may_end allows an end without an error."""
         for name, process in self.processes:
             status = process.poll()
-            if status is None and is_suspended(process.pid):
+            if status is None and process not in self.frozen and is_suspended(process.pid):
                 raise Failed(f"a signal has suspended {name}")
             if status is not None and (status or not may_end):
                 raise Failed(f"{name} ended with status {process.returncode}: {self.said(name)}")

@@ -61,7 +61,7 @@ def job_batches(o: argparse.Namespace) -> Figures:
 
 
 def empty_rate(o: argparse.Namespace, is_release: bool, batch: int, ordered: bool) -> float:
-    seconds, release = max(3 * o.scale, 1), install.last_release()
+    seconds, release = max(3 * o.scale, 1), install.release()
     members = str(release) if is_release else o.bin
     program = f"{release}/bench-workers" if is_release and not batch else ""  # 0.5 has no batches
     with cluster_of(o, NODES, prepare=lambda c: setattr(c, "nodes_bin", members)) as c:

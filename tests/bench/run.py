@@ -2,6 +2,7 @@
 has failed."""
 
 import argparse
+import contextlib
 import fcntl
 import functools
 import math
@@ -13,6 +14,8 @@ import sys
 import tempfile
 
 import archive
+import brokers
+import costs
 import count
 import distance
 import extras
@@ -32,18 +35,32 @@ from processes import Failed
 from systems import SYSTEMS, System
 from tables import render
 
-GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: kafka_port.SYSTEMS} | {
+GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
-    for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count)
+    for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
+                   costs)
     for group in module.GROUPS}
+
+
+def expand_tables(p: argparse.ArgumentParser, o: argparse.Namespace) -> None:
+    """Replaces the names of published tables with the options that measure them."""
+    tables = [table for table in pages.TABLES if table.name in o.groups]
+    if 0 < len(tables) < len(o.groups):
+        p.error(f"{tables[0].name} chooses its own groups and loads: run it alone, or with other "
+                "tables")
+    for option in {option for table in tables for option in table.options}:
+        names = (name for table in tables for name in table.options.get(option, []))
+        setattr(o, option, [*dict.fromkeys(names)])
+    if o.rounds is None:
+        o.rounds = max((table.rounds for table in tables), default=1)
 
 
 def parse() -> argparse.Namespace:
     p = argparse.ArgumentParser(prog="tests/bench/run.sh", description=__doc__)
     p.add_argument("groups", nargs="*", metavar="GROUP", default=list(GROUPS),
                    help=f"of {', '.join(GROUPS)} (default: all); "
-                   "`headlines` and `kafka-clients` run what these published tables need, "
-                   "and `none` only shows the saved results")
+                   f"{', '.join(table.name for table in pages.TABLES)} run what these published "
+                   "tables need, and `none` only shows the saved results")
     p.add_argument("--loads", type=lambda text: text.split(","), default=list(loads.LOADS),
                    metavar="LOAD,...",
                    help=f"for the groups that are systems, of {', '.join(loads.LOADS)}")
@@ -51,7 +68,11 @@ def parse() -> argparse.Namespace:
                    default=[name for name, row in kafka_port.ROWS.items() if row.is_default],
                    help=f"for the group {kafka_port.GROUP}, of {', '.join(kafka_port.ROWS)} "
                    "(default: all but compacted)")
-    p.add_argument("--rounds", type=int, default=1, help="repeats the groups in turn")
+    p.add_argument("--systems", type=lambda text: text.split(","), metavar="SYSTEM,...", default=[],
+                   help=f"for that group, of {', '.join(brokers.SYSTEMS)} (default: those that "
+                   "each row compares)")
+    p.add_argument("--rounds", type=int,
+                   help="repeats the groups in turn (default: 1, and 3 for published tables)")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
     p.add_argument("--steal", type=float, default=10, metavar="PERCENT",
                    help="at scale 1, repeats a load if the host of a virtual machine takes more of "
@@ -66,11 +87,7 @@ def parse() -> argparse.Namespace:
                    help="publishes each table that the results have in full")
     o = p.parse_intermixed_args()
     o.groups = [name for name in o.groups if name != "none"]
-    for table in pages.TABLES:
-        if table.name in o.groups:
-            if len(o.groups) > 1:
-                p.error(f"{table.name} chooses its own groups and loads: run it alone")
-            vars(o).update(table.options, rounds=max(o.rounds, table.rounds))
+    expand_tables(p, o)
     for name in {*o.groups} - {*GROUPS}:
         p.error(f"{name} is a load: name loads as in `replog --loads one,256`"
                 if name in loads.LOADS else f"there is no group {name}: --help lists them")
@@ -78,6 +95,8 @@ def parse() -> argparse.Namespace:
         p.error(f"there is no load {name}: --help lists them")
     for name in {*o.rows} - {*kafka_port.ROWS}:
         p.error(f"there is no row {name}: --help lists them")
+    for name in {*o.systems} - {*brokers.SYSTEMS}:
+        p.error(f"there is no system {name}: --help lists them")
     if not 0 < o.scale < math.inf or o.rounds < 1:
         p.error("--scale and --rounds must be numbers above 0")
     if o.write and (o.scale != 1 or o.bin):
@@ -100,9 +119,20 @@ def run_group(name: str, o: argparse.Namespace) -> Figures:
         yield from GROUPS[name](o)
 
 
-def run_system(kind: type[System], o: argparse.Namespace, results: Results, chosen: dict) -> None:
+def run_system(kind: type[System], o: argparse.Namespace, results: Results, chosen: dict,
+               is_linked: bool = False) -> None:
     with tempfile.TemporaryDirectory(prefix="replog-bench.", dir=o.dir) as o.data:
-        loads.run_all(kind(o), results, chosen)
+        s = kind(o)
+        with distance.linked(s) if is_linked else contextlib.nullcontext():
+            loads.run_all(s, results, chosen)
+
+
+def run_rows(o: argparse.Namespace, results: Results) -> None:
+    for is_linked in (False, True):
+        for kind in (brokers.SYSTEMS[name] for name in o.systems or brokers.SYSTEMS):
+            if chosen := {name: row.measure for name, row in kafka_port.rows_of(kind, o).items()
+                          if row.is_linked == is_linked}:
+                run_system(kind, o, results, chosen, is_linked)
 
 
 def claim(out: pathlib.Path) -> None:
@@ -129,7 +159,7 @@ def main() -> int:
         o.bin = os.path.abspath(o.bin or install.replog())
         install.prepare(o.groups, o.loads, o.bin)
     if kafka_port.GROUP in o.groups:
-        kafka_port.prepare(o.rows)
+        kafka_port.prepare(o)
     machine = describe(o.dir)
     results = Results(o.out / f"results-{o.scale:g}.json", machine,
                       o.steal if o.scale == 1 else 100)
@@ -137,8 +167,7 @@ def main() -> int:
         if GROUPS[name] in SYSTEMS:
             run_system(GROUPS[name], o, results, {load: loads.LOADS[load] for load in o.loads})
         elif name == kafka_port.GROUP:
-            for kind in GROUPS[name]:
-                run_system(kind, o, results, {row: kafka_port.ROWS[row].measure for row in o.rows})
+            run_rows(o, results)
         else:
             results.add(name, functools.partial(run_group, name, o))
     print(machine, *(f"## {name}\n\n{text}" for name, text in render(results.tables).items()),

@@ -12,10 +12,12 @@ import install
 import queues
 from cluster import NODES, Cluster, Members
 from figures import Report, checked
+from links import Links
 from processes import Failed
 
 Settings = tuple[str, ...]  # options of a load generator
 OWN_TOOL = "--own-tool"
+BY_RACK = "org.apache.kafka.common.replica.RackAwareReplicaSelector"
 
 
 class System:
@@ -25,9 +27,10 @@ class System:
     lacks: tuple[str, ...] = ()  # loads
     warmup_s = 2
 
-    def __init__(self, o: argparse.Namespace,
-                 place: Callable[[Members], None] = lambda members: None) -> None:
-        self.o, self.place, self.members, self.n_loads = o, place, None, 0
+    def __init__(self, o: argparse.Namespace) -> None:
+        self.o, self.members, self.n_loads = o, None, 0
+        self.place: Callable[[Members], None] = lambda members: None
+        self.network: Links | None = None  # see distance.linked
 
     def begin(self) -> None:
         self.stop()
@@ -184,7 +187,9 @@ class Kafka(Peer):
             "socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1",
             "replica.socket.receive.buffer.bytes=-1", "log.segment.delete.delay.ms=100",
             "log.initial.task.delay.ms=0", "offsets.topic.num.partitions=1",
-            "share.coordinator.state.topic.num.partitions=1", *self.more)
+            "share.coordinator.state.topic.num.partitions=1", "log.cleaner.backoff.ms=3000",
+            *((f"broker.rack={i}", f"replica.selector.class={BY_RACK}") if self.network else ()),
+            *self.more)
         if not os.path.exists(m.data(i)):
             m.group.output("format", self.java("kafka.tools.StorageTool", "format", "-t",
                                                "cmVwbG9nLXBlZXJzLTAwMQ", "-c", path), 120)
@@ -194,8 +199,9 @@ class Kafka(Peer):
         """Keeps the brokers, whose code Java has compiled. A new name deletes the old topics."""
         if not self.members:
             super().begin()
-            self.run(self.first_warmup_s * self.o.scale)
-            self.run(10 * self.o.scale, "--inflight", 256)
+            if not self.network:  # there, the links set the rate
+                self.run(self.first_warmup_s * self.o.scale)
+                self.run(10 * self.o.scale, "--inflight", 256)
         self.n_loads += 1
         self.leader()
         top = pathlib.Path(self.members.directory)

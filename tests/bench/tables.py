@@ -3,13 +3,13 @@
 from statistics import median
 
 import kafka_port
-from figures import AGAINST, MEASURED, Cells, Table
+from figures import AGAINST, MEASURED, Table
 from systems import SYSTEMS, Replog
 
 NOISE = 0.1  # a smaller difference is in parentheses
 SINGLE_NOISE = 0.25  # the same for a time or a rate that was measured only once
 COLUMNS = [kind.title for kind in SYSTEMS] + [
-    MEASURED, AGAINST, *(f"against {peer}" for peer in kafka_port.PEERS)]
+    kafka_port.OLD, MEASURED, AGAINST, *(f"against {peer}" for peer in kafka_port.PEERS)]
 Texts = dict[str, dict[str, str]]  # row: column: the text of a cell that is not empty
 
 
@@ -32,8 +32,9 @@ def difference(values: list[float], bases: list[float], unit: str = "") -> str:
     return text
 
 
-def against_goals(cells: Cells, goals: tuple[kafka_port.Goal, ...]) -> dict[str, str]:
+def against_goals(table: Table, title: str) -> dict[str, str]:
     """Returns the ratios of replog to each peer, and whether it meets the goals of the row."""
+    cells, (row, part) = table[title], kafka_port.PARTS[title]
     if not (ours := cells.get(Replog.title)):
         return {}
     texts, figures = {}, {"": median(ours["values"])}
@@ -43,7 +44,11 @@ def against_goals(cells: Cells, goals: tuple[kafka_port.Goal, ...]) -> dict[str,
             text = f"{number(figures[peer])} times"
             is_noise = difference(ours["values"], base["values"], base["unit"]).startswith("(")
             texts[f"against {peer}"] = f"({text})" if is_noise else text
-    verdicts = [goal.verdict(figures.get(goal.peer), ours["unit"]) for goal in goals]
+    for other in row.parts:
+        if base := table.get(row.title.format(other), {}).get(Replog.title):
+            figures[other] = figures[""] / median(base["values"])
+    verdicts = [goal.verdict(figures.get(goal.base or goal.peer), ours["unit"])
+                for goal in row.goals if part in (goal.parts or [part])]
     return texts | {"goal": "; ".join(verdicts) or "none"}
 
 
@@ -54,8 +59,8 @@ def texts_of(table: Table) -> Texts:
         if {MEASURED, AGAINST} <= set(cells):
             texts[row]["difference"] = difference(cells[MEASURED]["values"],
                                                   cells[AGAINST]["values"], cells[AGAINST]["unit"])
-        if cells and row in kafka_port.GOALS:
-            texts[row] |= against_goals(cells, kafka_port.GOALS[row])
+        if cells and row in kafka_port.PARTS:
+            texts[row] |= against_goals(table, row)
     return texts
 
 

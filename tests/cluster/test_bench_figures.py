@@ -101,26 +101,26 @@ def test_a_difference_within_the_noise_is_marked(t):
 
 
 def publish(t, machine, table, values, lacking=0):
-    """Publishes these rounds for all cells of a table but the first few. Returns the documents."""
+    """Publishes these rounds for all cells of a table but the first few. Returns two documents."""
     figures, _ = bench_modules()
     import pages
     root = pathlib.Path(t.dir)
     if not (root / "docs").exists():
-        (root / "docs").mkdir()
+        (root / "docs/operate").mkdir(parents=True)
         for page in pages.PAGES:
             shutil.copy(f"{ROOT}/{page}", root / page)
     [table] = [found for found in pages.TABLES if found.name == table]
-    cells = [(row, s) for row in table.rows for s in table.systems if row.load not in s.lacks]
+    cells = [(row, column) for row in table.rows for column in row.columns]
     results = figures.Results(root / "results.json", machine)
-    results.add("load", lambda: [figures.Figure(row.table, row.title, value, column=s.title)
-                                 for row, s in cells[lacking:] for value in values])
+    results.add("load", lambda: [figures.Figure(row.table, row.title, value, column=column)
+                                 for row, column in cells[lacking:] for value in values])
     pages.write(root, results.tables, machine)
-    return [(root / page).read_text() for page in pages.PAGES]
+    return [(root / page).read_text() for page in pages.PAGES[:2]]
 
 
 def test_a_table_shows_two_digits_the_range_and_its_own_machine(t):
     page, readme = publish(t, "a slow one", "kafka-clients", [12345, 9.96, 45678])
-    check("| librdkafka, 1 KiB | 12,000 (10–46,000) |" in page, page)
+    check("| `kafka-producer-perf-test`, 1 KiB | 12,000 (10–46,000) |" in page, page)
     check("`tests/bench/run.sh kafka-clients` on a slow one\n" in page, page)
     before = pathlib.Path(ROOT, "docs/performance.md").read_text()
     marker = "<!-- figures: kafka-clients -->"
@@ -139,6 +139,29 @@ def test_a_table_mixes_no_machines_and_needs_all_rounds(t):
     pathlib.Path(t.dir, "docs/performance.md").write_text("no markers")
     with pytest.raises(bench_modules()[0].Failed, match="no document has the marker"):
         publish(t, "slow", "kafka-clients", [1, 2, 3])
+
+
+def test_the_tables_of_costs_have_their_markers_and_name_the_busiest_thread(t):
+    for table in ("kafka-rates", "kafka-links", "kafka-costs", "native-codecs", "busiest-threads"):
+        page, _ = publish(t, "slow", table, [1, 2, 3])
+        page += pathlib.Path(t.dir, "docs/operate/sizing.md").read_text()
+        check(f"`tests/bench/run.sh {table}` on slow" in page, page)
+    import pages
+    equal([*pages.busiest({"wal": [1, 1, 9], "apply": [3, 4, 5]}).values()],
+          ["`apply`", "4 (3–5)", "250,000"], "the busiest thread")
+
+
+def test_a_goal_compares_its_own_part_with_a_peer_or_another_part(t):
+    figures, tables = bench_modules()
+    results = figures.Results(pathlib.Path(t.dir, "results.json"), "machine")
+    ours = {"a record with lz4, stored": 200, "a record with lz4, written": 200,
+            "a record among 10 idle partitions": 50, "a record among 1,000 idle partitions": 80}
+    results.add("load", lambda: [
+        figures.Figure("t", row, value, column=column) for row in ours
+        for column, value in (("replog", ours[row]), ("Kafka, no fsync", 100))])
+    equal([cells["goal"] for cells in tables.texts_of(results.tables["t"]).values()],
+          ["at most 1.1 times Kafka, no fsync: MISSED", "at most 2.3 times Kafka, no fsync: met",
+           "none", 'at most 1.5 times "10", is 1.60: MISSED'], "the verdicts")
 
 
 def test_the_headlines_reach_the_readme_and_the_plots(t):

@@ -23,9 +23,10 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public class KafkaLoad {
-    static void produce(String brokers, String topic) {
+    static void produce(String brokers, String topic, List<String> more) {
         var text = new StringSerializer();
-        Map<String, Object> settings = Map.of("bootstrap.servers", brokers);
+        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", brokers));
+        more.forEach(setting -> settings.put(setting.split("=")[0], setting.split("=")[1]));
         try (var producer = new KafkaProducer<>(settings, text, text)) {
             new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
                 String[] words = line.split(" ");
@@ -101,7 +102,7 @@ public class KafkaLoad {
 
     public static void main(String[] args) throws InterruptedException {
         if (args[0].equals("produce")) {
-            produce(args[1], args[2]);
+            produce(args[1], args[2], List.of(args).subList(3, args.length));
         } else if (args[0].equals("member")) {
             member(args[1], args[2], args[3], Integer.parseInt(args[4]));
         } else {

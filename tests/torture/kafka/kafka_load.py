@@ -1,7 +1,8 @@
-"""usage: kafka_load.py produce BROKERS TOPIC | consume BROKERS TOPIC PARTITIONS
+"""usage: kafka_load.py produce BROKERS TOPIC [SETTING=VALUE...] | consume BROKERS TOPIC PARTITIONS
                      | member BROKERS TOPIC GROUP SESSION_TIMEOUT_MS
 
-The load with librdkafka. Its twins for Java and franz-go have the same arguments and lines.
+The load with librdkafka. Its twins for Java and franz-go have the same arguments and lines, but
+franz-go takes no settings.
 
 The producer is idempotent. It reads lines `PARTITION KEY VALUE`, and ends when its input has ended
 and each record has an answer. The consumer reads all partitions from offset 0, until it is killed
@@ -51,12 +52,13 @@ def answer(error, message):
         say("unknown" if is_late else "failed", key, error)
 
 
-def produce(brokers, topic):
+def produce(brokers, topic, *settings):
     def send():
         for partition, key, value in map(str.split, sys.stdin):
             producer.produce(topic, value, key, int(partition), on_delivery=answer)
 
-    producer = Producer({"bootstrap.servers": brokers, "enable.idempotence": True})
+    producer = Producer({"bootstrap.servers": brokers, "enable.idempotence": True,
+                         **dict(setting.split("=") for setting in settings)})
     sender = threading.Thread(target=send)
     sender.start()
     while sender.is_alive():

@@ -19,6 +19,7 @@ var (
 	nPartitions = flag.Int("partitions", 1, "Kafka: partitions of each topic")
 	isCrowd     = flag.Bool("crowd", false, "Kafka: each topic has a client that writes and reads it")
 	isCompacted = flag.Bool("compacted", false, "Kafka: new topics are compacted")
+	lagMs       = flag.String("lag-ms", "", "Kafka: their max.compaction.lag.ms")
 )
 
 // A log is a topic, and workers are a share group.
@@ -39,6 +40,9 @@ func newKafka() system {
 	settings := map[string]*string{}
 	if *isCompacted {
 		settings["cleanup.policy"] = kadm.StringPtr("compact")
+	}
+	if *lagMs != "" {
+		settings["max.compaction.lag.ms"] = lagMs
 	}
 	retry(attempt, func() error {
 		topics, err := k.admin.ListTopics(ctx)

@@ -136,6 +136,10 @@ func (t *tally) report(prefix string) {
 	}
 }
 
+func reportRate(n int64, since time.Time) {
+	result["count"], result["records_per_s"] = n, float64(n)/time.Since(since).Seconds()
+}
+
 func values(n int) [][]byte {
 	made := make([][]byte, n)
 	for i := range made {
@@ -271,6 +275,16 @@ func main() {
 		result["held"] = s.held()
 	case *nMembers > 0:
 		s.(kafka).groups()
+	case *prepared != "":
+		s.(kafka).sendPrepared()
+	case *isScan:
+		s.(kafka).scan()
+	case *searches > 0:
+		s.(kafka).search()
+	case *nSingles > 0:
+		s.(kafka).singles()
+	case *nConsumers > 0:
+		s.(kafka).consumers()
 	case *isRead:
 		read(s)
 	case *isWatch:
