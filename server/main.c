@@ -9,6 +9,7 @@
 
 #include "base/logger.h"
 #include "base/thread.h"
+#include "rpc/transport.h"
 #include "server/archive_list.h"
 #include "server/certificates.h"
 #include "server/notify.h"
@@ -89,6 +90,7 @@ int main(int argc, char **argv) {
     server.argv = argv;
 
     server_use_system(&server);
+    transport_tcp_set_threads(server.io.n_threads);
     notify_start_begin(&start, NOTIFY_EXTEND_MS);
     if (server_start(&server, &err) != REPLOG_OK) {
         (void)notify_send(NULL, "cannot start: %s", err.text);

@@ -24,6 +24,7 @@
 #include "server/call/limits.h"
 #include "server/call/needs.h"
 #include "server/certificates.h"
+#include "server/cores.h"
 #include "server/kafka/port.h"
 #include "server/notify.h"
 #include "server/objects/location.h"
@@ -157,6 +158,8 @@ void server_use_system(struct server *s) {
                                 .discard = discard,
                                 .finish_discard = finish_discard,
                                 .close_store = close_store};
+    s->io.n_threads = s->options.threads ? (unsigned)s->options.threads
+                                         : cores_default_threads("", cores_of_affinity());
     replica_io_use_threads(&s->io);
 }
 
@@ -417,7 +420,7 @@ replog_status server_start(struct server *s, replog_error *err) {
               log_text("http", s->options.http),
               log_text("kafka", s->kafka ? s->options.kafka_listen : NULL),
               log_u64("max_connections", s->options.max_connections),
-              log_u64("max_readers", s->options.max_readers));
+              log_u64("max_readers", s->options.max_readers), log_u64("threads", s->io.n_threads));
     return REPLOG_OK;
 }
 

@@ -319,7 +319,7 @@ replog_status run_loop_start(struct run_loop *l, replog_error *err) {
     struct inbox *inbox = l->parts.inbox;
     atomic_store(&l->running, true);
     replog_status status =
-        inbox->io->start(inbox->io->ctx, WORKER_LOOP, worker_step_loop, l, &l->worker, err);
+        inbox->io->start(inbox->io->ctx, WORKER_LOOP, "node", worker_step_loop, l, &l->worker, err);
     if (status != REPLOG_OK) return status;
     atomic_store(&inbox->loop, l->worker);
     inbox_wake(inbox); /* processes events that were queued earlier */

@@ -251,7 +251,7 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
 replog_status scrub_worker_start(struct scrub_worker *s, replog_error *err) {
     const struct replica_io *io = s->options.io;
     struct worker *worker = NULL;
-    replog_status status = io->start(io->ctx, WORKER_SCRUB, step, s, &worker, err);
+    replog_status status = io->start(io->ctx, WORKER_SCRUB, "scrub", step, s, &worker, err);
     atomic_store(&s->worker, worker);
     return status;
 }

@@ -87,7 +87,7 @@ struct watchdog *watchdog_new(const struct watchdog_options *options) {
 replog_status watchdog_start(struct watchdog *w, replog_error *err) {
     const struct replica_io *io = w->options.inbox->io;
     struct worker *worker = NULL;
-    replog_status status = io->start(io->ctx, WORKER_WATCH, step, w, &worker, err);
+    replog_status status = io->start(io->ctx, WORKER_WATCH, "watchdog", step, w, &worker, err);
     atomic_store(&w->worker, worker);
     return status;
 }

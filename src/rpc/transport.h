@@ -101,5 +101,7 @@ struct transport {
 
 /* The transport over TCP (transport_nng.c). */
 extern const struct transport transport_tcp;
+/* Sets the number of its threads, which is two otherwise. Must precede its first use. */
+void transport_tcp_set_threads(unsigned n);
 
 #endif

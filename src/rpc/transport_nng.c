@@ -87,8 +87,9 @@ static struct {
     struct cond left; /* signalled when no thread reports events of a closing stream any more */
     int epoll;
     int found_fd; /* the last result of find_fd */
-    unsigned n_threads;
-} poller = {.mu = MUTEX_INITIALIZER, .left = COND_INITIALIZER, .epoll = -1};
+    unsigned n_threads, most_threads;
+} poller = {
+    .mu = MUTEX_INITIALIZER, .left = COND_INITIALIZER, .epoll = -1, .most_threads = POLL_THREADS};
 
 static bool is_nng_lost; /* an ancestor of this process has used nng */
 
@@ -113,12 +114,12 @@ AT_LOAD static void watch_forks(void) {
     CHECK(thread_at_fork(NULL, NULL, after_fork_in_child));
 }
 
-/* A child of fork() closes the descriptors in by_fd, so it must get both in the same state. Called
- * with poller.mu held. */
-static void set_stream(int fd, struct tcp_stream *s) {
+/* Locks poller.mu and delays fork(), whose child closes poller.epoll and the descriptors in by_fd.
+ * The delay comes first, because TLS dials within one. The caller calls fork_permit after its
+ * change of these descriptors, and before it waits. */
+static void lock_descriptors(void) {
     fork_delay();
-    by_fd[fd] = s;
-    fork_permit();
+    mutex_lock(&poller.mu);
 }
 
 /* Sets the bits of the events, and calls `ready` if the owner waits for one of them. */
@@ -165,16 +166,21 @@ static bool start_nng(void) {
     return true;
 }
 
+void transport_tcp_set_threads(unsigned n) {
+    poller.most_threads = n;
+}
+
 /* Starts nng and the polling threads at the first call. Returns false if that is impossible. */
 static bool start_polling(void) {
-    mutex_lock(&poller.mu);
-    fork_delay();
+    lock_descriptors();
     if (poller.epoll < 0) poller.epoll = epoll_create1(EPOLL_CLOEXEC);
     fork_permit();
     bool can_poll = poller.epoll >= 0 && (poller.n_threads > 0 || is_nng_lost || start_nng());
-    while (can_poll && poller.n_threads < POLL_THREADS) {
+    while (can_poll && poller.n_threads < poller.most_threads) {
         struct thread thread;
-        if (thread_start(&thread, "rpc poll", poll_main, NULL, NULL) != REPLOG_OK) break;
+        char name[32];
+        (void)snprintf(name, sizeof name, "rpc poll %u", poller.n_threads + 1);
+        if (thread_start(&thread, name, poll_main, NULL, NULL) != REPLOG_OK) break;
         thread_detach(thread);
         poller.n_threads++;
     }
@@ -272,11 +278,11 @@ static void limit_silence(int fd) {
     (void)setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof ms);
 }
 
-/* Returns false if out of memory. Called with poller.mu held. */
+/* Returns false if out of memory. Called after lock_descriptors. */
 static bool poll_socket(struct tcp_stream *s, int fd) {
     s->fd = fd;
     if (s->dialling) limit_silence(fd);
-    set_stream(fd, s);
+    by_fd[fd] = s;
     return poll_control(EPOLL_CTL_ADD, fd) == 0;
 }
 
@@ -288,9 +294,10 @@ static int attach(struct tcp_stream *s, nng_stream *nng) {
     if (rv == 0) rv = nng_stream_get_addr(nng, NNG_OPT_REMADDR, &remote);
     if (rv != 0) return rv;
     format_address(&remote, s->base.peer, sizeof s->base.peer);
-    mutex_lock(&poller.mu);
+    lock_descriptors();
     int fd = find_fd(&local, &remote);
     if (fd >= 0 && !poll_socket(s, fd)) rv = NNG_ENOMEM;
+    fork_permit();
     mutex_unlock(&poller.mu);
     return fd < 0 ? NNG_ECONNRESET : rv;
 }
@@ -427,8 +434,9 @@ static void on_socket(void *user, int fd, int errnum) {
         (void)close(fd);
         s->base.error = "the process has more than 65536 open files";
     } else {
-        mutex_lock(&poller.mu);
+        lock_descriptors();
         if (!poll_socket(s, fd)) s->base.error = "out of memory";
+        fork_permit();
         mutex_unlock(&poller.mu);
     }
     report_events(s, STREAM_WRITABLE);
@@ -546,8 +554,9 @@ static void tcp_wait(struct byte_stream *stream, unsigned events) {
 }
 
 static void stop_polling(struct tcp_stream *s) {
-    mutex_lock(&poller.mu);
-    set_stream(s->fd, NULL);
+    lock_descriptors();
+    by_fd[s->fd] = NULL;
+    fork_permit();
     (void)poll_control(EPOLL_CTL_DEL, s->fd);
     while (s->visits > 0) cond_wait(&poller.left, &poller.mu);
     mutex_unlock(&poller.mu);

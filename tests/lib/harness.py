@@ -23,6 +23,7 @@ import time
 import verdict
 
 SLOW = float(os.environ.get("REPLOG_TEST_SLOW", "1"))  # sanitizers need more time
+THREADS = os.environ.get("REPLOG_TEST_THREADS")  # of each member; None: according to the cores
 # Multiplies all time limits, because the machine may be busy. This costs time only if a test fails.
 PATIENCE = 4
 # Otherwise grpcio makes the fork in `spawn` wait for the calls of all other threads.
@@ -248,6 +249,8 @@ class Node:
                 "--cluster", self.members, "--dir", self.dir]
         if self.http_port:
             argv += ["--http", f"{self.http_host}:{self.http_port}"]
+        if THREADS and not self.program:
+            argv += ["--threads", THREADS]
         return argv + self.extra
 
     def start(self):

@@ -20,6 +20,16 @@ SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_followe
                "failover.appends_survive_killed_leaders_exactly_once",
                "bundles.a_paused_stream_continues_within_its_bundle",
                "bundles.an_error_follows_the_replies_to_all_earlier_appends"]
+PORT_TESTS = ["threads.producers_and_consumers_share_eight_threads",
+              "threads.large_replies_stay_whole_when_the_socket_is_full[tls]",
+              "kafka.both_protocols_have_the_same_records",
+              "kafka.kcat_creates_a_topic_and_uses_each_codec",
+              "kafka.offsets_are_found_by_time_and_hidden_by_a_deletion",
+              "kafka_access.clients_follow_each_step_of_the_move_to_tls",
+              "kafka_connections.the_longest_idle_client_makes_room",
+              "kafka_durable.a_failover_loses_no_commit_and_rebalances_no_group",
+              "kafka_durable.compaction_keeps_the_last_record_of_each_key_at_its_offset",
+              "kafka_groups.members_join_commit_and_leave"]
 WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
             " or python_grpcio or python.forked_children")
 EXITS = "(each_end_in_an_outage or each_end_with_refused)"
@@ -117,7 +127,7 @@ def pytest(suite, workers, *selection, tests=(), sanitizer=None, variables=None)
                 "-n", str(0 if len(only) == 1 else workers)]
         if sanitizer:
             argv.append(f"--bin=build-{sanitizer}/bin")
-            env = {"REPLOG_TEST_SLOW": "4",
+            env = {**env, "REPLOG_TEST_SLOW": "4",
                    "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
         steps.suite(5400 if "long" in selection else 2400, argv, env=env)
     return run
@@ -282,8 +292,9 @@ PARTS = {
                       ctest("build-tsan", tests=THREAD_TESTS)),
     "cluster-asan": Part("cluster tests under AddressSanitizer and UBSan", "asan",
                          pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="asan")),
-    "cluster-tsan": Part("cluster tests under ThreadSanitizer", "tsan",
-                         pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="tsan")),
+    "cluster-tsan": Part("cluster tests with eight threads under ThreadSanitizer", "tsan",
+                         pytest("cluster", 2, tests=SMOKE_TESTS + PORT_TESTS, sanitizer="tsan",
+                                variables={"REPLOG_TEST_THREADS": "8"})),
     "clang": Part("warnings of clang", None, lambda steps: build(steps, "clang")),
     "tidy": Part("clang-tidy on all files", "release", lint("tidy")),
     "analyzer": Part("the path analyzer of clang-tidy", "release", lint("analyzer")),

@@ -30,9 +30,9 @@ static struct {
 
 /* ---- replica/workers/io.h */
 
-static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
-                           struct worker **out, replog_error *err) {
-    (void)ctx;
+static replog_status start(void *ctx, enum worker_kind kind, const char *name, worker_step *step,
+                           void *user, struct worker **out, replog_error *err) {
+    (void)name, (void)ctx;
     (void)err;
     for (unsigned i = 0; i < MAX_WORKERS; i++) {
         if (stage.workers[i].used) continue;

@@ -85,10 +85,10 @@ static void run(struct sim *sim, void *arg, uint64_t generation) {
     sim_member_settle(m);
 }
 
-static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
-                           struct worker **out, replog_error *err) {
+static replog_status start(void *ctx, enum worker_kind kind, const char *name, worker_step *step,
+                           void *user, struct worker **out, replog_error *err) {
     struct sim_member *m = ctx;
-    (void)err;
+    (void)name, (void)err;
     for (unsigned i = 0; i < SIM_MAX_WORKERS; i++) {
         struct worker *w = &m->workers[i];
         if (w->used) continue;

@@ -19,9 +19,9 @@ static struct world {
     struct task delayed, plain, *last_run;
 } w;
 
-static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
-                           struct worker **worker, replog_error *err) {
-    (void)ctx, (void)kind, (void)err;
+static replog_status start(void *ctx, enum worker_kind kind, const char *name, worker_step *step,
+                           void *user, struct worker **worker, replog_error *err) {
+    (void)name, (void)ctx, (void)kind, (void)err;
     w.step = step;
     w.users[w.n_started] = user;
     *worker = (void *)&w.wakes[w.n_started++];

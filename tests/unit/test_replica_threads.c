@@ -75,7 +75,7 @@ static uint64_t storm_step(void *user) {
 static void storm_start(struct storm *s, uint64_t seed) {
     *s = (struct storm){.rng = seed};
     replica_io_use_threads(&s->io);
-    assert_int_equal(s->io.start(s->io.ctx, WORKER_READ, storm_step, s, &s->worker, NULL),
+    assert_int_equal(s->io.start(s->io.ctx, WORKER_READ, "storm", storm_step, s, &s->worker, NULL),
                      REPLOG_OK);
 }
 

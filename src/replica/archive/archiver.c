@@ -67,7 +67,8 @@ replog_status archiver_start(struct replica *r, const struct replica_io *io,
                            .objects = io->archive,
                            .signals = &a->signals,
                            .io = io};
-        replog_status status = io->start(io->ctx, WORKER_ARCHIVE, step, d, &d->worker, err);
+        replog_status status =
+            io->start(io->ctx, WORKER_ARCHIVE, "archive", step, d, &d->worker, err);
         if (status != REPLOG_OK) return status;
     }
     return REPLOG_OK;

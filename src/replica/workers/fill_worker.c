@@ -127,7 +127,7 @@ void fill_worker_set_reserve(struct fill_worker *f, uint64_t reserve_bytes) {
 }
 
 replog_status fill_worker_start(struct fill_worker *f, replog_error *err) {
-    return f->io->start(f->io->ctx, WORKER_FILL, step, f, &f->worker, err);
+    return f->io->start(f->io->ctx, WORKER_FILL, "fill", step, f, &f->worker, err);
 }
 
 bool fill_worker_stop(struct fill_worker *f, uint64_t timeout_ms) {

@@ -41,6 +41,7 @@ struct replica_io {
     const struct disk *disk;
     struct objects *archive; /* archive/objects.h; NULL: the member has none */
     struct logger *log; /* for the replica's log lines, whose term the replica sets; may be NULL */
+    unsigned n_threads; /* of each pool that grows with the machine (read_workers.h); 0: two */
     /* Opens the store in `dir`. */
     replog_status (*open_store)(void *ctx, const char *dir, struct store **store,
                                 replog_error *err);
@@ -60,9 +61,10 @@ struct replica_io {
     replog_status (*discard)(void *ctx, const char *path, replog_error *err);
     /* Deletes a store with that mark, before it is opened again. NOT_FOUND: it has no mark. */
     replog_status (*finish_discard)(void *ctx, const char *path, replog_error *err);
-    /* Starts a worker. The steps of one worker never overlap; those of different workers may. */
-    replog_status (*start)(void *ctx, enum worker_kind kind, worker_step *step, void *user,
-                           struct worker **worker, replog_error *err);
+    /* Starts a worker. The steps of one worker never overlap; those of different workers may.
+     * `name` is that of its thread, and is copied. */
+    replog_status (*start)(void *ctx, enum worker_kind kind, const char *name, worker_step *step,
+                           void *user, struct worker **worker, replog_error *err);
     /* Makes the worker run its step soon, and once more if a step is running now. Thread-safe and
      * cheap. */
     void (*wake)(void *ctx, struct worker *worker);

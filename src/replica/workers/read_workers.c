@@ -1,5 +1,6 @@
 #include "replica/workers/read_workers.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
@@ -20,13 +21,14 @@ struct read_workers {
     void (*idle)(void *user);
     void *user;
     enum worker_kind kind;
+    const char *name;
     unsigned n_readers;
     struct mutex lock; /* guards all fields below */
     struct task *head, **tail;
     struct task *later; /* tasks that are not due yet */
     unsigned n_tasks;
     bool stop;
-    struct reader readers[READ_ARCHIVE_WORKERS];
+    struct reader readers[];
 };
 
 static void queue_locked(struct read_workers *w, struct task *task) {
@@ -145,13 +147,23 @@ unsigned read_workers_look(struct read_workers *w, uint64_t interval_ms) {
     return most;
 }
 
+static unsigned count_readers(const struct replica_io *io, enum read_kind kind) {
+    if (kind == READ_ARCHIVE) return io->archive ? READ_ARCHIVE_WORKERS : 0;
+    bool grows = kind == READ_BULK || kind == READ_KAFKA;
+    return grows && io->n_threads ? io->n_threads : READ_WORKERS;
+}
+
 struct read_workers *read_workers_new(const struct replica_io *io, enum read_kind kind,
                                       void (*idle)(void *user), void *user) {
-    struct read_workers *w = calloc(1, sizeof *w);
+    static const char *const names[READ_KINDS] = {"read keys", "read feeds", "read bulk", "kafka",
+                                                  "read archive"};
+    unsigned n_readers = count_readers(io, kind);
+    struct read_workers *w = calloc(1, sizeof *w + n_readers * sizeof *w->readers);
     if (!w) return NULL;
     w->io = io;
     w->kind = kind == READ_ARCHIVE ? WORKER_ARCHIVE : WORKER_READ;
-    w->n_readers = kind != READ_ARCHIVE ? READ_WORKERS : io->archive ? READ_ARCHIVE_WORKERS : 0;
+    w->n_readers = n_readers;
+    w->name = names[kind];
     w->idle = idle;
     w->user = user;
     w->tail = &w->head;
@@ -162,9 +174,11 @@ struct read_workers *read_workers_new(const struct replica_io *io, enum read_kin
 replog_status read_workers_start(struct read_workers *w, replog_error *err) {
     replog_status status = REPLOG_OK;
     for (unsigned i = 0; i < w->n_readers && status == REPLOG_OK; i++) {
+        char name[32];
+        (void)snprintf(name, sizeof name, "%s %u", w->name, i + 1);
         w->readers[i].all = w;
-        status =
-            w->io->start(w->io->ctx, w->kind, step, &w->readers[i], &w->readers[i].worker, err);
+        status = w->io->start(w->io->ctx, w->kind, name, step, &w->readers[i],
+                              &w->readers[i].worker, err);
     }
     return status;
 }

@@ -16,7 +16,7 @@ enum read_kind {
 };
 
 enum {
-    READ_WORKERS = 2, /* of a pool */
+    READ_WORKERS = 2, /* of a pool; READ_BULK and READ_KAFKA have replica_io.n_threads */
     READ_ARCHIVE_WORKERS = 8,
     READ_MAX_TASKS = 32768, /* limit of queued tasks; then new work is rejected */
     READ_IDLE_MS = 5000 /* a log reader unused for this long is closed, so that its segment can be

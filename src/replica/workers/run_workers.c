@@ -25,8 +25,9 @@ replog_status run_workers_start(struct run_workers *w, const struct replica_io *
                                 struct store *store, replog_error *err) {
     w->io = io;
     w->store = store;
-    replog_status status = io->start(io->ctx, WORKER_RUNS, seal, w, &w->sealer, err);
-    return status ? status : io->start(io->ctx, WORKER_RUNS, clean, w, &w->cleaner, err);
+    replog_status status = io->start(io->ctx, WORKER_RUNS, "runs seal", seal, w, &w->sealer, err);
+    return status ? status
+                  : io->start(io->ctx, WORKER_RUNS, "runs clean", clean, w, &w->cleaner, err);
 }
 
 void run_workers_wake(void *workers) {

@@ -245,7 +245,7 @@ struct store_worker *store_worker_new(const struct store_worker_options *options
 
 replog_status store_worker_start(struct store_worker *s, replog_error *err) {
     const struct replica_io *io = s->inbox->io;
-    return io->start(io->ctx, WORKER_APPLY, step, s, &s->worker, err);
+    return io->start(io->ctx, WORKER_APPLY, "apply", step, s, &s->worker, err);
 }
 
 bool store_worker_stop(struct store_worker *s, uint64_t timeout_ms) {

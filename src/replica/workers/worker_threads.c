@@ -57,18 +57,16 @@ static void *worker_main(void *arg) {
     }
 }
 
-static replog_status start(void *ctx, enum worker_kind kind, worker_step *step, void *user,
-                           struct worker **out, replog_error *err) {
-    static const char *const names[WORKER_KINDS] = {
-        "node", "wal", "apply", "reader", "fill", "scrub", "watchdog", "archive", "runs"};
-    (void)ctx;
+static replog_status start(void *ctx, enum worker_kind kind, const char *name, worker_step *step,
+                           void *user, struct worker **out, replog_error *err) {
+    (void)ctx, (void)kind;
     struct worker *worker = calloc(1, sizeof *worker);
     if (!worker) return error_no_memory(err, "a worker");
     worker->step = step;
     worker->user = user;
     CHECK(sem_init(&worker->bell, 0, 0) == 0);
     *out = worker; /* set before the first step, because that may wake the worker */
-    replog_status status = thread_start(&worker->thread, names[kind], worker_main, worker, err);
+    replog_status status = thread_start(&worker->thread, name, worker_main, worker, err);
     if (status != REPLOG_OK) {
         *out = NULL;
         (void)sem_destroy(&worker->bell);

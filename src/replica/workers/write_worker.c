@@ -301,7 +301,7 @@ struct write_worker *write_worker_new(const struct write_worker_options *options
 
 replog_status write_worker_start(struct write_worker *w, replog_error *err) {
     const struct replica_io *io = w->options.inbox->io;
-    return io->start(io->ctx, WORKER_WRITE, step, w, &w->worker, err);
+    return io->start(io->ctx, WORKER_WRITE, "wal", step, w, &w->worker, err);
 }
 
 bool write_worker_stop(struct write_worker *w, uint64_t timeout_ms) {
