@@ -13,26 +13,49 @@
 #include "replog/logs.h"
 #include "wire/request.h"
 
-/* Makes a call of CreateLog or SetLog. */
-static replog_status change(replog_client *client, const char *method, const char *name,
-                            const struct log_record *record, uint32_t timeout_ms,
-                            replog_log_info *info, bool *created, replog_error *err) {
+_Static_assert(+REPLOG_COMPRESSION_LZ4 == +TOPIC_LZ4 && +REPLOG_COMPRESSION_ZSTD == +TOPIC_ZSTD,
+               "the public values are the stored ones");
+
+/* Calls a method whose request is a LOG_CREATE or a LOG_SET. */
+static replog_status send_change(replog_client *client, const char *method, const char *name,
+                                 const struct log_record *record, uint32_t timeout_ms,
+                                 struct client_reply *reply, replog_error *err) {
     replog_status status = client_check_log_name(name, err);
     if (!status) status = change_log_check(record, err);
     if (status) return status;
     struct buffer request = {0};
-    struct client_reply reply;
-    replog_log_info got;
-    bool is_created = false;
     change_log_encode_request(&request, record, false);
-    status = client_unary_in(client, name, method, &request, timeout_ms, false, &reply, err);
+    status = client_unary_in(client, name, method, &request, timeout_ms, false, reply, err);
     buffer_free(&request);
+    if (status && err && replog_error_cause(err) == REPLOG_CAUSE_UNKNOWN_FIELD &&
+        (record->topic_mask & 1u << TOPIC_COMPRESSION))
+        return error_caused(
+            err, status, REPLOG_CAUSE_UNKNOWN_FIELD,
+            "compression needs version 0.7 or later: install it on all members, then retry");
+    return status;
+}
+
+replog_status client_change_log(replog_client *client, const char *name,
+                                const struct log_record *record, uint32_t timeout_ms,
+                                struct listed_log *log, bool *created, replog_error *err) {
+    const char *method = record->change == LOG_CREATE ? "CreateLog" : "SetLog";
+    struct client_reply reply;
+    bool is_created = false;
+    replog_status status = send_change(client, method, name, record, timeout_ms, &reply, err);
     if (status) return status;
     bool valid =
-        change_log_decode_reply(reply.message->data, reply.message->size_bytes, &got, &is_created);
-    if (valid && info) *info = got;
+        change_log_decode_reply(reply.message->data, reply.message->size_bytes, log, &is_created);
     if (valid && created) *created = is_created;
     return client_finish_reply(&reply, method, valid, err);
+}
+
+static replog_status change(replog_client *client, const char *name,
+                            const struct log_record *record, uint32_t timeout_ms,
+                            replog_log_info *info, bool *created, replog_error *err) {
+    struct listed_log log;
+    replog_status status = client_change_log(client, name, record, timeout_ms, &log, created, err);
+    if (!status && info) *info = log.info.base;
+    return status;
 }
 
 static struct log_record create_record(const replog_log_settings *settings, uint64_t first_offset) {
@@ -50,7 +73,9 @@ replog_status client_create_copy(replog_client *client, const char *name,
                                  uint64_t first_offset, bool *created, replog_error *err) {
     struct log_record record = create_record(settings, first_offset);
     memcpy(record.topic, topic, sizeof record.topic);
-    return change(client, "CreateLog", name, &record, 0, NULL, created, err);
+    if (topic[TOPIC_COMPRESSION])
+        log_record_set_topic(&record, TOPIC_COMPRESSION, topic[TOPIC_COMPRESSION]);
+    return change(client, name, &record, 0, NULL, created, err);
 }
 
 replog_status replog_create_log(replog_client *client, const char *name,
@@ -64,7 +89,17 @@ replog_status replog_create_log_at(replog_client *client, const char *name,
                                    uint32_t timeout_ms, replog_log_info *info, bool *created,
                                    replog_error *err) {
     const struct log_record record = create_record(settings, first_offset);
-    return change(client, "CreateLog", name, &record, timeout_ms, info, created, err);
+    return change(client, name, &record, timeout_ms, info, created, err);
+}
+
+replog_status replog_create_compressed_log(replog_client *client, const char *name,
+                                           const replog_log_settings *settings,
+                                           uint64_t first_offset, replog_compression compression,
+                                           uint32_t timeout_ms, replog_log_info *info,
+                                           bool *created, replog_error *err) {
+    struct log_record record = create_record(settings, first_offset);
+    log_record_set_topic(&record, TOPIC_COMPRESSION, compression);
+    return change(client, name, &record, timeout_ms, info, created, err);
 }
 
 static struct log_record set_record(const uint64_t *retain_ms, const uint64_t *retain_bytes) {
@@ -76,16 +111,11 @@ static struct log_record set_record(const uint64_t *retain_ms, const uint64_t *r
 }
 
 replog_status client_preview_set_log(replog_client *client, const char *name,
-                                     const uint64_t *retain_ms, const uint64_t *retain_bytes,
-                                     uint32_t timeout_ms, struct log_preview *preview,
-                                     replog_error *err) {
-    const struct log_record record = set_record(retain_ms, retain_bytes);
-    struct buffer request = {0};
+                                     const struct log_record *record, uint32_t timeout_ms,
+                                     struct log_preview *preview, replog_error *err) {
     struct client_reply reply;
-    change_log_encode_request(&request, &record, false);
     replog_status status =
-        client_unary_in(client, name, "PreviewSetLog", &request, timeout_ms, false, &reply, err);
-    buffer_free(&request);
+        send_change(client, "PreviewSetLog", name, record, timeout_ms, &reply, err);
     if (status) return status;
     bool valid = log_preview_decode(reply.message->data, reply.message->size_bytes, preview);
     return client_finish_reply(&reply, "PreviewSetLog", valid, err);
@@ -95,7 +125,15 @@ replog_status replog_set_log(replog_client *client, const char *name, const uint
                              const uint64_t *retain_bytes, uint32_t timeout_ms,
                              replog_log_info *info, replog_error *err) {
     const struct log_record record = set_record(retain_ms, retain_bytes);
-    return change(client, "SetLog", name, &record, timeout_ms, info, NULL, err);
+    return change(client, name, &record, timeout_ms, info, NULL, err);
+}
+
+replog_status replog_set_log_compression(replog_client *client, const char *name,
+                                         replog_compression compression, uint32_t timeout_ms,
+                                         replog_log_info *info, replog_error *err) {
+    struct log_record record = {.change = LOG_SET};
+    log_record_set_topic(&record, TOPIC_COMPRESSION, compression);
+    return change(client, name, &record, timeout_ms, info, NULL, err);
 }
 
 /* ---- Lists */
@@ -195,15 +233,29 @@ replog_status client_find_log(replog_client *client, const char *name, uint32_t 
     return status;
 }
 
+static replog_status find_existing(replog_client *client, const char *name, uint32_t timeout_ms,
+                                   struct listed_log *log, replog_error *err) {
+    replog_status status = client_find_log(client, name, timeout_ms, log, err);
+    if (status || log->info.base.id) return status;
+    return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
+                        "there is no log %s, or no grant for it: see 'replog log list'", name);
+}
+
+replog_status replog_get_log_compression(replog_client *client, const char *name,
+                                         uint32_t timeout_ms, replog_compression *compression,
+                                         replog_error *err) {
+    struct listed_log log;
+    replog_status status = find_existing(client, name, timeout_ms, &log, err);
+    if (!status) *compression = (replog_compression)log.topic[TOPIC_COMPRESSION];
+    return status;
+}
+
 replog_status replog_count_timers(replog_client *client, const char *name, uint32_t timeout_ms,
                                   uint64_t *timers, uint64_t *timer_bytes, uint64_t *timer_late_ms,
                                   replog_error *err) {
     struct listed_log log;
-    replog_status status = client_find_log(client, name, timeout_ms, &log, err);
+    replog_status status = find_existing(client, name, timeout_ms, &log, err);
     if (status) return status;
-    if (!log.info.base.id)
-        return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
-                            "there is no log %s, or no grant for it: see 'replog log list'", name);
     if (timers) *timers = log.timers.n;
     if (timer_bytes) *timer_bytes = log.timers.bytes;
     if (timer_late_ms) *timer_late_ms = log.timers.late_ms;
@@ -236,7 +288,7 @@ replog_status client_set_partition(replog_client *client, const replog_log_info 
                                    const uint64_t *topic, replog_error *err) {
     struct log_record record = {.change = LOG_SET, .id = log->id};
     memcpy(record.topic, topic, sizeof record.topic);
-    return change(client, "SetLog", log->name, &record, 0, NULL, NULL, err);
+    return change(client, log->name, &record, 0, NULL, NULL, err);
 }
 
 replog_status client_export_kept(replog_client *client, const replog_log_info *log,

@@ -4,6 +4,14 @@
 
 #include "wire/logs.h"
 
+/* Calls CreateLog or SetLog, according to the record. `created` may be NULL. */
+replog_status client_change_log(replog_client *client, const char *name,
+                                const struct log_record *record, uint32_t timeout_ms,
+                                struct listed_log *log, bool *created, replog_error *err);
+/* Returns what a LOG_SET would drop. */
+replog_status client_preview_set_log(replog_client *client, const char *name,
+                                     const struct log_record *record, uint32_t timeout_ms,
+                                     struct log_preview *preview, replog_error *err);
 /* Does the same as replog_list_logs_v2, and also returns the timers of each log. */
 replog_status client_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
                                struct listed_log **logs, size_t *n, replog_error *err);

@@ -17,11 +17,6 @@ void client_use_log(replog_client *c, const char *name);
 /* Does the same as replog_get_status, but returns all fields of the reply. */
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
                                 struct status_reply *status, replog_error *err);
-/* Returns what replog_set_log would drop. */
-replog_status client_preview_set_log(replog_client *client, const char *name,
-                                     const uint64_t *retain_ms, const uint64_t *retain_bytes,
-                                     uint32_t timeout_ms, struct log_preview *preview,
-                                     replog_error *err);
 /* Calls Admin.Upgrade. */
 replog_status client_upgrade(replog_client *client, struct upgrade_request request,
                              uint32_t timeout_ms, struct upgrade_reply *result, replog_error *err);

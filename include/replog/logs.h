@@ -1,4 +1,4 @@
-/* replog/logs.h: the figures of a named log's timers, and logs that begin at an offset. The other
+/* replog/logs.h: the timers, the first offset and the compression of a named log. The other
  * functions for named logs are in replog/named_logs.h.
  *
  *     uint64_t timers, late_ms;
@@ -38,6 +38,41 @@ replog_status replog_create_log_at(replog_client *client, const char *name,
                                    const replog_log_settings *settings, uint64_t first_offset,
                                    uint32_t timeout_ms, replog_log_info *info, bool *created,
                                    replog_error *err);
+
+/* How the leader stores the new batches of a log. Readers always get plain records. */
+typedef enum replog_compression {
+    REPLOG_COMPRESSION_NONE = 0, /* as they arrive: those of Kafka's producers stay compressed */
+    REPLOG_COMPRESSION_UNCOMPRESSED = 1, /* it also decompresses those */
+    REPLOG_COMPRESSION_LZ4 = 2,
+    REPLOG_COMPRESSION_ZSTD = 3
+} replog_compression;
+
+/* Does the same as replog_create_log_at, with a compression. An existing log must have that
+ * compression, whereas the other functions that create a log accept any.
+ *
+ * The first compression in a cluster may need all members. Versions before 0.7 cannot take part or
+ * make backups afterwards.
+ *
+ *     INVALID_ARGUMENT     the compression is unknown; or, with the cause
+ *                          REPLOG_CAUSE_UNKNOWN_FIELD, the member that was asked is too old
+ *     FAILED_PRECONDITION  this is the first use, and a member is absent or too old, or the
+ *                          cluster needs `replog upgrade` */
+replog_status replog_create_compressed_log(replog_client *client, const char *name,
+                                           const replog_log_settings *settings,
+                                           uint64_t first_offset, replog_compression compression,
+                                           uint32_t timeout_ms, replog_log_info *info,
+                                           bool *created, replog_error *err);
+/* Changes the compression of a log for its later batches. Returns the log in *info (may be NULL).
+ * Has the errors of replog_create_compressed_log. */
+replog_status replog_set_log_compression(replog_client *client, const char *name,
+                                         replog_compression compression, uint32_t timeout_ms,
+                                         replog_log_info *info, replog_error *err);
+/* Returns the compression of a log in *compression.
+ *
+ *     NOT_FOUND  there is no such log, or the caller has no grant for it */
+replog_status replog_get_log_compression(replog_client *client, const char *name,
+                                         uint32_t timeout_ms, replog_compression *compression,
+                                         replog_error *err);
 
 #ifdef __cplusplus
 }

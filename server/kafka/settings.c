@@ -30,16 +30,21 @@ static const struct {
     [SETTING_MIN_LAG_MS] = {"min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms", 0, 0,
                             TOPIC_MIN_LAG_MS},
     [SETTING_MAX_LAG_MS] = {"max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms", INT64_MAX,
-                            1, TOPIC_MAX_LAG_MS}};
+                            1, TOPIC_MAX_LAG_MS},
+    [SETTING_COMPRESSION] = {"compression.type", "compression.type", TOPIC_AS_SENT, 0,
+                             TOPIC_SETTINGS}};
 static const char *const policies[] = {"", "delete", "compact", "compact,delete"};
 static const char *const time_types[] = {"CreateTime", "LogAppendTime"};
+static const char *const compressions[] = {[TOPIC_AS_SENT] = "producer",
+                                           [TOPIC_UNCOMPRESSED] = "uncompressed",
+                                           [TOPIC_LZ4] = "lz4",
+                                           [TOPIC_ZSTD] = "zstd"};
 
 /* Settings that the port accepts, but does not store. A setting without a value here only tunes
  * Kafka's files and replication. For the rest, any other value would change the stored records. */
 static const struct {
     const char *name, *value;
-} others[] = {{"compression.type", NULL},
-              {"compression.gzip.level", NULL},
+} others[] = {{"compression.gzip.level", NULL},
               {"compression.lz4.level", NULL},
               {"compression.zstd.level", NULL},
               {"file.delete.delay.ms", NULL},
@@ -89,6 +94,7 @@ static struct settings settings_of(const struct topic_log *log) {
     s.values[SETTING_RETAIN_MS] = from_limit(deletes ? log->retain_ms : 0);
     s.values[SETTING_RETAIN_BYTES] = from_limit(deletes ? log->retain_bytes : 0);
     s.values[SETTING_TIME_TYPE] = log->topic[TOPIC_APPEND_TIME] != 0;
+    s.values[SETTING_COMPRESSION] = (int64_t)log->topic[TOPIC_COMPRESSION];
     for (size_t i = 0; i < SETTINGS; i++)
         if (rows[i].stored != TOPIC_SETTINGS && log->topic[rows[i].stored])
             s.values[i] = (int64_t)(log->topic[rows[i].stored] - 1);
@@ -109,6 +115,8 @@ struct settings settings_of_topic(const struct topics *topics, const struct topi
         if (!log) continue;
         const struct settings own = settings_of(log);
         all.values[SETTING_POLICY] |= own.values[SETTING_POLICY];
+        if (own.values[SETTING_COMPRESSION] != all.values[SETTING_COMPRESSION])
+            all.values[SETTING_COMPRESSION] = TOPIC_AS_SENT;
         if (own.values[SETTING_MAX_LAG_MS] > all.values[SETTING_MAX_LAG_MS])
             all.values[SETTING_MAX_LAG_MS] = own.values[SETTING_MAX_LAG_MS];
         for (const enum setting *k = limits; k < limits + sizeof limits / sizeof *limits; k++)
@@ -139,6 +147,8 @@ struct log_record settings_record(const struct settings *s) {
         log_record_set_topic(&record, TOPIC_POLICY, (uint64_t)v[SETTING_POLICY] - 1);
     if (s->changed & 1u << SETTING_TIME_TYPE)
         log_record_set_topic(&record, TOPIC_APPEND_TIME, (uint64_t)v[SETTING_TIME_TYPE]);
+    if (s->changed & 1u << SETTING_COMPRESSION)
+        log_record_set_topic(&record, TOPIC_COMPRESSION, (uint64_t)v[SETTING_COMPRESSION]);
     for (size_t i = 0; i < SETTINGS; i++)
         if (rows[i].stored != TOPIC_SETTINGS && (s->changed & 1u << i))
             log_record_set_topic(&record, rows[i].stored,
@@ -156,6 +166,7 @@ struct slice settings_text(struct request *r, const struct settings *s, enum set
     int64_t value = s->values[setting];
     if (setting == SETTING_POLICY) return slice_of_text(policies[value]);
     if (setting == SETTING_TIME_TYPE) return slice_of_text(time_types[value]);
+    if (setting == SETTING_COMPRESSION) return slice_of_text(compressions[value]);
     return request_text(r, "%" PRId64, value);
 }
 
@@ -190,8 +201,16 @@ static bool parse_policy(char *text, int64_t *value) {
     return true;
 }
 
+/* Version 0.6 accepted any text, so gzip, snappy and all others mean "producer". */
+static int64_t parse_compression(const char *text) {
+    int64_t value = TOPIC_ZSTD;
+    while (value > TOPIC_AS_SENT && strcmp(text, compressions[value]) != 0) value--;
+    return value;
+}
+
 static bool edit_kept(struct settings *s, enum setting i, int64_t operation, struct word value) {
     int64_t *v = &s->values[i], given;
+    if (i == SETTING_COMPRESSION && operation >= EDIT_ADD) return true; /* as in version 0.6 */
     s->changed |= 1u << i;
     if (operation == EDIT_RESET) {
         *v = rows[i].usual;
@@ -203,6 +222,10 @@ static bool edit_kept(struct settings *s, enum setting i, int64_t operation, str
         return *v != 0;
     }
     if (operation != EDIT_SET) return false;
+    if (i == SETTING_COMPRESSION) {
+        *v = parse_compression(value.text);
+        return true;
+    }
     if (i != SETTING_TIME_TYPE) return parse_number(value.text, v) && *v >= rows[i].lowest;
     *v = strcmp(value.text, time_types[1]) == 0;
     return strcmp(value.text, time_types[*v]) == 0;

@@ -155,7 +155,8 @@ static void truncate_message(struct rpc_call *call, const uint8_t *bytes, size_t
     if (!u) return;
     u->change = (struct log_record){.change = LOG_TRUNCATE, .seq = upto};
     if (u->log[0])
-        unary_ask(u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, false}});
+        unary_ask(u, &(struct core_event){.type = CORE_EV_LOG,
+                                          .log = {.name = u->log, .record = &u->change}});
     else
         unary_ask(u, &(struct core_event){.type = CORE_EV_TRUNCATE, .truncate.upto = upto});
 }

@@ -87,7 +87,8 @@ static void import_message(struct rpc_call *call, const uint8_t *bytes, size_t s
             u, REPLOG_INVALID_ARGUMENT,
             "the records are malformed, above 3 MiB, or outside of the offsets: pass on one reply of ExportKept");
     else if (!logs_lack_space(u, "named log"))
-        unary_ask(u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, false}});
+        unary_ask(u, &(struct core_event){.type = CORE_EV_LOG,
+                                          .log = {.name = u->log, .record = &u->change}});
 }
 
 const struct rpc_handlers import_kept_handlers = {.message = import_message};

@@ -41,16 +41,21 @@ bool logs_lack_space(struct unary *u, const char *what) {
     return true;
 }
 
+static void describe(const struct named_log *log, uint64_t now_ms, struct listed_log *out) {
+    log_describe(log, now_ms, &out->info.base);
+    out->topic[TOPIC_COMPRESSION] = log->state.topic[TOPIC_COMPRESSION];
+}
+
 static void changed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     const struct named_log *log = log_table_find(reply->log.logs, slice_of_text(u->log));
-    replog_log_info info = {.id = reply->log.id};
+    struct listed_log found = {.info.base.id = reply->log.id};
     struct buffer out = {0};
-    memcpy(info.name, u->log, sizeof info.name);
-    if (log && log->state.id == info.id)
-        log_describe(log, reply->log.now_ms, &info); /* or it is gone */
-    if (u->change.change != LOG_DELETE) change_log_encode_reply(&out, &info, reply->log.is_new);
+    memcpy(found.info.base.name, u->log, sizeof found.info.base.name);
+    if (log && log->state.id == reply->log.id)
+        describe(log, reply->log.now_ms, &found); /* or it is gone */
+    if (u->change.change != LOG_DELETE) change_log_encode_reply(&out, &found, reply->log.is_new);
     unary_answer(u, &out);
 }
 
@@ -61,7 +66,12 @@ static struct unary *take_change(struct unary *u, struct slice request, enum log
     if (!u) return NULL;
     bool is_valid =
         change_log_decode_request(request.data, request.size_bytes, what, &u->change, is_forced);
-    if (is_valid && u->log[0]) return u;
+    if (is_valid && u->log[0]) {
+        replog_error err;
+        if (change_log_check(&u->change, &err) == REPLOG_OK) return u;
+        unary_refuse(u, err.status, err.text);
+        return NULL;
+    }
     unary_refuse(u, REPLOG_INVALID_ARGUMENT,
                  is_valid ? "give the name of the log in the field `log`: " NAME_RULES
                           : "malformed request");
@@ -71,14 +81,12 @@ static struct unary *take_change(struct unary *u, struct slice request, enum log
 static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes,
                    enum log_change what) {
     bool is_forced;
-    replog_error err;
     struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
                                   (struct slice){bytes, size_bytes}, what, &is_forced);
-    if (u && change_log_check(&u->change, &err) != REPLOG_OK)
-        unary_refuse(u, err.status, err.text);
-    else if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
-        unary_ask(
-            u, &(struct core_event){.type = CORE_EV_LOG, .log = {u->log, &u->change, is_forced}});
+    if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
+        unary_ask(u, &(struct core_event){
+                         .type = CORE_EV_LOG,
+                         .log = {.name = u->log, .record = &u->change, .is_forced = is_forced}});
 }
 
 static void create_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
@@ -98,7 +106,7 @@ const struct rpc_handlers delete_log_handlers = {.message = delete_message};
 /* ---- PreviewSetLog. `items` of the call has one struct trial. */
 
 struct trial {
-    replog_log_info info;
+    struct listed_log log;
     struct trim_point point;
 };
 
@@ -118,10 +126,10 @@ static void try_cut(struct task *task) {
         return;
     }
     struct log_mark from = t->point.log.dropped, to = t->point.wanted.before;
-    struct log_preview preview = {.info = t->info};
+    struct log_preview preview = {.log = t->log};
     struct buffer out = {0};
     if (to.records > from.records)
-        preview = (struct log_preview){t->info, to.records - from.records, to.bytes - from.bytes,
+        preview = (struct log_preview){t->log, to.records - from.records, to.bytes - from.bytes,
                                        to.data_seq, to.records - t->point.place.before.records};
     log_preview_encode(&out, &preview);
     unary_answer(u, &out);
@@ -140,7 +148,7 @@ static void previewed(struct replica_request *request, const struct replica_repl
     }
     struct named_log log = *found;
     log_state_set(&log.state, &u->change);
-    log_describe(&log, reply->read_index.now_ms, &t.info);
+    describe(&log, reply->read_index.now_ms, &t.log);
     trim_point_prepare(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms,
                        &t.point);
     buffer_append(&u->items, &t, sizeof t);

@@ -13,7 +13,8 @@ static void upgraded(struct replica_request *request, const struct replica_reply
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     struct upgrade_reply r = {.previous_level = reply->upgrade.previous_level,
-                              .level = level_newest()};
+                              .level = level_newest(),
+                              .begins_packing = reply->upgrade.begins_packing};
     (void)snprintf(r.member_version, sizeof r.member_version, "%s", level_info(r.level)->since);
     (void)snprintf(r.backup_version, sizeof r.backup_version, "%s",
                    level_info(level_to_copy(r.level, true))->since);

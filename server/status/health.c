@@ -18,6 +18,9 @@ enum {
 
 #define MANY_LOGS         "many_logs"
 #define PARTITION_MISSING "partition_missing"
+#define UPGRADE_ADVICE                                                                             \
+    "Kafka's batches are stored and sent without their compression. When all backups run "         \
+    "version 0.7 or later, run 'replog upgrade'."
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -419,7 +422,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             "At the limit, nobody can create a log. Find unused ones with 'replog log list', and delete them.");
         add(h, "%" PRIu64 " of at most %u named logs exist", s->n_logs, REPLOG_MAX_LOGS);
     } else {
-        set_state(h, "healthy", "ok", "");
+        set_state(h, "healthy", "ok", s->is_upgrade_due ? UPGRADE_ADVICE : "");
         add(h, "Healthy");
         advise_place(s, leader, h);
     }

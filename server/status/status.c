@@ -224,6 +224,7 @@ static void compose(const struct status_op *op, const struct survey *survey,
     c->config_seq = op->view.config_seq;
     if (op->view.bootstrap == WAL_BOOTSTRAPPED && op->view.config.n_members)
         reply->feature_level = op->view.config.level ? op->view.config.level : 1;
+    reply->packs = op->view.topics.packs;
     health_judge(survey, &c->health);
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
     c->n_latency_bounds = STATS_BUCKETS - 1;
@@ -231,17 +232,23 @@ static void compose(const struct status_op *op, const struct survey *survey,
     reply->answered_by = op->s->options.id;
 }
 
+static bool has_kafka(struct replica *replica, const struct config *config) {
+    char address[CONFIG_MAX_ADDRESS + 1];
+    for (unsigned i = 0; i < config->n_members; i++)
+        if (replica_kafka_address(replica, config->members[i].incarnation, address) && address[0])
+            return true;
+    return false;
+}
+
 static uint64_t find_without_kafka(struct replica *replica, const struct config *config) {
     char address[CONFIG_MAX_ADDRESS + 1];
     uint64_t without = 0;
-    bool is_offered = false;
     for (unsigned i = 0; i < config->n_members; i++) {
         const struct config_member *m = &config->members[i];
         if (!replica_kafka_address(replica, m->incarnation, address)) continue;
-        is_offered |= address[0] != '\0';
         if (!address[0] && m->role == MEMBER_VOTER) without = m->id;
     }
-    return is_offered ? without : 0;
+    return has_kafka(replica, config) ? without : 0;
 }
 
 static void answer(struct status_op *op) {
@@ -257,6 +264,7 @@ static void answer(struct status_op *op) {
                             .topic_faults = logs.topic_faults,
                             .timer_late_ms = logs.all_timers.late_ms};
     survey.lacks_kafka = find_without_kafka(op->s->replica, &op->members);
+    survey.is_upgrade_due = op->view.is_upgrade_due && has_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)
         if (op->answered[i]) survey.reports[i] = &op->reports[i];

@@ -14,6 +14,7 @@ struct survey {
     bool awaits_config; /* the requesting member has joined, but `config` is still its setting */
     const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
     uint64_t lacks_kafka; /* a voter without the Kafka port, which another one has; 0: none */
+    bool is_upgrade_due;  /* the Kafka port decompresses batches until `replog upgrade` */
     uint64_t n_logs;      /* this and the rest: as in the log_figures of the requesting member */
     struct log_group group;
     struct topic_faults topic_faults;

@@ -589,6 +589,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->leader = members_number(c, c->leader);
     out->leader_incarnation = c->leader;
     if (c->role != RAFT_LEADER) out->leader_level = upgrade_leader_level(c);
+    out->is_upgrade_due = upgrade_is_due(c);
     out->cluster_id = b->cluster_id;
     out->role = c->role;
     out->bootstrap = b->state;

@@ -72,6 +72,7 @@ struct replica_view {
     uint64_t leader_incarnation; /* of its directory; 0: no leader is known */
     /* Another member that leads understands requests up to this feature level; 0: unknown. */
     uint32_t leader_level;
+    bool is_upgrade_due; /* see upgrade_is_due */
     enum raft_role role;
     enum wal_bootstrap bootstrap;
     bool ready; /* this member is a leader that serves reads and accepts appends */

@@ -360,7 +360,11 @@ void log_state_set(struct log_state *s, const struct log_record *r) {
 }
 
 bool log_state_has_settings(const struct log_state *s, const struct log_record *r) {
+    /* The compression counts only if it is given. Alone, it does not make the log a topic. */
+    const unsigned compression = 1u << TOPIC_COMPRESSION;
+    unsigned compared = r->topic_mask == compression ? compression : r->topic_mask | ~compression;
     for (unsigned i = 0; i < TOPIC_SETTINGS && (r->flags & LOG_OF_TOPIC); i++) {
+        if (!(compared & 1u << i)) continue;
         bool is_own_index = i == TOPIC_LAST_PARTITION && strchr(s->name, '#');
         if (s->topic[i] != r->topic[i] && !is_own_index) return false;
     }

@@ -9,6 +9,30 @@
 #include "replog/logs.h"
 #include "wire/message.h"
 
+/* ---- Compression. It has a field of its own, so topic_settings are those of version 0.6. */
+
+enum { PASSED_SETTINGS = TOPIC_COMPRESSION };
+_Static_assert(PASSED_SETTINGS + 1 == TOPIC_SETTINGS, "each setting has a field");
+_Static_assert(REPLOG__V1__COMPRESSION__COMPRESSION_ZSTD == TOPIC_ZSTD + 1,
+               "the field is the setting plus 1");
+
+const char *log_compression_name(uint64_t compression) {
+    static const char *const names[] = {[TOPIC_AS_SENT] = "none",
+                                        [TOPIC_UNCOMPRESSED] = "uncompressed",
+                                        [TOPIC_LZ4] = "lz4",
+                                        [TOPIC_ZSTD] = "zstd"};
+    return compression <= TOPIC_ZSTD ? names[compression] : "unknown";
+}
+
+static Replog__V1__Compression compression_field(const struct log_record *r) {
+    bool is_given = r->topic_mask & 1u << TOPIC_COMPRESSION;
+    return (Replog__V1__Compression)(is_given ? r->topic[TOPIC_COMPRESSION] + 1 : 0);
+}
+
+static void take_compression(struct log_record *r, Replog__V1__Compression field) {
+    if (field) log_record_set_topic(r, TOPIC_COMPRESSION, (uint32_t)field - 1);
+}
+
 /* ---- LogInfo */
 
 #define NUMBERS(X)                                                                                 \
@@ -22,7 +46,7 @@
 
 /* Omits the zeros at the end. */
 static size_t count_settings(const uint64_t topic[TOPIC_SETTINGS]) {
-    size_t n = TOPIC_SETTINGS;
+    size_t n = PASSED_SETTINGS;
     while (n > 0 && topic[n - 1] == 0) n--;
     return n;
 }
@@ -36,7 +60,8 @@ static void encode_info(struct buffer *out, uint32_t number, const struct listed
         .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
         .archived_bytes = all->archived_bytes, .timers = log->timers.n,
         .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms,
-        .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic);
+        .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic,
+        .compression = (Replog__V1__Compression)(log->topic[TOPIC_COMPRESSION] + 1));
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
 #undef PUT
@@ -55,20 +80,14 @@ static bool decode_listed(const struct pb_field *field, struct listed_log *log) 
                                 .held_bytes = m->held_bytes,
                                 .archived_bytes = m->archived_bytes};
     log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
-    for (size_t i = 0; i < TOPIC_SETTINGS; i++)
+    for (size_t i = 0; i < PASSED_SETTINGS; i++)
         log->topic[i] = i < m->n_topic_settings ? m->topic_settings[i] : 0;
+    log->topic[TOPIC_COMPRESSION] = m->compression ? (uint32_t)m->compression - 1 : TOPIC_AS_SENT;
     MESSAGE_TEXT(info->name, m->name);
 #define TAKE(field) info->field = m->field;
     NUMBERS(TAKE)
 #undef TAKE
     return message_finish(&u) && info->name[0];
-}
-
-static bool decode_info(const struct pb_field *field, replog_log_info *info) {
-    struct listed_log all;
-    if (!decode_listed(field, &all)) return false;
-    *info = all.info.base;
-    return true;
 }
 
 /* ---- Changes */
@@ -78,13 +97,13 @@ void change_log_encode_request(struct buffer *out, const struct log_record *r, b
         MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
                      .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0,
                      .first_offset = r->mark.records, .n_topic_settings = count_settings(r->topic),
-                     .topic_settings = (uint64_t *)r->topic);
+                     .topic_settings = (uint64_t *)r->topic, .compression = compression_field(r));
     if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
     if (r->change != LOG_SET) return;
     Replog__V1__SetLogRequest m =
         MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes,
                 .id = r->id, .last_partition = r->topic[TOPIC_LAST_PARTITION],
-                .start_offset = r->topic[TOPIC_START_OFFSET]);
+                .start_offset = r->topic[TOPIC_START_OFFSET], .compression = compression_field(r));
     if (r->flags & LOG_SETS_MS)
         m.time_limit_case = REPLOG__V1__SET_LOG_REQUEST__TIME_LIMIT_RETAIN_MS;
     if (r->flags & LOG_SETS_BYTES)
@@ -105,9 +124,10 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->retain_bytes = m->retain_bytes;
         r->flags = m->no_kv ? LOG_NO_KV : 0;
         r->mark.records = m->first_offset;
-        for (size_t i = 0; i < m->n_topic_settings && i < TOPIC_SETTINGS; i++)
+        for (size_t i = 0; i < m->n_topic_settings && i < PASSED_SETTINGS; i++)
             log_record_set_topic(r, (enum topic_setting)i, m->topic_settings[i]);
-        is_known = m->n_topic_settings <= TOPIC_SETTINGS;
+        is_known = m->n_topic_settings <= PASSED_SETTINGS;
+        take_compression(r, m->compression);
     } else if (change == LOG_SET) {
         const Replog__V1__SetLogRequest *m = MESSAGE_UNPACK(&u, set_log_request, bytes, size_bytes);
         r->retain_ms = m->retain_ms;
@@ -119,6 +139,7 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
             log_record_set_topic(r, TOPIC_LAST_PARTITION, m->last_partition);
             log_record_set_topic(r, TOPIC_START_OFFSET, m->start_offset);
         }
+        take_compression(r, m->compression);
     } else {
         const Replog__V1__DeleteLogRequest *m =
             MESSAGE_UNPACK(&u, delete_log_request, bytes, size_bytes);
@@ -134,6 +155,9 @@ replog_status change_log_check(const struct log_record *r, replog_error *err) {
         r->topic[TOPIC_LAST_PARTITION] >= REPLOG_MAX_LOGS)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "these are not the settings of a topic: Kafka's groups cannot be copied");
+    if (r->topic[TOPIC_COMPRESSION] > TOPIC_ZSTD)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the compression is unknown: use lz4, zstd or none");
     if (r->mark.records <= REPLOG_MAX_FIRST_OFFSET) return REPLOG_OK;
     return error_set(err, REPLOG_INVALID_ARGUMENT,
                      "first_offset is %" PRIu64 ", limit %llu: choose a lower one", r->mark.records,
@@ -143,18 +167,18 @@ replog_status change_log_check(const struct log_record *r, replog_error *err) {
 _Static_assert((int)PB_CREATE_LOG_REPLY_INFO == (int)PB_SET_LOG_REPLY_INFO,
                "one codec serves both replies");
 
-void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created) {
-    encode_info(out, PB_CREATE_LOG_REPLY_INFO, &(struct listed_log){.info.base = *info});
+void change_log_encode_reply(struct buffer *out, const struct listed_log *log, bool is_created) {
+    encode_info(out, PB_CREATE_LOG_REPLY_INFO, log);
     pb_put_varint(out, PB_CREATE_LOG_REPLY_CREATED, is_created);
 }
 
-bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
+bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, struct listed_log *log,
                              bool *is_created) {
     struct pb_reader r = pb_read(bytes, size_bytes);
     bool ok = true, has_info = false;
     *is_created = false;
     for (struct pb_field f; ok && pb_next(&r, &f);) {
-        if (f.number == PB_CREATE_LOG_REPLY_INFO) ok = has_info = decode_info(&f, info);
+        if (f.number == PB_CREATE_LOG_REPLY_INFO) ok = has_info = decode_listed(&f, log);
         if (f.number == PB_CREATE_LOG_REPLY_CREATED) ok = pb_get_bool(&f, is_created);
     }
     return ok && has_info && !r.failed;
@@ -194,7 +218,7 @@ bool kept_decode_message(struct slice message, struct log_record *r) {
 /* ---- PreviewSetLog */
 
 void log_preview_encode(struct buffer *out, const struct log_preview *p) {
-    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &(struct listed_log){.info.base = p->info});
+    encode_info(out, PB_PREVIEW_SET_LOG_REPLY_INFO, &p->log);
     MESSAGE_PACK(out, preview_set_log_reply, .records = p->records, .bytes = p->bytes,
                  .upto_seq = p->upto_seq, .held_records = p->held_records);
 }
@@ -204,14 +228,14 @@ bool log_preview_decode(const uint8_t *bytes, size_t size_bytes, struct log_prev
     bool ok = true;
     *p = (struct log_preview){0};
     for (struct pb_field f; ok && pb_next(&r, &f);) {
-        if (f.number == PB_PREVIEW_SET_LOG_REPLY_INFO) ok = decode_info(&f, &p->info);
+        if (f.number == PB_PREVIEW_SET_LOG_REPLY_INFO) ok = decode_listed(&f, &p->log);
         if (f.number == PB_PREVIEW_SET_LOG_REPLY_RECORDS) ok = pb_get_u64(&f, &p->records);
         if (f.number == PB_PREVIEW_SET_LOG_REPLY_BYTES) ok = pb_get_u64(&f, &p->bytes);
         if (f.number == PB_PREVIEW_SET_LOG_REPLY_UPTO_SEQ) ok = pb_get_u64(&f, &p->upto_seq);
         if (f.number == PB_PREVIEW_SET_LOG_REPLY_HELD_RECORDS)
             ok = pb_get_u64(&f, &p->held_records);
     }
-    return ok && p->info.name[0] && !r.failed;
+    return ok && p->log.info.base.name[0] && !r.failed;
 }
 
 /* ---- ListLogs */

@@ -9,18 +9,31 @@
 #include "record/log_record.h"
 #include "replog/client.h"
 
+struct timer_figures {
+    uint64_t n, bytes;
+    uint64_t late_ms; /* for how long the first timer has been due */
+};
+enum { TIMERS_LATE_MS = 1000 }; /* less lateness is normal */
+struct listed_log {
+    replog_log_info_v2 info;
+    struct timer_figures timers;
+    uint64_t topic[TOPIC_SETTINGS];
+};
+/* Returns the name of a value of TOPIC_COMPRESSION for users, such as "none"; or "unknown". */
+const char *log_compression_name(uint64_t compression);
+
 /* ---- CreateLog, SetLog, DeleteLog: the requests become LOG records, whose `change` selects the
  * method. `force` is that of DeleteLog. */
 
 void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
 bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
                                struct log_record *record, bool *force);
-/* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high, or its
- * settings are not those of a topic. */
+/* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high, its
+ * settings are not those of a topic, or the compression is unknown. */
 replog_status change_log_check(const struct log_record *record, replog_error *err);
 /* Encodes the reply to CreateLog or SetLog. */
-void change_log_encode_reply(struct buffer *out, const replog_log_info *info, bool is_created);
-bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_log_info *info,
+void change_log_encode_reply(struct buffer *out, const struct listed_log *log, bool is_created);
+bool change_log_decode_reply(const uint8_t *bytes, size_t size_bytes, struct listed_log *log,
                              bool *is_created);
 
 /* ---- ExportKept and ImportKept. Each of their messages has some fields of a LOG_IMPORT, whose
@@ -34,7 +47,7 @@ bool kept_decode_message(struct slice message, struct log_record *record);
 /* ---- PreviewSetLog, with the request of SetLog */
 
 struct log_preview {
-    replog_log_info info;
+    struct listed_log log;
     uint64_t records, bytes, upto_seq, held_records;
 };
 void log_preview_encode(struct buffer *out, const struct log_preview *preview);
@@ -52,16 +65,6 @@ void list_logs_encode_request(struct buffer *out, const struct list_logs_request
 bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
                               struct list_logs_request *request);
 
-struct timer_figures {
-    uint64_t n, bytes;
-    uint64_t late_ms; /* for how long the first timer has been due */
-};
-enum { TIMERS_LATE_MS = 1000 }; /* less lateness is normal */
-struct listed_log {
-    replog_log_info_v2 info;
-    struct timer_figures timers;
-    uint64_t topic[TOPIC_SETTINGS];
-};
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
 void list_logs_encode(struct buffer *out, const struct listed_log *log);
 void list_logs_encode_end(struct buffer *out, bool has_more);

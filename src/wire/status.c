@@ -118,6 +118,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
                 .waiting = waiting_list, .health = put_health(&health, &c->health));
     m.held_by = holders_to_messages(&holders, c->held_by, c->n_held_by);
     m.feature_level = reply->feature_level;
+    m.packs = reply->packs;
     put_cluster(&m, c);
     message_pack(out, &m.base);
 }
@@ -138,6 +139,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
     memset(reply, 0, sizeof *reply);
     reply->answered_by = from->answered_by;
     reply->feature_level = from->feature_level;
+    reply->packs = from->packs;
     TAKE(CLUSTER);
     to->n_latency_bounds =
         take_numbers(to->latency_bounds_us, from->latency_bounds_us,

@@ -31,6 +31,7 @@ struct status_reply {
     struct member_place places[STATUS_MAX_MEMBERS]; /* as in cluster.members */
     uint64_t answered_by;                           /* id of the member that composed the reply */
     uint32_t feature_level;                         /* 0: unknown */
+    bool packs;                                     /* as in the committed CONFIG */
 };
 void status_encode_reply(struct buffer *out, const struct status_reply *reply);
 bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply);

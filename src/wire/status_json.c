@@ -139,6 +139,7 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
     json_number_member(b, "last_seq", c->last_seq);
     put_hex(b, "cluster_id", c->cluster_id || !details, c->cluster_id);
     json_optional_member(b, "feature_level", reply->feature_level, reply->feature_level);
+    put_literal(b, "packs", reply->packs ? "true" : "false");
     status_health_json(b, &c->health);
     put_literal(b, "members", "[");
     for (uint32_t i = 0; i < c->n_members; i++) {

@@ -117,7 +117,8 @@ def test_the_command_says_what_becomes_final(t):
     check(b"is now" in upgrade_on_terminal(c, b"y\n").ok().out, "the confirmed upgrade")
     equal((level(c), metric(c[1], "feature_level")), (LAST_LEVEL,) * 2, "the level")
     equal(c.cli("upgrade").ok().json[0],
-          {**plan, "previous_level": LAST_LEVEL, "features": [], "dry_run": False}, "a repetition")
+          {**plan, "previous_level": LAST_LEVEL, "features": [], "dry_run": False,
+           "begins_packing": False}, "a repetition")
 
 
 def test_the_command_names_the_member_that_prevents_it(t):

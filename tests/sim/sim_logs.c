@@ -95,7 +95,6 @@ void sim_tenant_start(struct sim_client *c, void (*step)(struct sim_tenant *t), 
 static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     struct log_record r = {.change = what};
     struct buffer request = {0};
-    replog_log_info info;
     bool is_created;
     uint64_t floor = sim_oracle_log_end(t->sim);
     if (sim_tenant_one_in(t, 2)) r.retain_bytes = sim_tenant_pick(t, 1000, 150000);
@@ -117,9 +116,10 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
         return;
     }
     const struct blob *reply = t->caller.replies[0];
-    CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &info, &is_created));
-    sim_oracle_log_described(t->sim, log, floor, &info);
-    if (is_created) sim_oracle_log_created(t->sim, info.id, r.mark.records);
+    struct listed_log listed;
+    CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &listed, &is_created));
+    sim_oracle_log_described(t->sim, log, floor, &listed.info.base);
+    if (is_created) sim_oracle_log_created(t->sim, listed.info.base.id, r.mark.records);
 }
 
 /* Some requests are late retries, and name an earlier log. */

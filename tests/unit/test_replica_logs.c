@@ -192,9 +192,9 @@ static void many_logs_expire_in_time(void **state) {
     (void)state;
     const struct log_record record = {.change = LOG_CREATE, .retain_ms = 2000};
     for (unsigned i = 0; i < N_LOGS; i++)
-        succeeds(world_post(
-            w, leader,
-            (struct core_event){.type = CORE_EV_LOG, .log = {name_of(i), &record, false}}));
+        succeeds(world_post(w, leader,
+                            (struct core_event){.type = CORE_EV_LOG,
+                                                .log = {.name = name_of(i), .record = &record}}));
     hold(leader, SCAN);
     for (unsigned i = 0; i < N_LOGS; i++) append(name_of(i), 1, 1);
     world_run(w, 4000);

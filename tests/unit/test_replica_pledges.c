@@ -23,7 +23,8 @@ static replog_status ask(struct world *w, struct core_event event) {
 
 static replog_status create_log(struct world *w) {
     static const struct log_record record = {.change = LOG_CREATE};
-    return ask(w, (struct core_event){.type = CORE_EV_LOG, .log = {"a", &record, false}});
+    return ask(w,
+               (struct core_event){.type = CORE_EV_LOG, .log = {.name = "a", .record = &record}});
 }
 
 static replog_status upgrade(struct world *w, bool is_dry_run) {

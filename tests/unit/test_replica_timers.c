@@ -26,7 +26,8 @@ static int start(void **state) {
     w->options->max_timers = MAX_TIMERS;
     world_start_all(w);
     leader = world_leader(w, 10000);
-    return (int)ask((struct core_event){.type = CORE_EV_LOG, .log = {"log", &create, false}});
+    return (int)ask(
+        (struct core_event){.type = CORE_EV_LOG, .log = {.name = "log", .record = &create}});
 }
 
 static int finish(void **state) {

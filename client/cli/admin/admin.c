@@ -33,6 +33,7 @@ const char help_status[] =
     "  health.can_lose                      how many may fail without stopping appends\n"
     "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
     "  feature_level                        see 'replog upgrade'; null: unknown\n"
+    "  packs                                true once the cluster stores compressed batches\n"
     "  leader, term                         the leader (0: none is known) and its term\n"
     "  first_seq, last_seq                  the first and the last record\n"
     "  commit_seq                           the last committed record\n"

@@ -12,6 +12,7 @@ const char help_upgrade[] =
     "Raises the feature level of the cluster to the highest one of its version. Otherwise\n"
     "it rises at the first use of a feature, which may fail while a member is absent.\n"
     "Install the new version on all members first. The level never falls again.\n"
+    "From then on, compressed batches also stay compressed.\n"
     "\n"
     "First prints which versions can no longer run members or make backups. If standard\n"
     "input and standard error are a terminal, then asks. Can be repeated. With TLS, the\n"
@@ -24,6 +25,7 @@ const char help_upgrade[] =
     "  previous_level  the feature level before the command\n"
     "  feature_level   the level after the upgrade\n"
     "  features        a text for each level that it adds\n"
+    "  begins_packing  true if the cluster has not kept compressed batches before\n"
     "  member_version  the oldest version that can then run a member, or restore\n"
     "  backup_version  the oldest version that can then make a backup\n"
     "  dry_run         true with --dry-run\n";
@@ -40,12 +42,15 @@ static int call(const struct cli *cli, struct upgrade_request request,
 }
 
 static void describe(FILE *out, const struct upgrade_reply *plan) {
-    fprintf(out,
-            "The upgrade raises the feature level from %" PRIu32 " to %" PRIu32
-            ", which permits:\n",
-            plan->previous_level, plan->level);
+    if (plan->previous_level < plan->level)
+        fprintf(out,
+                "The upgrade raises the feature level from %" PRIu32 " to %" PRIu32
+                ", which permits:\n",
+                plan->previous_level, plan->level);
     for (uint32_t i = 0; i < plan->n_features; i++)
         fprintf(out, "%4" PRIu32 "  %s\n", plan->previous_level + 1 + i, plan->features[i]);
+    if (plan->begins_packing)
+        fprintf(out, "With the upgrade, the cluster begins to store compressed batches.\n");
     fprintf(out,
             "This is final:\n"
             "  Versions before %s can no longer run a member, or restore a new backup.\n"
@@ -68,6 +73,8 @@ static void print_json(const struct upgrade_reply *plan, bool is_dry_run) {
     buffer_u8(&b, ']');
     json_text_member(&b, "member_version", plan->member_version);
     json_text_member(&b, "backup_version", plan->backup_version);
+    json_member(&b, "begins_packing");
+    buffer_printf(&b, "%s", plan->begins_packing ? "true" : "false");
     json_member(&b, "dry_run");
     buffer_printf(&b, "%s}", is_dry_run ? "true" : "false");
     cli_print(&b);
@@ -79,12 +86,16 @@ static int upgrade(const struct cli *cli, bool is_dry_run, bool asks) {
     int status = call(cli, (struct upgrade_request){.is_dry_run = true}, &plan);
     if (status) return status;
     bool rises = plan.previous_level < plan.level;
-    if (rises && asks) {
+    bool changes = rises || plan.begins_packing;
+    if (changes && asks) {
         describe(stderr, &plan);
-        fprintf(stderr, "Raise the feature level? [y/N] ");
+        fprintf(stderr, "%s? [y/N] ",
+                rises ? "Raise the feature level" : "Store compressed batches");
         if (!confirm_answer())
-            return cli_failed(REPLOG_CANCELLED, "the level was not raised: answer y, or use --yes");
-    } else if (rises && !cli->json) {
+            return cli_failed(REPLOG_CANCELLED,
+                              rises ? "the level was not raised: answer y, or use --yes"
+                                    : "nothing has changed: answer y, or use --yes");
+    } else if (changes && !cli->json) {
         describe(stdout, &plan);
     }
     /* Also without a rise: after a first use, the members have not pledged the level yet. */
@@ -94,6 +105,12 @@ static int upgrade(const struct cli *cli, bool is_dry_run, bool asks) {
         print_json(&plan, is_dry_run);
     else if (rises && is_dry_run)
         printf("dry run: the feature level stays %" PRIu32 "\n", plan.previous_level);
+    else if (changes && is_dry_run)
+        printf("dry run: nothing has changed\n");
+    else if (changes && !rises)
+        printf("the feature level is already %" PRIu32
+               ", and compressed batches now stay compressed\n",
+               plan.level);
     else
         printf("the feature level is %s %" PRIu32 "\n", rises ? "now" : "already", plan.level);
     return CLI_DONE;

@@ -135,18 +135,29 @@ static uint64_t last_partition(const struct copy *c) {
     return strcmp(c->name, c->original.name) == 0 ? c->topic[TOPIC_LAST_PARTITION] : 0;
 }
 
-/* Creates the target at that offset, or at 0 if a member is old or absent. */
+static bool lacks_feature(const replog_error *err) {
+    return err->status == REPLOG_FAILED_PRECONDITION ||
+           replog_error_cause(err) == REPLOG_CAUSE_UNKNOWN_FIELD;
+}
+
+/* Creates the target at that offset. If a member is old or absent, the target may lack its
+ * compression, and begin at 0. */
 static replog_status create_target(struct copy *c, const replog_log_settings *settings,
                                    uint64_t offset) {
     bool is_new = false;
     if (last_partition(c) != c->topic[TOPIC_LAST_PARTITION]) c->topic[TOPIC_LAST_PARTITION] = 0;
     replog_status status =
         client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
+    if (status && c->topic[TOPIC_COMPRESSION] && lacks_feature(&c->err)) {
+        c->uncompressed = c->err;
+        c->topic[TOPIC_COMPRESSION] = TOPIC_AS_SENT;
+        status =
+            client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
+    }
     if (!status && is_new && !c->imports) c->counted_keys = start_of(&c->original) - offset;
     /* Without its policy, the retention of a compacted log would drop the last values. */
     if (!status || !offset || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS) return status;
-    c->is_offset_refused = status == REPLOG_FAILED_PRECONDITION ||
-                           replog_error_cause(&c->err) == REPLOG_CAUSE_UNKNOWN_FIELD;
+    c->is_offset_refused = lacks_feature(&c->err);
     if (!c->is_offset_refused) return status;
     return replog_create_log(c->target, c->name, settings, 0, NULL, NULL, &c->err);
 }
@@ -158,6 +169,13 @@ static replog_status locate_target(struct copy *c, uint64_t wanted) {
     status = find_first_offset(c, c->target, &c->found, &c->first_offset);
     if (has_dropped(&c->found) && c->first_offset != wanted) c->first_offset = 0;
     return status;
+}
+
+/* Returns true if the source may have compressed batches, so that the copy may be far larger. */
+static bool may_grow(const struct copy *c) {
+    struct status_reply reply;
+    return c->topic[TOPIC_COMPRESSION] || client_get_status(c->source, 0, &reply, NULL) ||
+           reply.packs;
 }
 
 /* Creates the target if necessary, and ends the appends of earlier runs. */
@@ -179,6 +197,9 @@ static replog_status claim_target(struct copy *c) {
     status = copy_kept_prepare(c, &log);
     if (!status && !c->imports) status = find_first_offset(c, c->source, &c->original, &offset);
     if (status) return status;
+    c->defers_limit =
+        !log.id && settings.retain_bytes && c->topic[TOPIC_POLICY] != TOPIC_COMPACTS && may_grow(c);
+    if (c->defers_limit) settings.retain_bytes = 0;
     if (!log.id) status = create_target(c, &settings, offset);
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
     return status ? copy_explain(c, c->target, status) : locate_target(c, offset);
@@ -527,6 +548,17 @@ static replog_status finish_partition(struct copy *c) {
                         partition_find(c->target, c->name, 0, &c->target_partition, &c->err));
 }
 
+/* Gives the target the size limit of the source, unless that would drop records. */
+static replog_status limit_target(struct copy *c) {
+    const uint64_t *limit = &c->original.settings.retain_bytes;
+    replog_log_info log;
+    replog_status status = copy_find_log(c, c->target, c->name, &log);
+    if (status || log.bytes > *limit) return status;
+    c->found.settings.retain_bytes = *limit;
+    return copy_explain(c, c->target,
+                        replog_set_log(c->target, c->name, NULL, limit, 0, NULL, &c->err));
+}
+
 replog_status copy_run(struct copy *c, const struct cli *cli) {
     replog_status status =
         c->batch && c->extras ? open_source(c) : error_no_memory(&c->err, "a batch");
@@ -540,6 +572,7 @@ replog_status copy_run(struct copy *c, const struct cli *cli) {
     if (!status) status = verify(c);
     if (!status && c->imports) status = copy_kept_verify(c);
     if (!status) status = finish_partition(c);
+    if (!status && c->defers_limit) status = limit_target(c);
     /* Names of sessions are limited, so only an unfinished copy keeps its own. */
     if (!status || (!c->window.sent && c->session.last_seq < c->found.id))
         (void)replog_delete_session(c->target, c->session.name, 0, NULL);

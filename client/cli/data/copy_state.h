@@ -39,6 +39,9 @@ struct copy {
     uint64_t next_seq;     /* of the source's first record that is not copied yet */
     replog_error
         unset; /* why the target lacks the settings of a partition; status 0: it has them */
+    replog_error
+        uncompressed;       /* why the target has refused the compression; status 0: it has not */
+    bool defers_limit;      /* the target gets its retain_bytes after the copy */
     replog_session session; /* as the last run has left it */
     uint64_t as_of_seq, old_keys, dropped_records;
     uint64_t first_offset;  /* of the target's first old key, or after its kept records */

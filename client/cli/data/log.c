@@ -10,9 +10,12 @@
 #include "client/lib/probe.h"
 #include "kafka/group_record.h"
 
+#pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_log[] =
     "usage: replog log create NAME [--retain-ms T] [--retain-bytes SIZE] [--no-kv]\n"
+    "                         [--compression CODEC]\n"
     "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE] [--dry-run]\n"
+    "                      [--compression CODEC]\n"
     "       replog log list [PREFIX]\n"
     "       replog log delete NAME [--force]\n"
     "       replog log copy [OPTION...]\n"
@@ -24,7 +27,7 @@ const char help_log[] =
     "\n"
     "  create  creates a log, unless it exists with the same settings. The first one needs\n"
     "          all members, and older versions cannot take part afterwards\n"
-    "  set     changes the given limits of the retention, and prints what that drops\n"
+    "  set     changes the given settings, and prints what that drops\n"
     "  list    shows the size, records, records per second, lag and retention of each log\n"
     "          whose name begins with PREFIX. It does not show the default log. KEYS\n"
     "          estimates the disk space of its keys and values, in addition to SIZE.\n"
@@ -41,6 +44,10 @@ const char help_log[] =
     "                           of the log. get, scan and conditions on keys then fail.\n"
     "                           Without it, the key-value view costs about seven times\n"
     "                           the processor time. The choice is final\n"
+    "      --compression CODEC  lz4, zstd or none, as in a new log. The leader compresses\n"
+    "                           later batches, and sizes count them as stored. After the\n"
+    "                           first use, members and backups need version 0.7. Without\n"
+    "                           the option, create accepts an existing log with any codec\n"
     "      --dry-run            prints what set would drop now, and changes nothing\n"
     "      --force              deletes the log although a consumer holds it\n"
     "\n"
@@ -49,6 +56,7 @@ const char help_log[] =
     "  name, id                 its name, and the seq at which it was created\n"
     "  retain_ms, retain_bytes  its retention; 0: no limit\n"
     "  no_kv                    true if it keeps no keys\n"
+    "  compression              lz4, zstd or none; or uncompressed, as Kafka's tools set it\n"
     "  first_seq                it has no record before this seq\n"
     "  last_seq                 its last PUT or DELETE; 0: there was none\n"
     "  records, bytes           its PUT and DELETE records, and their size with headers\n"
@@ -79,15 +87,16 @@ const char help_log[] =
 
 struct log_cmd {
     struct cli *cli;
-    const char *name; /* or the prefix */
-    replog_log_settings settings;
-    bool has_ms, has_bytes, force, is_dry_run;
+    const char *name;         /* or the prefix */
+    struct log_record record; /* of create or set */
+    bool force, is_dry_run;
 };
 
 /* ---- Output */
 
 /* Writes a log as a JSON object, without the closing brace. */
-static void begin_json(struct buffer *b, const replog_log_info *log) {
+static void begin_json(struct buffer *b, const struct listed_log *listed) {
+    const replog_log_info *log = &listed->info.base;
     const struct {
         const char *name;
         uint64_t value;
@@ -109,6 +118,7 @@ static void begin_json(struct buffer *b, const replog_log_info *log) {
     for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
         buffer_printf(b, ",\"%s\":%" PRIu64, numbers[i].name, numbers[i].value);
     buffer_printf(b, ",\"no_kv\":%s", log->settings.no_kv ? "true" : "false");
+    json_text_member(b, "compression", log_compression_name(listed->topic[TOPIC_COMPRESSION]));
 }
 
 /* Writes settings as in "7d, 1G, no keys". */
@@ -121,6 +131,11 @@ static void put_settings(struct buffer *b, const replog_log_settings *s) {
                   s->no_kv ? ", no keys" : "");
 }
 
+static void put_compression(struct buffer *b, const struct listed_log *log, bool shows_none) {
+    if (log->topic[TOPIC_COMPRESSION] || shows_none)
+        buffer_printf(b, "; compression: %s", log_compression_name(log->topic[TOPIC_COMPRESSION]));
+}
+
 static void put_drops(struct buffer *b, const struct log_cmd *cmd, const struct log_preview *p) {
     if (cmd->cli->json) {
         buffer_printf(b,
@@ -131,8 +146,8 @@ static void put_drops(struct buffer *b, const struct log_cmd *cmd, const struct 
         buffer_printf(b,
                       "\nthis %s %" PRIu64 " of %" PRIu64 " records (%" PRIu64
                       " bytes), up to seq %" PRIu64,
-                      cmd->is_dry_run ? "would drop" : "drops", p->records, p->info.records,
-                      p->bytes, p->upto_seq);
+                      cmd->is_dry_run ? "would drop" : "drops", p->records,
+                      p->log.info.base.records, p->bytes, p->upto_seq);
         if (p->held_records)
             buffer_printf(b, "; %" PRIu64 " of them stay while a consumer holds them",
                           p->held_records);
@@ -142,17 +157,18 @@ static void put_drops(struct buffer *b, const struct log_cmd *cmd, const struct 
 }
 
 /* Prints the result of create, or of set if `created` is NULL. `preview` may be NULL. */
-static int print_changed(const struct log_cmd *cmd, const replog_log_info *log, const bool *created,
-                         const struct log_preview *preview) {
+static int print_changed(const struct log_cmd *cmd, const struct listed_log *log,
+                         const bool *created, const struct log_preview *preview) {
     struct buffer line = {0};
     if (cmd->cli->json) {
         begin_json(&line, log);
         if (created) buffer_printf(&line, ",\"created\":%s", *created ? "true" : "false");
     } else {
         const char *state = !created ? "changed" : *created ? "created" : "exists already";
-        buffer_printf(&line, "log %s %s; retention: ", log->name,
+        buffer_printf(&line, "log %s %s; retention: ", log->info.base.name,
                       cmd->is_dry_run ? "would change" : state);
-        put_settings(&line, &log->settings);
+        put_settings(&line, &log->info.base.settings);
+        put_compression(&line, log, cmd->record.topic_mask != 0);
     }
     if (preview) put_drops(&line, cmd, preview);
     if (cmd->cli->json) buffer_u8(&line, '}');
@@ -210,7 +226,7 @@ static void put_topic(struct buffer *b, const struct listed_log *log) {
 }
 
 static void put_listed_json(struct buffer *b, const struct listed_log *log) {
-    begin_json(b, &log->info.base);
+    begin_json(b, log);
     json_number_member(b, "lag", log->info.base.lag);
     json_number_member(b, "key_bytes", log->info.key_bytes);
     json_number_member(b, "held_bytes", log->info.held_bytes);
@@ -246,6 +262,7 @@ static int list_logs(const struct log_cmd *cmd) {
             put_row(&line, &logs[i].info, (int)width);
             put_timers(&line, &logs[i].timers);
             put_topic(&line, &logs[i]);
+            put_compression(&line, &logs[i], false);
         }
         if (!cli_print(&line)) break;
     }
@@ -276,10 +293,10 @@ static void warn_of_topic(const struct partition *p, bool is_known, const char *
 
 static int create_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
-    replog_log_info log;
+    struct listed_log log;
     bool created;
     replog_error err;
-    if (replog_create_log(cli->client, cmd->name, &cmd->settings, cli->timeout_ms, &log, &created,
+    if (client_change_log(cli->client, cmd->name, &cmd->record, cli->timeout_ms, &log, &created,
                           &err))
         return cli_failed(err.status, err.text);
     struct partition p;
@@ -291,13 +308,16 @@ static int create_log(const struct log_cmd *cmd) {
     return print_changed(cmd, &log, &created, NULL);
 }
 
-static int print_set(const struct log_cmd *cmd, const replog_log_info *log,
+static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
                      const struct log_preview *preview) {
     struct partition p;
     bool is_known = find_partition(cmd, &p);
+    bool sets_retention = cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
     warn_of_topic(&p, is_known,
-                  "the others keep their retention. Set each one, or use Kafka's tools");
-    if (p.is_compacted)
+                  sets_retention
+                      ? "the others keep their retention. Set each one, or use Kafka's tools"
+                      : "the others keep their compression. Set each one, or use Kafka's tools");
+    if (p.is_compacted && sets_retention)
         fprintf(
             stderr,
             "replog: warning: log %s is a compacted partition: its retention only decides when compaction begins, in place of max.compaction.lag.ms\n",
@@ -307,21 +327,19 @@ static int print_set(const struct log_cmd *cmd, const replog_log_info *log,
 
 static int set_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
-    const uint64_t *ms = cmd->has_ms ? &cmd->settings.retain_ms : NULL;
-    const uint64_t *bytes = cmd->has_bytes ? &cmd->settings.retain_bytes : NULL;
     uint32_t timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
     struct log_preview preview;
-    replog_log_info log;
+    struct listed_log log;
     replog_error why, err;
     replog_status status = client_preview_set_log(
-        cli->client, cmd->name, ms, bytes, cmd->is_dry_run ? timeout_ms : brief_timeout_ms(cli),
+        cli->client, cmd->name, &cmd->record, cmd->is_dry_run ? timeout_ms : brief_timeout_ms(cli),
         &preview, &why);
     const char *text = status == REPLOG_UNIMPLEMENTED
                            ? "a preview needs members of version 0.5 or later"
                            : why.text;
     if (cmd->is_dry_run)
-        return status ? cli_failed(status, text) : print_set(cmd, &preview.info, &preview);
-    if (replog_set_log(cli->client, cmd->name, ms, bytes, timeout_ms, &log, &err))
+        return status ? cli_failed(status, text) : print_set(cmd, &preview.log, &preview);
+    if (client_change_log(cli->client, cmd->name, &cmd->record, timeout_ms, &log, NULL, &err))
         return cli_failed(err.status, err.text);
     if (status)
         fprintf(
@@ -347,16 +365,19 @@ static int delete_log(const struct log_cmd *cmd) {
 
 /* ---- The command line */
 
-static const struct option own[] = {
-    {"retain-ms", required_argument, NULL, 'm'}, {"retain-bytes", required_argument, NULL, 'b'},
-    {"no-kv", no_argument, NULL, 'n'},           {"dry-run", no_argument, NULL, 'd'},
-    {"force", no_argument, NULL, 'f'},           {0}};
+static const struct option own[] = {{"retain-ms", required_argument, NULL, 'm'},
+                                    {"retain-bytes", required_argument, NULL, 'b'},
+                                    {"no-kv", no_argument, NULL, 'n'},
+                                    {"dry-run", no_argument, NULL, 'd'},
+                                    {"force", no_argument, NULL, 'f'},
+                                    {"compression", required_argument, NULL, 'c'},
+                                    {0}};
 
 static const struct verb {
     const char *name, *options; /* their letters */
     int (*run)(const struct log_cmd *cmd);
-} verbs[] = {{"create", "mbn", create_log},
-             {"set", "mbd", set_log},
+} verbs[] = {{"create", "mbnc", create_log},
+             {"set", "mbdc", set_log},
              {"list", "", list_logs},
              {"delete", "f", delete_log},
              {0}};
@@ -368,17 +389,30 @@ static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plaus
     return true;
 }
 
+static bool take_compression(struct log_record *record) {
+    for (uint64_t value = 0; value <= TOPIC_ZSTD; value++) {
+        if (strcmp(optarg, log_compression_name(value)) != 0) continue;
+        log_record_set_topic(record, TOPIC_COMPRESSION, value);
+        return true;
+    }
+    (void)cli_usage(NULL, "--compression takes lz4, zstd or none, got '%s'", optarg);
+    return false;
+}
+
 static bool take_option(struct log_cmd *cmd, int option) {
-    replog_log_settings *s = &cmd->settings;
+    struct log_record *r = &cmd->record;
     switch (option) {
     case 'm':
-        cmd->has_ms = true;
-        return take_limit("--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &s->retain_ms);
+        r->flags |= LOG_SETS_MS;
+        return take_limit("--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &r->retain_ms);
     case 'b':
-        cmd->has_bytes = true;
-        return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &s->retain_bytes);
+        r->flags |= LOG_SETS_BYTES;
+        return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &r->retain_bytes);
     case 'n':
-        return s->no_kv = true;
+        r->flags |= LOG_NO_KV;
+        return true;
+    case 'c':
+        return take_compression(r);
     case 'd':
         return cmd->is_dry_run = true;
     case 'f':
@@ -409,8 +443,9 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     bool lists = verb->run == list_logs;
     if (n > 1) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 2]);
     if (n == 0 && !lists) return cli_usage(NULL, "%s needs the NAME of a log", word);
-    if (verb->run == set_log && !cmd.has_ms && !cmd.has_bytes)
-        return cli_usage(NULL, "set needs --retain-ms or --retain-bytes");
+    if (verb->run == set_log && !cmd.record.flags)
+        return cli_usage(NULL, "set needs --retain-ms, --retain-bytes or --compression");
+    cmd.record.change = verb->run == set_log ? LOG_SET : LOG_CREATE;
     cmd.name = n ? argv[optind + 1] : "";
     char *star = lists && n ? strchr(argv[optind + 1], '*') : NULL;
     if (star && !star[1]) *star = '\0'; /* a prefix as in a grant */

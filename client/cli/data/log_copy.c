@@ -86,6 +86,11 @@ static void print_warnings(const struct copy *c) {
                 " in the copy. To keep them, copy to a log that does not exist yet%s\n",
                 start_of(&c->original), start_of_copy(c),
                 c->is_offset_refused ? ", while all members run version 0.6 or later" : "");
+    if (c->uncompressed.status)
+        fprintf(
+            stderr,
+            "replog: warning: the copy lacks the compression of the source, which 'replog log set' can add later: %s\n",
+            c->uncompressed.text);
     if (c->timers)
         fprintf(stderr,
                 "replog: warning: the waiting timers of the source (%" PRIu64 ") were not copied: "
@@ -113,6 +118,10 @@ static void print_warnings(const struct copy *c) {
             "replog: warning: the copy has no size limit yet: create its consumers, then run 'replog log set %s --retain-bytes %" PRIu64
             "'\n",
             c->name, c->original.settings.retain_bytes);
+    if (c->defers_limit && !c->found.settings.retain_bytes)
+        fprintf(
+            stderr,
+            "replog: warning: the copy is larger than the source, so that limit would drop records\n");
     if (c->original.consumers)
         fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
 }

@@ -13,6 +13,7 @@
 #include "record/control_record.h"
 #include "record/levels.h"
 #include "record/log_record.h"
+#include "wire/logs.h"
 #include "record/producer.h"
 #include "record/work_record.h"
 #include "state/timer.h"
@@ -74,8 +75,9 @@ const char help_wal[] =
     "\n"
     "dump prints one object for each record, as in 'replog read --help'. A record of a\n"
     "named log also has its name in \"log\". A LOG record has \"change\": create, set, delete,\n"
-    "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1) and\n"
-    "upto_seq that apply. A CARRY record has after_seq, upto_seq and the number of records.\n"
+    "truncate or trim, and those of log_id, retain_ms, retain_bytes, no_kv (0 or 1),\n"
+    "compression and upto_seq that apply.\n"
+    "A CARRY record has after_seq, upto_seq and the number of records.\n"
     "Records have no offset, but a create may have first_offset. \"timer\" is set, fired,\n"
     "expired, cancelled or outdated. It comes with due_us, and perhaps timer_seq,\n"
     "the last seq of the records that have set it.\n"
@@ -274,9 +276,9 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
         [LOG_CREATE] = "create",     [LOG_SET] = "set",   [LOG_DELETE] = "delete",
         [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim", [LOG_KEEP] = "keep",
         [LOG_IMPORT] = "import"};
-    static const char *const settings[TOPIC_SETTINGS] = {
-        "last_partition", "start_offset", "policy",     "append_time", "max_batch_bytes",
-        "tombstone_ms",   "min_lag_ms",   "max_lag_ms", "compression"};
+    static const char *const settings[TOPIC_COMPRESSION] = {
+        "last_partition",  "start_offset", "policy",     "append_time",
+        "max_batch_bytes", "tombstone_ms", "min_lag_ms", "max_lag_ms"};
     struct log_record r;
     replog_status status =
         log_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
@@ -292,8 +294,10 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
     if (r.change == LOG_IMPORT) add_number(d, "first_offset", r.from_offset);
     if (r.change == LOG_KEEP || r.change == LOG_IMPORT)
         add_number(d, "kept_bytes", r.kept.size_bytes);
-    for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
+    for (unsigned i = 0; i < TOPIC_COMPRESSION; i++)
         if (r.topic_mask & 1u << i) add_number(d, settings[i], r.topic[i]);
+    if (r.topic_mask & 1u << TOPIC_COMPRESSION)
+        add_text(d, "compression", log_compression_name(r.topic[TOPIC_COMPRESSION]));
     return REPLOG_OK;
 }
 

@@ -15,6 +15,11 @@ ARCHIVE_LOGS: ArchiveAction
 ARCHIVE_STATUS: ArchiveAction
 CHECKPOINT: Op
 COMMIT: Op
+COMPRESSION_LZ4: Compression
+COMPRESSION_NONE: Compression
+COMPRESSION_UNCOMPRESSED: Compression
+COMPRESSION_UNSPECIFIED: Compression
+COMPRESSION_ZSTD: Compression
 CONFIG: Op
 CONSUMER: Op
 DELETE: Op
@@ -354,20 +359,22 @@ class CreateLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., created: bool = ...) -> None: ...
 
 class CreateLogRequest(_message.Message):
-    __slots__ = ["first_offset", "log", "no_kv", "retain_bytes", "retain_ms", "topic_settings"]
+    __slots__ = ["compression", "first_offset", "log", "no_kv", "retain_bytes", "retain_ms", "topic_settings"]
+    COMPRESSION_FIELD_NUMBER: _ClassVar[int]
     FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
     TOPIC_SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    compression: Compression
     first_offset: int
     log: str
     no_kv: bool
     retain_bytes: int
     retain_ms: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = ["prepared_seq"]
@@ -662,12 +669,13 @@ class ListTimersRequest(_message.Message):
     def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     BYTES_PER_S_FIELD_NUMBER: _ClassVar[int]
+    COMPRESSION_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
     HELD_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -691,6 +699,7 @@ class LogInfo(_message.Message):
     archived_bytes: int
     bytes: int
     bytes_per_s: int
+    compression: Compression
     consumers: int
     first_seq: int
     held_bytes: int
@@ -709,7 +718,7 @@ class LogInfo(_message.Message):
     timer_late_ms: int
     timers: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]
@@ -1088,20 +1097,22 @@ class SetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ...) -> None: ...
 
 class SetLogRequest(_message.Message):
-    __slots__ = ["id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
+    __slots__ = ["compression", "id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
+    COMPRESSION_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LAST_PARTITION_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    compression: Compression
     id: int
     last_partition: int
     log: str
     retain_bytes: int
     retain_ms: int
     start_offset: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., compression: _Optional[_Union[Compression, str]] = ..., log: _Optional[str] = ...) -> None: ...
 
 class SkipJobReply(_message.Message):
     __slots__ = ["skipped"]
@@ -1122,7 +1133,7 @@ class SkipJobRequest(_message.Message):
     def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., parked: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "feature_level", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "safe_seq", "term", "waiting"]
+    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "feature_level", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "packs", "safe_seq", "term", "waiting"]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -1136,6 +1147,7 @@ class StatusReply(_message.Message):
     LATENCY_BOUNDS_US_FIELD_NUMBER: _ClassVar[int]
     LEADER_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
+    PACKS_FIELD_NUMBER: _ClassVar[int]
     SAFE_SEQ_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
@@ -1152,10 +1164,11 @@ class StatusReply(_message.Message):
     latency_bounds_us: _containers.RepeatedScalarFieldContainer[int]
     leader: int
     members: _containers.RepeatedCompositeFieldContainer[MemberStatus]
+    packs: bool
     safe_seq: int
     term: int
     waiting: _containers.RepeatedCompositeFieldContainer[Member]
-    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ...) -> None: ...
+    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., packs: bool = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = []
@@ -1196,18 +1209,20 @@ class TruncateRequest(_message.Message):
     def __init__(self, upto: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class UpgradeReply(_message.Message):
-    __slots__ = ["backup_version", "features", "level", "member_version", "previous_level"]
+    __slots__ = ["backup_version", "begins_packing", "features", "level", "member_version", "previous_level"]
     BACKUP_VERSION_FIELD_NUMBER: _ClassVar[int]
+    BEGINS_PACKING_FIELD_NUMBER: _ClassVar[int]
     FEATURES_FIELD_NUMBER: _ClassVar[int]
     LEVEL_FIELD_NUMBER: _ClassVar[int]
     MEMBER_VERSION_FIELD_NUMBER: _ClassVar[int]
     PREVIOUS_LEVEL_FIELD_NUMBER: _ClassVar[int]
     backup_version: str
+    begins_packing: bool
     features: _containers.RepeatedScalarFieldContainer[str]
     level: int
     member_version: str
     previous_level: int
-    def __init__(self, previous_level: _Optional[int] = ..., level: _Optional[int] = ..., member_version: _Optional[str] = ..., backup_version: _Optional[str] = ..., features: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, previous_level: _Optional[int] = ..., level: _Optional[int] = ..., member_version: _Optional[str] = ..., backup_version: _Optional[str] = ..., features: _Optional[_Iterable[str]] = ..., begins_packing: bool = ...) -> None: ...
 
 class UpgradeRequest(_message.Message):
     __slots__ = ["dry_run", "level"]
@@ -1303,6 +1318,9 @@ class JobState(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class TimerKind(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = []
+
+class Compression(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = []
 
 class MemberChange(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):

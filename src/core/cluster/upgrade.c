@@ -234,6 +234,22 @@ bool upgrade_packs(const struct core *c) {
     return members_committed(c)->config.packs;
 }
 
+static bool packs_need_upgrade(const struct core *c) {
+    return upgrade_has_level(c, LEVEL_TOPICS) && c->pledging.known.own < LEVEL_PACKS;
+}
+
+bool upgrade_is_due(const struct core *c) {
+    const struct config *config = &c->members.current.config;
+    if (upgrade_packs(c) || !packs_need_upgrade(c)) return false;
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        uint64_t incarnation = config->members[i].incarnation;
+        const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
+        if (incarnation == c->bootstrap.incarnation) continue;
+        if (!p || p->link.hello.level < LEVEL_PACKS) return false;
+    }
+    return c->options.max_level >= LEVEL_PACKS;
+}
+
 bool upgrade_invite_packs(struct core *c) {
     if (upgrade_packs(c) || core_pledge(c) < LEVEL_PACKS) return false;
     if (!upgrade_has_level(c, LEVEL_PACKS) && !upgrade_invite(c, LEVEL_PACKS)) return false;
@@ -244,7 +260,7 @@ bool upgrade_invite_packs(struct core *c) {
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w,
                                      struct core_effects *fx) {
     if (upgrade_packs(c)) return GATE_OPEN;
-    if (upgrade_has_level(c, LEVEL_TOPICS) && c->pledging.known.own < LEVEL_PACKS) {
+    if (packs_need_upgrade(c)) {
         fx_refuse_caused(c, fx, w->token, REPLOG_FAILED_PRECONDITION, CAUSE(OLD_MEMBERS),
                          "compression needs all members and backups at version 0.7: upgrade "
                          "them, run 'replog upgrade', then retry");
@@ -295,8 +311,10 @@ static bool is_pledged(struct core *c, uint32_t level) {
 static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
     const struct core_upgrade *request = &w->upgrade.request;
     if (!core_can_serve(c)) return wait_expire(c, w, fx);
-    if (!w->upgrade.previous_level)
+    if (!w->upgrade.previous_level) {
         w->upgrade.previous_level = level_of(&members_committed(c)->config);
+        w->upgrade.begins_packing = !upgrade_packs(c);
+    }
     if (!upgrade_has_level(c, request->level)) {
         enum upgrade_gate gate = check_members(c, request->level, "the upgrade", w->token, w, fx);
         if (gate != GATE_OPEN) return gate == GATE_REFUSED;
@@ -308,7 +326,9 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
         pledging_give(c, request->level, fx);
         if (!is_pledged(c, request->level) || upgrade_invite_packs(c)) return wait_expire(c, w, fx);
     }
-    fx_reply(fx, w->token)->upgrade.previous_level = w->upgrade.previous_level;
+    struct replica_reply *reply = fx_reply(fx, w->token);
+    reply->upgrade.previous_level = w->upgrade.previous_level;
+    reply->upgrade.begins_packing = w->upgrade.begins_packing;
     return true;
 }
 

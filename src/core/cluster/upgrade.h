@@ -42,6 +42,8 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
 
 /* Returns true if blocks may be packed. */
 bool upgrade_packs(const struct core *c);
+/* Returns true if all members support packed blocks, and only `replog upgrade` can permit them. */
+bool upgrade_is_due(const struct core *c);
 /* These are like upgrade_invite and upgrade_gate, for packed blocks. */
 bool upgrade_invite_packs(struct core *c);
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w, struct core_effects *fx);

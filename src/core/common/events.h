@@ -425,6 +425,7 @@ struct core_event {
             const char *name;
             const struct log_record *record; /* not LOG_TRIM. LOG_DELETE with id 0: any */
             bool is_forced;                  /* LOG_DELETE: also if a consumer holds the log */
+            bool is_compression_optional;    /* it is left out if the cluster cannot pack */
         } log;
         struct {
             const char *log;
@@ -574,6 +575,7 @@ struct replica_reply {
         } change_member;
         struct {
             uint32_t previous_level;
+            bool begins_packing;
         } upgrade;
         struct {
             struct wal_pos base; /* the log begins after this position */

@@ -89,6 +89,7 @@ struct wait {
             struct log_record record;
             enum log_verdict verdict;
             uint64_t id; /* of the log after the record; 0: it does not exist */
+            bool is_compression_optional;
         } log;
         struct {
             const struct archive_record *record; /* belongs to the request, and so does `log` */
@@ -108,6 +109,7 @@ struct wait {
         struct {
             struct core_upgrade request;
             uint32_t previous_level; /* 0: not known yet */
+            bool begins_packing;
         } upgrade;
         uint64_t removed; /* WAIT_MEMBERS: the directory that has to be gone; 0: none */
     };

@@ -5,7 +5,7 @@
  * more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
- *   topic LEVEL_TOPICS.
+ *   topic LEVEL_TOPICS. A CREATE or SET with a compression waits until the cluster packs.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
@@ -30,6 +30,8 @@
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/trimmer.h"
+
+enum { COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
 
 /* ---- Requests */
 
@@ -98,21 +100,41 @@ static bool may_import(struct core *c, const struct core_event *event, struct co
     return false;
 }
 
-/* Returns false, after failing the request, if a SET would hide records that are still to come. */
-static bool may_set(struct core *c, const struct core_event *event, struct core_effects *fx) {
+/* Sets the id in a SET whose only setting of a topic is the compression. Returns false, after
+ * failing the request, if a SET would compress a missing log, or hide records that are to come. */
+static bool may_set(struct core *c, const struct core_event *event, struct log_record *record,
+                    struct core_effects *fx) {
     const struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
-    uint64_t offset = event->log.record->topic[TOPIC_START_OFFSET];
-    if (!log || log->state.id != event->log.record->id || offset <= log->state.end.records)
-        return true;
+    if (record->topic_mask & COMPRESSION_BIT) {
+        /* A DELETE that is not committed yet is no reason for a refusal. */
+        const struct named_log *stored =
+            log_table_find(c->catalog.table, slice_of_text(event->log.name));
+        if (stored && !record->id && record->topic_mask == COMPRESSION_BIT)
+            record->id = stored->state.id;
+        if (!stored || stored->state.id != record->id) {
+            reads_refuse(c, event,
+                         &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id}, fx);
+            return false;
+        }
+    }
+    uint64_t offset = record->topic[TOPIC_START_OFFSET];
+    if (!log || log->state.id != record->id || offset <= log->state.end.records) return true;
     fx_refuse(c, fx, event->token, REPLOG_OUT_OF_RANGE,
               "start_offset %" PRIu64 " lies above the end of the log, %" PRIu64, offset,
               log->state.end.records);
     return false;
 }
 
-/* Returns the existing log of a CREATE that gets no record; NULL for any other request. */
+static bool lacks_packs(const struct core *c, const struct log_record *record) {
+    return record->topic[TOPIC_COMPRESSION] && !upgrade_packs(c);
+}
+
+/* Returns the existing log of a CREATE that gets no record; NULL for any other request. A cluster
+ * must not begin to pack for a CREATE that fails. */
 static const struct named_log *find_created(struct core *c, const struct core_event *event) {
-    if (event->log.record->change != LOG_CREATE || !c->space.blocks_appends) return NULL;
+    bool differs = lacks_packs(c, event->log.record) && !event->log.is_compression_optional;
+    if (event->log.record->change != LOG_CREATE || !(c->space.blocks_appends || differs))
+        return NULL;
     return catalog_find(c, slice_of_text(event->log.name));
 }
 
@@ -133,7 +155,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
         return false;
     }
     if (record->change == LOG_DELETE && !may_delete(c, event, record, fx)) return false;
-    if (record->change == LOG_SET && !may_set(c, event, fx)) return false;
+    if (record->change == LOG_SET && !may_set(c, event, record, fx)) return false;
     /* Other changes are always possible: they free a full disk. So is the one log of Kafka's
      * groups, which have to work off their backlog. */
     if (record->change == LOG_CREATE && !find_created(c, event) &&
@@ -146,8 +168,25 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
     return false;
 }
 
+/* Returns true if a record has LOG_OF_TOPIC only for the compression of a native request. */
+static bool is_only_compression(const struct wait *w) {
+    return w->log.record.topic_mask == COMPRESSION_BIT && !w->log.is_compression_optional;
+}
+
+/* Makes the record one that version 0.6 can read. */
+static void omit_compression(struct wait *w) {
+    struct log_record *record = &w->log.record;
+    if (is_only_compression(w)) {
+        record->flags &= ~(unsigned)LOG_OF_TOPIC;
+        record->id = 0;
+    }
+    record->topic_mask &= ~(unsigned)COMPRESSION_BIT;
+    record->topic[TOPIC_COMPRESSION] = TOPIC_AS_SENT;
+}
+
 /* Appends the record of a request. Returns false, after failing the request, if out of memory. */
 static bool append(struct core *c, struct wait *w, struct core_effects *fx) {
+    if (!upgrade_packs(c)) omit_compression(w);
     w->seq = local_log_append_change(c, w->name, &w->log.record, fx);
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
     if (log) catalog_propose_change(log, &w->log.record, w->seq);
@@ -171,22 +210,21 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
 }
 
 static uint32_t needed_level(const struct wait *w) {
-    if (w->log.record.flags & LOG_OF_TOPIC) return LEVEL_TOPICS;
+    if ((w->log.record.flags & LOG_OF_TOPIC) && !is_only_compression(w)) return LEVEL_TOPICS;
     return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
 }
 
 void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct wait w = wait_of(c, event);
     w.log.record = *event->log.record;
+    w.log.is_compression_optional = event->log.is_compression_optional;
     (void)snprintf(w.name, sizeof w.name, "%s", event->log.name);
     if (!is_possible(c, event, &w.log.record, fx)) return;
-    if (!upgrade_packs(c) && !w.log.record.topic[TOPIC_COMPRESSION])
-        w.log.record.topic_mask &= ~(1u << TOPIC_COMPRESSION); /* unknown to version 0.6 */
     /* An existing log keeps its offsets, so its CREATE must not raise the level. */
     if (w.log.record.change == LOG_CREATE && catalog_find(c, slice_of_text(w.name)))
         w.log.record.mark.records = 0;
     const struct named_log *log = find_created(c, event);
-    bool has_level = upgrade_has_level(c, needed_level(&w));
+    bool has_level = upgrade_has_level(c, needed_level(&w)) && !lacks_packs(c, &w.log.record);
     if (log ? !confirm(c, &w, &log->state, fx) : has_level && !append(c, &w, fx)) return;
     waits_add(c, WAIT_LOG, &w);
 }
@@ -205,7 +243,7 @@ static void refuse(struct core *c, const struct wait *w, struct core_effects *fx
     if (w->log.verdict == LOG_DIFFERS)
         fx_refuse(
             c, fx, w->token, REPLOG_ALREADY_EXISTS,
-            "log %s exists with other settings: 'replog log set' changes the retention; no_kv never changes",
+            "log %s exists with other settings: 'replog log set' changes the retention and the compression; no_kv never changes",
             w->name);
     else if (w->log.verdict == LOG_COLLIDES)
         fx_refuse(c, fx, w->token, REPLOG_INVALID_ARGUMENT,
@@ -267,11 +305,15 @@ void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
 
 static bool await_level(struct core *c, struct wait *w, struct core_effects *fx) {
     if (w->seq || w->context) return false;
+    bool wants_packs = lacks_packs(c, &w->log.record);
+    if (wants_packs && !w->log.is_compression_optional)
+        return upgrade_gate_packs(c, w, fx) == GATE_REFUSED;
     uint32_t level = needed_level(w);
     const char *feature = level == LEVEL_LOGS     ? "the first named log"
                           : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
                                                   : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);
+    if (gate == GATE_OPEN && wants_packs && upgrade_invite_packs(c)) return false;
     return gate == GATE_OPEN ? !append(c, w, fx) : gate == GATE_REFUSED;
 }
 
