@@ -15,7 +15,7 @@ NO_LOG = "there is no log"
 MISSING = ("NOT_FOUND", "FAILED_PRECONDITION")
 
 
-def create(client: Driver, name: str, **settings: int) -> int:
+def create(client: Driver, name: str, **settings: object) -> int:
     return client.call("create-log", name, **settings)[1][0]
 
 
@@ -301,3 +301,25 @@ def logs_are_created_changed_listed_and_deleted(t: Test, connect: Connect) -> No
     sound(create(client, "a") > seqs[-1], "a new log has an old id")
     equal((records(client, "a"), client.rows("consumers"), client.status("get", b"k")),
           ([], [], "NOT_FOUND"), "a new log with an old name")
+
+
+@for_each_language
+def the_compression_of_a_log_is_set_and_shown(t: Test, connect: Connect) -> None:
+    c = t.cluster(1)
+    client = connect(c.endpoints)
+
+    def expect(codec: str) -> None:
+        equal(client.call("log-compression", "a")[1][0], codec, "the compression")
+        equal(c.cli("log", "list").ok().json[0]["compression"], codec, "for the command line")
+
+    log_id = create(client, "a", compression="zstd")
+    equal([create(client, "a"), create(client, "a", compression="zstd")], [log_id] * 2, "the ids")
+    check_fails(client, ("ALREADY_EXISTS",), "", "create-log", "a", "compression=none")
+    for command in ("create-log", "set-log"):
+        check_fails(client, ("INVALID_ARGUMENT",), "lz4, zstd", command, "a", "compression=gzip")
+    check_fails(client, ("NOT_FOUND",), NO_LOG, "set-log", "b", "compression=lz4")
+    client.call("set-log", "a", retain_ms=3600_000)
+    expect("zstd")
+    for codec in ("lz4", "uncompressed", "none"):
+        client.call("set-log", "a", compression=codec)
+        expect(codec)

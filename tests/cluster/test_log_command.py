@@ -133,7 +133,7 @@ def test_wrong_usage_is_refused_before_a_connection(t: Test) -> None:
     refused("REPLOG_LOG '' is invalid", "truncate", "--upto", "1", REPLOG_LOG="")
     for line, text in (("log", "expected create"), ("log delete", "needs the NAME"),
                        ("log list a b", "unexpected argument 'b'"), ("log list *a", "PREFIX"),
-                       ("log set a", "needs --retain-ms or"), ("log set a --no-kv", "no option"),
+                       ("log set a", "needs --retain-ms, "), ("log set a --no-kv", "no option"),
                        ("log create a --force", "no option"), ("bench --logs 16385", "16384"),
                        ("log create a --retain-ms 1G", "--retain-ms needs"),
                        ("bench --logs 2 --read", "--logs")):

@@ -534,19 +534,41 @@ static void use(const char *name) {
     client = chosen;
 }
 
+static const char *const compressions[] = {"none", "uncompressed", "lz4", "zstd", NULL};
+
+/* Returns an invalid value for an unknown name. */
+static replog_compression compression_of(const char *name) {
+    unsigned i = 0;
+    while (compressions[i] && strcmp(compressions[i], name) != 0) i++;
+    return (replog_compression)i;
+}
+
+static void show_compression(const char *name) {
+    replog_compression compression;
+    if (answer(replog_get_log_compression(client, name, 0, &compression, &err)))
+        printf(" %s", compressions[compression]);
+}
+
 static void create_log(char **words) {
     const replog_log_settings settings = {.retain_ms = number(option(words + 1, "retain_ms")),
                                           .retain_bytes = number(option(words + 1, "retain_bytes")),
                                           .no_kv = number(option(words + 1, "no_kv"))};
     replog_log_info info;
-    if (answer(replog_create_log(client, *words, &settings, 0, &info, NULL, &err)))
+    const char *codec = option(words + 1, "compression");
+    if (answer(codec ? replog_create_compressed_log(client, *words, &settings, 0,
+                                                    compression_of(codec), 0, &info, NULL, &err)
+                     : replog_create_log(client, *words, &settings, 0, &info, NULL, &err)))
         printf(" %" PRIu64, info.id);
 }
 
 static void set_log(char **words) {
     const char *ms = option(words + 1, "retain_ms"), *bytes = option(words + 1, "retain_bytes");
-    answer(replog_set_log(client, *words, ms ? &(uint64_t){number(ms)} : NULL,
-                          bytes ? &(uint64_t){number(bytes)} : NULL, 0, NULL, &err));
+    const char *codec = option(words + 1, "compression");
+    if (codec)
+        answer(replog_set_log_compression(client, *words, compression_of(codec), 0, NULL, &err));
+    else
+        answer(replog_set_log(client, *words, ms ? &(uint64_t){number(ms)} : NULL,
+                              bytes ? &(uint64_t){number(bytes)} : NULL, 0, NULL, &err));
 }
 
 static void logs(const char *prefix) {
@@ -585,6 +607,7 @@ static void run(char *line) {
     if (strcmp(name, "timers") == 0) list_timers();
     if (strcmp(name, "cancel-timer") == 0) cancel_timer(words[0]);
     if (strcmp(name, "log-timers") == 0) count_timers(words[0]);
+    if (strcmp(name, "log-compression") == 0) show_compression(words[0]);
     if (strcmp(name, "poll-batch") == 0) poll_record(words + 1);
     if (strcmp(name, "next-batch") == 0) next_batch(words);
     if (strcmp(name, "scan") == 0) scan(words);

@@ -15,8 +15,9 @@ const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=
 const given = settings(process.argv.slice(3));
 const tls = { ca: given.tls_ca, cert: given.tls_cert, key: given.tls_key };
 const optional = (word) => Number(word) || undefined;
-const retention = ({ retain_ms: ms, retain_bytes: size }) =>
-  ({ retainMs: ms && BigInt(ms), retainBytes: size && BigInt(size) });
+const logSettings = ({ retain_ms: ms, retain_bytes: size, compression }) =>
+  ({ retainMs: ms && BigInt(ms), retainBytes: size && BigInt(size),
+    ...compression && { compression } });
 let client;
 try {
   client = new Client(process.argv[2], {
@@ -358,6 +359,7 @@ const commands = {
       print("timer", t.seq, t.dueUs, t.kind, t.records, t.bytes, hex(t.key));
   },
   "cancel-timer": async (seq) => [Number(await log.cancelTimer(BigInt(seq)))],
+  "log-compression": async (name) => [(await client.logs(name))[0].compression],
   async "log-timers"(name) {
     const info = (await client.logs(name)).find((l) => l.name === name);
     return [info.timers, info.timerBytes, info.timerLateMs];
@@ -455,10 +457,10 @@ const commands = {
   },
   async "create-log"(name, ...words) {
     const options = settings(words), noKv = options.no_kv === "1";
-    return [(await client.createLog(name, { ...retention(options), noKv })).id];
+    return [(await client.createLog(name, { ...logSettings(options), noKv })).id];
   },
   async "set-log"(name, ...words) {
-    await client.setLog(name, retention(settings(words)));
+    await client.setLog(name, logSettings(settings(words)));
   },
   "delete-log": (name, ...words) => client.deleteLog(name, { force: words.includes("force=1") }),
   async logs(prefix) {

@@ -133,7 +133,8 @@ def write_consumers(consumers):
 
 
 def log_options(words: Sequence[str]) -> dict[str, Any]:
-    return {name: value == "1" if name in ("no_kv", "force") else int(value)
+    return {name: value == "1" if name in ("no_kv", "force")
+            else value if name == "compression" else int(value)
             for name, value in options_of(words).items()}
 
 
@@ -438,6 +439,9 @@ class Commands(JobCommands):
 
     def cancel_timer(self, seq: str) -> Words:
         return [int(self.log.cancel_timer(int(seq)))]
+
+    def log_compression(self, name: str) -> Words:
+        return [self.client.logs(name)[0].compression]
 
     def log_timers(self, name: str) -> Words:
         log, *_ = self.client.logs(name)

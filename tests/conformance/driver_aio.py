@@ -102,6 +102,9 @@ class Commands(driver.JobCommands):
     async def cancel_timer(self, seq: str) -> Words:
         return [int(await self.log.cancel_timer(int(seq)))]
 
+    async def log_compression(self, name: str) -> Words:
+        return [(await self.client.logs(name))[0].compression]
+
     async def log_timers(self, name: str) -> Words:
         log, *_ = await self.client.logs(name)
         return log.timers, log.timer_bytes, log.timer_late_ms

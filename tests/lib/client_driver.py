@@ -87,9 +87,11 @@ and their TEXT contains "there is no log".
 use NAME
     Selects the log of later commands; "-" is the default log. An invalid name fails here. Waits for
     no append, and an open reader keeps its log.
-create-log NAME [retain_ms=N] [retain_bytes=N] [no_kv=1] => ok ID
+create-log NAME [retain_ms=N] [retain_bytes=N] [no_kv=1] [compression=CODEC] => ok ID
 set-log NAME [retain_ms=N] [retain_bytes=N]
     Changes the given limits; 0 removes one.
+set-log NAME compression=CODEC
+log-compression NAME => ok CODEC
 delete-log NAME [force=1]
 logs [PREFIX] => log NAME ID RETAIN_MS RETAIN_BYTES NO_KV FIRST_SEQ LAST_SEQ RECORDS LAG
 log-timers NAME => ok TIMERS TIMER_BYTES TIMER_LATE_MS, from the list of logs

@@ -1,13 +1,13 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Appender } from "./appender.js";
-import { findLog, listLogs } from "./catalog.js";
+import { compressionField, findLog, listLogs, toLogInfo } from "./catalog.js";
 import { Cluster } from "./cluster.js";
 import { parseEndpoints } from "./endpoints.js";
 import { expected, noLog, positive, ReplogError, validate, validateName } from "./errors.js";
 import { Log, type Shared } from "./log.js";
 import { checked } from "./options.js";
 import { Turns } from "./turns.js";
-import type { ClientOptions, LogInfo, LogOptions, Retention, Session } from "./types.js";
+import type { ClientOptions, LogInfo, LogOptions, LogSettings, Session } from "./types.js";
 import { Window } from "./window.js";
 import { validateUint64 } from "./wire.js";
 
@@ -67,20 +67,23 @@ export class Client extends Log {
    */
   async createLog(name: string, options: LogOptions = {}): Promise<LogInfo> {
     validateName("log name", name);
-    const { retainMs, retainBytes, noKv } = checked("createLog", options);
+    const { retainMs, retainBytes, noKv, compression: codec } = checked("createLog", options);
     validateUint64({ retainMs, retainBytes });
-    const request = { log: name, retainMs, retainBytes, noKv };
-    return (await this.#shared.cluster.unary("CreateLog", request)).info;
+    const compression = compressionField(codec);
+    const request = { log: name, retainMs, retainBytes, noKv, compression };
+    return toLogInfo((await this.#shared.cluster.unary("CreateLog", request)).info);
   }
 
-  /** Changes the given limits of a log. 0n removes a limit. */
-  async setLog(name: string, retention: Retention): Promise<LogInfo> {
+  /** Changes the given settings of a log. 0n removes a limit. */
+  async setLog(name: string, settings: LogSettings): Promise<LogInfo> {
     validateName("log name", name);
-    const { retainMs, retainBytes } = checked("setLog", retention);
+    const { retainMs, retainBytes, compression: codec } = checked("setLog", settings);
     validateUint64({ retainMs, retainBytes });
-    validate(retainMs !== undefined || retainBytes !== undefined,
-      "setLog has nothing to change: pass retainMs or retainBytes");
-    return (await this.#shared.cluster.unary("SetLog", { log: name, retainMs, retainBytes })).info;
+    const compression = compressionField(codec);
+    validate([retainMs, retainBytes, compression].some((value) => value !== undefined),
+      "setLog has nothing to change: pass retainMs, retainBytes or compression");
+    const request = { log: name, retainMs, retainBytes, compression };
+    return toLogInfo((await this.#shared.cluster.unary("SetLog", request)).info);
   }
 
   /**

@@ -4,7 +4,7 @@ import type { DoneOptions } from "./job.js";
 import type { RunOptions } from "./runner.js";
 import type {
   AppendOptions, ClientOptions, ConsumerOptions, DeleteOptions, FailOptions, JobSettings,
-  LogOptions, ProducerOptions, ReadOptions, ReleaseOptions, Retention, ScanOptions, SendOptions,
+  LogOptions, LogSettings, ProducerOptions, ReadOptions, ReleaseOptions, ScanOptions, SendOptions,
   Tls, WorkOptions, WriteOptions,
 } from "./types.js";
 
@@ -46,8 +46,8 @@ const KNOWN = {
   release: names<ReleaseOptions>({ delayMs: 1 }),
   retryDeadLetters: ["fromSeq", "toSeq"],
   commitPosition: ["seek"],
-  createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1 }),
-  setLog: names<Retention>({ retainMs: 1, retainBytes: 1 }),
+  createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1, compression: 1 }),
+  setLog: names<LogSettings>({ retainMs: 1, retainBytes: 1, compression: 1 }),
   deleteLog: ["force"],
 };
 

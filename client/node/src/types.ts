@@ -386,8 +386,20 @@ export interface Retention {
   retainBytes?: bigint;
 }
 
+/**
+ * "lz4" and "zstd": the leader compresses new batches. "none": it stores them as they arrive.
+ * "uncompressed": it also decompresses those of Kafka's producers.
+ */
+export type Compression = "none" | "uncompressed" | "lz4" | "zstd";
+
+/** The settings of a log that can change. */
+export interface LogSettings extends Retention {
+  /** Without it, a new log has "none", and an existing log keeps its own. Needs version 0.7. */
+  compression?: Compression;
+}
+
 /** The settings of a new log. By default, it keeps all records and keys. */
-export interface LogOptions extends Retention {
+export interface LogOptions extends LogSettings {
   /** Keeps no keys: `get`, `scan` and conditions with a key fail. It cannot be changed later. */
   noKv?: boolean;
 }
@@ -403,7 +415,7 @@ export interface LogInfo extends Required<LogOptions> {
   lastSeq: bigint;
   /** The number of its PUT and DELETE records. */
   records: bigint;
-  /** Their size with headers, before compression. */
+  /** Their size with headers. A compressed batch counts as stored. */
   bytes: bigint;
   /** Like `records`, but including the dropped ones. */
   appendedRecords: bigint;

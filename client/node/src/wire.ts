@@ -23,6 +23,9 @@ export interface JobLease extends Lease {
 /** The message Consumer. */
 export type RawConsumer = ListedConsumer & { backoff: { delaysMs: number[] } | null };
 
+/** The message LogInfo. A compression of a later version is a number. */
+export type RawLogInfo = Omit<LogInfo, "compression"> & { compression: string | number };
+
 /** The fields of each reply that the module uses. */
 export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
@@ -43,10 +46,10 @@ export interface Replies {
   ListConsumers: { consumers: RawConsumer[] };
   DeleteConsumer: { preparedSeq: bigint };
   Truncate: Truncation;
-  CreateLog: { info: LogInfo };
-  SetLog: { info: LogInfo };
+  CreateLog: { info: RawLogInfo };
+  SetLog: { info: RawLogInfo };
   DeleteLog: object;
-  ListLogs: { logs: LogInfo[]; more: boolean };
+  ListLogs: { logs: RawLogInfo[]; more: boolean };
   Work: {
     jobs: { record: ReadRecord; attempt: number; token: bigint }[];
     lost: { seq: bigint; finished: boolean }[];

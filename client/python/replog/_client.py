@@ -349,18 +349,22 @@ class Client(Log):
         return Log(self._core, checked_name(name))
 
     def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
-                   no_kv: bool = False, timeout: float | None = None) -> LogInfo:
+                   no_kv: bool = False, compression: str | None = None,
+                   timeout: float | None = None) -> LogInfo:
         """Creates a named log, or returns the existing one if it has the same settings.
 
         `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ. The first log of
         an upgraded cluster needs all members, or raises "FAILED_PRECONDITION".
+        Without `compression`, a new log has "none", and an existing log may have any.
         """
-        return run(self._core.create_log(name, retain_ms, retain_bytes, no_kv, timeout))
+        return run(self._core.create_log(name, retain_ms, retain_bytes, no_kv, compression,
+                                         timeout))
 
     def set_log(self, name: str, *, retain_ms: int | None = None,
-                retain_bytes: int | None = None, timeout: float | None = None) -> LogInfo:
-        """Changes the retention of a named log. None keeps a limit, and 0 removes it."""
-        return run(self._core.set_log(name, retain_ms, retain_bytes, timeout))
+                retain_bytes: int | None = None, compression: str | None = None,
+                timeout: float | None = None) -> LogInfo:
+        """Changes the settings of a named log. None keeps a setting, and 0 removes a limit."""
+        return run(self._core.set_log(name, retain_ms, retain_bytes, compression, timeout))
 
     def delete_log(self, name: str, *, force: bool = False, timeout: float | None = None) -> None:
         """Deletes a named log with its records, keys and consumers.

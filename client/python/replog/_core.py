@@ -41,6 +41,8 @@ AnyScan = TypeVar("AnyScan", bound=BaseScan)
 NO_ID = (1 << 64) - 1
 MAX_KEYS = 10_000
 INTERRUPTED_S = 1.0  # for committed positions, after Ctrl-C
+COMPRESSIONS = {"none": pb.COMPRESSION_NONE, "uncompressed": pb.COMPRESSION_UNCOMPRESSED,
+                "lz4": pb.COMPRESSION_LZ4, "zstd": pb.COMPRESSION_ZSTD}
 
 
 class _Lane(NamedTuple):
@@ -361,9 +363,10 @@ class Core:
         return Truncation(reply.requested, reply.first_seq, holders)
 
     async def create_log(self, name: str, retain_ms: int, retain_bytes: int, no_kv: bool,
-                         timeout: float | None) -> LogInfo:
+                         compression: str | None, timeout: float | None) -> LogInfo:
         request = message(
             pb.CreateLogRequest, log=checked_name(name),
+            compression=_checked_compression(compression),
             retain_ms=checked_number("retain_ms", retain_ms),
             retain_bytes=checked_number("retain_bytes", retain_bytes), no_kv=no_kv)
         reply = await self._members.call("CreateLog", request, pb.CreateLogReply,
@@ -371,8 +374,9 @@ class Core:
         return _log_info(reply.info)
 
     async def set_log(self, name: str, retain_ms: int | None, retain_bytes: int | None,
-                      timeout: float | None) -> LogInfo:
-        request = pb.SetLogRequest(log=checked_name(name))
+                      compression: str | None, timeout: float | None) -> LogInfo:
+        request = pb.SetLogRequest(log=checked_name(name),
+                                   compression=_checked_compression(compression))
         if retain_ms is not None:
             request.retain_ms = checked_number("retain_ms", retain_ms)
         if retain_bytes is not None:
@@ -641,7 +645,19 @@ def _timer(t: pb.Timer) -> Timer:
 
 
 def _log_info(info: pb.LogInfo) -> LogInfo:
-    return LogInfo(*(getattr(info, field.name) for field in dataclasses.fields(LogInfo)))
+    fields = {field.name: getattr(info, field.name) for field in dataclasses.fields(LogInfo)}
+    names = {number: name for name, number in COMPRESSIONS.items()}
+    fields["compression"] = names.get(info.compression or pb.COMPRESSION_NONE, "unknown")
+    return LogInfo(**fields)
+
+
+def _checked_compression(name: str | None) -> "pb.Compression":
+    if name is None:
+        return pb.COMPRESSION_UNSPECIFIED
+    if not (isinstance(name, str) and name in COMPRESSIONS):
+        raise ReplogError("INVALID_ARGUMENT",
+                          f"compression is {shown(name, str)}: use lz4, zstd or none")
+    return COMPRESSIONS[name]
 
 
 _open_clients: dict[Core, None] = {}

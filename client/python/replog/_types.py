@@ -324,7 +324,7 @@ class LogInfo:
         first_seq: It has no record before this seq.
         last_seq: Of its last put or delete, which may have been dropped; 0: there was none.
         records: The number of puts and deletes that it has.
-        bytes: Their size with headers, before compression.
+        bytes: Their size with headers. A compressed batch counts as stored.
         appended_records: Since its creation, like `appended_bytes`.
         records_per_s: In the last 5 to 10 seconds, like `bytes_per_s`.
         consumers: The number of its consumers.
@@ -338,6 +338,8 @@ class LogInfo:
             `Client.logs`, and before version 0.6.
         timer_bytes: Their size, in addition to `bytes`.
         timer_late_ms: The time for which the first one has been due.
+        compression: "lz4" or "zstd": the leader compresses new batches. "none": it stores them as
+            they arrive. "uncompressed": it also decompresses those of Kafka's producers.
     """
 
     name: str
@@ -362,3 +364,4 @@ class LogInfo:
     timers: int = 0
     timer_bytes: int = 0
     timer_late_ms: int = 0
+    compression: str = "none"

@@ -464,14 +464,17 @@ class Client(Log):
         return Log(self._core, checked_name(name))
 
     async def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
-                         no_kv: bool = False, timeout: float | None = None) -> LogInfo:
+                         no_kv: bool = False, compression: str | None = None,
+                         timeout: float | None = None) -> LogInfo:
         """Creates a named log, or returns the existing one if it has the same settings."""
-        return await self._core.create_log(name, retain_ms, retain_bytes, no_kv, timeout)
+        return await self._core.create_log(name, retain_ms, retain_bytes, no_kv, compression,
+                                           timeout)
 
     async def set_log(self, name: str, *, retain_ms: int | None = None,
-                      retain_bytes: int | None = None, timeout: float | None = None) -> LogInfo:
-        """Changes the retention of a named log. None keeps a limit, and 0 removes it."""
-        return await self._core.set_log(name, retain_ms, retain_bytes, timeout)
+                      retain_bytes: int | None = None, compression: str | None = None,
+                      timeout: float | None = None) -> LogInfo:
+        """Changes the settings of a named log. None keeps a setting, and 0 removes a limit."""
+        return await self._core.set_log(name, retain_ms, retain_bytes, compression, timeout)
 
     async def delete_log(self, name: str, *, force: bool = False,
                          timeout: float | None = None) -> None:

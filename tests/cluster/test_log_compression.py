@@ -1,0 +1,134 @@
+"""Tests how users set and see the compression of a log, and when a cluster begins to pack."""
+
+import json
+from functools import partial
+
+from harness import becomes, check, equal
+from http_port import fetch, metric
+from kafka_clusters import connect, kafka_cluster
+from kafka_wire import Connection, numbered
+from named_logs import Logs
+from small_disks import healthy_disk
+from stock_grpc import fails
+
+HELD_BACK = ["--feature-level", "10"]  # as with version 0.6
+
+
+def log(c, line):
+    return c.cli("log", *line.split())
+
+
+def listed(c, field="compression"):
+    return [x[field] for x in log(c, "list").ok().json]
+
+
+def changes(t, node):
+    """Returns the compression of each LOG record that has one."""
+    records = t.run(t.replog, "--json", "wal", "dump", node.dir).ok().json
+    return [r["compression"] for r in records if "compression" in r]
+
+
+def described(k, topic):
+    return k.settings(topic)[1].get("compression.type")
+
+
+def test_only_a_compression_that_is_stored_makes_the_cluster_pack(t):
+    c = t.cluster(1, http=True)
+
+    def text(line):
+        return t.run(t.replog, "-e", c.endpoints, "log", *line.split()).ok().out.decode()
+
+    log(c, "create a --compression none").ok()
+    check("compression: none" in text("set a --compression none"), "the text of set")
+    log(c, "set b --compression lz4").fails("there is no log")
+    log(c, "create a --compression lz4").fails("other settings")
+    equal(log(c, "create b --compression gzip").rc, 2, "the exit status for an unknown codec")
+    s = Logs(t, c[1])
+    for value in (5, -1):
+        create = s.pb.CreateLogRequest(log="b", compression=value)
+        change = s.pb.SetLogRequest(log="a", compression=value)
+        for name, request in (("CreateLog", create), ("SetLog", change), ("PreviewSetLog", change)):
+            fails(partial(list, s.stream(name, request)), "INVALID_ARGUMENT", "lz4, zstd")
+    check("compression: lz4" in text("set a --compression lz4 --dry-run"), "the dry run")
+    equal((listed(c), c.status()["feature_level"], c.status()["packs"], metric(c[1], "packs")),
+          (["none"], 5, False, 0), "the state without a compression")
+
+    done = log(c, "set a --compression lz4 --retain-ms 1h").ok().json[0]
+    equal((done["compression"], done["retain_ms"]), ("lz4", 3600_000), "both changes")
+    for line in ("create b --compression zstd", "create b", "list b"):
+        check("compression: zstd" in text(line), line)
+    equal((c.status()["packs"], metric(c[1], "packs")), (True, 1), "the state after it")
+    c.stop()
+    equal(changes(t, c[1]), ["lz4", "zstd"], "the records")
+    c[1].start()
+    equal(listed(c), ["lz4", "zstd"], "the settings after a restart")
+
+
+def test_compression_type_is_the_same_setting(t):
+    c = kafka_cluster(t, 3, calm=True)
+    k = Connection(c.others(c.leader())[0].kafka_port)
+    k.create("a", 2, compression_type="zstd", max_message_bytes=5000)
+    k.grow("a", 3)
+    equal((described(k, "a"), listed(c)), ("zstd", ["zstd"] * 3), "the grown topic")
+    log(c, "create a --no-kv --retain-ms 7d --compression zstd").ok()
+    equal((k.set("a", retention_ms=60_000), described(k, "a")), (0, "zstd"), "another change")
+    log(c, "set a#1 --compression lz4").ok()
+    equal(described(k, "a"), None, "partitions that differ")
+    for given, kept in (("lz4", "lz4"), ("gzip", None), ("uncompressed", "uncompressed"),
+                        ("producer", None), ("snappy", None)):
+        equal((k.set("a", compression_type=given), described(k, "a"), listed(c)),
+              (0, kept, [kept or "none"] * 3), given)
+
+
+def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):
+    healthy_disk(t)
+    c = kafka_cluster(t, 3, HELD_BACK, http=True)
+
+    def expect_advice(is_given):
+        def seen():
+            pages = [json.loads(fetch(node, "/status.json")) for node in c.nodes]
+            return {(s["health"]["state"], "replog upgrade" in s["health"]["advice"])
+                    for s in (c.status(), *pages)}
+
+        becomes(seen, {("healthy", is_given)}, 20, "the health, and the advice")
+
+    connect(c).create("a", compression_type="zstd")
+    for node in c.nodes:
+        expect_advice(False)
+        node.stop()
+        equal(changes(t, node), [], "records that version 0.6 cannot read")
+        node.extra = node.extra[len(HELD_BACK):]
+        node.start()
+    expect_advice(True)
+    k = connect(c)
+    equal((k.set("a", compression_type="lz4"), described(k, "a")), (0, None), "Kafka's setting")
+    log(c, "set a --compression lz4").fails("replog upgrade")
+    check(c.cli("upgrade").ok().json[0]["begins_packing"], "the upgrade")
+    expect_advice(False)
+    log(c, "set a --compression lz4").ok()
+
+
+def test_an_upgrade_that_only_begins_to_pack_is_described(t):
+    c = kafka_cluster(t)
+    connect(c).create("a").write("a", numbered(1))
+    becomes(lambda: c.status()["feature_level"], 13, 20, "the level")
+    for option, is_final, packs in (("--dry-run", True, False), ("--yes", True, True),
+                                    ("--yes", False, True)):
+        text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()
+        equal(("no longer make a backup" in text, "raises" in text, c.status()["packs"]),
+              (is_final, False, packs), text)
+
+
+def test_a_copy_has_the_compression_and_loses_no_record_without_it(t):
+    source, limit = kafka_cluster(t), 1 << 20
+    k = connect(source).create("a", compression_type="zstd", retention_bytes=limit)
+    for first in range(0, 20, 5):
+        k.write("a", numbered(5, first, size=60_000))
+    old, new = t.cluster(1, HELD_BACK, name="o"), t.cluster(1, name="t")
+    text = log(old, f"copy a --from {source.endpoints}").ok().text
+    check("lacks the compression" in text and "larger than the source" in text, text)
+    text = log(new, f"copy a --from {source.endpoints}").ok().text
+    check("warning" not in text, text)
+    for c, expected in ((old, ["none", 0, 20]), (new, ["zstd", limit, 20])):
+        equal([listed(c, x)[0] for x in ("compression", "retain_bytes", "records")], expected,
+              "the copy")
