@@ -78,8 +78,9 @@ func (k kafka) sendPrepared() {
 	var sent atomic.Int64
 	leader, id := k.target()
 	send := func(int) {
-		request := kmsg.ProduceRequest{Acks: -1, Topics: []kmsg.ProduceRequestTopic{{Topic: logs[0], TopicID: id,
-			Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batches[int(sent.Add(1)-1)%len(batches)]}}}}}
+		request := kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 30_000,
+			Topics: []kmsg.ProduceRequestTopic{{Topic: logs[0], TopicID: id,
+				Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batches[int(sent.Add(1)-1)%len(batches)]}}}}}
 		check(kerr.ErrorForCode(must(request.RequestWith(ctx, leader)).Topics[0].Partitions[0].ErrorCode))
 	}
 	before, first := k.held(), time.Now()
