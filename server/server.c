@@ -242,6 +242,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                    o->advertise);
     (void)snprintf(options.core.kafka_address, sizeof options.core.kafka_address, "%s",
                    o->kafka_advertise);
+    options.core.site = o->site;
     struct replica_owner owner = {.user = s,
                                   .fatal = on_fatal,
                                   .progress = on_progress,
@@ -427,6 +428,7 @@ replog_status server_start(struct server *s, replog_error *err) {
 /* ---- Stopping */
 
 void server_stop(struct server *s) {
+    kafka_dismiss(s);
     replica_drain(s->replica, TRANSFER_MS);
     appends_drain(s);
     forward_drain(s);

@@ -76,6 +76,10 @@ static const struct spec specs[] = {
     {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT", NULL,
      "address at which they reach this member; default: --kafka-listen, or its\n"
      "                              port on this member's host if it is 0.0.0.0 or [::]"},
+    {"kafka_spread_reads", KIND_SWITCH, AT(site.spreads_reads), 0, 0, 0, "on|off", "off",
+     "spread Kafka's consumers evenly over the members; set it on all of them"},
+    {"rack", KIND_TEXT, TEXT(site.rack), 0, 0, "NAME", NULL,
+     "zone of this member; Kafka's consumers with that client.rack read there"},
     {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,
@@ -603,6 +607,12 @@ static replog_status check_kafka(struct options *o, const char *own, bool is_ope
                                  replog_error *err) {
     char host[OPTIONS_ADDRESS_BYTES];
     uint16_t port;
+    for (const char *at = o->site.rack; *at; at++)
+        if (*at < ' ' || *at > '~')
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "--rack takes only printable ASCII: use a name such as eu-west-1a");
+    if (!o->kafka_listen[0] && o->site.spreads_reads)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "--kafka-spread-reads needs --kafka-listen");
     if (!o->kafka_listen[0] && !o->kafka_advertise[0]) return REPLOG_OK;
     if (!o->kafka_listen[0])
         return error_set(err, REPLOG_INVALID_ARGUMENT, "--kafka-advertise needs --kafka-listen");

@@ -13,6 +13,7 @@
 #include "replog/status.h"
 #include "replog/wal.h"
 #include "record/config.h"
+#include "wire/site.h"
 #include "server/config/member_list.h"
 
 enum {
@@ -32,6 +33,7 @@ struct options {
     char http[OPTIONS_ADDRESS_BYTES];      /* empty: no HTTP page */
     /* Both are empty without a Kafka port, and both are set with one. */
     char kafka_listen[OPTIONS_ADDRESS_BYTES], kafka_advertise[OPTIONS_ADDRESS_BYTES];
+    struct site site;
     char dir[OPTIONS_PATH_BYTES];
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */

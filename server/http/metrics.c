@@ -459,6 +459,15 @@ static void put_kafka(struct buffer *out, struct server *s) {
           f.held_bytes);
     counter(out, "kafka_received_bytes_total", "Bytes received from them.", f.bytes_in);
     counter(out, "kafka_sent_bytes_total", "Bytes sent to them.", f.bytes_out);
+    counter(out, "kafka_fetched_bytes_total", "The part of those bytes that is batches of records.",
+            f.fetched_bytes);
+    gauge(out, "kafka_readers", "Connections that fetch from this member.", f.readers);
+    counter(out, "kafka_fetches_redirected_total", "Fetches that were sent to another member.",
+            f.redirects);
+    gauge(out, "kafka_fetch_sessions", "Open fetch sessions.", f.sessions);
+    gauge(out, "kafka_fetch_sessions_bytes", "Their memory.", f.session_bytes);
+    counter(out, "kafka_fetch_sessions_declined_total",
+            "Sessions that were declined or ended at a limit.", f.declined_sessions);
     head(out, "kafka_requests_total", "counter", "Their requests, by API.");
     for (size_t i = 0; kafka_requests(s, i, &n); i++)
         buffer_printf(out, "replog_kafka_requests_total{api=\"%s\"} %" PRIu64 "\n",

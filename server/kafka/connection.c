@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/crowd.h"
+#include "server/kafka/fetch_session.h"
 #include "server/kafka/frames.h"
 #include "server/kafka/request.h"
 #include "server/kafka/topics.h"
@@ -261,6 +262,7 @@ void connection_close(struct connection *c) {
 
 void connection_free(struct connection *c) {
     while (c->n_requests > 0) free_oldest(c);
+    fetch_session_close(c);
     crowd_remove(c);
     mutex_destroy(&c->lock);
     free(c->client.grants);

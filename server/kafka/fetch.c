@@ -2,11 +2,13 @@
  * records come from the store, which may not have all of them yet. A fetch waits for those even
  * beyond its own time, and reads a partition again only when it has changed.
  *
- * The reply has the session 0, which declines fetch sessions. */
+ * Followers take read indexes, too, so their answers are as current as those of the leader. */
 #include "server/kafka/apis.h"
 #include "server/kafka/fetch_read.h"
+#include "server/kafka/fetch_session.h"
 #include "server/kafka/frames.h"
 #include "server/kafka/request.h"
+#include "server/kafka/steering.h"
 #include "server/kafka/watches.h"
 
 enum {
@@ -14,8 +16,15 @@ enum {
     MOST_WAIT_MS = 60000,
     STORE_WAIT_MS = 500,
     MUTE_MS = 1000,
-    LATE_MS = 1000 /* a longer pass over the partitions ends as soon as it has records */
+    FITNESS_MS = 500, /* a follower checks its fitness this often while a fetch waits */
+    LATE_MS = 1000    /* a longer pass over the partitions ends as soon as it has records */
 };
+
+static step_fn read_next;
+
+static struct fetched *fetched_at(const struct fetch *x, size_t i) {
+    return x->session ? fetch_session_fetched(partitions_at(x->list, i)) : &x->fetched[i];
+}
 
 /* ---- The reply */
 
@@ -26,25 +35,91 @@ static void leave(struct request *r) {
 static void release(struct request *r) {
     struct fetch *x = r->state;
     for (size_t i = 0; i < x->list.n; i++) {
-        watches_remove(&x->list.items[i].watch);
-        buffer_free(&x->fetched[i].batches.bytes);
+        if (!x->session) watches_remove(&x->list.items[i].watch);
+        buffer_free(&fetched_at(x, i)->batches.bytes);
     }
+    if (x->session) fetch_session_settle(x->session);
+}
+
+/* `leader` is the result of steering_way_back, on a follower. */
+static void answer(const struct fetch *x, const struct partition *p, struct kafka_batches *b,
+                   uint64_t leader) {
+    struct kafka_fetched_partition *out = p->out;
+    enum kafka_error error = p->error ? p->error : x->refusal;
+    kafka_batches_finish(b);
+    if (b->bytes.size_bytes) error = KAFKA_OK; /* the next fetch finds it again */
+    out->records = (struct slice){b->bytes.data, b->bytes.size_bytes};
+    out->error = error;
+    out->end_offset = out->stable_offset = error ? -1 : (int64_t)p->end_offset;
+    out->start_offset = error ? -1 : (int64_t)p->start_offset;
+    out->preferred_replica = x->target && !error ? (int64_t)x->target : -1;
+    /* Only the leader reports the errors after which a consumer gives up its position. */
+    if (!x->is_at_follower || !error || error == KAFKA_TOPIC_AUTHORIZATION_FAILED ||
+        error == KAFKA_INVALID_TOPIC)
+        return;
+    out->error = leader ? KAFKA_OK : KAFKA_NOT_LEADER;
+    if (leader) out->preferred_replica = (int64_t)leader;
 }
 
 static enum step finish(struct request *r) {
     struct fetch *x = r->state;
-    for (size_t i = 0; i < x->list.n; i++) {
-        const struct partition *p = &x->list.items[i];
-        struct kafka_fetched_partition *out = p->out;
-        struct kafka_batches *b = &x->fetched[i].batches;
-        kafka_batches_finish(b);
-        out->records = (struct slice){b->bytes.data, b->bytes.size_bytes};
-        out->error = b->bytes.size_bytes ? KAFKA_OK : p->error; /* the next fetch finds it again */
-        out->end_offset = out->stable_offset = out->error ? -1 : (int64_t)p->end_offset;
-        out->start_offset = out->error ? -1 : (int64_t)p->start_offset;
-        out->preferred_replica = -1;
+    uint64_t leader = x->is_at_follower ? steering_way_back(r) : 0;
+    bool is_redirected = false;
+    for (size_t i = 0; i < x->list.n && !r->arena.failed; i++) {
+        const struct partition *p = partitions_at(x->list, i);
+        answer(x, p, &fetched_at(x, i)->batches, leader);
+        is_redirected |= ((struct kafka_fetched_partition *)p->out)->preferred_replica >= 0;
     }
+    steering_note_reply(r, is_redirected);
+    stats_add(&r->c->port->fetched_bytes, x->size_bytes);
+    if (x->session && !r->arena.failed) fetch_session_reply(r);
     return STEP_DONE;
+}
+
+static enum step refuse(struct request *r, enum kafka_error error) {
+    struct fetch *x = r->state;
+    x->refusal = error;
+    if (x->session) {
+        fetch_session_wake_all(x->session);
+        (void)fetch_session_join(r, &x->list);
+    }
+    return finish(r);
+}
+
+/* ---- Offsets */
+
+static enum step check_offsets(struct request *r) {
+    struct fetch *x = r->state;
+    if (r->refusal.status != REPLOG_OK) return refuse(r, KAFKA_NOT_LEADER);
+    for (; x->n_checked < x->list.n; x->n_checked++) {
+        struct partition *p = partitions_at(x->list, x->n_checked);
+        struct fetched *f = fetched_at(x, x->n_checked);
+        f->offset = (uint64_t)((const struct kafka_fetch_partition *)p->in)->offset;
+        f->owed_offset = p->end_offset;
+        f->is_due = f->offset < p->end_offset;
+        if (!p->error && (f->offset < p->start_offset || f->offset > p->end_offset))
+            p->error = KAFKA_OFFSET_OUT_OF_RANGE;
+    }
+    if (!x->is_at_follower && !x->is_steered) x->target = steering_choose(r, x->list);
+    x->is_steered = true;
+    if (x->session && x->target) fetch_session_wake_all(x->session);
+    return request_continue(r, read_next);
+}
+
+/* Takes a read index for the partitions that are not checked yet. */
+static enum step look_up(struct request *r, unsigned flags) {
+    const struct fetch *x = r->state;
+    struct partitions rest = x->list;
+    rest.n -= x->n_checked;
+    if (x->n_checked) rest.scattered += x->n_checked;
+    if (x->is_at_follower) flags |= INDEX_BRIEFLY;
+    return partitions_index(r, rest, flags | INDEX_WATCHES, check_offsets);
+}
+
+/* Returns true if the store is as current as the read index of the request. */
+static bool is_store_current(const struct request *r) {
+    const struct store *store = replica_store(r->s->replica);
+    return store && store->ops->applied(store) >= r->index_seq;
 }
 
 /* ---- Reading */
@@ -54,11 +129,12 @@ static uint64_t end_ms(const struct request *r, bool may_wait) {
     const struct kafka_fetch_request *in = r->in;
     const struct fetch *x = r->state;
     uint64_t wait_ms = in->max_wait_ms > 0 ? min_u64((uint64_t)in->max_wait_ms, MOST_WAIT_MS) : 0;
-    bool is_enough = x->list.n == 0 || (int64_t)x->size_bytes >= in->min_bytes, is_owed = false;
-    if (x->is_full || r->c->closing_ms || r->c->has_ended) return 0;
+    size_t n_partitions = x->session ? fetch_session_size(x->session) : x->list.n;
+    bool is_enough = n_partitions == 0 || (int64_t)x->size_bytes >= in->min_bytes, is_owed = false;
+    if (x->is_full || x->target || r->c->closing_ms || r->c->has_ended) return 0;
     for (size_t i = 0; i < x->list.n; i++) {
-        const struct fetched *f = &x->fetched[i];
-        if (x->list.items[i].error) return 0;
+        const struct fetched *f = fetched_at(x, i);
+        if (partitions_at(x->list, i)->error) return 0;
         is_enough |= f->is_full;
         is_owed |= !f->is_full && f->offset < f->owed_offset;
     }
@@ -77,10 +153,12 @@ static enum step read_next(struct request *r) {
     struct fetch *x = r->state;
     /* Under overload, a whole pass could outlast the client, whose next fetch would begin again. */
     if (x->next > 0 && x->size_bytes > 0 && r->c->now_ms >= x->pass_ms + LATE_MS) return finish(r);
+    if (x->next == 0 && x->is_at_follower && !steering_admits(r))
+        return refuse(r, KAFKA_NOT_LEADER);
     if (x->next == 0) x->pass_ms = r->c->now_ms;
-    for (; x->next < x->list.n && !x->is_full; x->next++) {
-        struct partition *p = &x->list.items[x->next];
-        struct fetched *f = &x->fetched[x->next];
+    for (; x->next < x->list.n && !x->is_full && !x->target; x->next++) {
+        struct partition *p = partitions_at(x->list, x->next);
+        struct fetched *f = fetched_at(x, x->next);
         if (p->error || f->is_full || !(f->is_due || atomic_load(&p->watch.has_changed))) continue;
         atomic_store(&p->watch.has_changed, false);
         request_resume(r);
@@ -91,49 +169,50 @@ static enum step read_next(struct request *r) {
     x->next = 0;
     r->c->work_bytes += 4 * x->list.n;
     r->due_ms = end_ms(r, true);
+    if (x->session && (x->size_bytes == 0 || r->c->now_ms < r->due_ms)) {
+        enum joined joined = fetch_session_join(r, &x->list);
+        if (joined == JOINED_CHANGED && is_store_current(r))
+            return request_continue(r, check_offsets);
+        if (joined != JOINED_NONE) return look_up(r, 0);
+    }
     if (r->c->now_ms >= r->due_ms) return finish(r);
     if (!frames_park(r)) r->due_ms = end_ms(r, false);
     if (r->c->now_ms >= r->due_ms) return finish_early(r);
+    if (x->is_at_follower) r->due_ms = min_u64(r->due_ms, r->c->now_ms + FITNESS_MS);
     if (!r->c->follows_logs) replica_follow_logs(r->s->replica, 1);
     r->c->follows_logs = true;
     /* A partition may have changed after its turn, in an earlier run. */
     for (size_t i = 0; i < x->list.n; i++)
-        if (!x->fetched[i].is_full && atomic_load(&x->list.items[i].watch.has_changed))
+        if (!fetched_at(x, i)->is_full &&
+            atomic_load(&partitions_at(x->list, i)->watch.has_changed))
             return STEP_AGAIN;
     return STEP_WAIT;
-}
-
-static enum step check_offsets(struct request *r) {
-    struct fetch *x = r->state;
-    for (size_t i = 0; i < x->list.n; i++) {
-        struct partition *p = &x->list.items[i];
-        struct fetched *f = &x->fetched[i];
-        f->offset = (uint64_t)((const struct kafka_fetch_partition *)p->in)->offset;
-        f->owed_offset = p->end_offset;
-        f->is_due = f->offset < p->end_offset;
-        if (!p->error && (f->offset < p->start_offset || f->offset > p->end_offset))
-            p->error = KAFKA_OFFSET_OUT_OF_RANGE;
-    }
-    return request_continue(r, read_next);
 }
 
 enum step fetch_begin(struct request *r) {
     const struct kafka_fetch_request *in = r->in;
     struct kafka_fetch_reply *out = r->out;
     struct fetch *x = r->state = REQUEST_NEW(r, struct fetch);
-    if (in->session_epoch > 0) { /* it lists only the partitions that have changed */
-        out->error = KAFKA_FETCH_SESSION_ID_NOT_FOUND;
-        return STEP_DONE;
+    if (!x) return STEP_DONE;
+    x->session = fetch_session_begin(r);
+    if (out->error) return STEP_DONE;
+    if (x->session) {
+        (void)fetch_session_join(r, &x->list);
+    } else {
+        if (!PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
+        x->fetched = kafka_allocate(&r->arena, x->list.n, sizeof *x->fetched);
     }
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
-    x->fetched = kafka_allocate(&r->arena, x->list.n, sizeof *x->fetched);
-    if (!x->fetched) return STEP_DONE;
+    if (r->arena.failed) return STEP_DONE;
     r->leave = leave;
     r->release = release;
-    if (r->version >= FIRST_VERSION && replica_topics(r->s->replica).leads)
-        return partitions_index(r, x->list, INDEX_WATCHES, check_offsets);
-    if (r->version < FIRST_VERSION) request_log_refusal(r, NULL, REQUEST_TOO_OLD);
-    partitions_fail(x->list,
-                    r->version < FIRST_VERSION ? KAFKA_UNSUPPORTED_VERSION : KAFKA_NOT_LEADER);
-    return finish(r);
+    if (r->version < FIRST_VERSION) {
+        request_log_refusal(r, NULL, REQUEST_TOO_OLD);
+        return refuse(r, KAFKA_UNSUPPORTED_VERSION);
+    }
+    x->is_at_follower = !replica_topics(r->s->replica).leads;
+    if (x->is_at_follower && !steering_admits(r)) return refuse(r, KAFKA_NOT_LEADER);
+    /* The store wakes idle partitions. A fetch that does not wait would miss their new records. */
+    bool may_miss = x->session && x->list.n < fetch_session_size(x->session) &&
+                    (in->max_wait_ms <= 0 || in->min_bytes <= 0);
+    return look_up(r, may_miss ? INDEX_APPLIED : 0);
 }

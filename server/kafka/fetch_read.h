@@ -15,7 +15,12 @@ struct fetched {
 
 struct fetch {
     struct partitions list;
-    struct fetched *fetched; /* one for each partition */
+    struct fetch_session *session; /* NULL: none. Otherwise `list` has only its due partitions */
+    struct fetched *fetched;       /* one for each partition, without a session */
+    size_t n_checked;              /* the first partitions of `list`, whose offsets are checked */
+    bool is_at_follower, is_steered;
+    enum kafka_error refusal; /* of all partitions */
+    uint64_t target;          /* the follower to which the leader sends the consumer; 0: none */
     struct archive_wait archive;
     size_t next;       /* the partition whose turn it is */
     uint64_t pass_ms;  /* when the first one had its turn */

@@ -1,5 +1,5 @@
 /* Metadata and FindCoordinator. Any member answers after a read index. The leader of the cluster
- * has every role. There are no leader epochs: they reveal a truncation, and the port serves only
+ * leads every partition, and all members are its replicas. There are no leader epochs: they reveal a truncation, and the port serves only
  * committed records. */
 #include <inttypes.h>
 
@@ -16,7 +16,8 @@ enum { GROUP_KEY = 0, UNKNOWN_RIGHTS = INT32_MIN };
 struct members_view {
     struct kafka_broker brokers[CONFIG_MAX_MEMBERS]; /* connected, and with a port */
     struct kafka_int32 all[CONFIG_MAX_MEMBERS], connected[CONFIG_MAX_MEMBERS];
-    size_t n_brokers, n_all, n_connected;
+    struct kafka_int32 offline[CONFIG_MAX_MEMBERS];
+    size_t n_brokers, n_all, n_connected, n_offline;
     int64_t leader; /* -1: unknown, or without a port. Otherwise it is first in each list */
     uint64_t cluster_id;
 };
@@ -40,11 +41,16 @@ static void add_member(struct request *r, struct members_view *m, const struct r
         if (m->all[i].value == id) return; /* it is being replaced */
     if (member->id > INT32_MAX) return;
     m->all[m->n_all++].value = id;
-    if (!can_serve(view, member)) return;
+    if (!can_serve(view, member)) {
+        m->offline[m->n_offline++].value = id;
+        return;
+    }
     m->connected[m->n_connected++].value = id;
     (void)replica_kafka_address(r->s->replica, member->incarnation, address);
     if (!options_split_address(address, host, &port)) return;
-    m->brokers[m->n_brokers++] = (struct kafka_broker){id, request_text(r, "%s", host), port, {0}};
+    const struct site site = replica_site(r->s->replica, member->incarnation);
+    struct slice rack = site.rack[0] ? request_text(r, "%s", site.rack) : (struct slice){0};
+    m->brokers[m->n_brokers++] = (struct kafka_broker){id, request_text(r, "%s", host), port, rack};
     if (member->incarnation == view->leader_incarnation) m->leader = id;
 }
 
@@ -78,7 +84,8 @@ static void describe(struct request *r, struct members_view *m, const struct top
             .leader = leader,
             .leader_epoch = -1,
             .replicas = {m->all, m->n_all},
-            .in_sync = {m->connected, m->n_connected}};
+            .in_sync = {m->connected, m->n_connected},
+            .offline = {m->offline, m->n_offline}};
     }
     r->c->work_bytes += 256 * out->partitions.n;
 }

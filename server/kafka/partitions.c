@@ -7,7 +7,7 @@
 #include "server/kafka/request.h"
 #include "server/kafka/watches.h"
 
-enum { INDEX_MS = 5000, RETRY_MS = 30, ELECTION_MS = 2000, OUTAGE_MS = 20000 };
+enum { INDEX_MS = 5000, BRIEF_MS = 500, RETRY_MS = 30, ELECTION_MS = 2000, OUTAGE_MS = 20000 };
 
 /* ---- Lists */
 
@@ -30,6 +30,13 @@ static enum kafka_error name_partition(struct request *r, struct partition *p, e
     if (!log) return KAFKA_STORAGE_ERROR;
     p->log = memcpy(log, name.text, size_bytes);
     return partitions_permit(r, log, role) ? KAFKA_OK : KAFKA_TOPIC_AUTHORIZATION_FAILED;
+}
+
+void partitions_name(struct request *r, struct partition *p, enum role role) {
+    bool is_valid = topics_is_name(p->topic);
+    if (!is_valid) request_log_topic(r, p->topic, TOPICS_NAME_RULES);
+    p->log = NULL;
+    p->error = is_valid ? name_partition(r, p, role) : KAFKA_INVALID_TOPIC;
 }
 
 bool partitions_list(struct request *r, const struct kafka_array *from, size_t in_bytes,
@@ -70,7 +77,7 @@ bool partitions_list(struct request *r, const struct kafka_array *from, size_t i
 
 void partitions_fail(struct partitions list, enum kafka_error error) {
     for (size_t i = 0; i < list.n; i++)
-        if (!list.items[i].error) list.items[i].error = error;
+        if (!partitions_at(list, i)->error) partitions_at(list, i)->error = error;
 }
 
 /* ---- Read indexes */
@@ -107,14 +114,19 @@ static void indexed(struct replica_request *request, const struct replica_reply 
     struct indexing *x = (struct indexing *)(void *)request;
     struct request *r = x->r;
     replica_reply_copy_error(reply, &r->refusal);
-    if (reply->status == REPLOG_OK) r->index_term = reply->read_index.term;
+    if (reply->status == REPLOG_OK) {
+        r->index_term = reply->read_index.term;
+        r->index_seq = reply->read_index.seq;
+        r->logs_version = reply->read_index.logs_version;
+    }
     if (reply->status == REPLOG_OK && (x->flags & INDEX_TOPICS)) {
         r->topics = topics_copy(r->c->port, reply->read_index.logs, reply->read_index.logs_version);
         if (!r->topics) (void)error_no_memory(&r->refusal, "the list of topics");
     }
     if (r->refusal.status != REPLOG_OK) partitions_fail(x->list, KAFKA_NOT_LEADER);
     for (size_t i = 0; i < x->list.n; i++)
-        if (!x->list.items[i].error) look_up(x, &x->list.items[i], reply->read_index.logs);
+        if (!partitions_at(x->list, i)->error)
+            look_up(x, partitions_at(x->list, i), reply->read_index.logs);
     gate_leave(&r->c->port->lookups, x->list.n);
     request_answered(r);
 }
@@ -134,8 +146,10 @@ static enum step ask(struct request *r) {
         topics_release(r->topics);
         r->topics = NULL;
     }
+    uint64_t wait_ms =
+        x->flags & INDEX_BRIEFLY ? 2 * r->s->options.election_ms + BRIEF_MS : INDEX_MS;
     gate_enter(gate, x->list.n);
-    (void)request_ask(r, &x->request, &event, r->c->now_ms + INDEX_MS);
+    (void)request_ask(r, &x->request, &event, r->c->now_ms + wait_ms);
     return request_await(r, x->next);
 }
 

@@ -22,7 +22,11 @@ struct partition {
 struct partitions {
     struct partition *items;
     size_t n;
+    struct partition **scattered; /* replaces `items` for the partitions of a fetch session */
 };
+static inline struct partition *partitions_at(struct partitions list, size_t i) {
+    return list.scattered ? list.scattered[i] : &list.items[i];
+}
 
 /* Lists the partitions in the TOPIC array `from` of a request (messages.def), and fills the array
  * `to` of its reply. Sets the error of each one whose name is invalid, or for which the client
@@ -34,6 +38,8 @@ struct partitions {
 bool partitions_list(struct request *r, const struct kafka_array *from, size_t in_bytes,
                      struct kafka_array *to, size_t out_bytes, enum role role,
                      struct partitions *list);
+/* Sets the log and the error of a partition with a topic and an index, as PARTITIONS_LIST does. */
+void partitions_name(struct request *r, struct partition *p, enum role role);
 /* Sets the error of all partitions that have none. */
 void partitions_fail(struct partitions list, enum kafka_error error);
 /* Returns true if the client has that role for the log. Logs it otherwise. */
@@ -43,7 +49,8 @@ enum index_flag {
     INDEX_TOPICS = 1,  /* sets `topics` of the request */
     INDEX_APPLIED = 2, /* waits until the store has all records up to the index */
     INDEX_HOLDERS = 4, /* sets is_held */
-    INDEX_WATCHES = 8  /* begins the watch of each partition. The handler must end them */
+    INDEX_WATCHES = 8, /* begins the watch of each partition. The handler must end them */
+    INDEX_BRIEFLY = 16 /* fails before a member that is cut off closes its port */
 };
 /* Continues with `next` after a read index. If that fails, the request has its `refusal`, and the
  * partitions have NOT_LEADER. A partition without a log has UNKNOWN_TOPIC. */

@@ -11,6 +11,7 @@
 #include "server/kafka/entrance.h"
 #include "server/kafka/group_store.h"
 #include "server/kafka/request.h"
+#include "server/kafka/steering.h"
 #include "server/kafka/topics.h"
 #include "server/kafka/watches.h"
 #include "server/methods/services.h"
@@ -70,6 +71,7 @@ void kafka_tick(struct server *s) {
         held_bytes -= min_u64(freed_bytes, held_bytes);
     }
     mutex_unlock(&port->lock);
+    steering_tick(port, now_ms);
     entrance_tick(port->entrance, now_ms);
     coordinator_tick(port->coordinator, now_ms);
     group_meter_tick(port->meter, now_ms);
@@ -115,6 +117,11 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
 void kafka_set_limit(struct server *s) {
     struct kafka_port *port = s->kafka;
     if (port) crowd_set_limit(port, (uint32_t)s->options.max_connections);
+}
+
+void kafka_dismiss(struct server *s) {
+    struct kafka_port *port = s->kafka;
+    if (port) steering_dismiss(port);
 }
 
 void kafka_drain(struct server *s, uint32_t timeout_ms) {
@@ -165,8 +172,17 @@ struct kafka_figures kafka_figures(struct server *s) {
     mutex_lock(&port->lock);
     size_t n = port->n_connections;
     mutex_unlock(&port->lock);
-    return (struct kafka_figures){n, port->held_bytes + port->parked_bytes, port->dropped,
-                                  port->bytes_in, port->bytes_out};
+    return (struct kafka_figures){.connections = n,
+                                  .held_bytes = port->held_bytes + port->parked_bytes,
+                                  .dropped = port->dropped,
+                                  .bytes_in = port->bytes_in,
+                                  .bytes_out = port->bytes_out,
+                                  .fetched_bytes = port->fetched_bytes,
+                                  .readers = steering_count_readers(port),
+                                  .redirects = port->redirects,
+                                  .sessions = port->n_sessions,
+                                  .session_bytes = port->session_bytes,
+                                  .declined_sessions = port->declined_sessions};
 }
 
 const char *kafka_requests(struct server *s, size_t i, uint64_t *n) {

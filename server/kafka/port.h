@@ -17,6 +17,9 @@ void kafka_tick(struct server *s);
 void kafka_review(struct server *s);
 /* Wakes the fetches that wait for a log. Called by the applier. */
 void kafka_log_changed(struct server *s, uint64_t id);
+/* Sends the consumers of a follower back to the leader, which takes up to two seconds. Precedes
+ * replica_drain, after which their fetches would get no read index. */
+void kafka_dismiss(struct server *s);
 /* Stops listening, and waits until the connections have sent their replies and have closed. Follows
  * replica_drain. */
 void kafka_drain(struct server *s, uint32_t timeout_ms);
@@ -29,7 +32,9 @@ void kafka_free(struct server *s);
 struct kafka_figures {
     uint64_t connections, held_bytes;
     uint64_t dropped; /* connections that were closed for a limit or an invalid request */
-    uint64_t bytes_in, bytes_out;
+    uint64_t bytes_in, bytes_out, fetched_bytes;
+    uint64_t readers, redirects;                         /* see steering.h */
+    uint64_t sessions, session_bytes, declined_sessions; /* see fetch_session.h */
 };
 struct kafka_figures kafka_figures(struct server *s);
 /* Returns the name of the API with that number, and counts its requests. NULL: after the last. */

@@ -19,14 +19,16 @@ enum {
     PORT_PLACES = 65536,
     /* Above this, the memory that waits for clients is scarce: see kafka_tick. */
     PORT_HELD_BYTES = 64 << 20,
-    PORT_PARKED_BYTES = 64 << 20, /* of all fetches that wait for records */
-    PORT_FREE_BYTES = 16 << 10,   /* of a connection's requests; max_connections limits their sum */
-    PORT_MAX_PARTITIONS = 20000   /* of one request */
+    PORT_PARKED_BYTES = 64 << 20,  /* of all fetches that wait for records */
+    PORT_SESSION_BYTES = 64 << 20, /* of all fetch sessions */
+    PORT_FREE_BYTES = 16 << 10, /* of a connection's requests; max_connections limits their sum */
+    PORT_MAX_PARTITIONS = 20000 /* of one request, or one fetch session */
 };
 
 struct connection;
 struct coordinator;
 struct entrance;
+struct fetch_session;
 struct group_meter;
 struct indexing;
 struct planning;
@@ -78,12 +80,13 @@ struct request {
     bool needs_answers;        /* `step` is not called while any are awaited */
     bool is_submitted;         /* it only waits for its answers */
     bool has_no_reply;
-    struct indexing *indexing; /* partitions.c */
-    struct planning *planning; /* plans.c */
-    struct visit *visit;       /* coordinator.c */
-    uint64_t index_term;       /* of this member at its last read index */
-    struct topics *topics;     /* as of its last read index; may be NULL */
-    replog_error refusal;      /* of its last question to the replica, by a callback */
+    struct indexing *indexing;        /* partitions.c */
+    struct planning *planning;        /* plans.c */
+    struct visit *visit;              /* coordinator.c */
+    uint64_t index_term;              /* of this member at its last read index */
+    uint64_t index_seq, logs_version; /* of that read index */
+    struct topics *topics;            /* as of its last read index; may be NULL */
+    replog_error refusal;             /* of its last question to the replica, by a callback */
 };
 
 /* The place of a connection in the queue of a gate. */
@@ -92,6 +95,27 @@ struct turn {
     struct connection *c;
     struct gate *gate; /* NULL: it does not wait */
     atomic_bool is_resumed;
+};
+
+/* Where the consumer of a connection reads (steering.c). */
+struct seat {
+    _Atomic uint64_t member, until_ms; /* it counts for the member with that id until then */
+    struct {
+        uint64_t log_id, offset, sent_ms;
+        unsigned n_returns;
+    } probe; /* a partition that the leader has sent away, and its returns without progress */
+    uint64_t stays_until_ms; /* the leader serves the consumer itself until then */
+    bool was_redirected;     /* its last reply has named a preferred replica */
+};
+
+enum farewell { FAREWELL_NONE, FAREWELL_NO_OFFER, FAREWELL_SENDS_BACK };
+struct steering {
+    _Atomic enum farewell farewell; /* how far this member is with stopping */
+    struct tally {
+        uint64_t member, n_seats;
+    } tallies[CONFIG_MAX_MEMBERS]; /* under the port's lock; member 0: unused */
+    uint64_t unfit_ms;             /* only for the tick: when this member was last not ready */
+    _Atomic uint64_t leader;       /* the id of the last one that a fetch has seen */
 };
 
 enum run_state { RUN_PARKED, RUN_QUEUED, RUN_RUNNING, RUN_AGAIN };
@@ -150,15 +174,21 @@ struct connection {
     char *authorization; /* of `client` */
 
     struct pace_flow flow;
-    bool is_aborted;            /* see struct core_append */
-    bool has_refused_batch;     /* for its content; the client may split it, and send it again */
-    enum kafka_error cut_error; /* the answer to all further batches; OK: none */
-    bool follows_logs;          /* see replica_follow_logs */
+    bool is_aborted;               /* see struct core_append */
+    bool has_refused_batch;        /* for its content; the client may split it, and send it again */
+    enum kafka_error cut_error;    /* the answer to all further batches; OK: none */
+    bool follows_logs;             /* see replica_follow_logs */
+    struct fetch_session *session; /* NULL: none */
+    struct seat seat;
 };
 
-/* A partition of a fetch that waits for records (watches.h). */
+/* A partition of a fetch or a fetch session that waits for records (watches.h). */
+TAILQ_HEAD(watch_queue, watch);
 struct watch {
     LIST_ENTRY(watch) link;
+    struct watch_queue *queue;   /* which it enters at a change; NULL: none */
+    TAILQ_ENTRY(watch) of_queue; /* under watch_lock, like is_queued */
+    bool is_queued;
     struct connection *c; /* NULL: it is not in use */
     uint64_t log_id;
     atomic_bool has_changed;
@@ -169,6 +199,7 @@ struct kafka_port {
     struct entrance *entrance;
     struct coordinator *coordinator;
     struct group_meter *meter;
+    struct steering steering;
     atomic_bool is_draining, is_stopped;
     atomic_bool is_closed; /* while the member cannot serve (entrance.h) */
 
@@ -193,8 +224,9 @@ struct kafka_port {
         size_t block_bytes; /* of the last block that was read there; 0: unknown */
     } places[PORT_PLACES];
 
-    atomic_size_t held_bytes, parked_bytes; /* of all connections */
+    atomic_size_t held_bytes, parked_bytes, session_bytes; /* of all connections */
     _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
+    _Atomic uint64_t fetched_bytes, redirects, n_sessions, opened_sessions, declined_sessions;
 };
 
 #endif

@@ -72,6 +72,7 @@ function details(m) {
     facts(
       ["Role", m.role],
       ["Leader priority", count(m.leader_priority)],
+      ["Kafka's consumers", m.kafka_spread_reads ? "takes a share" : ""],
       ["Replicated up to", count(m.match_seq)],
       ["Applied up to", count(m.applied_seq)],
       ["Checkpoint at", count(m.checkpoint_seq)],
@@ -95,7 +96,7 @@ function memberCard(m, status, isStale) {
   return card(m, m.online && m.role === "voter" ? m.state : m.role,
     isStale ? ["unknown", "Unknown"] : condition(m, status),
     replication(m, status),
-    facts(["Round trip", micros(m.round_trip_us)]),
+    facts(["Rack", m.rack], ["Round trip", micros(m.round_trip_us)]),
     disk(m) || facts(["Disk", "unknown"]),
     facts(["Certificate", certificate(m, status.time_ms)]),
     m.problem && el("p", { class: "note" }, prose(capitalized(m.problem))),

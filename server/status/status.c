@@ -206,7 +206,9 @@ static void compose(const struct status_op *op, const struct survey *survey,
                     survey_view(leader, member->id, member->incarnation));
         if (op->answered[i])
             reply->places[i] = (struct member_place){
-                survey_round_trip_us(leader, member->incarnation), r->priority};
+                .round_trip_us = survey_round_trip_us(leader, member->incarnation),
+                .priority = r->priority};
+        reply->places[i].site = replica_site(op->s->replica, member->incarnation);
     }
     c->n_members = op->members.n_members;
     c->leader = leader ? leader->id : 0;

@@ -155,6 +155,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     local_log_tick(c, fx);
     catalog_tick(c);
     replay_tick(c, event->tick.has_followers);
+    c->vitals.read_offer = event->tick.read_offer;
     vitals_tick(c, fx);
     leadership_tick(c, fx);
     space_tick(c, fx);
@@ -429,6 +430,7 @@ static void view_peer(const struct core *c, const struct core_peer *p, struct re
     v->online = core_peer_online(c, p);
     v->stream = p->link.in_stream;
     v->is_stalled = report->is_stalled;
+    v->read_offer = v->online && v->stream && p->link.up ? report->read_offer : 0;
     v->is_full = report->full_ms != 0;
     v->wholeness = vitals_wholeness_of(c, p);
     v->checkpoint_seq = report->checkpoint_seq;
@@ -512,6 +514,7 @@ void core_client_addresses(const struct core *c,
         out[i].incarnation = p->incarnation;
         snprintf(out[i].address, sizeof out[i].address, "%s", p->client_address);
         snprintf(out[i].kafka_address, sizeof out[i].kafka_address, "%s", p->kafka_address);
+        out[i].site = p->site;
     }
 }
 
@@ -633,9 +636,10 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
-    out->topics = (struct topics_view){c->catalog.version,     batches_are_taken(c),
-                                       c->role == RAFT_LEADER, out->term,
-                                       upgrade_packs(c),       core_pledge(c) >= LEVEL_PACKS};
+    out->topics = (struct topics_view){
+        c->catalog.version, batches_are_taken(c), c->role == RAFT_LEADER,
+        out->term,          upgrade_packs(c),     core_pledge(c) >= LEVEL_PACKS,
+        out->leader};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

@@ -51,6 +51,7 @@ struct replica_member {
     bool is_stalled;          /* according to its last message */
     bool is_full;             /* according to its last message: no disk space, even for deletes */
     enum wholeness wholeness; /* from its last message; unknown for this member itself */
+    uint32_t read_offer;      /* as in struct peer_msg; 0 while it is not connected */
     uint64_t lag_bytes;
     uint64_t stream; /* the number of its stream to this member; 0: no stream */
 };
@@ -61,8 +62,9 @@ struct topics_view {
     bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
     bool leads;
     uint64_t term;
-    bool packs;    /* as in the committed CONFIG */
-    bool may_pack; /* this member has pledged LEVEL_PACKS */
+    bool packs;      /* as in the committed CONFIG */
+    bool may_pack;   /* this member has pledged LEVEL_PACKS */
+    uint64_t leader; /* its id; 0: unknown */
 };
 
 /* A copy of the core's state, for other threads. */
@@ -166,6 +168,7 @@ struct replica_client_address {
     uint64_t incarnation;
     char address[CONFIG_MAX_ADDRESS + 1];       /* empty: the address for members */
     char kafka_address[CONFIG_MAX_ADDRESS + 1]; /* empty: it has no Kafka port */
+    struct site site;
 };
 /* Stores the client addresses that the known members have announced. */
 void core_client_addresses(const struct core *core,

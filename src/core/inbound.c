@@ -196,6 +196,8 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
     report->is_stalled = msg->is_stalled;
     report->wholeness = msg->wholeness;
     report->n_logs = msg->n_logs;
+    c->publish |= report->read_offer != msg->read_offer;
+    report->read_offer = msg->read_offer;
     note_room(c, report, msg);
     report->misses_receiver = msg->misses_receiver;
     if (msg->kind == PEER_RAFT) report->seeks_leader = msg->raft.type == RAFT_PREVOTE;

@@ -535,6 +535,7 @@ static replog_status make_loop(struct replica *r, replog_error *err) {
                                                     .search = &r->search,
                                                     .jobs = &r->jobs,
                                                     .n_followers = &r->n_followers,
+                                                    .read_offer = &r->read_offer,
                                                     .seed = r->seed,
                                                     .streams = r->streams,
                                                     .stats = &r->stats,

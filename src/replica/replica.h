@@ -180,6 +180,10 @@ bool replica_client_address(struct replica *r, uint64_t member, char *address, s
  * known. */
 bool replica_kafka_address(struct replica *r, uint64_t incarnation,
                            char address[CONFIG_MAX_ADDRESS + 1]);
+/* Returns the site that a member has announced; all zero if it is not known. */
+struct site replica_site(struct replica *r, uint64_t incarnation);
+/* Sets read_offer (peer.proto) for the messages of this member. Takes no lock. */
+void replica_offer_reads(struct replica *r, uint32_t offer);
 /* Returns that part of the view. */
 struct topics_view replica_topics(struct replica *r);
 struct compressed_logs *replica_compressed_logs(struct replica *r);

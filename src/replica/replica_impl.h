@@ -37,6 +37,7 @@ struct replica {
     struct log_meter *meter;
     struct job_meter *job_meter;
     atomic_uint n_followers; /* see replica_follow_logs */
+    atomic_uint read_offer;  /* see replica_offer_reads */
     struct seed_target *seed;
     struct snapshots *snapshots;
     struct seed_shelf *seeds;

@@ -88,6 +88,20 @@ bool replica_kafka_address(struct replica *r, uint64_t incarnation,
     return text != NULL;
 }
 
+struct site replica_site(struct replica *r, uint64_t incarnation) {
+    struct site site = {0};
+    if (incarnation == wal_identity(r->wal).incarnation) return r->options.core.site;
+    mutex_lock(&r->view_lock);
+    for (unsigned i = 0; i < CORE_MAX_PEERS; i++)
+        if (r->client_addresses[i].incarnation == incarnation) site = r->client_addresses[i].site;
+    mutex_unlock(&r->view_lock);
+    return site;
+}
+
+void replica_offer_reads(struct replica *r, uint32_t offer) {
+    atomic_store(&r->read_offer, offer);
+}
+
 struct topics_view replica_topics(struct replica *r) {
     mutex_lock(&r->view_lock);
     struct topics_view topics = r->view.topics;

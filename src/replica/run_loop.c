@@ -207,7 +207,8 @@ static void tick(struct run_loop *l) {
     struct core_event ev = {.type = CORE_EV_TICK,
                             .now_ms = clock_mono_ms(),
                             .wall_us = clock_wall_us(),
-                            .tick.has_followers = atomic_load(l->parts.n_followers) > 0};
+                            .tick.has_followers = atomic_load(l->parts.n_followers) > 0,
+                            .tick.read_offer = atomic_load(l->parts.read_offer)};
     step_core(l, &ev);
     unsigned n_up = streams_tick(l->parts.streams, ev.now_ms, up);
     ev.type = CORE_EV_PEER_UP;

@@ -30,6 +30,7 @@ struct run_loop_parts {
     struct search_worker *search;
     struct job_reader *jobs;
     const atomic_uint *n_followers; /* clients that wait for new records of named logs */
+    const atomic_uint *read_offer;  /* as in struct peer_msg */
     struct seed_target *seed;
     struct streams *streams;
     struct replica_stats *stats;

@@ -54,6 +54,8 @@ void peer_encode_hello(struct buffer *out, const struct peer_hello *h) {
     pb_put_varint(out, PB_HELLO_LEVEL_PLEDGED, h->level_pledged);
     pb_put_varint(out, PB_HELLO_COMMON_PLEDGE, h->common_pledge);
     pb_put_fixed64(out, PB_HELLO_MEMBERS_ID, h->members_id);
+    if (h->rack) pb_put_text(out, PB_HELLO_RACK, h->rack);
+    pb_put_varint(out, PB_HELLO_SPREADS_READS, h->spreads_reads);
 }
 
 void peer_encode(struct buffer *out, const struct peer_msg *msg) {
@@ -111,6 +113,7 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     pb_put_varint(out, PB_PEER_MESSAGE_PRIORITY, msg->priority);
     pb_put_varint(out, PB_PEER_MESSAGE_SEEKS_LEAD, msg->seeks_lead);
     pb_put_varint(out, PB_PEER_MESSAGE_STALLED, msg->is_stalled);
+    pb_put_varint(out, PB_PEER_MESSAGE_READ_OFFER, msg->read_offer);
     if (msg->wholeness) {
         pb_put_varint(out, PB_PEER_MESSAGE_WHOLENESS, msg->wholeness);
         pb_put_varint(out, PB_PEER_MESSAGE_N_LOGS, msg->n_logs);
@@ -177,8 +180,13 @@ static bool take_hello_field(const struct pb_field *f, struct peer_hello *h,
         h->client_address = texts + PEER_ADDRESS_BYTES;
         return pb_get_text(f, texts + PEER_ADDRESS_BYTES, PEER_ADDRESS_BYTES);
     case PB_HELLO_KAFKA_ADDRESS:
-        h->kafka_address = texts + PEER_TEXT_BYTES - PEER_ADDRESS_BYTES;
-        return pb_get_text(f, texts + PEER_TEXT_BYTES - PEER_ADDRESS_BYTES, PEER_ADDRESS_BYTES);
+        h->kafka_address = texts + PEER_AT_KAFKA_ADDRESS;
+        return pb_get_text(f, texts + PEER_AT_KAFKA_ADDRESS, PEER_ADDRESS_BYTES);
+    case PB_HELLO_RACK:
+        h->rack = texts + PEER_AT_RACK;
+        return pb_get_text(f, texts + PEER_AT_RACK, SITE_RACK_BYTES);
+    case PB_HELLO_SPREADS_READS:
+        return pb_get_u64(f, &h->spreads_reads);
     default:
         return true;
     }
@@ -282,6 +290,8 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_bool(f, &msg->misses_receiver);
     case PB_PEER_MESSAGE_N_ONLINE:
         return pb_get_u32(f, &msg->n_online);
+    case PB_PEER_MESSAGE_READ_OFFER:
+        return pb_get_u32(f, &msg->read_offer);
     case PB_PEER_MESSAGE_PRIORITY:
         return pb_get_u32(f, &msg->priority);
     case PB_PEER_MESSAGE_SEEKS_LEAD:

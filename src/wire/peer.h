@@ -9,13 +9,16 @@
 #include "replog/status.h"
 #include "record/config.h"
 #include "record/types.h"
+#include "wire/site.h"
 
 enum {
     PEER_VERSION = 1,
     PEER_MAX_BLOCK_BYTES = 1 << 20, /* limit of all blocks in one message; a single block may be
                                        larger */
     PEER_ADDRESS_BYTES = CONFIG_MAX_ADDRESS + 1,
-    PEER_TEXT_BYTES = 3 * PEER_ADDRESS_BYTES /* of all addresses in a hello */
+    PEER_AT_KAFKA_ADDRESS = 2 * PEER_ADDRESS_BYTES, /* places among the texts of a hello */
+    PEER_AT_RACK = 3 * PEER_ADDRESS_BYTES,
+    PEER_TEXT_BYTES = PEER_AT_RACK + SITE_RACK_BYTES
 };
 
 enum peer_kind {
@@ -38,9 +41,11 @@ struct peer_hello {
     const char *address;        /* of the sender; borrowed; NULL: unknown */
     const char *client_address; /* the same for clients; NULL: no other one */
     const char *kafka_address;  /* the same for Kafka's clients; NULL: none */
+    const char *rack;           /* borrowed like the addresses; NULL: none */
+    uint64_t spreads_reads;     /* 0: it does not */
 };
 static inline void peer_hello_drop_addresses(struct peer_hello *h) {
-    h->address = h->client_address = h->kafka_address = NULL;
+    h->address = h->client_address = h->kafka_address = h->rack = NULL;
 }
 
 struct peer_read_index {
@@ -87,6 +92,7 @@ struct peer_msg {
     uint32_t n_logs;      /* with WHOLENESS_PROVEN: its named logs */
     uint32_t priority;    /* as in struct core_limits */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
+    uint32_t read_offer;  /* see peer.proto */
     uint64_t store_lag_ms;    /* of the sender's store */
     uint64_t sent_ms;         /* the monotonic clock of the leader; 0: not in this message */
     uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */

@@ -106,6 +106,8 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         to->figures = put_figures(&figures[i], &from->figures);
         to->round_trip_us = reply->places[i].round_trip_us;
         to->priority = reply->places[i].priority;
+        to->rack = (char *)reply->places[i].site.rack;
+        to->spreads_reads = reply->places[i].site.spreads_reads;
     }
     for (uint32_t i = 0; i < c->n_waiting; i++) {
         const replog_waiting *from = &c->waiting[i];
@@ -148,7 +150,9 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
     for (uint32_t i = 0; i < to->n_members; i++) {
         const Replog__V1__MemberStatus *m = from->members[i];
         take_member(&to->members[i], m);
-        reply->places[i] = (struct member_place){m->round_trip_us, m->priority};
+        reply->places[i] = (struct member_place){
+            m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}};
+        MESSAGE_TEXT(reply->places[i].site.rack, m->rack);
     }
     to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
     for (uint32_t i = 0; i < to->n_waiting; i++) take_waiting(&to->waiting[i], from->waiting[i]);

@@ -12,6 +12,7 @@
 #include "record/archive_record.h"
 #include "replog/client.h"
 #include "wire/archive.h"
+#include "wire/site.h"
 
 /* ---- StatusReply */
 
@@ -24,6 +25,7 @@ enum {
 struct member_place {
     uint64_t round_trip_us; /* from the leader; 0: unknown, or it leads */
     uint32_t priority;      /* leader_priority plus 1; 0: unknown */
+    struct site site;
 };
 
 struct status_reply {

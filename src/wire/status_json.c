@@ -148,6 +148,8 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
         struct member_place place = reply->places[i];
         json_optional_member(b, "round_trip_us", place.round_trip_us, place.round_trip_us);
         json_optional_member(b, "leader_priority", place.priority, place.priority - 1);
+        json_text_member(b, "rack", place.site.rack);
+        put_literal(b, "kafka_spread_reads", place.site.spreads_reads ? "true" : "false");
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');

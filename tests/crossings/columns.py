@@ -5,7 +5,8 @@ import os
 
 import archives
 import cells
-from harness import equal, wait
+from harness import equal, free_port, wait
+from http_port import metric
 from named_logs import SMALL_WAL
 from operations import LAST_LEVEL, change, waits_at
 from rows import records
@@ -147,6 +148,22 @@ def _restart_in_turn(x):
         x.each("check")
         x.stage.lead(node)
         x.go_on()
+
+
+def read_at_followers(x):
+    """Spreads the consumers. Then each member stops once, and leads once."""
+    def followers_serve():
+        x.go_on()
+        return all(metric(node, "kafka_fetched_bytes_total") for node in x.stage.c.nodes)
+
+    for node in x.stage.c.nodes:
+        node.http_port = free_port()
+    x.stage.configure(*SMALL_WAL, "--kafka-spread-reads", "on")
+    x.begin()
+    wait(followers_serve, 20, "all members serve consumers")
+    x.stage.turn_over_wal()
+    _restart_in_turn(x)
+    x.cross()
 
 
 def upgrade(x):

@@ -62,6 +62,9 @@ TABLE = {
     columns.replace_member: {
         "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
     },
+    columns.read_at_followers: {
+        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+    },
     columns.upgrade: {
         "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
     },

@@ -12,6 +12,7 @@ static struct {
     struct byte_stream stream;
     struct buffer in, out;
     size_t read_bytes, piece_bytes;
+    int64_t last_fetch; /* the number of that request */
     bool has_ended, is_closed;
 } client;
 
@@ -48,6 +49,16 @@ static void pass(uint64_t ms) {
     one_member_pass(ms);
 }
 
+/* Makes a Fetch continue the session of the last reply, whose id no input could know. */
+static void continue_session(struct kafka_fetch_request *fetch) {
+    enum { AT_SESSION = 14 };
+    const struct buffer *out = &client.out;
+    for (size_t at = 0; at + AT_SESSION + 4 <= out->size_bytes;
+         at += 4 + (size_t)kafka_get(out->data + at, 4))
+        if (kafka_get(out->data + at + 4, 4) == client.last_fetch)
+            fetch->session = kafka_get(out->data + at + AT_SESSION, 4);
+}
+
 static void add_request(struct fuzz *f, int64_t number) {
     size_t n_apis = 1;
     while (apis_at(n_apis)) n_apis++;
@@ -60,8 +71,12 @@ static void add_request(struct fuzz *f, int64_t number) {
     size_t begin = client.in.size_bytes;
     buffer_u32(&client.in, 0);
     kafka_encode(&kafka_header_type, 0, &header, &client.in);
-    kafka_encode(api->request, (int)header.version,
-                 kafka_stage_message(api->request, &choices, &arena), &client.in);
+    void *message = kafka_stage_message(api->request, &choices, &arena);
+    if (api->request == &kafka_fetch_request_type) {
+        if (!(how & 2)) continue_session(message);
+        client.last_fetch = number;
+    }
+    kafka_encode(api->request, (int)header.version, message, &client.in);
     kafka_arena_free(&arena);
     (void)fuzz_bytes(f, choices.offset);
     size_t size_bytes = client.in.size_bytes - begin;
@@ -110,6 +125,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
         pass(100);
     }
     CHECK(client.is_closed && kafka_figures(server).held_bytes == 0);
+    CHECK(kafka_figures(server).sessions == 0 && kafka_figures(server).session_bytes == 0);
     check_replies();
     buffer_free(&client.in);
     buffer_free(&client.out);

@@ -22,6 +22,7 @@ static void same_hello(struct peer_hello a, struct peer_hello b) {
                  b.client_address ? b.client_address : "") == 0);
     CHECK(strcmp(a.kafka_address ? a.kafka_address : "", b.kafka_address ? b.kafka_address : "") ==
           0);
+    CHECK(strcmp(a.rack ? a.rack : "", b.rack ? b.rack : "") == 0);
     peer_hello_drop_addresses(&a);
     peer_hello_drop_addresses(&b);
     CHECK(memcmp(&a, &b, sizeof a) == 0);
@@ -45,6 +46,7 @@ static void same(const struct peer_msg *a, const struct peer_msg *b) {
     CHECK(a->wholeness == b->wholeness && (!a->wholeness || a->n_logs == b->n_logs));
     CHECK(a->is_stalled == b->is_stalled && a->misses_receiver == b->misses_receiver);
     CHECK(a->store_lag_ms == b->store_lag_ms && a->sent_ms == b->sent_ms);
+    CHECK(a->read_offer == b->read_offer);
     CHECK(a->hold_seq == b->hold_seq && a->scan_seq == b->scan_seq);
     CHECK(a->incarnation == b->incarnation && a->context == b->context);
     CHECK(a->read_index.ok == b->read_index.ok && a->read_index.seq == b->read_index.seq);

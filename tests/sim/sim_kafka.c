@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "sim_impl.h"
 #include "sim_oracle_kafka.h"
+#include "sim_port.h"
 
 enum { LOOK_US = 100000, WAKES_MS = 3000, LATEST = -1, EARLIEST = -2 };
 
@@ -66,8 +67,13 @@ static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint3
         .offset = a->offset,
         .max_bytes = (int64_t)sim_tenant_pick(k->t, 1, sim_tenant_one_in(k->t, 2) ? 500 : 100000)};
     struct kafka_fetch_topic topic = {slice_of_text(sim_log_name(a->log)), {&partition, 1}};
-    const struct kafka_fetch_request request = {
-        .max_wait_ms = wait_ms, .min_bytes = 1, .max_bytes = 1 << 20, .topics = {&topic, 1}};
+    const struct site site = sim_port_site(k->t->sim, k->member); /* so the member serves it */
+    const struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
+                                                .min_bytes = 1,
+                                                .max_bytes = 1 << 20,
+                                                .session_epoch = -1,
+                                                .topics = {&topic, 1},
+                                                .rack = slice_of_text(site.rack)};
     sim_kafka_send(k, "Fetch", &request);
 }
 
@@ -76,15 +82,14 @@ static void take_fetch(struct sim_kafka *k, struct sim_partition *a, uint32_t ti
     a->error = KAFKA_TIMED_OUT;
     if (!reply) return;
     const struct kafka_fetched_partition *got = reply->topics.items->partitions.items;
-    a->error = (enum kafka_error)got->error;
+    a->error = got->preferred_replica < 0 ? (enum kafka_error)got->error : KAFKA_NOT_LEADER;
     a->start_offset = got->start_offset;
     a->end_offset = got->end_offset;
     a->batches = got->records;
     sim_oracle_partition(k->t->sim, a);
 }
 
-/* Most offsets are at or near the end, where the store lags. */
-static int64_t draw_offset(struct sim_tenant *t, unsigned log) {
+int64_t sim_kafka_draw_offset(struct sim_tenant *t, unsigned log) {
     uint64_t end = sim_oracle_log(t->sim, log).next_offset;
     uint64_t most_back = sim_tenant_one_in(t, 2) ? 3 : sim_tenant_one_in(t, 2) ? 40 : 1000;
     if (sim_tenant_one_in(t, 10)) return (int64_t)(end + sim_tenant_pick(t, 1, 5));
@@ -93,7 +98,7 @@ static int64_t draw_offset(struct sim_tenant *t, unsigned log) {
 
 static enum kafka_error fetch(struct sim_kafka *k, unsigned log) {
     struct sim_partition a = question(k->t->sim, log);
-    a.offset = draw_offset(k->t, log);
+    a.offset = sim_kafka_draw_offset(k->t, log);
     send_fetch(k, &a, sim_tenant_one_in(k->t, 2) ? 0 : 300);
     take_fetch(k, &a, 1500);
     return a.error;
@@ -124,7 +129,7 @@ static enum kafka_error list_offsets(struct sim_kafka *k, unsigned log) {
 static enum kafka_error delete_records(struct sim_kafka *k, unsigned log) {
     struct sim *sim = k->t->sim;
     struct sim_partition a = question(sim, log);
-    struct kafka_cut_partition partition = {.offset = a.offset = draw_offset(k->t, log)};
+    struct kafka_cut_partition partition = {.offset = a.offset = sim_kafka_draw_offset(k->t, log)};
     struct kafka_cut_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
     sim->wants_topics |= k->units && strcmp(k->units, SIM_ADMIN) == 0;
     const struct kafka_delete_records_reply *reply = sim_kafka_call(
@@ -209,6 +214,7 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, sim_kafka_produce, 200000);
     sim_tenant_start(c, read_topics, 100000);
     sim_tenant_start(c, read_topics, 100000);
+    sim_tenant_start(c, sim_kafka_follow, 60000);
     sim_tenant_start(c, intrude, 1000000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_consume, 300000);
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);
@@ -221,6 +227,7 @@ void sim_kafka_main(void *arg) {
     sim_tenant_init(&t, c);
     if (c->sim->counters.batches > 0) { /* else a member may be too old */
         verify_progress(&t);
+        sim_kafka_verify_session(&t);
         sim_kafka_verify_group(&t);
     }
     sim_caller_free(&t.caller);

@@ -1,6 +1,6 @@
 /* sim_kafka.h: the client that speaks Kafka's protocol. Its topics are named logs that other
- * clients use, too. sim_kafka.c reads and manages them, sim_kafka_produce.c writes, and
- * sim_kafka_groups.c has the members of groups. */
+ * clients use, too. sim_kafka.c reads and manages them, sim_kafka_produce.c writes,
+ * sim_kafka_session.c has fetch sessions, and sim_kafka_groups.c has the members of groups. */
 #ifndef SIM_KAFKA_H
 #define SIM_KAFKA_H
 
@@ -16,6 +16,8 @@ enum { SIM_LASTING_TOPIC = 1, SIM_OTHER_TOPIC = 3 };
 #define SIM_ADMIN "admin\n"
 
 unsigned sim_kafka_draw_topic(struct sim_tenant *t);
+/* Returns an offset. Most are at or near the end, where the store lags. */
+int64_t sim_kafka_draw_offset(struct sim_tenant *t, unsigned log);
 /* Connects to the leader that Metadata names, unless the connection is open. */
 bool sim_kafka_find_leader(struct sim_kafka *k);
 
@@ -23,6 +25,11 @@ bool sim_kafka_find_leader(struct sim_kafka *k);
 void sim_kafka_produce(struct sim_tenant *t);
 /* Sends one batch without a producer id. Returns its error; TIMED_OUT without a reply. */
 enum kafka_error sim_kafka_produce_one(struct sim_kafka *k, unsigned log);
+
+/* Runs one consumer with a fetch session and a rack, for some time. */
+void sim_kafka_follow(struct sim_tenant *t);
+/* Checks that a batch wakes an idle partition of such a consumer. */
+void sim_kafka_verify_session(struct sim_tenant *t);
 
 /* Runs one member of a group, until it leaves or falls silent. */
 void sim_kafka_consume(struct sim_tenant *t);

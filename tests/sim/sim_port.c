@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "rpc/rpc.h"
 #include "server/kafka/port.h"
+#include "sim_impl.h"
 #include "sim_thread.h"
 
 struct listener {
@@ -130,6 +131,14 @@ static void stop(struct listener *listener) {
     listener->accepted = NULL;
 }
 
+/* In some runs, one member lacks the settings, like an older program. */
+struct site sim_port_site(const struct sim *sim, uint64_t member) {
+    struct site site = {.spreads_reads = sim->options.seed % 17 < 8};
+    if (!sim->has_kafka || member == 0 || member == sim->options.seed % 11) return (struct site){0};
+    (void)snprintf(site.rack, sizeof site.rack, "rack%u", (unsigned)member);
+    return site;
+}
+
 void sim_port_start(struct sim *sim, struct server *s) {
     struct listener *l = &listeners[s->options.id];
     *l = (struct listener){.transport = {.listen = listen_on, .stop = stop},
@@ -138,5 +147,7 @@ void sim_port_start(struct sim *sim, struct server *s) {
                            .rng = sim_fork_rng(sim, "port") + sim_now_us(sim)};
     s->options.max_connections = 1000;
     s->options.handshake_ms = 10000;
+    s->options.election_ms = sim->core_options.election_ms;
+    s->options.site = sim_port_site(sim, s->options.id);
     CHECK(kafka_start(s, &l->transport, NULL) == REPLOG_OK);
 }

@@ -10,5 +10,7 @@ void sim_port_start(struct sim *sim, struct server *s);
 /* Passes a connection that has just opened to the port of its member. `units` has the roles of the
  * client's certificate, as in sim_service_set_units. */
 void sim_port_accept(struct sim_conn *conn, uint64_t member, const char *units);
+/* Returns the settings of a member. No two have the same rack. The member 0 has none. */
+struct site sim_port_site(const struct sim *sim, uint64_t member);
 
 #endif

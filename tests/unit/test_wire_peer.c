@@ -180,12 +180,16 @@ static void every_kind_makes_the_round_trip(void **state) {
                                       .level_stored = 10,
 
                                       .address = "a:1",
-                                      .client_address = "b:2"};
+                                      .client_address = "b:2",
+                                      .rack = "east",
+                                      .spreads_reads = 1};
     struct buffer b = wire(&hello);
     assert_int_equal(peer_decode(b.data, b.size_bytes, address, &got, &err), REPLOG_OK);
     assert_int_equal(got.kind, PEER_HELLO);
     assert_string_equal(got.hello.address, "a:1");
     assert_string_equal(got.hello.client_address, "b:2");
+    assert_string_equal(got.hello.rack, "east");
+    got.hello.rack = hello.hello.rack;
     got.hello.address = hello.hello.address;
     got.hello.client_address = hello.hello.client_address;
     assert_memory_equal(&got.hello, &hello.hello, sizeof hello.hello);

@@ -56,6 +56,8 @@ const char help_status[] =
     "  members[].seeding_bytes              the size that it will receive; 0: complete\n"
     "  members[].round_trip_us              from the leader to it; null: unknown, or it leads\n"
     "  members[].leader_priority            its setting; null: unknown\n"
+    "  members[].rack                       its setting; empty: none, or unknown\n"
+    "  members[].kafka_spread_reads         true if that setting is known to be on\n"
     "  members[].version                    its version. This and the next seven may be null\n"
     "  members[].disk                       ok, low or full\n"
     "  members[].disk_free_bytes            the free space of its disk\n"
@@ -112,6 +114,17 @@ static void places_text(struct buffer *b, const struct status_reply *reply) {
     if (has_any) buffer_u8(b, '\n');
 }
 
+static void sites_text(struct buffer *b, const struct status_reply *reply) {
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        const struct site *site = &reply->places[i].site;
+        if (!site->rack[0] && !site->spreads_reads) continue;
+        buffer_printf(b, "member %" PRIu64, reply->cluster.members[i].id);
+        if (site->rack[0])
+            buffer_printf(b, " is in rack %s%s", site->rack, site->spreads_reads ? ", and" : "");
+        buffer_printf(b, "%s\n", site->spreads_reads ? " takes a share of Kafka's consumers" : "");
+    }
+}
+
 static void status_text(struct buffer *b, const struct status_reply *reply) {
     const replog_cluster_status *s = &reply->cluster;
     if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
@@ -144,6 +157,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
     }
     if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
     places_text(b, reply);
+    sites_text(b, reply);
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);
     for (uint32_t i = 0; i < s->n_held_by; i++) {

@@ -775,7 +775,7 @@ class MemberHash(_message.Message):
     def __init__(self, id: _Optional[int] = ..., chain: _Optional[int] = ..., store: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemberStatus(_message.Message):
-    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "commit_seq", "figures", "first_seq", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "state"]
+    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "commit_seq", "figures", "first_seq", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
@@ -792,10 +792,12 @@ class MemberStatus(_message.Message):
     ONLINE_FIELD_NUMBER: _ClassVar[int]
     PRIORITY_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    RACK_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
     ROUND_TRIP_US_FIELD_NUMBER: _ClassVar[int]
     SEEDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     SEEDING_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SPREADS_READS_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
     address: str
     applied_seq: int
@@ -813,12 +815,14 @@ class MemberStatus(_message.Message):
     online: bool
     priority: int
     problem: str
+    rack: str
     role: str
     round_trip_us: int
     seeded_bytes: int
     seeding_bytes: int
+    spreads_reads: bool
     state: str
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ...) -> None: ...
 
 class MoveLeaderReply(_message.Message):
     __slots__ = []

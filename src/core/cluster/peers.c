@@ -181,7 +181,9 @@ static struct peer_hello make_hello(const struct core *c, const struct core_peer
                                .replaces = b->replaces,
                                .address = c->options.address,
                                .client_address = c->options.client_address,
-                               .kafka_address = c->options.kafka_address};
+                               .kafka_address = c->options.kafka_address,
+                               .rack = c->options.site.rack,
+                               .spreads_reads = c->options.site.spreads_reads};
 }
 
 static void send_hello(struct core *c, struct core_peer *p, struct core_effects *fx) {
@@ -222,6 +224,7 @@ void peers_down(struct core *c, struct core_peer *p, struct cause cause, const c
                 struct core_effects *fx) {
     if (cause.code == CAUSE_CLUSTER_REPLACED) succession_refused(c, p, cause.number);
     leadership_peer_down(c, p);
+    c->publish |= p->report.read_offer != 0;
     p->link.up = false;
     p->link.greeted = false; /* another directory may be at this address now */
     if (text && text[0]) note_refusal(c, p->incarnation, p->id, cause.code, text);
@@ -392,12 +395,17 @@ static bool is_unwelcome(const struct core *c, const struct peer_hello *h, struc
 static void set_client_addresses(struct core *c, struct core_peer *p, const struct peer_hello *h) {
     const char *address = h->client_address ? h->client_address : "";
     const char *kafka = h->kafka_address ? h->kafka_address : "";
+    const char *rack = h->rack ? h->rack : "";
+    bool spreads_reads = h->spreads_reads;
     bool is_first = p->link.hello.process == 0;
     if (!is_first && strcmp(p->client_address, address) == 0 &&
-        strcmp(p->kafka_address, kafka) == 0)
+        strcmp(p->kafka_address, kafka) == 0 && strcmp(p->site.rack, rack) == 0 &&
+        p->site.spreads_reads == spreads_reads)
         return;
     snprintf(p->client_address, sizeof p->client_address, "%s", address);
     snprintf(p->kafka_address, sizeof p->kafka_address, "%s", kafka);
+    snprintf(p->site.rack, sizeof p->site.rack, "%s", rack);
+    p->site.spreads_reads = spreads_reads;
     c->contacts.n_address_changes++;
     c->publish = true;
 }

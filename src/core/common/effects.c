@@ -132,6 +132,7 @@ void fx_send(struct core *c, struct core_effects *fx, struct core_peer *p, struc
     msg->takes_deletes = c->space.takes_deletes;
     msg->store_lag_ms = c->replay.lag_ms;
     msg->is_stalled = core_is_stalled(c->vitals.stalls);
+    msg->read_offer = c->vitals.read_offer;
     msg->wholeness = c->vitals.wholeness;
     if (msg->wholeness == WHOLENESS_PROVEN && core_is_leader(c) && !core_can_spare_store(c, p))
         msg->wholeness = WHOLENESS_UNKNOWN;

@@ -33,6 +33,7 @@ struct core_options {
     char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* for clients; empty: the same as `address` */
     char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: no such port */
+    struct site site;
     /* Interval between two heartbeats. Default: 100. */
     uint32_t heartbeat_ms;
     /* The shortest election timeout; the longest is twice this. Default: 500. */
@@ -330,7 +331,8 @@ struct core_event {
     struct session_owner owner;
     union {
         struct {
-            bool has_followers; /* clients wait for new records of named logs */
+            bool has_followers;  /* clients wait for new records of named logs */
+            uint32_t read_offer; /* as in struct peer_msg */
         } tick;
         struct {
             uint64_t peer;

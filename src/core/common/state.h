@@ -172,7 +172,7 @@ struct core_contact {
 struct contacts {
     struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
     unsigned n_contacts;
-    uint64_t n_address_changes; /* of the peers' client_address and kafka_address */
+    uint64_t n_address_changes; /* of the peers' client_address, kafka_address and site */
     char refused[240];          /* why another member rejects this member; empty: no member does */
     bool is_refused_as_removed; /* the cause of `refused` */
     uint64_t refused_ms;        /* time of the last rejection */
@@ -225,7 +225,7 @@ struct peer_report {
     bool seeks_lead;
     bool seeks_leader; /* its last message of Raft has shown that it knows no leader */
     bool is_stalled, misses_receiver, takes_deletes; /* as in struct peer_msg */
-    uint32_t wholeness, n_logs;                      /* as in struct peer_msg */
+    uint32_t wholeness, n_logs, read_offer;          /* as in struct peer_msg */
     uint64_t free_bytes, spare_bytes;                /* as in struct peer_msg */
     struct peer_room room;                           /* as in struct peer_msg */
     uint64_t full_ms; /* when it last reported a full disk; 0: it has had space for some time */
@@ -522,10 +522,11 @@ struct vitals {
     } transit;
     uint64_t fed_seq, fed_ms; /* the end of the log, and when it last grew or lacked nothing */
     bool is_starved;          /* this member lacks records, and they do not arrive */
-    bool is_behind;    /* its log or its store lacks records for longer than a client waits */
-    bool is_unheard;   /* unheard_since_ms was long enough ago */
-    bool lacks_links;  /* a running voter and this member could not elect each other */
-    uint32_t n_online; /* on a leader: the voters that answer it, and itself */
+    bool is_behind;      /* its log or its store lacks records for longer than a client waits */
+    bool is_unheard;     /* unheard_since_ms was long enough ago */
+    bool lacks_links;    /* a running voter and this member could not elect each other */
+    uint32_t n_online;   /* on a leader: the voters that answer it, and itself */
+    uint32_t read_offer; /* of the last tick */
 };
 
 /* ---- holds.c */
@@ -725,6 +726,7 @@ struct core_peer {
     uint64_t dialled_ms;                         /* since then this member connects to `address` */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: `address` */
     char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* from that hello; empty: no Kafka port */
+    struct site site;                            /* from that hello */
     uint64_t away_since_ms;   /* it is silent, and the leader has logged that; 0: it is not */
     uint64_t seen_ms;         /* last time at which it was a member, or connected */
     uint64_t vanished_ms;     /* when its connection last broke while it was the leader; 0: never */
