@@ -44,7 +44,7 @@ def test_only_a_compression_that_is_stored_makes_the_cluster_pack(t):
     log(c, "create a --compression lz4").fails("other settings")
     equal(log(c, "create b --compression gzip").rc, 2, "the exit status for an unknown codec")
     s = Logs(t, c[1])
-    for value in (5, -1):
+    for value in (5, 2**31 - 1):
         create = s.pb.CreateLogRequest(log="b", compression=value)
         change = s.pb.SetLogRequest(log="a", compression=value)
         for name, request in (("CreateLog", create), ("SetLog", change), ("PreviewSetLog", change)):

@@ -142,6 +142,30 @@ static void an_upgraded_cluster_pledges_only_on_command(void **state) {
     world_free(w);
 }
 
+static replog_status create_compressed(struct world *w, enum topic_compression codec,
+                                       bool is_optional) {
+    struct log_record record = {.change = LOG_CREATE};
+    log_record_set_topic(&record, TOPIC_COMPRESSION, codec);
+    return ask(w,
+               (struct core_event){.type = CORE_EV_LOG,
+                                   .log = {"a", &record, .is_compression_optional = is_optional}});
+}
+
+static void no_compression_is_stored_before_the_cluster_packs(void **state) {
+    (void)state;
+    struct world *w = world_new(3, 1);
+    sim_member(w->sim, 3)->level = OLDER;
+    world_start_all(w);
+    assert_int_equal(create_compressed(w, TOPIC_LZ4, false), REPLOG_FAILED_PRECONDITION);
+    check_directories(w, LEVEL_PROOFS, 0);
+    assert_int_equal(create_compressed(w, TOPIC_LZ4, true), REPLOG_OK);
+    restart_with(w, 3, LEVEL_LAST);
+    assert_int_equal(upgrade(w, false), REPLOG_OK);
+    assert_int_equal(create_compressed(w, TOPIC_AS_SENT, false), REPLOG_OK);
+    assert_int_equal(create_compressed(w, TOPIC_LZ4, false), REPLOG_ALREADY_EXISTS);
+    world_free(w);
+}
+
 static void a_rise_outdates_no_list_of_the_members(void **state) {
     (void)state;
     struct world *w = new_cluster(5, 1);
@@ -165,6 +189,7 @@ int main(void) {
         cmocka_unit_test(a_pledge_does_not_pass_to_a_replacement),
         cmocka_unit_test(the_setting_of_an_absent_member_holds_the_level),
         cmocka_unit_test(an_upgraded_cluster_pledges_only_on_command),
+        cmocka_unit_test(no_compression_is_stored_before_the_cluster_packs),
         cmocka_unit_test(a_rise_outdates_no_list_of_the_members)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
