@@ -25,7 +25,7 @@ struct settings {
 /* Returns those of a new topic, which all count as changed. */
 struct settings settings_default(void);
 /* Returns the settings that every partition of a topic fulfils: the lowest of each limit, the
- * latest compaction, all their policies, and their compression if it is the same. `first` is partition 0. */
+ * latest compaction, all their policies, and a common compression. `first` is partition 0. */
 struct settings settings_of_topic(const struct topics *topics, const struct topic_log *first);
 /* Returns a record with the changed ones, without its `change`. */
 struct log_record settings_record(const struct settings *s);

@@ -3,6 +3,13 @@
 #include <errno.h>
 
 #include "base/protobuf.h"
+#include "replog.pb-c.h"
+
+/* A log with the codec of a later version must not make a whole list of logs malformed. */
+static bool takes_value(const ProtobufCEnumDescriptor *type, uint32_t number) {
+    return type == &replog__v1__compression__descriptor ||
+           protobuf_c_enum_descriptor_get_value(type, (int)number);
+}
 
 void message_pack(struct buffer *out, const ProtobufCMessage *message) {
     size_t size_bytes = protobuf_c_message_get_packed_size(message);
@@ -53,8 +60,7 @@ static bool is_exact(const struct unpacked *u, const ProtobufCMessageDescriptor 
         else if (d->type == PROTOBUF_C_TYPE_UINT32)
             ok = is_list ? has_small_numbers(&f) : pb_get_u32(&f, &number);
         else if (d->type == PROTOBUF_C_TYPE_ENUM)
-            ok = pb_get_u32(&f, &number) &&
-                 protobuf_c_enum_descriptor_get_value(d->descriptor, (int)number);
+            ok = pb_get_u32(&f, &number) && takes_value(d->descriptor, number);
         else if (d->type == PROTOBUF_C_TYPE_BOOL)
             ok = f.wire_type == PB_VARINT;
         seen |= bit;

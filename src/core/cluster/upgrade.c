@@ -244,8 +244,8 @@ bool upgrade_is_due(const struct core *c) {
     for (uint32_t i = 0; i < config->n_members; i++) {
         uint64_t incarnation = config->members[i].incarnation;
         const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
-        if (incarnation == c->bootstrap.incarnation) continue;
-        if (!p || p->link.hello.level < LEVEL_PACKS) return false;
+        bool is_self = incarnation == c->bootstrap.incarnation;
+        if (!is_self && (!p || p->link.hello.level < LEVEL_PACKS)) return false;
     }
     return c->options.max_level >= LEVEL_PACKS;
 }
