@@ -74,8 +74,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     CHECK(status == REPLOG_OK || status == REPLOG_DATA_LOSS);
     if (status == REPLOG_OK) {
         CHECK(peek == REPLOG_OK && memcmp(&h, &peeked, sizeof h) == 0 && h.length <= f.left);
-        rebuild(bytes, &h);
-        tell(bytes, &h, flags);
+        if (!(h.flags & BLOCK_PACKED)) rebuild(bytes, &h);
+        if (!(h.flags & BLOCK_PACKED)) tell(bytes, &h, flags);
     }
     free(bytes);
     fuzz_accepted(status == REPLOG_OK);

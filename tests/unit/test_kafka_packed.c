@@ -1,0 +1,95 @@
+/* Tests packed blocks. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+
+#include <cmocka.h>
+
+#include "base/clock.h"
+#include "packed_stage.h"
+
+enum { ROUNDS = 400 };
+
+static struct block_builder draw_records(uint64_t *rng) {
+    uint8_t bytes[300];
+    for (size_t i = 0; i < sizeof bytes; i++) bytes[i] = (uint8_t)rng_next(rng);
+    return packed_stage_records(&(struct cursor){.data = bytes, .size_bytes = sizeof bytes});
+}
+
+static void every_append_unpacks_to_its_plain_block(void **state) {
+    uint64_t rng = 1;
+    unsigned n_with_flags[2 * PACKING_PRIVATE] = {0};
+    (void)state;
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        struct block_builder records = draw_records(&rng);
+        struct kafka_intake in =
+            packed_stage_append(&records, i % 2 ? KAFKA_LZ4 : KAFKA_ZSTD, i % 3 == 0);
+        if (in.block) n_with_flags[block_packing(in.block->data).flags]++;
+        packed_stage_damage(&in, i, (uint8_t)rng_next(&rng));
+    }
+    for (unsigned i = 0; i < 2 * PACKING_PRIVATE; i++)
+        assert_in_range(n_with_flags[i], ROUNDS / 10, ROUNDS);
+}
+
+static void every_batch_unpacks_to_its_plain_block(void **state) {
+    uint64_t rng = 2;
+    unsigned n_packed = 0;
+    (void)state;
+    for (unsigned i = 0; i < ROUNDS; i++) {
+        struct block_builder records = draw_records(&rng);
+        struct buffer batch = packed_stage_batch(&records, i % 5, i % 3 == 0);
+        struct kafka_intake in = packed_stage_produce(kafka_stage_slice(&batch), i % 19);
+        n_packed += (in.flags & BLOCK_PACKED) != 0;
+        packed_stage_damage(&in, i, (uint8_t)rng_next(&rng));
+        buffer_free(&batch);
+    }
+    assert_in_range(n_packed, ROUNDS / 2, ROUNDS);
+}
+
+/* Returns true if the log keeps the compressed bytes of two records. Frees these bytes. */
+static bool is_kept(unsigned codec, struct buffer body) {
+    struct buffer batch = kafka_stage_batch(codec, 2, &body);
+    struct kafka_intake in = packed_stage_produce(kafka_stage_slice(&batch), 0);
+    assert_non_null(in.block);
+    bool is_found = memmem(in.block->data, in.block->size_bytes, body.data, body.size_bytes);
+    blob_unref(in.block);
+    buffer_free(&batch);
+    buffer_free(&body);
+    return is_found;
+}
+
+#define BYTES(...) ((struct slice){(uint8_t[]){__VA_ARGS__}, sizeof(uint8_t[]){__VA_ARGS__}})
+#define FIRST      12, 0, 0, 0, 1, 1, 0
+#define SECOND     12, 0, 0, 2, 1, 1, 0
+
+static void only_batches_that_every_client_reads_are_kept(void **state) {
+    const struct slice odd[] = {BYTES(FIRST, FIRST),                     /* an offset twice */
+                                BYTES(FIRST, 12, 1, 0, 2, 1, 1, 0),      /* an attribute */
+                                BYTES(FIRST, 140, 0, 0, 0, 2, 1, 1, 0)}; /* a padded length */
+    (void)state;
+    for (unsigned codec = KAFKA_GZIP; codec <= KAFKA_ZSTD; codec++) {
+        assert_true(is_kept(codec, kafka_stage_pack(codec, BYTES(FIRST, SECOND))));
+        for (size_t i = 0; i < sizeof odd / sizeof odd[0]; i++)
+            assert_false(is_kept(codec, kafka_stage_pack(codec, odd[i])));
+        if (codec == KAFKA_SNAPPY) continue;
+        struct buffer frames = kafka_stage_pack(codec, BYTES(FIRST));
+        struct buffer second = kafka_stage_pack(codec, BYTES(SECOND));
+        buffer_append(&frames, second.data, second.size_bytes);
+        buffer_free(&second);
+        assert_false(is_kept(codec, frames));
+    }
+    for (uint8_t window = 17 << 3; window <= 18 << 3; window += 8) {
+        const struct slice frame =
+            BYTES(0x28, 0xb5, 0x2f, 0xfd, 0, window, 14 << 3 | 1, 0, 0, FIRST, SECOND);
+        assert_int_equal(is_kept(KAFKA_ZSTD, kafka_stage_pack(KAFKA_PLAIN, frame)),
+                         window == 17 << 3);
+    }
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_append_unpacks_to_its_plain_block),
+        cmocka_unit_test(every_batch_unpacks_to_its_plain_block),
+        cmocka_unit_test(only_batches_that_every_client_reads_are_kept)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
