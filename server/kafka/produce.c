@@ -285,7 +285,7 @@ static enum step find_logs(struct request *r) {
     if (!x->has_indexed) {
         const struct topics_view view = replica_topics(r->s->replica);
         r->topics = topics_acquire(r->c->port, view.logs_version);
-        x->packs = view.packs;
+        x->packs |= view.packs;
         x->has_indexed = true;
         if (!r->topics || lacks_a_log(r))
             return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, find_logs);
@@ -299,12 +299,14 @@ struct preparing {
     struct replica_request request; /* must be the first field */
     struct request *r;
     uint64_t leader;
+    bool packs;
 };
 
 static void prepared(struct replica_request *request, const struct replica_reply *reply) {
     struct preparing *q = (struct preparing *)(void *)request;
     replica_reply_copy_error(reply, &q->r->refusal);
     q->leader = reply->status == REPLOG_OK ? 0 : reply->error.leader;
+    q->packs = reply->status == REPLOG_OK && reply->packs;
     request_answered(q->r);
 }
 
@@ -314,11 +316,14 @@ static step_fn prepare;
 static enum step check_prepared(struct request *r) {
     struct produce *x = r->state;
     const struct preparing *q = (const struct preparing *)(const void *)x->question;
+    x->packs = q->packs;
     if (r->refusal.status == REPLOG_OK) return request_continue(r, find_logs);
     if (r->refusal.status == REPLOG_FAILED_PRECONDITION)
         return refuse_rest(r, KAFKA_POLICY_VIOLATION, r->refusal.text);
     bool is_elsewhere = (q->leader && q->leader != r->s->options.id) || r->c->closing_ms;
-    if (is_elsewhere || r->c->now_ms >= r->began_ms + PREPARE_MS) {
+    bool awaits_packs =
+        replica_topics(r->s->replica).takes_batches && r->c->now_ms < x->deadline_ms;
+    if (is_elsewhere || (r->c->now_ms >= r->began_ms + PREPARE_MS && !awaits_packs)) {
         if (replog_error_cause(&r->refusal) == REPLOG_CAUSE_OLD_MEMBERS)
             request_log_refusal(r, NULL, r->refusal.text);
         return refuse_rest(r, KAFKA_NOT_LEADER, r->refusal.text);
@@ -338,8 +343,7 @@ static enum step prepare(struct request *r) {
     q->request.done = prepared;
     q->r = r;
     const struct core_event event = {.type = CORE_EV_PREPARE_BATCHES,
-                                     .wants_packs = x->wants_packs &&
-                                                    r->c->now_ms < r->began_ms + PREPARE_MS / 2};
+                                     .wants_packs = x->wants_packs};
     (void)request_ask(r, &q->request, &event, 0);
     return request_await(r, check_prepared);
 }

@@ -8,7 +8,7 @@ from kafka_clusters import ODD, connect, consumed, kafka_cluster
 from kafka_codecs import GZIP, LZ4, SNAPPY, ZSTD, compress
 from kafka_wire import PAST, Record, batch, encoded, numbered, pack, records_of, sealed
 from named_logs import Logs
-from stock_grpc import fails
+from stock_grpc import T, fails
 
 HEADER = 61  # the bytes of a batch before its records
 
@@ -113,7 +113,7 @@ def test_a_repeated_append_counts_once_under_any_setting(t):
     c = kafka_cluster(t)
     logs, seqs = Logs(t, c[1]), []
     logs.create("a")
-    session = logs("OpenSession").session
+    session = logs.stub.OpenSession(logs.pb.OpenSessionRequest(), timeout=T).session
     for codec in ("none", "lz4", "zstd", "none"):
         c.cli("log", "set", "a", "--compression", codec).ok()
         seqs.append(put(len(seqs) + 1))

@@ -1,10 +1,12 @@
 """The kinds of data. Each row defines its logs, its running clients, its writes and its view."""
 
 import copy
+import functools
 import itertools
 
-from harness import becomes, checkpoint_of, equal, wait
+from harness import becomes, checkpoint_of, equal, sound, wait
 from kafka_clusters import ODD
+from kafka_codecs import LZ4
 from kafka_groups import Group
 from kafka_wire import PAST, Record
 from model import DAY_MS, SOON_S, Log
@@ -23,10 +25,10 @@ def records(*keys, size=0):
             for key, n in zip(keys, _numbers)]
 
 
-def mixture():
+def mixture(size=0):
     """Returns a replaced, a deleted and a lasting key, which are not in the order of a scan."""
     n = next(_numbers)
-    return records("same", f"gone-{n}", f"once-{n}", f"-gone-{n}", "again")
+    return records("same", f"gone-{n}", f"once-{n}", f"-gone-{n}", "again", size=size)
 
 
 class Row:
@@ -37,6 +39,7 @@ class Row:
     LOGS = []  # the models of the new logs
     SETTINGS = {}  # of the topic, apart from its retention
     MEMBER = {}  # settings of the group's member
+    CODEC = "none"  # of the running producer
 
     def __init__(self, stage):
         self.stage, self.logs = stage, copy.deepcopy(self.LOGS)
@@ -92,7 +95,7 @@ class Row:
         """Starts or restarts all clients."""
         self.start_native()
         if self.topic:
-            self.producer = Producer(self.stage, self.name)
+            self.producer = Producer(self.stage, self.name, self.CODEC)
             self.start_member()
 
     def read(self):
@@ -161,6 +164,7 @@ class Topic(Row):
     name = "topic"
     LOGS = [Log("orders", p, retain_ms=2 * DAY_MS) for p in range(3)]
     SETTINGS = {"max.message.bytes": "2000000"}
+    HISTORY_CODEC = 0
 
     def create(self):
         retention = {} if self.log.is_compacted else {"retention_ms": self.log.retain_ms}
@@ -170,9 +174,53 @@ class Topic(Row):
         """DeleteRecords hides a part of a batch in the last partition."""
         k, last = self.stage.kafka(), self.logs[-1]
         for log in self.logs:
-            k.write(self.topic, log.add(mixture() + ODD))
+            k.write(self.topic, log.add(mixture() + ODD), codec=self.HISTORY_CODEC)
         equal(k.cut(self.topic, 2, last.partition), (0, 2), "DeleteRecords")
         last.start = 2
+
+
+def write_packed(row, *writers):
+    """Lets each writer send a batch of 8 KB, which must shrink if the cluster packs blocks."""
+    for write in writers:
+        before = row.log.info(row.client).appended_bytes
+        write(row.log, mixture(2000))
+        size = row.log.info(row.client).appended_bytes - before
+        sound(size < 2000 or not row.stage.packs, f"the batch takes {size} bytes")
+
+
+class Packed(Topic):
+    """Keeps the compressed batches of its producer, also the one that DeleteRecords cuts."""
+
+    name, CODEC = "packed", "zstd"
+    LOGS = [Log("events", p, retain_ms=2 * DAY_MS) for p in range(2)]
+    HISTORY_CODEC = LZ4
+
+    def write(self):
+        super().write()
+        write_packed(self, self.producer.write)
+
+
+class Compressed(Row):
+    """The leader compresses the batches of both protocols."""
+
+    name = "compressed"
+    LOGS = [Log("profiles", has_keys=True)]
+
+    def create(self):
+        super().create()
+        self.compress()
+
+    def compress(self):
+        if self.stage.packs:
+            self.stage.admin.set_log(self.topic, compression="lz4")
+
+    def write(self):
+        write_packed(self, self.producer.write, functools.partial(append, self.client))
+
+    def check_settings(self, k):
+        super().check_settings(k)
+        equal(k.settings(self.topic)[1].get("compression.type"),
+              "lz4" if self.stage.packs else None, "the compression")
 
 
 class Compacted(Topic):
@@ -280,4 +328,4 @@ class Groups(Topic):
                if g["name"] == self.IDLE], [("Empty", sum(lags))] if lags else [], "`group list`")
 
 
-ROWS = [Default, Keyed, Keyless, Topic, Compacted, Queue, Timers, Groups]
+ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Queue, Timers, Groups]

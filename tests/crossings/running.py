@@ -124,8 +124,9 @@ def kafka_settings(stage, user, **own):
 class Producer:
     """An idempotent producer."""
 
-    def __init__(self, stage, user):
-        self.client = confluent().Producer(kafka_settings(stage, user, enable_idempotence=True))
+    def __init__(self, stage, user, codec="none"):
+        self.client = confluent().Producer(
+            kafka_settings(stage, user, enable_idempotence=True, compression_type=codec))
         self.sent, self.reports = [], {}
 
     def send(self, log, records):

@@ -16,69 +16,75 @@ from rows import ROWS, Row
 TABLE = {
     columns.set_retention: {
         "default": cells.set_refuses_empty_name,
-        "keyed keyless topic queue timers": cells.set_by_both_protocols,
+        "keyed compressed keyless topic packed queue timers": cells.set_by_both_protocols,
         "compacted": cells.set_refuses_other_policy,
         "groups": cells.set_keeps_groups,
     },
     columns.truncate: {
         "default": cells.drops_read_records,
-        "keyed keyless topic timers": cells.drops_by_both_protocols,
+        "keyed compressed keyless topic packed timers": cells.drops_by_both_protocols,
         "compacted": cells.compacts_and_refuses_delete_records,
         "queue": cells.pending_job_holds_records,
         "groups": cells.truncate_keeps_groups,
     },
     columns.delete_and_create: {
         "default": cells.delete_refuses_empty_name,
-        "keyed keyless timers": cells.begins_empty,
-        "topic compacted": cells.unhealthy_until_deleted_whole,
+        "keyed compressed keyless timers": cells.begins_empty,
+        "topic packed compacted": cells.unhealthy_until_deleted_whole,
         "queue": cells.refused_without_force,
         "groups": cells.all_groups_begin_again,
     },
     columns.copy: {
         "default": cells.copied_only_into_named_log,
-        "keyed keyless queue timers": cells.copied,
-        "topic": cells.copied_into_existing_and_new_topic,
+        "keyed compressed keyless queue timers": cells.copied,
+        "topic packed": cells.copied_into_existing_and_new_topic,
         "compacted": cells.copied_but_refuses_plain_target,
         "groups": cells.copy_refuses_group_log,
     },
     columns.export_and_import: {
-        "default keyed compacted": cells.keys_and_records_imported,
-        "keyless topic queue": cells.records_imported,
+        "default keyed compressed compacted": cells.keys_and_records_imported,
+        "keyless topic packed queue": cells.records_imported,
         "timers": cells.only_expiries_imported,
         "groups": cells.import_refuses_group_log,
     },
     columns.backup_and_restore: {
-        "default keyed keyless topic compacted queue timers groups": cells.only_kafka_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            cells.only_kafka_clients_go_on,
     },
     columns.recover: {
-        "default keyed keyless topic compacted queue timers groups": cells.only_kafka_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            cells.only_kafka_clients_go_on,
     },
     columns.archive: {
         "default": cells.default_records_move,
-        "keyed keyless topic timers groups": cells.records_move,
+        "keyed compressed keyless topic packed timers groups": cells.records_move,
         "queue": cells.waiting_jobs_move,
         "compacted": cells.records_stay_local,
     },
     columns.replace_member: {
-        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            cells.all_clients_go_on,
     },
     columns.read_at_followers: {
         "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
     },
     columns.upgrade: {
-        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+        "compressed": cells.compression_begins,
+        "default keyed keyless topic packed compacted queue timers groups":
+            cells.all_clients_go_on,
     },
     columns.fill_disks: {
-        "default keyed keyless compacted timers": cells.only_reads,
-        "topic groups": cells.only_reads_with_new_member,
+        "default keyed compressed keyless compacted timers": cells.only_reads,
+        "topic packed groups": cells.only_reads_with_new_member,
         "queue": cells.refuses_leases,
     },
     columns.turn_on_tls: {
-        "default keyed keyless topic compacted queue timers groups": cells.refuses_strangers,
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            cells.refuses_strangers,
     },
     columns.revoke_right: {
-        "default keyed keyless queue timers": cells.denies_log,
-        "topic compacted": cells.denies_one_partition,
+        "default keyed compressed keyless queue timers": cells.denies_log,
+        "topic packed compacted": cells.denies_one_partition,
         "groups": cells.denies_group,
     },
 }

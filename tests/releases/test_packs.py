@@ -13,7 +13,9 @@ LAST_WITHOUT_PACKS = 10
 
 def packs(c, topic):
     """Writes a compressed batch to a new topic. Returns True if it stays small."""
-    connect(c).create(topic).write(topic, numbered(100, size=1000), codec=LZ4)
+    k = connect(c).create(topic, compression_type="lz4")
+    equal(k.grow(topic, 2), 0, "adding a partition")
+    k.write(topic, numbered(100, size=1000), codec=LZ4)
     return c.cli("log", "list", topic).ok().json[0]["bytes"] < 10_000
 
 
@@ -26,6 +28,7 @@ def check_read(client, topic):
 def only_the_command_changes_the_format_of_a_port_of(t, old):
     c, path = old.cluster(1, [], True), f"{t.dir}/backup"
     old_c = old.client_of(c)
+    c.cli("log", "create", "small", "--compression", "lz4").fails("INVALID_ARGUMENT")
     for i, version in enumerate((current(t), old, current(t))):
         check(not packs(c, f"before{i}"), "the batch is unpacked")
         install(c[1], version)
@@ -33,9 +36,9 @@ def only_the_command_changes_the_format_of_a_port_of(t, old):
     c.cli("log", "create", "small", "--compression", "lz4").fails("replog upgrade")
     c.cli("upgrade").ok()
     check(packs(c, "after"), "the batch stays compressed")
-    check_refusal(old_c.cli("backup", path, "--follow"))
     check_refusal(old_c.cli("backup", path))
     t.run(old.replog, "backup", "verify", path).ok()
+    check_refusal(old_c.cli("backup", path, "--follow"))
     c.cli("backup", path).ok()
     check_refusal(t.run(old.replog, "backup", "verify", path))
     copy = old.client_of(restored(t, path, "restored")[0])

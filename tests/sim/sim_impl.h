@@ -48,6 +48,7 @@ struct sim {
     bool wants_archive;    /* or for the archive */
     bool wants_details;    /* or for a feature of LEVEL_JOBS */
     bool wants_extras;     /* or for a feature of LEVEL_EXTRAS */
+    bool has_compression;  /* most named logs are compressed */
     bool wants_expiries;   /* or of LEVEL_EXPIRIES */
     uint64_t peak_time_us; /* the highest time of the cluster that any member has had */
     uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */

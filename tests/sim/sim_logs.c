@@ -107,6 +107,11 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
         r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);
         t->sim->wants_extras = true;
     }
+    if (t->sim->has_compression && !sim_tenant_one_in(t, 4)) {
+        static const enum topic_compression kinds[] = {TOPIC_LZ4, TOPIC_ZSTD, TOPIC_AS_SENT};
+        log_record_set_topic(&r, TOPIC_COMPRESSION, kinds[sim_tenant_pick(t, 0, 2)]);
+        t->sim->wants_topics = true;
+    }
     change_log_encode_request(&request, &r, false);
     t->sim->wants_logs |= what == LOG_CREATE;
     if (what == LOG_CREATE) sim_oracle_create_asked(t->sim);

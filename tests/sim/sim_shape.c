@@ -135,6 +135,7 @@ static void draw_extras(struct sim *sim) {
 static void draw_kafka(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "kafka");
     sim->has_kafka = sim->has_logs && sim->options.seed % 13 < 3;
+    sim->has_compression = sim->has_logs && sim->options.seed % 19 < (sim->has_kafka ? 9 : 3);
     sim->has_compaction = sim->has_kafka && sim->options.seed % 13 > 0;
     if (!sim->has_kafka || rng_between(&rng, 1, 6) > 1) return;
     sim->core_options.max_producers = 3;

@@ -22,6 +22,10 @@ void sim_versions_start(struct sim *sim) {
         older = sim->options.seed % 2 ? LEVEL_ARCHIVE : LEVEL_LOGS;
     for (uint64_t id = 1; id <= sim->n_nodes && sim->has_versions; id++)
         sim_member(sim, id)->level = is_new || rng_between(&rng, 0, 1) ? LEVEL_TEST : older;
+    if (!sim->has_kafka || sim->has_compression || sim->has_versions || rng_between(&rng, 0, 1))
+        return;
+    for (uint64_t id = 1; id <= sim->n_nodes; id++)
+        sim_member(sim, id)->level = LEVEL_PACKS - 1; /* the port unpacks all batches */
 }
 
 void sim_versions_install(struct sim_member *m, uint32_t level, uint64_t delay_us) {

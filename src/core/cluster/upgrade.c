@@ -1,4 +1,4 @@
-/* Raises the feature level of the cluster (record/levels.h), one step at a time:
+/* Raises the feature level of the cluster (record/levels.h):
  *
  *   1. The leader sees that all members of the CONFIG are connected, have that CONFIG, and support
  *      the next level. Its hello then asks for that level (level_needed).
@@ -15,9 +15,9 @@
  * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
  * LEVEL_LOGS, or as soon after it as all members support it.
  *
- * Packed blocks also need the flag `packs` in the CONFIG. Only a leader that has pledged their level
- * sets it. A cluster pledges that level when it rises to LEVEL_TOPICS, if all members support it. So
- * only a cluster that has used the Kafka port with version 0.6 waits for `replog upgrade`.
+ * Packed blocks also need the flag `packs` in the CONFIG. Only a leader that has pledged their
+ * level sets it. A cluster pledges that level when it reaches LEVEL_TOPICS, if all members support
+ * it. So only a cluster that has used the Kafka port with version 0.6 waits for `replog upgrade`.
  *
  * A new cluster begins with the highest level that is not on demand, and that all its members
  * support. They store that level before they create the cluster. */
@@ -284,6 +284,8 @@ bool upgrade_raise(struct core *c, struct config *next) {
     if (level == LEVEL_RUNS) demanded = LEVEL_RUNS;
     while (level <= level_newest() && level_info(level)->is_on_demand && level > demanded) level++;
     if (level == LEVEL_LOGS && is_supported(c, next, LEVEL_RUNS, &is_stored)) level = LEVEL_RUNS;
+    if (level > LEVEL_RUNS && level < demanded && is_supported(c, next, demanded, &is_stored))
+        level = demanded;
     /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
      * stores are equal. */
     if (c->members.current.seq <= u->old_seq && u->old_seq &&
@@ -372,7 +374,8 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) u->wanted = 0;
     waits_advance(c, WAIT_UPGRADE, settle, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
-    if (u->wanted == LEVEL_TOPICS && !find_lacking(c, LEVEL_PACKS, &(bool){0}))
+    if (u->wanted >= LEVEL_TOPICS && u->wanted <= u->demanded &&
+        !upgrade_has_level(c, LEVEL_TOPICS) && !find_lacking(c, LEVEL_PACKS, &(bool){0}))
         pledging_give(c, LEVEL_PACKS, fx);
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
     upgrade_save(c, upgrade_needed(c), fx);

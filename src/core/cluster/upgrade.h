@@ -44,14 +44,14 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
 bool upgrade_packs(const struct core *c);
 /* Returns true if all members support packed blocks, and only `replog upgrade` can permit them. */
 bool upgrade_is_due(const struct core *c);
-/* These are like upgrade_invite and upgrade_gate, for packed blocks. */
+/* Work like upgrade_invite and upgrade_gate, for packed blocks. */
 bool upgrade_invite_packs(struct core *c);
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w, struct core_effects *fx);
 
 /* Carries out CORE_EV_UPGRADE. */
 void upgrade_request(struct core *c, const struct core_event *event, struct core_effects *fx);
 
-/* Raises the level in `next` by one if all members are ready for it. Otherwise returns false, and
+/* Raises the level in `next` if all members are ready for it. Otherwise returns false, and
  * prepares them if possible. Also returns true if the CONFIG has to be written again. */
 bool upgrade_raise(struct core *c, struct config *next);
 /* Returns the lowest feature level that every member's directory must permit; 0 means 1. */

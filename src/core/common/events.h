@@ -579,6 +579,7 @@ struct replica_reply {
             uint32_t previous_level;
             bool begins_packing;
         } upgrade;
+        bool packs; /* PREPARE_BATCHES: blocks may be packed */
         struct {
             struct wal_pos base; /* the log begins after this position */
         } hold;

@@ -432,7 +432,8 @@ struct timers {
 /* ---- batches.c */
 
 struct batches {
-    uint64_t term;             /* in which this member leads, and uses `load`; 0: it does not */
+    uint64_t packs_ms; /* until then, batches wait for `packs` in the CONFIG; 0: none has asked */
+    uint64_t term;     /* in which this member leads, and uses `load`; 0: it does not */
     struct producer_load load; /* has the producers as of the end of the log */
     bool is_loading;           /* a LOAD_PRODUCERS effect has no result yet */
     uint64_t wanted_seq; /* the load waits until the store has applied this seq; 0: no load waits */

@@ -21,6 +21,7 @@
 
 enum {
     RETRY_MS = 250,
+    PACKS_MS = 2000,
     LEAST_FREE_BYTES = 4 << 20, /* of the reserve, which stay for truncations and deletions */
     OVERDRAFT_BYTES = 256 << 10 /* of batches with uses_reserve that are taken even below that */
 };
@@ -75,10 +76,12 @@ static bool is_prepared(struct core *c, uint64_t token, struct core_effects *fx)
 
 void batches_prepare(struct core *c, const struct core_event *event, struct core_effects *fx) {
     if (!is_prepared(c, event->token, fx)) return;
-    if (event->wants_packs && upgrade_invite_packs(c))
+    bool is_invited = event->wants_packs && upgrade_invite_packs(c);
+    if (is_invited && !c->batches.packs_ms) c->batches.packs_ms = c->now_ms + PACKS_MS;
+    if (is_invited && c->now_ms < c->batches.packs_ms)
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "the members prepare for packed blocks");
     else
-        (void)fx_reply(fx, event->token);
+        fx_reply(fx, event->token)->packs = upgrade_packs(c);
 }
 
 /* ---- Appends */
