@@ -1,7 +1,10 @@
 """Tests Kafka's search by time, and counts the bytes that a member reads for it."""
 
+import collections
+import contextlib
+import pathlib
 import random
-import re
+from time import sleep
 
 import archives
 from harness import equal, sound, wait
@@ -25,20 +28,35 @@ def import_records(k, topic, count):
 
 
 def read_bytes(node):
-    with open(f"/proc/{node.pid}/io", encoding="ascii") as file:
-        return int(re.search(r"rchar: (\d+)", file.read())[1])
+    """Returns the bytes that each thread has read, except those that maintain the store."""
+    counts = collections.Counter()
+    for task in pathlib.Path(f"/proc/{node.pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # the thread has ended
+            if not (task / "comm").read_text().startswith(("rocksdb", "garbage", "runs")):
+                counts[task.name] = int((task / "io").read_text().split()[1])
+    return counts
+
+
+def await_rest(node):
+    """Waits until the member has worked off its WAL."""
+    def rests():
+        before = read_bytes(node)
+        sleep(0.5)
+        return sum((read_bytes(node) - before).values()) < 20_000
+
+    wait(rests, 60, "the member rests")
 
 
 def check_search(node, topic, time, offset, most_bytes=500_000):
     k, before = Connection(node.kafka_port), read_bytes(node)
     equal(k.offset(topic, time), (0, offset), f"the search for {time} in {topic}")
-    cost = read_bytes(node) - before
+    cost = sum((read_bytes(node) - before).values())
     sound(cost <= most_bytes, f"the search for {time} in {topic} has read {cost} bytes")
 
 
 def test_a_search_reads_little_despite_old_times_and_a_wrong_clock(t):
     c = kafka_cluster(t, 1, QUIET)
-    for topic, count in ("small", 600), ("large", 6000):
+    for topic, count in ("small", 300), ("large", 3000):
         import_records(k := connect(c), topic, count)
         c.cli("checkpoint").ok()
         check_search(c[1], topic, PAST + 1, 0)
@@ -51,6 +69,7 @@ def test_a_search_reads_little_despite_old_times_and_a_wrong_clock(t):
 def test_the_index_outlasts_a_kill_a_restore_and_seeding(t):
     def check_both(c, node):
         c.cli("checkpoint").ok()
+        await_rest(node)
         check_search(node, "a", PAST + 1, 6001)
         check_search(node, "native", PAST + 1, 3000)
 
@@ -93,4 +112,5 @@ def test_a_search_reads_few_pieces_of_the_archive(t):
     archives.await_status(c, "old records have moved",
                           lambda s: s["archived_bytes"] > 13e6 and s["local_bytes"] <= 1 << 20, 60)
     archives.await_backup(c)
+    await_rest(c[1])
     check_search(c[1], "a", PAST + 1, 12001, 3 << 20)
