@@ -19,6 +19,8 @@
 enum { CHUNK_BYTES = 256 << 10, GENTLE_BYTES = 64 << 10 };
 /* After PACK_TRIES runs in a row that LZ4 does not shrink, only one run in PACK_EVERY is tried. */
 enum { PACK_TRIES = 4, PACK_EVERY = 16 };
+/* After one such run, a large run is only tried if LZ4 shrinks a sample of it. */
+enum { SAMPLE_BYTES = 32 << 10, SAMPLED_FROM_BYTES = 192 << 10 };
 
 static const char *path_of(const struct run_dir *dir, uint64_t number, struct wal_path *path) {
     (void)snprintf(path->text, sizeof path->text, "%s/%08" PRIu64 ".run", dir->path, number);
@@ -156,12 +158,19 @@ static bool is_compressed(struct slice raw) {
     return batch_bytes > raw.size_bytes / 8 * 7;
 }
 
+static bool is_promising(struct run_writer *w, struct slice raw) {
+    if (w->n_unpacked >= PACK_TRIES && w->n_unpacked % PACK_EVERY != 0) return false;
+    if (w->n_unpacked == 0 || raw.size_bytes < SAMPLED_FROM_BYTES) return true;
+    const struct slice sample = {raw.data + raw.size_bytes / 2, SAMPLE_BYTES};
+    return pack(&w->packed, sample).data != sample.data;
+}
+
 replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error *err) {
     replog_status status = w->file ? REPLOG_OK : begin_file(w, err);
     if (status != REPLOG_OK) return status;
     bool may_pack = !w->skips_packing && !is_compressed(run->bytes);
-    bool tries = w->n_unpacked < PACK_TRIES || w->n_unpacked % PACK_EVERY == 0;
-    struct slice stored = tries && may_pack ? pack(&w->packed, run->bytes) : run->bytes;
+    bool tries = may_pack && is_promising(w, run->bytes);
+    struct slice stored = tries ? pack(&w->packed, run->bytes) : run->bytes;
     if (may_pack) w->n_unpacked = stored.data == run->bytes.data ? w->n_unpacked + 1 : 0;
     run->file = w->number;
     run->offset = w->size_bytes;

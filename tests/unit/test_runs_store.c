@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "base/thread.h"
+#include "kafka/batch.h"
 #include "record/levels.h"
 #include "runs/runs_impl.h"
 #include "state_stage.h"
@@ -550,6 +551,33 @@ static void a_new_member_always_gets_compressed_runs(void **state) {
     assert_in_range(seal_behind_appends(), MIB, 5 * MIB / 4);
 }
 
+/* Adds a packed block of 256 KiB, whose batch only claims to have that codec. */
+static void pour_batch(enum kafka_codec codec, bool is_noise) {
+    enum { HEAD = HISTORY_MARK_BYTES + BLOCK_HEADER_BYTES, BATCH = HEAD + PACKING_HEAD_BYTES };
+    static uint8_t value[MIB / 4];
+    struct block_header h = {.length = sizeof value - HISTORY_MARK_BYTES,
+                             .n_records = 1,
+                             .flags = BLOCK_PACKED,
+                             .first_seq = ++source.seq};
+    for (size_t i = 0; i < sizeof value; i += 8)
+        put_u64(value + i, is_noise ? rng_next(&t.rng) : 0);
+    packing_encode(&(struct packing){.batch.size_bytes = sizeof value - BATCH}, value + HEAD);
+    value[BATCH + KAFKA_AT_ATTRIBUTES + 1] = (uint8_t)codec;
+    block_seal(value + HISTORY_MARK_BYTES, &h);
+    struct run_key key = run_block_key((struct run_place){1, source.seq});
+    const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key), {value, sizeof value}};
+    OK(t.store->ops->write(t.store, &op, 1, source.seq, &t.err));
+}
+
+static void only_batches_without_a_codec_are_compressed(void **state) {
+    (void)state;
+    use_buffers_of(4, 0);
+    pour_batch(KAFKA_PLAIN, true);
+    for (int i = 0; i < 10; i++) pour_batch(i < 7 ? KAFKA_ZSTD : KAFKA_PLAIN, false);
+    flush(t.store);
+    assert_in_range(watch.written_bytes, 2 * MIB, 2 * MIB + MIB / 8);
+}
+
 /* Reads blocks of the log 1 in a scan of their own. */
 static void read_blocks(uint64_t seq, unsigned n) {
     struct run_key from = run_block_key((struct run_place){1, seq});
@@ -813,6 +841,7 @@ int main(int argc, char **argv) {
         TEST(a_seal_that_is_behind_does_not_compress),
         TEST(a_short_disk_always_gets_compressed_runs),
         TEST(a_new_member_always_gets_compressed_runs),
+        TEST(only_batches_without_a_codec_are_compressed),
         TEST(only_cold_scans_read_ahead_and_only_in_their_log),
         TEST(clients_read_each_run_once),
         TEST(clients_at_the_tail_need_no_scan_of_the_index),
