@@ -146,7 +146,7 @@ static struct slice pack(struct buffer *packed, struct slice raw) {
     return n > 0 ? (struct slice){packed->data, (size_t)n} : raw;
 }
 
-/* Returns true if compressed batches fill so much of a run that `pack` would save too little. */
+/* Returns true if compressed batches fill more than seven eighths of a run. */
 static bool is_compressed(struct slice raw) {
     size_t batch_bytes = 0;
     struct run_item item;

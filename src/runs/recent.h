@@ -20,8 +20,8 @@ struct recent_runs {
     } items[RECENT_RUNS]; /* the oldest first */
 };
 
-/* Is run_read for a reader at the place `at`, and the run that ends at last_seq. Forgets the run
- * that the reader has finished, and uses its memory again. */
+/* Reads the run that ends at last_seq like run_read, for a reader at the place `at`. Forgets the
+ * run that the reader has finished, and uses its memory again. */
 replog_status recent_runs_read(struct recent_runs *recent, const struct run_dir *dir,
                                struct run_place at, uint64_t last_seq, struct run *run,
                                struct blob **memory, replog_error *err);

@@ -28,6 +28,17 @@ static void close_store(void *ctx, struct store *store) { /* it is used again */
     (void)store;
 }
 
+/* Returns the last seq that an entry reflects. States of logs and spans have a time in the place of
+ * their seq (state/time_index.h). */
+static uint64_t seq_of(const struct store_op *entry) {
+    enum { PLACE_BYTES = 24 };
+    struct log_state log;
+    int kind = entry->type == STORE_LOG_PUT ? entry->key.data[0] : 0;
+    if (kind == HISTORY_CATALOG && !history_decode_log(entry, &log, NULL)) return log.last_seq;
+    if (kind != 'm') return entry->seq & ~HISTORY_EXPIRES;
+    return entry->value.size_bytes == PLACE_BYTES ? get_u64(entry->value.data) - 1 : 0;
+}
+
 /* Replays the rest of the log, and returns the hash of everything in the store. */
 static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
     struct applier *applier;
@@ -44,9 +55,9 @@ static uint64_t replay(struct sim *sim, struct wal *wal, struct store *store) {
     struct buffer bytes = {0};
     CHECK(store->ops->scan_open(store, NULL, &scan, &seq, &err) == REPLOG_OK);
     while (store->ops->scan_next(scan, &entry, &err) == REPLOG_OK) {
-        if ((entry.seq & ~HISTORY_EXPIRES) > end_seq)
+        if (seq_of(&entry) > end_seq)
             sim_fail(sim, "[restore] a store restored to seq %" PRIu64 " has one of seq %" PRIu64,
-                     end_seq, entry.seq);
+                     end_seq, seq_of(&entry));
         buffer_clear(&bytes);
         seed_add_entry(&bytes, &entry, &sum);
     }
