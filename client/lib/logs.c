@@ -296,9 +296,10 @@ replog_status client_export_kept(replog_client *client, const replog_log_info *l
     uint64_t offset = page->record.mark.records;
     struct buffer request = {0};
     struct client_reply reply;
-    kept_encode_message(
-        &request,
-        &(struct log_record){.id = log->id, .from_offset = offset, .mark.bytes = page->max_bytes});
+    kept_encode_message(&request, &(struct log_record){.id = log->id,
+                                                       .from_offset = offset,
+                                                       .mark.bytes = page->max_bytes,
+                                                       .marks_replaced = page->marks_replaced});
     request_encode_log(&request, slice_of_text(log->name));
     replog_status status = client_unary_recent(client, "Logs/ExportKept", &request, 0, &reply, err);
     buffer_free(&request);

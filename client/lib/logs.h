@@ -31,7 +31,8 @@ replog_status client_set_partition(replog_client *client, const replog_log_info 
 struct kept_page {
     struct log_record record; /* a valid LOG_IMPORT without an id, which points into `message` */
     struct blob *message;
-    uint64_t max_bytes; /* of the next page; 0: KEPT_PAGE_BYTES */
+    uint64_t max_bytes;  /* of the next page; 0: KEPT_PAGE_BYTES */
+    bool marks_replaced; /* in the next page, a PUT that compaction may remove has the seq 0 */
 };
 /* Replaces *page by the one that begins at its end, which is record.mark.records. The new page has
  * no offsets if the log's blocks begin there. UNIMPLEMENTED: the members are older than 0.7. */

@@ -63,13 +63,33 @@ static void add_records(struct filling *g, const struct source_block *block, siz
     }
 }
 
+static bool may_copy(const struct filling *g, struct slice batch, uint64_t offset) {
+    if (g->is_scarce && is_reply_empty(g) && batch.size_bytes > SCARCE_REPLY_BYTES) return false;
+    return offset >= g->f->offset &&
+           (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(batch) != KAFKA_ZSTD);
+}
+
+/* Copies the batches of a group of kept records, or has the reader return its records. */
+static enum read_result add_group(struct filling *g) {
+    struct fetched *f = g->f;
+    struct slice rest = g->reader.entry.batches;
+    for (struct kept_batch b; kept_group_next_batch(&rest, &b);) {
+        if (b.last_offset < f->offset) continue;
+        if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_entry(&g->reader);
+        f->is_full = !is_reply_empty(g) && !has_room(g, b.bytes.size_bytes);
+        if (f->is_full) return READ_OK;
+        kafka_batches_add_whole(&f->batches, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000);
+        f->offset = b.last_offset + 1;
+        g->reader.p->end_offset = max_u64(g->reader.p->end_offset, f->offset);
+    }
+    return rest.size_bytes ? reader_open_entry(&g->reader) : READ_OK; /* which reports the damage */
+}
+
 /* Returns true if the client can take the batch of a block as it is stored. */
 static bool takes_batch(const struct filling *g, const struct source_block *block) {
-    if (!(block->header.flags & BLOCK_PACKED) || block->offset < g->f->offset) return false;
+    if (!(block->header.flags & BLOCK_PACKED)) return false;
     const struct packing p = block_packing(block->bytes);
-    if (g->is_scarce && is_reply_empty(g) && p.batch.size_bytes > SCARCE_REPLY_BYTES) return false;
-    return !(p.flags & PACKING_PRIVATE) &&
-           (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(p.batch) != KAFKA_ZSTD);
+    return !(p.flags & PACKING_PRIVATE) && may_copy(g, p.batch, block->offset);
 }
 
 static void add_batch(struct filling *g, const struct source_block *block) {
@@ -108,6 +128,7 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
     enum read_result result = reader_open(&g->reader, r, p, &((struct fetch *)r->state)->archive);
     if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
     g->place.seq = g->reader.seq;
+    g->reader.takes_groups = true;
     while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
         if (block.offset > max_u64(f->offset, g->reader.kept_end)) {
             request_log_refusal(r, p->log, "the store lacks records before its next block");
@@ -115,7 +136,7 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
             break;
         }
         f->offset = max_u64(f->offset, block.offset);
-        result = add_block(g, &block);
+        result = block.bytes ? add_block(g, &block) : add_group(g);
         f->is_full |= expects_no_room(g, p);
     }
     reader_close(&g->reader);

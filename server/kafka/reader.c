@@ -73,13 +73,18 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
     return READ_OK;
 }
 
+static enum read_result kept_result(struct reader *reader, replog_status status,
+                                    replog_error *err) {
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, err);
+    return status == REPLOG_NOT_FOUND ? READ_ENDS : result_of(reader, status, err);
+}
+
 static enum read_result open_kept(struct reader *reader, uint64_t offset) {
     replog_error err;
     reader->kept_end = reader->source.log.dropped.records;
     replog_status status = replica_find_store(reader->source.replica, &reader->store, &err);
     if (status == REPLOG_OK)
-        status = compaction_open(reader->store, reader->p->log_id, offset, reader->kept_end,
-                                 &reader->kept, &err);
+        status = compaction_open(reader->store, reader->p->log_id, offset, &reader->kept, &err);
     return result_of(reader, status, &err);
 }
 
@@ -90,6 +95,7 @@ static void close_kept(struct reader *reader) {
 
 void reader_close(struct reader *reader) {
     close_kept(reader);
+    kept_list_free(&reader->records);
     buffer_free(&reader->block);
     read_source_close(&reader->source);
 }
@@ -117,9 +123,12 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
     struct store *store;
     replog_error err;
     *end_offset = log->dropped.records;
-    if (reader->p->compacts && offset < *end_offset) return reader_seek(reader, offset);
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
     replog_status status = replica_find_store(reader->source.replica, &store, &err);
+    if (status == REPLOG_OK && reader->p->compacts) {
+        status = compaction_skip_earlier(store, log, time_ms, &offset, &err);
+        if (status == REPLOG_OK && offset < *end_offset) return reader_seek(reader, offset);
+    }
     if (status == REPLOG_OK) status = time_index_find(store, log, offset, time_ms, &stretch, &err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, &err);
     reader->seq = stretch.seq;
@@ -127,15 +136,29 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
     return result_of(reader, status, &err);
 }
 
+enum read_result reader_open_entry(struct reader *reader) {
+    replog_error err;
+    kept_list_clear(&reader->records);
+    reader->n_returned = 0;
+    return kept_result(reader, kept_list_add_entry(&reader->records, &reader->entry, &err), &err);
+}
+
 /* Returns READ_ENDS after the last one. */
 static enum read_result next_kept(struct reader *reader, struct source_block *block) {
-    struct kept_record record;
+    struct kept_entry *entry = &reader->entry;
     replog_error err;
-    replog_status status =
-        compaction_next(reader->store, reader->kept, &record, &(uint64_t){0}, &err);
-    if (status == REPLOG_NOT_FOUND) return READ_ENDS;
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, &err);
-    if (status != REPLOG_OK) return result_of(reader, status, &err);
+    while (reader->n_returned == reader->records.n) {
+        replog_status status =
+            compaction_next(reader->store, reader->kept, reader->kept_end, entry, &err);
+        if (status != REPLOG_OK) return kept_result(reader, status, &err);
+        reader->kept_end = max_u64(reader->kept_end, entry->last_offset + 1);
+        reader->r->c->work_bytes += entry->batches.size_bytes;
+        *block = (struct source_block){.offset = entry->first_offset};
+        if (entry->is_group && reader->takes_groups) return READ_OK;
+        enum read_result result = reader_open_entry(reader);
+        if (result != READ_OK) return result;
+    }
+    const struct kept_record record = kept_list_at(&reader->records, reader->n_returned++);
     buffer_clear(&reader->block);
     (void)buffer_extend(&reader->block, BLOCK_HEADER_BYTES);
     buffer_append(&reader->block, record.bytes.data, record.bytes.size_bytes);

@@ -5,6 +5,7 @@
 
 #include "replica/read_source.h"
 #include "server/kafka/partitions.h"
+#include "state/kept_group.h"
 
 /* Wakes a connection when a piece arrives from the archive. One serves a whole request. */
 struct archive_wait {
@@ -31,6 +32,10 @@ struct reader {
     struct store *store;
     struct store_scan *kept; /* NULL: the reader is among the real blocks */
     uint64_t kept_end;       /* up to this offset, there may be gaps */
+    bool takes_groups;       /* set by the caller: a block without bytes then stands for `entry` */
+    struct kept_entry entry;
+    struct kept_list records; /* of that entry */
+    size_t n_returned;
     struct buffer block;
 };
 /* Opens a partition after its read index, and raises its start and end to those in the store.
@@ -47,6 +52,8 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
 enum read_result reader_next(struct reader *reader, struct source_block *block);
 /* Makes the records of that block readable, if it is packed. */
 enum read_result reader_unpack(struct reader *reader, struct source_block *block);
+/* Makes reader_next return the records of `entry`. */
+enum read_result reader_open_entry(struct reader *reader);
 void reader_close(struct reader *reader);
 
 /* Notes a seq from which the next record of a log has that offset, for a later reader_seek. */

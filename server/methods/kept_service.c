@@ -35,7 +35,7 @@ static replog_status export_page(const struct unary *u, uint64_t *offset, struct
                          "log %s is not compacted: read its records instead", u->log);
     if (!status)
         status = compaction_export(store, &log, offset, max_bytes ? max_bytes : KEPT_PAGE_BYTES,
-                                   kept, err);
+                                   u->change.marks_replaced, kept, err);
     /* A log that was deleted meanwhile would seem to have no further records. */
     return status ? status : history_refresh(store, &log, err);
 }

@@ -2,6 +2,8 @@
 
 #include "base/error.h"
 
+#define GROUP_MARK UINT64_MAX /* in the place of a single record's seq */
+enum { GROUP_HEAD_BYTES = 29 };
 enum { ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC };
 
 size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
@@ -50,12 +52,49 @@ bool kept_record_decode(struct slice stored, struct kept_record *r) {
     r->seq = get_u64(stored.data);
     r->time_us = get_u64(stored.data + 8);
     r->bytes = (struct slice){stored.data + 16, stored.size_bytes - 16};
-    return block_is_user_record(r->bytes);
+    return r->seq != GROUP_MARK && block_is_user_record(r->bytes);
 }
 
 bool kept_record_take(struct slice *kept, struct kept_record *r) {
     struct slice stored;
     return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
+}
+
+void kept_entry_encode_group(const struct kept_entry *g, struct buffer *out) {
+    buffer_u64(out, g->last_offset);
+    buffer_u32(out, (uint32_t)(GROUP_HEAD_BYTES + g->rows.size_bytes + g->batches.size_bytes));
+    buffer_u64(out, GROUP_MARK);
+    buffer_u64(out, g->first_offset);
+    buffer_u64(out, (uint64_t)g->latest_ms);
+    buffer_u8(out, g->codec);
+    buffer_u32(out, (uint32_t)g->rows.size_bytes);
+    buffer_append(out, g->rows.data, g->rows.size_bytes);
+    buffer_append(out, g->batches.data, g->batches.size_bytes);
+}
+
+bool kept_entry_decode(uint64_t offset, struct slice stored, struct kept_entry *e) {
+    struct cursor c = {.data = stored.data, .size_bytes = stored.size_bytes};
+    *e =
+        (struct kept_entry){.first_offset = offset, .last_offset = offset, .single.offset = offset};
+    e->is_group = cursor_u64(&c) == GROUP_MARK;
+    if (!e->is_group) return kept_record_decode(stored, &e->single);
+    e->first_offset = cursor_u64(&c);
+    e->latest_ms = (int64_t)cursor_u64(&c);
+    e->codec = cursor_u8(&c);
+    e->rows.size_bytes = cursor_u32(&c);
+    e->rows.data = cursor_bytes(&c, e->rows.size_bytes);
+    e->batches = (struct slice){c.data + c.offset, c.size_bytes - c.offset};
+    return !c.failed && e->first_offset <= offset && offset <= INT64_MAX;
+}
+
+struct slice kept_entries_cut(struct slice *kept, size_t size_bytes) {
+    struct slice taken = {kept->data, 0}, rest = *kept, stored;
+    for (uint64_t offset, put_offset = 0; kept_record_next(&rest, &offset, &stored); *kept = rest) {
+        if (taken.size_bytes >= size_bytes && offset >= put_offset) break;
+        if (stored.size_bytes) put_offset = offset;
+        taken.size_bytes += KEPT_HEAD_BYTES + stored.size_bytes;
+    }
+    return taken;
 }
 
 bool log_record_is_import(const struct log_record *r) {
@@ -79,9 +118,9 @@ static bool take_import(struct cursor *c, struct log_record *r) {
 static bool take_kept(const struct cursor *c, struct log_record *r) {
     struct slice rest = r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
     struct slice stored;
-    struct kept_record record;
-    while (kept_record_next(&rest, &record.offset, &stored))
-        if (stored.size_bytes && !kept_record_decode(stored, &record)) return false;
+    struct kept_entry entry;
+    for (uint64_t offset; kept_record_next(&rest, &offset, &stored);)
+        if (stored.size_bytes && !kept_entry_decode(offset, stored, &entry)) return false;
     return rest.size_bytes == 0 && r->flags == 0;
 }
 

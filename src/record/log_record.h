@@ -4,9 +4,12 @@
  *   LOG    enum log_change (1), enum log_flag (1), then 8 bytes each: id, retain_ms, retain_bytes,
  *          seq, and the three numbers of a struct log_mark
  *          with LOG_OF_TOPIC: topic_mask (2), and 8 bytes for each setting in it
- *          with LOG_KEEP, for each record: offset (8), size of the rest (4), and unless that is 0,
- *          seq (8), time_us (8), and the record as in its block
- *          with LOG_IMPORT: from_offset (8), and records as with LOG_KEEP
+ *          with LOG_KEEP, for each entry: its last offset (8), size of the rest (4), and then
+ *            for a removal: nothing
+ *            for a single record: seq (8), time_us (8), and the record as in its block
+ *            for a group, only with config.packs: all ones (8), first_offset (8), latest_ms (8),
+ *            codec (1), size of the rows (4), rows, batches (state/kept_group.h)
+ *          with LOG_IMPORT: from_offset (8), and single records as with LOG_KEEP
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -85,6 +88,7 @@ struct log_record {
     uint64_t id, retain_ms, retain_bytes, seq;
     struct log_mark mark;
     unsigned topic_mask; /* has the bit 1 << setting for each one that the record sets */
+    bool marks_replaced; /* only in a request of ExportKept */
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t from_offset;
     struct slice kept; /* points into the decoded value. The encoder's caller adds it */
@@ -108,15 +112,34 @@ struct kept_record {
 };
 enum { KEPT_HEAD_BYTES = 12 };
 void kept_record_encode(const struct kept_record *record, struct buffer *out);
-/* Takes the next record from the `kept` of a valid KEEP, and sets *stored to its bytes from the seq
- * on. Returns false at the end. */
+/* Takes the next entry from the `kept` of a valid KEEP, and sets *stored to its bytes after the
+ * size. Returns false at the end. */
 bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored);
-/* Decodes these bytes, except for the offset. Returns false if they are malformed. */
+/* Decodes a single record from these bytes, except for its offset. Returns false otherwise. */
 bool kept_record_decode(struct slice stored, struct kept_record *record);
 /* Does both for a list without removals. Returns false at its end, or at a malformed record. */
 bool kept_record_take(struct slice *kept, struct kept_record *record);
 /* Returns true if the records of an IMPORT are valid, and ascend within its offsets. */
 bool log_record_is_import(const struct log_record *record);
+
+/* A single record, or a group. A group has all kept records of a range of offsets. Any offset of
+ * that range may lack a record, also the last one, and the group may be empty. */
+struct kept_entry {
+    uint64_t first_offset, last_offset;
+    uint64_t keep_seq; /* of the KEEP that has stored it; not encoded */
+    bool is_group;
+    struct kept_record single;
+    int64_t latest_ms; /* of a group's records */
+    uint8_t codec;
+    struct slice rows, batches;
+};
+void kept_entry_encode_group(const struct kept_entry *group, struct buffer *out);
+/* Decodes the results of kept_record_next. Returns false for a removal or a malformed entry. Does
+ * not check rows and batches. */
+bool kept_entry_decode(uint64_t offset, struct slice stored, struct kept_entry *entry);
+/* Takes the entries for one KEEP from a longer list: size_bytes, or a little more. The removals
+ * after a group that lie in its range stay with it, so that entries never overlap in the store. */
+struct slice kept_entries_cut(struct slice *kept, size_t size_bytes);
 
 /* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last
  * CARRY has ended before after_seq, the records up to there were dropped. */

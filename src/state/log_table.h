@@ -160,11 +160,12 @@ struct named_log {
         uint64_t term, settled_hash, settled_seq, wanted_seq;
         uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
     } trimming;
-    /* compactor.c: the results of the last pass over the kept records by the leader of `term`. The
-     * pass has ended at end_offset, and has left size_bytes. KEEP records have added added_bytes
-     * since. */
+    /* compactor.c: the results of the last pass over the kept records by the leader of `term`.
+     * Until the log is trimmed beyond seen_seq, another pass has no replaced record to remove.
+     * Such trims have added added_bytes to size_bytes. The pass has appended written_bytes. */
     struct log_passes {
-        uint64_t term, ended_ms, end_offset, size_bytes, added_bytes;
+        uint64_t term, ended_ms, seen_seq, size_bytes, added_bytes, written_bytes;
+        uint64_t new_offset; /* for the next struct compaction_pass */
         bool has_deletes, has_young_records;
     } passes;
     /* compactor.c, for the leader of `term`. A log has a backlog if the budget of its last search

@@ -96,6 +96,7 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
                                 struct compaction_budget *budget) {
     replog_error *err = &point->error;
     point->is_partial = false;
+    point->tally = (struct compaction_tally){0};
     if (point->pass.end_offset) {
         struct compaction_budget own = *budget; /* a copy: a long pass must not starve the trims */
         err->status =
@@ -107,6 +108,6 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     if (err->status || !log_state_compacts(&point->log) || end_offset <= point->log.dropped.records)
         return;
     err->status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place, budget,
-                                  &point->kept, err);
+                                  &point->tally, &point->kept, err);
     point->is_partial = !err->status && point->place.before.records < end_offset;
 }

@@ -30,6 +30,7 @@ struct trim_point {
      * end_offset, the search continues that pass, and finds no trim point. */
     struct compaction_pass pass;
     uint64_t cleanable_seq;
+    struct compaction_tally tally; /* of a trim */
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
     bool is_partial;    /* the budget has ended, so `place` lies before the permitted block */
 };

@@ -217,6 +217,7 @@ static replog_status get(struct store_rocksdb *r, const rocksdb_readoptions_t *o
     prefixed[0] = prefix;
     if (key.size_bytes) memcpy(prefixed + 1, key.data, key.size_bytes);
     char *text = NULL;
+    rocksdb_set_perf_level(rocksdb_disable);
     rocksdb_pinnableslice_t *found =
         rocksdb_get_pinned(r->db, options, prefixed, key.size_bytes + 1, &text);
     if (prefixed != small) free(prefixed);

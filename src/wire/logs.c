@@ -196,6 +196,7 @@ void kept_encode_message(struct buffer *out, const struct log_record *r) {
     pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_ID, r->id);
     pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_FROM_OFFSET, r->from_offset);
     pb_put_varint(out, PB_EXPORT_KEPT_REQUEST_MAX_BYTES, r->mark.bytes);
+    pb_put_varint(out, PB_EXPORT_KEPT_REQUEST_MARKS_REPLACED, r->marks_replaced);
     pb_put_varint(out, PB_IMPORT_KEPT_REQUEST_END_OFFSET, r->mark.records);
     if (r->kept.size_bytes)
         pb_put_bytes(out, PB_IMPORT_KEPT_REQUEST_RECORDS, r->kept.data, r->kept.size_bytes);
@@ -210,6 +211,8 @@ bool kept_decode_message(struct slice message, struct log_record *r) {
         if (f.number == PB_IMPORT_KEPT_REQUEST_FROM_OFFSET) ok = pb_get_u64(&f, &r->from_offset);
         if (f.number == PB_IMPORT_KEPT_REQUEST_END_OFFSET) ok = pb_get_u64(&f, &r->mark.records);
         if (f.number == PB_EXPORT_KEPT_REQUEST_MAX_BYTES) ok = pb_get_u64(&f, &r->mark.bytes);
+        if (f.number == PB_EXPORT_KEPT_REQUEST_MARKS_REPLACED)
+            ok = pb_get_bool(&f, &r->marks_replaced);
         if (f.number == PB_IMPORT_KEPT_REQUEST_RECORDS) ok = pb_get_bytes(&f, &r->kept);
     }
     return ok && !at.failed;

@@ -232,11 +232,12 @@ class Compacted(Topic):
                 "max.compaction.lag.ms": str(HOUR_MS)}
 
     def write_history(self):
-        """In the second partition, only tombstones stay."""
+        """The kept records are compressed. In the second partition, only tombstones stay."""
         k = self.stage.kafka()
-        histories = mixture() + records("", "") + mixture(), records("b", "a", "-b", "-a")
+        histories = (mixture() + records("", "", size=500) + mixture(),
+                     records("b", "a", "-b", "-a"))
         for log, history in zip(self.logs, histories):
-            k.write(self.topic, log.add(history))
+            k.write(self.topic, log.add(history), codec=LZ4)
             log.drop_before(log.end)
         equal(k.set(self.topic, max_compaction_lag_ms=1), 0, "starting the compaction")
 

@@ -161,6 +161,12 @@ static void check_effect(const struct core *c, const struct core_before *before,
         ORDERED("timers are searched in a current store", c->timers.wanted_seq,
                 c->replay.applied_seq);
         break;
+    case CORE_FX_FIND_TRIM_POINTS:
+        for (unsigned i = 0; i < e->find_trim_points.n; i++)
+            ALWAYS("compaction reads a store that has the records of all earlier leaders",
+                   !log_state_compacts(&e->find_trim_points.points[i].log) ||
+                       raft_term_at(r, c->replay.applied_seq) == r->term);
+        break;
     case CORE_FX_SEND:
         if (e->send.msg.kind == PEER_RAFT) check_message(r, &e->send.msg);
         break;

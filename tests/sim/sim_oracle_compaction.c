@@ -1,11 +1,14 @@
 /* sim_oracle_compaction.c: follows the kept records of compacted logs. Their first offset is 0. */
 #include <inttypes.h>
 
-#include "record/log_record.h"
 #include "sim_oracle_impl.h"
+#include "state/kept_group.h"
+
+/* The flags of an offset in oracle_log.kept. */
+enum { HAS_RECORD = 1, IN_ENTRY = 2, ENDS_ENTRY = 4 };
 
 static bool is_kept(const struct oracle_log *log, uint64_t offset) {
-    return offset < log->kept.size_bytes && log->kept.data[offset];
+    return offset < log->kept.size_bytes && (log->kept.data[offset] & HAS_RECORD);
 }
 
 bool oracle_is_compacted(const struct oracle_log *log, uint64_t offset) {
@@ -67,20 +70,73 @@ void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uin
     }
 }
 
+/* Forgets the entry that ends at an offset, if there is one. */
+static void remove_entry(struct oracle_log *log, uint64_t offset) {
+    uint8_t *flags = log->kept.data;
+    CHECK(offset < log->records);
+    if (!(flags[offset] & ENDS_ENTRY)) return;
+    do flags[offset] = 0;
+    while (offset-- > 0 && flags[offset] && !(flags[offset] & ENDS_ENTRY));
+}
+
+static const struct oracle_block *block_at(const struct oracle_log *log, uint64_t offset,
+                                           uint32_t *index) {
+    uint64_t seq = oracle_seq_of_offset(log, offset);
+    const struct oracle_block *b = &log->parts[oracle_find_part(log, seq)].block;
+    *index = (uint32_t)(seq - b->first_seq);
+    return b;
+}
+
+/* Returns NULL, or the fault of the entry. */
+static const char *add_entry(struct oracle *o, struct oracle_log *log, const struct kept_entry *e) {
+    struct kept_list list = {0};
+    const char *why = kept_list_add_entry(&list, e, NULL) ? "has a malformed group" : NULL;
+    for (uint64_t offset = e->first_offset; offset <= e->last_offset; offset++) {
+        if (log->kept.data[offset]) why = "leaves entries that overlap";
+        log->kept.data[offset] = IN_ENTRY;
+    }
+    log->kept.data[e->last_offset] |= ENDS_ENTRY;
+    for (size_t i = 0; i < list.n; i++) {
+        const struct kept_record k = kept_list_at(&list, i);
+        uint32_t index;
+        replog_record r;
+        const struct oracle_block *b = block_at(log, k.offset, &index);
+        (void)block_read_record(k.bytes.data, &r);
+        if ((k.seq != b->first_seq + index && (k.seq || r.op != REPLOG_OP_DELETE)) ||
+            !oracle_matches(o, b->append, index, r.op, (struct slice){r.key, r.key_bytes},
+                            (struct slice){r.value, r.value_bytes}))
+            why = "changes a record";
+        log->kept.data[k.offset] |= HAS_RECORD;
+    }
+    kept_list_free(&list);
+    return why;
+}
+
 void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct slice kept) {
-    struct oracle_record r;
+    struct buffer before = {0};
+    struct kept_entry entry;
     struct slice stored;
+    const char *why = NULL;
+    uint64_t offset;
     sim_counters(o->sim)->keeps++;
     while (log->kept.size_bytes < log->records) buffer_u8(&log->kept, 0);
-    for (uint64_t offset; kept_record_next(&kept, &offset, &stored);) {
-        CHECK(offset < log->records);
-        uint64_t own_seq = oracle_seq_of_offset(log, offset);
-        const struct oracle_block *b = &log->parts[oracle_find_part(log, own_seq)].block;
-        oracle_record(o, b->append, (uint32_t)(own_seq - b->first_seq), &r);
-        if (!stored.size_bytes && r.op == REPLOG_OP_PUT && r.key_number < ORACLE_MAX_KEYS)
+    buffer_append(&before, log->kept.data, log->kept.size_bytes);
+    for (struct slice rest = kept; kept_record_next(&rest, &offset, &stored);)
+        remove_entry(log, offset);
+    while (!why && kept_record_next(&kept, &offset, &stored))
+        if (kept_entry_decode(offset, stored, &entry)) why = add_entry(o, log, &entry);
+    for (offset = oracle_offset_after(log, log->n_dropped); offset-- > 0;) {
+        struct oracle_record r;
+        uint32_t index;
+        if (is_kept(log, offset) == (before.data[offset] & HAS_RECORD)) continue;
+        if (is_kept(log, offset)) why = "brings a removed record back";
+        const struct oracle_block *b = block_at(log, offset, &index);
+        oracle_record(o, b->append, index, &r);
+        if (r.op == REPLOG_OP_PUT && r.key_number < ORACLE_MAX_KEYS)
             log->put_gone_seq[r.key_number] = seq;
-        log->kept.data[offset] = stored.size_bytes > 0;
     }
+    buffer_free(&before);
+    if (why) sim_fail(o->sim, "[compaction] the KEEP at seq %" PRIu64 " %s", seq, why);
     oracle_check_kept(o, log, seq);
 }
 

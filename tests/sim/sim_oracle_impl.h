@@ -120,7 +120,7 @@ struct oracle_log {
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
     bool compacts;
     uint64_t tombstone_ms, min_lag_ms;
-    struct buffer kept; /* for each offset so far: 1 if KEEP records have kept it */
+    struct buffer kept; /* sim_oracle_compaction.c: flags for each offset so far */
     uint64_t put_gone_seq[ORACLE_MAX_KEYS]; /* of the last KEEP that has removed a PUT of the key */
     uint64_t lost_seq;                      /* its last PUT or DELETE that was dropped, or its id */
     struct oracle_part *parts;

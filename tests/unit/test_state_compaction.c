@@ -1,5 +1,7 @@
 /* Seeded histories of a compacted log, against a list of all its records. */
 #include "base/clock.h"
+#include "base/hash.h"
+#include "kafka/batch.h"
 #include "state/keys.h"
 #include "state_stage.h"
 
@@ -10,11 +12,15 @@ struct history {
     uint64_t rng;
     char log[16];
     struct {
-        uint64_t seq;
+        uint64_t seq, hash;
+        uint64_t gone_seq; /* of the KEEP or TRIM that has removed it */
+        int64_t time_ms;
         uint8_t key;
         bool is_delete;
     } records[RECORDS];
     uint8_t n;
+    uint64_t n_single_steps;      /* before the cluster permits groups */
+    uint64_t old_seq, new_offset; /* for the next pass */
 };
 
 static void begin(struct history *h, const char *prefix, unsigned seed) {
@@ -22,68 +28,37 @@ static void begin(struct history *h, const char *prefix, unsigned seed) {
     h->rng = seed;
     (void)snprintf(h->log, sizeof h->log, "%s%u", prefix, seed);
     log_record_set_topic(&record, TOPIC_POLICY, TOPIC_COMPACTS);
+    log_record_set_topic(&record, TOPIC_COMPRESSION, rng_between(&h->rng, 0, TOPIC_ZSTD));
+    h->n_single_steps = seed % 4 == 0   ? UINT64_MAX
+                        : seed % 4 == 1 ? 0
+                                        : rng_between(&h->rng, 1, 30);
     change(h->s, h->log, record);
 }
 
-/* The value of a PUT is its offset. */
+/* The value of a PUT begins with its offset. */
 static void write_one(struct history *h) {
-    uint8_t key = (uint8_t)rng_between(&h->rng, 0, KEYS - 1);
+    uint8_t key = (uint8_t)rng_between(&h->rng, 0, KEYS - 1), value[100] = {h->n};
     bool is_delete = key && rng_between(&h->rng, 0, 3) == 0;
+    struct extras extras = {.flags = key ? 0 : EXTRA_EMPTY_KEY};
     struct block_builder b;
+    if (rng_between(&h->rng, 0, 7)) {
+        extras.flags |= EXTRA_TIME;
+        extras.time_ms = (int64_t)rng_between(&h->rng, 0, 50) + h->n;
+    }
     block_begin(&b);
-    assert_int_equal(block_add_with(&b, is_delete ? REPLOG_OP_DELETE : REPLOG_OP_PUT,
-                                    (struct slice){&key, key > 0},
-                                    (struct slice){&h->n, !is_delete},
-                                    &(struct extras){.flags = key ? 0 : EXTRA_EMPTY_KEY}, NULL),
-                     REPLOG_OK);
+    assert_int_equal(
+        block_add_with(&b, is_delete ? REPLOG_OP_DELETE : REPLOG_OP_PUT,
+                       (struct slice){&key, key > 0},
+                       (struct slice){value, is_delete ? 0 : rng_between(&h->rng, 1, sizeof value)},
+                       &extras, NULL),
+        REPLOG_OK);
+    h->records[h->n].hash =
+        hash64(b.blob->data + BLOCK_HEADER_BYTES, b.blob->size_bytes - BLOCK_HEADER_BYTES);
+    uint64_t seq = add(h->s, h->log, &b);
+    h->records[h->n].time_ms = extras.flags & EXTRA_TIME ? extras.time_ms : (int64_t)seq;
     h->records[h->n].key = key;
     h->records[h->n].is_delete = is_delete;
-    h->records[h->n++].seq = add(h->s, h->log, &b);
-}
-
-/* Appends a LOG record with `kept`. */
-static void append_kept(struct history *h, struct log_record record, const struct buffer *kept) {
-    uint8_t head[LOG_RECORD_MAX_BYTES];
-    struct buffer value = {0};
-    record.id = state_of(h->s, h->log).id;
-    buffer_append(&value, head, log_record_encode(&record, head));
-    if (kept->size_bytes) buffer_append(&value, kept->data, kept->size_bytes);
-    control(h->s, h->log, REPLOG_OP_LOG, value.data, value.size_bytes);
-    buffer_free(&value);
-}
-
-static struct compaction_budget draw_budget(struct history *h) {
-    return (struct compaction_budget){rng_between(&h->rng, 1, 2000), rng_between(&h->rng, 1, 600)};
-}
-
-static void trim_all(struct history *h, uint64_t cleanable_seq) {
-    for (struct log_state log; (log = state_of(h->s, h->log)).dropped.records < h->n;) {
-        struct history_place place = {log.last_seq + 1, log.end};
-        struct compaction_budget budget = draw_budget(h);
-        struct buffer kept = {0};
-        assert_int_equal(
-            compaction_keep(h->s->store, &log, cleanable_seq, &place, &budget, &kept, NULL),
-            REPLOG_OK);
-        append_kept(h, (struct log_record){.change = LOG_KEEP}, &kept);
-        change(h->s, h->log, trim_at(log.id, place));
-        buffer_free(&kept);
-    }
-}
-
-static void pass_over(struct history *h, uint64_t cleanable_seq) {
-    const struct log_state log = state_of(h->s, h->log);
-    struct compaction_pass pass = {.end_offset = log.dropped.records,
-                                   .cleanable_seq = cleanable_seq,
-                                   .max_waiting_bytes = rng_between(&h->rng, 1, 1000)};
-    while (pass.offset < pass.end_offset) {
-        struct compaction_budget budget = draw_budget(h);
-        struct buffer kept = {0};
-        assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
-                         REPLOG_OK);
-        append_kept(h, (struct log_record){.change = LOG_KEEP}, &kept);
-        buffer_free(&kept);
-    }
-    assert_int_equal(pass.waiting.size_bytes, 0);
+    h->records[h->n++].seq = seq;
 }
 
 static bool is_replaced(const struct history *h, unsigned offset, uint64_t cleanable_seq) {
@@ -92,23 +67,134 @@ static bool is_replaced(const struct history *h, unsigned offset, uint64_t clean
     return false;
 }
 
-/* Checks that the log has every record that is not replaced, and no other PUT. */
-static void expect_kept(const struct history *h, uint64_t cleanable_seq) {
-    bool is_kept[RECORDS] = {false};
+/* Checks that the valid entries do not overlap, and have unchanged records. Returns their number. */
+static unsigned read_kept(const struct history *h, bool is_kept[RECORDS]) {
+    const struct log_state log = state_of(h->s, h->log);
+    struct kept_list list = {0};
     struct store_scan *scan;
-    struct kept_record kept;
-    replog_record r;
-    assert_int_equal(
-        compaction_open(h->s->store, state_of(h->s, h->log).id, 0, RECORDS, &scan, NULL),
-        REPLOG_OK);
-    while (compaction_next(h->s->store, scan, &kept, &(uint64_t){0}, NULL) == REPLOG_OK) {
-        (void)block_read_record(kept.bytes.data, &r);
-        assert_int_equal(r.op == REPLOG_OP_DELETE, h->records[kept.offset].is_delete);
-        if (r.op == REPLOG_OP_PUT) assert_int_equal(*(const uint8_t *)r.value, kept.offset);
-        is_kept[kept.offset] = true;
+    struct kept_entry entry;
+    unsigned n = 0;
+    assert_int_equal(compaction_open(h->s->store, log.id, 0, &scan, NULL), REPLOG_OK);
+    for (uint64_t end = 0; !compaction_next(h->s->store, scan, log.dropped.records, &entry, NULL);
+         n++) {
+        assert_true(entry.first_offset >= end && entry.last_offset < log.dropped.records);
+        assert_false(entry.is_group && h->n_single_steps);
+        assert_int_equal(kept_list_add_entry(&list, &entry, NULL), REPLOG_OK);
+        end = entry.last_offset + 1;
     }
     h->s->store->ops->scan_close(scan);
-    for (unsigned i = 0; i < h->n; i++)
+    for (size_t i = 0; i < list.n; i++) {
+        const struct kept_record k = kept_list_at(&list, i);
+        replog_record r;
+        (void)block_read_record(k.bytes.data, &r);
+        assert_int_equal(hash64(k.bytes.data, k.bytes.size_bytes), h->records[k.offset].hash);
+        assert_int_equal(kafka_time_of(&r, k.time_us), h->records[k.offset].time_ms);
+        is_kept[k.offset] = true;
+    }
+    kept_list_free(&list);
+    return n;
+}
+
+/* Checks what a reader may see after any record of the leader. */
+static void check_step(struct history *h) {
+    const struct log_state log = state_of(h->s, h->log);
+    bool is_kept[RECORDS] = {false};
+    int64_t time_ms = (int64_t)rng_between(&h->rng, 0, RECORDS + 50);
+    uint64_t from = rng_between(&h->rng, 0, log.dropped.records), to = from;
+    (void)read_kept(h, is_kept);
+    assert_int_equal(compaction_skip_earlier(h->s->store, &log, time_ms, &to, NULL), REPLOG_OK);
+    assert_in_range(to, from, log.dropped.records);
+    for (; from < to; from++) assert_true(!is_kept[from] || h->records[from].time_ms < time_ms);
+    for (unsigned i = 0; i < log.dropped.records; i++) {
+        assert_false(is_kept[i] && h->records[i].gone_seq);
+        if (is_kept[i] || h->records[i].gone_seq) continue;
+        h->records[i].gone_seq = apply_seq(h->s->applier);
+        if (is_replaced(h, i, UINT64_MAX)) continue;
+        assert_true(h->records[i].is_delete && i + 1 < h->n && h->old_seq);
+        for (unsigned j = 0; j < i; j++)
+            if (h->records[j].key == h->records[i].key && !h->records[j].is_delete)
+                assert_in_range(h->records[j].gone_seq, 1, h->old_seq);
+    }
+}
+
+/* Appends a LOG record with `kept`. */
+static void append_kept(struct history *h, struct log_record record, struct slice kept) {
+    uint8_t head[LOG_RECORD_MAX_BYTES];
+    struct buffer value = {0};
+    record.id = state_of(h->s, h->log).id;
+    buffer_append(&value, head, log_record_encode(&record, head));
+    if (kept.size_bytes) buffer_append(&value, kept.data, kept.size_bytes);
+    control(h->s, h->log, REPLOG_OP_LOG, value.data, value.size_bytes);
+    buffer_free(&value);
+}
+
+/* Appends small KEEP records, and frees the list. Returns false if the leader has failed midway,
+ * which has that chance after each record. */
+static bool keep(struct history *h, struct buffer *kept, unsigned failing_percent) {
+    bool leads = true;
+    for (struct slice rest = {kept->data, kept->size_bytes}; rest.size_bytes && leads;) {
+        append_kept(h, (struct log_record){.change = LOG_KEEP},
+                    kept_entries_cut(&rest, rng_between(&h->rng, 1, 300)));
+        check_step(h);
+        leads = rng_between(&h->rng, 1, 100) > failing_percent;
+    }
+    buffer_free(kept);
+    return leads;
+}
+
+static struct compaction_budget draw_budget(struct history *h) {
+    struct compaction_budget budget = {.read_bytes = rng_between(&h->rng, 1, 4000)};
+    budget.kept_bytes = rng_between(&h->rng, 1, 1500);
+    if (h->n_single_steps) h->n_single_steps--;
+    if (!h->n_single_steps) budget.group_bytes = rng_between(&h->rng, 1, 1000);
+    return budget;
+}
+
+static void trim_all(struct history *h, uint64_t cleanable_seq) {
+    for (struct log_state log; (log = state_of(h->s, h->log)).dropped.records < h->n;) {
+        struct history_place place = {log.last_seq + 1, log.end};
+        struct compaction_budget budget = draw_budget(h);
+        struct buffer kept = {0};
+        assert_int_equal(compaction_keep(h->s->store, &log, cleanable_seq, &place, &budget,
+                                         &(struct compaction_tally){0}, &kept, NULL),
+                         REPLOG_OK);
+        if (keep(h, &kept, 10)) change(h->s, h->log, trim_at(log.id, place));
+        check_step(h);
+    }
+}
+
+/* Returns false if the leader has failed. */
+static bool try_pass(struct history *h, uint64_t cleanable_seq, unsigned failing_percent) {
+    const struct log_state log = state_of(h->s, h->log);
+    struct compaction_pass pass = {.end_offset = log.dropped.records,
+                                   .cleanable_seq = cleanable_seq,
+                                   .max_waiting_bytes = rng_between(&h->rng, 1, 1000),
+                                   .old_seq = h->old_seq,
+                                   .new_offset = h->new_offset,
+                                   .max_new_bytes = UINT64_MAX};
+    bool leads = true;
+    while (leads && pass.offset < pass.end_offset) {
+        struct compaction_budget budget = draw_budget(h);
+        struct buffer kept = {0};
+        assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
+                         REPLOG_OK);
+        leads = keep(h, &kept, failing_percent);
+    }
+    assert_false(leads && pass.waiting.size_bytes);
+    key_offsets_clear(&pass.waiting);
+    return leads;
+}
+
+static void pass_over(struct history *h, uint64_t cleanable_seq) {
+    assert_true(try_pass(h, cleanable_seq, 0));
+}
+
+/* Checks that the log has every trimmed record that is not replaced, and no other PUT. */
+static void expect_kept(const struct history *h, uint64_t cleanable_seq) {
+    bool is_kept[RECORDS] = {false};
+    uint64_t end_offset = state_of(h->s, h->log).dropped.records;
+    (void)read_kept(h, is_kept);
+    for (unsigned i = 0; i < end_offset; i++)
         if (!h->records[i].is_delete || !is_kept[i])
             assert_int_equal(is_kept[i], !is_replaced(h, i, cleanable_seq));
 }
@@ -129,6 +215,76 @@ static void passes_leave_the_last_cleanable_record_of_each_key(void **state) {
     }
 }
 
+static void a_pass_finds_the_new_keys_in_kept_records_and_in_blocks(void **state) {
+    for (unsigned seed = 1; seed <= SEEDS / 4; seed++) {
+        struct history h = {.s = *state};
+        begin(&h, "a", seed);
+        while (h.n < RECORDS) {
+            for (unsigned i = 0; i < 4; i++) write_one(&h);
+            trim_all(&h, UINT64_MAX);
+            for (unsigned i = 0; i < 2; i++) write_one(&h);
+            pass_over(&h, UINT64_MAX);
+            expect_kept(&h, UINT64_MAX);
+            h.new_offset = h.n - 2u;
+        }
+    }
+}
+
+/* Each pass comes a whole lifetime after the one before it. */
+static void a_delete_outlasts_its_puts_by_its_lifetime(void **state) {
+    for (unsigned seed = 1; seed <= SEEDS / 2; seed++) {
+        struct history h = {.s = *state};
+        begin(&h, "a", seed);
+        while (h.n < RECORDS) {
+            for (unsigned i = 0; i < KEYS; i++) write_one(&h);
+            uint64_t cleanable_seq = seed % 3 ? h.records[h.n - 2].seq : UINT64_MAX;
+            trim_all(&h, cleanable_seq);
+            do h.old_seq = apply_seq(h.s->applier);
+            while (!try_pass(&h, cleanable_seq, 30));
+        }
+    }
+}
+
+/* Runs a pass in one step, with groups that have room for all. Returns the bytes of its changes. */
+static size_t merge_all(struct history *h) {
+    const struct log_state log = state_of(h->s, h->log);
+    struct compaction_pass pass = {
+        .end_offset = h->n, .cleanable_seq = UINT64_MAX, .old_seq = h->old_seq};
+    struct compaction_budget budget = {1 << 20, 1 << 20, 1 << 16};
+    struct buffer kept = {0};
+    h->n_single_steps = 0;
+    assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
+                     REPLOG_OK);
+    assert_true((1 << 20) - budget.read_bytes > pass.tally.stayed_bytes + pass.tally.removed_bytes);
+    size_t size_bytes = kept.size_bytes;
+    (void)keep(h, &kept, 0);
+    return size_bytes;
+}
+
+static void small_entries_merge_once_and_their_deletes_keep_their_age(void **state) {
+    for (unsigned seed = 1; seed <= SEEDS / 4; seed++) {
+        struct history h = {.s = *state};
+        bool is_kept[RECORDS] = {false};
+        uint64_t offset = 0;
+        begin(&h, "a", seed);
+        while (h.n < RECORDS / 2) write_one(&h);
+        trim_all(&h, UINT64_MAX);
+        pass_over(&h, UINT64_MAX);
+        uint64_t noted_seq = apply_seq(h.s->applier);
+        assert_int_not_equal(merge_all(&h), 0);
+        assert_int_equal(merge_all(&h), 0);
+        expect_kept(&h, UINT64_MAX);
+        h.old_seq = noted_seq;
+        (void)merge_all(&h);
+        assert_int_equal(read_kept(&h, is_kept), 1);
+        for (unsigned i = 0; i + 1 < h.n; i++) assert_false(is_kept[i] && h.records[i].is_delete);
+        const struct log_state log = state_of(h.s, h.log);
+        assert_int_equal(compaction_skip_earlier(h.s->store, &log, INT64_MAX, &offset, NULL),
+                         REPLOG_OK);
+        assert_int_equal(offset, h.n);
+    }
+}
+
 /* Copies the kept records in pages of random sizes. Some arrive twice. */
 static void copy_kept(const struct history *from, struct history *to) {
     const struct log_state log = state_of(from->s, from->log);
@@ -136,11 +292,13 @@ static void copy_kept(const struct history *from, struct history *to) {
         struct buffer kept = {0};
         page.from_offset = page.mark.records;
         assert_int_equal(compaction_export(from->s->store, &log, &page.mark.records,
-                                           rng_between(&to->rng, 1, 1500), &kept, NULL),
+                                           rng_between(&to->rng, 1, 1500), page.from_offset % 2,
+                                           &kept, NULL),
                          REPLOG_OK);
-        append_kept(to, page, &kept);
+        append_kept(to, page, (struct slice){kept.data, kept.size_bytes});
         uint64_t seq = state_of(to->s, to->log).last_seq;
-        if (rng_between(&to->rng, 0, 1)) append_kept(to, page, &kept);
+        if (rng_between(&to->rng, 0, 1))
+            append_kept(to, page, (struct slice){kept.data, kept.size_bytes});
         assert_int_equal(state_of(to->s, to->log).last_seq, seq);
         buffer_free(&kept);
     }
@@ -186,6 +344,12 @@ int main(void) {
                                         teardown),
         cmocka_unit_test_setup_teardown(a_copy_has_the_kept_records_and_goes_on_compacting, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_pass_finds_the_new_keys_in_kept_records_and_in_blocks,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_delete_outlasts_its_puts_by_its_lifetime, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(small_entries_merge_once_and_their_deletes_keep_their_age,
+                                        setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,11 +78,20 @@ static replog_status compare(struct copy *c, uint64_t end_offset, bool *is_equal
                        target = {.client = c->target, .log = &c->found};
     replog_status status = advance(c, &source, 0);
     *is_equal = true;
-    for (c->kept_records = 0; !status && *is_equal && source.record.offset < end_offset;
-         c->kept_records++) {
+    c->kept_records = 0;
+    while (!status && *is_equal && source.record.offset < end_offset) {
         status = advance(c, &target, source.record.offset);
         if (status) break;
-        *is_equal = matches(&source.record, &target.record);
+        bool is_match = matches(&source.record, &target.record);
+        if (!is_match && !source.page.marks_replaced) { /* only now are lookups worth their cost */
+            blob_unref(source.page.message);
+            source.page = (struct kept_page){.record.mark.records = source.record.offset,
+                                             .marks_replaced = true};
+            status = advance(c, &source, source.record.offset);
+            continue;
+        }
+        *is_equal = is_match;
+        c->kept_records++;
         copy_show(c, "comparing older offsets", source.record.offset, end_offset);
         status = advance(c, &source, source.record.offset + 1);
     }

@@ -417,16 +417,18 @@ class ExportKeptReply(_message.Message):
     def __init__(self, end_offset: _Optional[int] = ..., records: _Optional[bytes] = ...) -> None: ...
 
 class ExportKeptRequest(_message.Message):
-    __slots__ = ["from_offset", "id", "log", "max_bytes"]
+    __slots__ = ["from_offset", "id", "log", "marks_replaced", "max_bytes"]
     FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    MARKS_REPLACED_FIELD_NUMBER: _ClassVar[int]
     MAX_BYTES_FIELD_NUMBER: _ClassVar[int]
     from_offset: int
     id: int
     log: str
+    marks_replaced: bool
     max_bytes: int
-    def __init__(self, id: _Optional[int] = ..., from_offset: _Optional[int] = ..., max_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., from_offset: _Optional[int] = ..., max_bytes: _Optional[int] = ..., marks_replaced: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class GetManyReply(_message.Message):
     __slots__ = ["as_of_seq", "expires_us", "seqs", "values"]

@@ -644,6 +644,8 @@ struct trimmer {
 /* ---- compactor.c */
 
 struct compactor {
+    uint64_t needed_seq;   /* no KEEP or TRIM lies after it */
+    uint64_t search_seq;   /* the applied seq when the worker began its last round */
     uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
     struct compaction_pass pass;
     size_t next_log;       /* the index of the log that had the last pass */

@@ -4,37 +4,58 @@
  * grown by half, which bounds both their space and the work for each record. Other passes share a
  * low rate. A new leader passes over every compacted log.
  *
+ * A pass removes all that the store's newest records replace, also if these are not trimmed yet. So
+ * their trims need no further pass, unless a minimum lag has kept them from replacing.
+ *
  * A trim needs a lookup for each record, so writers can be faster. The growth of the compacted logs
  * during a backlog therefore slows the appends down, like the lag of a store. */
 #include "core/retention/compactor.h"
 
+#include "core/cluster/upgrade.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 
 enum {
     RECORD_BYTES = 256 << 10,
+    GROUP_BYTES = 64 << 10,
+    GROUPS_PER_BUDGET = 64,      /* at least, so that a step can merge groups */
+    REWRITTEN_BYTES_PER_MS = 16, /* by the calm passes of one log */
     CALM_MS = 200,
     CALM_BYTES_PER_MS = 1024,
     LAG_MS_PER_BUDGET = 32, /* a growth by pending_bytes counts like this lag of a store */
     LOW_SPACE_GAIN = 3      /* on a low disk, a trim must free this multiple of what it keeps */
 };
 
-_Static_assert(RECORD_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES + 2 * REPLOG_MAX_VALUE_BYTES <
+_Static_assert(RECORD_BYTES + 4 * GROUP_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES +
+                       2 * REPLOG_MAX_VALUE_BYTES <
                    BLOCK_MAX_BYTES,
-               "a KEEP has room for one more record with its headers");
+               "a KEEP has room for one more group, which ends with the largest record");
+
+bool compactor_may_search(struct core *c) {
+    struct compactor *k = &c->compactor;
+    if (k->term != raft_term(c->raft)) {
+        compactor_free(c);
+        *k = (struct compactor){.term = raft_term(c->raft), .needed_seq = raft_commit(c->raft)};
+    }
+    return c->replay.applied_seq >= k->needed_seq;
+}
+
+struct compaction_budget compactor_begin_search(struct core *c) {
+    uint64_t bytes = c->options.pending_bytes;
+    c->compactor.search_seq = c->replay.applied_seq;
+    return (struct compaction_budget){
+        bytes, bytes / 8, upgrade_packs(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
+}
 
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
  * 0 if out of memory. */
 static uint64_t append(struct core *c, const struct trim_point *point, struct core_effects *fx) {
     struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
-    uint64_t seq = 1, offset;
+    uint64_t seq = 1;
     for (struct slice rest = {point->kept.data, point->kept.size_bytes}; rest.size_bytes && seq;) {
-        const uint8_t *begin = rest.data;
-        while (rest.data - begin < RECORD_BYTES &&
-               kept_record_next(&rest, &offset, &(struct slice){0}))
-            continue;
-        record.kept = (struct slice){begin, (size_t)(rest.data - begin)};
+        record.kept = kept_entries_cut(&rest, RECORD_BYTES);
         seq = local_log_append_change(c, point->log.name, &record, fx);
+        c->compactor.needed_seq = max_u64(c->compactor.needed_seq, seq);
     }
     return seq;
 }
@@ -45,12 +66,25 @@ static struct log_passes *passes_of(const struct core *c, struct named_log *log)
     return &log->passes;
 }
 
+/* With a minimum lag, every further trim needs a pass. */
+static void respect_lag(struct named_log *log) {
+    if (!log_state_min_lag_ms(&log->state)) return;
+    log->passes.new_offset = 0;
+    log->passes.seen_seq = min_u64(log->passes.seen_seq, log->state.dropped.data_seq);
+}
+
 bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
                     struct core_effects *fx) {
     uint64_t freed_bytes = point->place.before.bytes - log->state.dropped.bytes;
     if (c->space.blocks_appends && freed_bytes < LOW_SPACE_GAIN * point->kept.size_bytes)
         return false;
-    passes_of(c, log)->added_bytes += point->kept.size_bytes;
+    struct log_passes *p = passes_of(c, log);
+    if (log->state.dropped.records == 0) p->seen_seq = c->compactor.search_seq;
+    respect_lag(log);
+    bool is_seen = point->place.before.data_seq <= p->seen_seq;
+    *(is_seen ? &p->size_bytes : &p->added_bytes) += point->tally.stayed_bytes;
+    if (is_seen) p->new_offset = point->place.before.records;
+    p->has_deletes |= point->tally.has_deletes;
     return append(c, point, fx) != 0;
 }
 
@@ -110,8 +144,10 @@ static bool is_due(struct core *c, struct named_log *log) {
     if (c->replay.applied_seq < s->dropped.data_seq) return false; /* the store lacks an IMPORT */
     const struct log_passes *p = passes_of(c, log);
     if (is_urgent(p)) return true;
-    return c->now_ms >= c->compactor.calm_ms &&
-           (p->end_offset < s->dropped.records ||
+    /* The removal of one record writes its whole group again. */
+    uint64_t rest_ms = min_u64(p->written_bytes / REWRITTEN_BYTES_PER_MS, s->retain_ms / 2);
+    return c->now_ms >= max_u64(c->compactor.calm_ms, p->ended_ms + rest_ms) &&
+           (p->seen_seq < s->dropped.data_seq ||
             (p->has_young_records && c->now_ms - p->ended_ms >= log_state_min_lag_ms(s) / 2) ||
             (p->has_deletes && c->now_ms - p->ended_ms >= tombstone_ms(s)));
 }
@@ -125,9 +161,12 @@ static struct named_log *begin_pass(struct core *c) {
         if (!is_due(c, log)) continue;
         k->log_id = log->state.id;
         compactor_free(c);
-        k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records};
+        k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records,
+                                           .new_offset = log->passes.new_offset,
+                                           .max_new_bytes = log->passes.size_bytes};
         k->is_urgent = is_urgent(&log->passes);
-        log->passes.added_bytes = 0;
+        log->passes = (struct log_passes){
+            .term = k->term, .seen_seq = c->replay.applied_seq, .new_offset = k->pass.end_offset};
         return log;
     }
     return NULL;
@@ -135,15 +174,13 @@ static struct named_log *begin_pass(struct core *c) {
 
 bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
-    if (k->term != raft_term(c->raft)) {
-        compactor_free(c);
-        *k = (struct compactor){.term = raft_term(c->raft)};
-    }
+    if (!compactor_may_search(c)) return false;
     measure_growth(c);
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
     k->log_id = log ? k->log_id : 0;
     k->is_busy = false;
     if (!log && !(log = begin_pass(c))) return false;
+    respect_lag(log);
     k->pass.old_seq = ages_find(&c->times.ages, tombstone_ms(&log->state), c->now_ms);
     k->pass.cleanable_seq = compaction_cleanable_seq(&log->state, &c->times.ages, c->now_ms);
     k->pass.max_waiting_bytes = 2 * c->options.pending_bytes;
@@ -157,20 +194,25 @@ bool compactor_choose(struct core *c, struct trim_point *point) {
 uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point *point,
                         struct core_effects *fx) {
     struct compactor *k = &c->compactor;
-    uint64_t seq = c->space.blocks_deletes ? 0 : append(c, point, fx);
+    struct log_passes *p = passes_of(c, log);
+    /* On a low disk, a pass ends before its groups take more space than it has freed. */
+    bool gives_up = c->space.blocks_appends && upgrade_packs(c) &&
+                    p->written_bytes + point->kept.size_bytes > point->pass.tally.removed_bytes;
+    uint64_t seq = c->space.blocks_deletes ? 0 : gives_up ? 1 : append(c, point, fx);
     if (!seq) return 0;
     k->pass = point->pass;
     point->pass.waiting = (struct key_offsets){0};
     k->is_busy = true;
-    if (k->pass.offset < k->pass.end_offset) return seq;
-    log->passes = (struct log_passes){k->term,
-                                      c->now_ms,
-                                      k->pass.end_offset,
-                                      k->pass.size_bytes,
-                                      passes_of(c, log)->added_bytes,
-                                      k->pass.has_deletes,
-                                      k->pass.young_offsets > 0};
-    if (!k->is_urgent) k->calm_ms = c->now_ms + CALM_MS + k->pass.size_bytes / CALM_BYTES_PER_MS;
+    p->written_bytes += point->kept.size_bytes;
+    if (k->pass.offset < k->pass.end_offset && !gives_up) return seq;
+    if (gives_up) p->seen_seq = p->new_offset = 0;
+    p->ended_ms = c->now_ms;
+    p->size_bytes += k->pass.tally.stayed_bytes;
+    p->has_deletes |= k->pass.tally.has_deletes;
+    p->has_young_records = k->pass.young_offsets > 0;
+    if (!k->is_urgent)
+        k->calm_ms = c->now_ms + CALM_MS + k->pass.tally.stayed_bytes / CALM_BYTES_PER_MS;
+    compactor_free(c);
     k->log_id = 0;
     return seq;
 }

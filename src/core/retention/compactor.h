@@ -5,6 +5,11 @@
 
 #include "core/common/state.h"
 
+/* Returns true if the store has applied every KEEP and TRIM of compacted logs, also those of
+ * earlier leaders. Only then may a round have such logs. */
+bool compactor_may_search(struct core *c);
+/* Notes that the worker begins a round, and returns its budget. */
+struct compaction_budget compactor_begin_search(struct core *c);
 /* Begins a round for the compacted logs. Prepares a trim point that only continues or begins a
  * pass. Returns false if no pass is due. */
 bool compactor_choose(struct core *c, struct trim_point *point);

@@ -95,7 +95,7 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     struct trimmer *k = &c->trimmer;
     const struct log_state *s = &log->state;
     struct trim_point *point = &k->points[k->n_points];
-    if (selection == ONLY_COMPACTED && !log_state_compacts(s)) return;
+    if (log_state_compacts(s) ? !compactor_may_search(c) : selection == ONLY_COMPACTED) return;
     if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
     if (selection == ONLY_DUE && point->verdict.drop_seq < s->first_seq) return;
     bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
@@ -210,8 +210,7 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
     struct core_effect *e = fx_add(fx, CORE_FX_FIND_TRIM_POINTS);
     e->find_trim_points.points = k->points;
     e->find_trim_points.n = k->n_points;
-    e->find_trim_points.budget =
-        (struct compaction_budget){c->options.pending_bytes, c->options.pending_bytes / 8};
+    e->find_trim_points.budget = compactor_begin_search(c);
 }
 
 /* ---- Appending the TRIM records */
@@ -261,6 +260,7 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
             drops_report(c, log, trim.mark.data_seq, point->verdict.reason, point->settings);
         k->record_seq =
             max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
+        c->compactor.needed_seq = max_u64(c->compactor.needed_seq, k->record_seq);
     } else if (is_settled) {
         trimming->settled_hash = input_hash;
         trimming->settled_seq = min_u64(point->verdict.wanted_seq,

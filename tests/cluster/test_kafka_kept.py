@@ -1,0 +1,43 @@
+"""Tests the groups in which compaction keeps records."""
+
+import random
+
+from harness import equal, sound
+from kafka_clusters import connect, consumed, kafka_cluster
+from kafka_codecs import LZ4, ZSTD
+from kafka_kept import Table, batches
+from kafka_wire import PAST
+from test_kafka_times import QUIET, check_search
+
+
+def test_kept_records_have_the_codec_of_their_producer(t):
+    k = connect(c := kafka_cluster(t))
+    tables = {codec: Table(c, f"t{codec}").write([*range(20), *range(1, 20, 2)], codec)
+              for codec in (ZSTD, LZ4, 0)}
+    for codec, table in tables.items():
+        kept, topic = table.settle().kept(), table.topic
+        equal(batches(k, topic), [(codec, kept)], "one batch with gaps")
+        equal(batches(k, topic, max_bytes=1), [(codec, kept)], "a batch above the limit")
+        equal(batches(k, topic, version=9), [(0 if codec == ZSTD else codec, kept)], "version 9")
+        equal(batches(k, topic, 3), [(0, kept[2:])], "a fetch from within the batch")
+        equal(consumed(c, topic, "-X", "check.crcs=true", "-f", "%o ").split(),
+              [str(r.offset) for r in kept], "the offsets of kcat")
+
+
+def test_thinned_groups_merge(t):
+    k = connect(c := kafka_cluster(t))
+    table = Table(c, "a").write(range(1000), ZSTD).settle()
+    sound(len(batches(k, "a")) >= 5, "the records fill too few groups")
+    table.write([i for i in range(1000) if i % 50], ZSTD).settle()
+    equal(batches(k, "a")[0], (ZSTD, table.kept()[:20]), "the rest of the first groups")
+
+
+def test_a_search_by_time_skips_groups(t):
+    c = kafka_cluster(t, 1, QUIET)
+    table = Table(c, "a")
+    for first in range(0, 6000, 500):
+        table.write(range(first, first + 500), ZSTD, lambda: random.randbytes(500).hex().encode())
+    table.settle()
+    c.cli("checkpoint").ok()
+    for time, offset in (PAST + 5900, 5900), (PAST + 6000, -1):
+        check_search(c[1], "a", time, offset)
