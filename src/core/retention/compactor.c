@@ -66,6 +66,13 @@ static struct log_passes *passes_of(const struct core *c, struct named_log *log)
     return &log->passes;
 }
 
+/* Notes that each kept record gets compared with a store that has applied `seq`. */
+static void note_seen(struct named_log *log, uint64_t seq) {
+    const struct log_state *s = &log->state;
+    log->passes.seen_seq = seq;
+    log->passes.new_offset = s->last_seq <= seq ? s->end.records : s->dropped.records;
+}
+
 /* With a minimum lag, every further trim needs a pass. */
 static void respect_lag(struct named_log *log) {
     if (!log_state_min_lag_ms(&log->state)) return;
@@ -79,11 +86,11 @@ bool compactor_keep(struct core *c, struct named_log *log, const struct trim_poi
     if (c->space.blocks_appends && freed_bytes < LOW_SPACE_GAIN * point->kept.size_bytes)
         return false;
     struct log_passes *p = passes_of(c, log);
-    if (log->state.dropped.records == 0) p->seen_seq = c->compactor.search_seq;
+    if (log->state.dropped.records == 0) note_seen(log, c->compactor.search_seq);
     respect_lag(log);
     bool is_seen = point->place.before.data_seq <= p->seen_seq;
     *(is_seen ? &p->size_bytes : &p->added_bytes) += point->tally.stayed_bytes;
-    if (is_seen) p->new_offset = point->place.before.records;
+    if (is_seen) p->new_offset = max_u64(p->new_offset, point->place.before.records);
     p->has_deletes |= point->tally.has_deletes;
     return append(c, point, fx) != 0;
 }
@@ -165,8 +172,8 @@ static struct named_log *begin_pass(struct core *c) {
                                            .new_offset = log->passes.new_offset,
                                            .max_new_bytes = log->passes.size_bytes};
         k->is_urgent = is_urgent(&log->passes);
-        log->passes = (struct log_passes){
-            .term = k->term, .seen_seq = c->replay.applied_seq, .new_offset = k->pass.end_offset};
+        log->passes = (struct log_passes){.term = k->term};
+        note_seen(log, c->replay.applied_seq);
         return log;
     }
     return NULL;
