@@ -12,7 +12,7 @@ from test_bulk_calls import mixed
 from test_extras import check_files_refused, check_refusal
 from versions import Version, current, for_releases, install
 
-LEVEL = 10
+LEVEL, WRITTEN_LEVEL = 10, 13
 DATA = batch(numbered(1), producer=(7, 0, 0))
 
 
@@ -39,7 +39,7 @@ def only_a_write_ends_the_way_back_to(t: Test, old: Version) -> None:
 
     install(node, current(t), with_port)
     equal(retried(c, lambda k: k.produce("red", DATA)), (0, 1), "the first batch")
-    equal(metric(node, "feature_level"), LEVEL, "the level after it")
+    wait(lambda: metric(node, "feature_level") == WRITTEN_LEVEL, 10, "the level after it")
     equal([r["value"] for r in old_c.read("--log", "red")], ["old", "v0"], "the old reader")
     check_refusal(old_c.cli("backup", backup))
     c.cli("backup", backup).ok()
