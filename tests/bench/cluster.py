@@ -262,7 +262,7 @@ class Cluster(Members):
         self.call("--timeout", 60000, "checkpoint")
 
     def rest(self) -> None:
-        """Waits until the store has ended its compactions."""
+        """Waits until the store has ended its compactions, and a new WAL has its zeros."""
         before = -MIB
         while (now := self.written_bytes()) >= before + MIB:
             before = now

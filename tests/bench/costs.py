@@ -21,12 +21,13 @@ THREADS = ("rpc poll", "kafka", "read bulk", "rpc loop", "node", "wal", "apply",
 def compression(o: argparse.Namespace) -> Figures:
     def counts() -> list[float]:
         c.checkpoint()
-        return [c.metrics(leader)["rpc_sent_bytes_total"] / 2, c.disk_bytes("store"),
+        return [c.metrics(leader % 3 + 1)["rpc_received_bytes_total"], c.disk_bytes("store"),
                 written_bytes(c.nodes[leader].pid)]
 
     for codec in CODECS:
         with cluster_of(o, NODES) as c:
             c.call("log", "create", "a", "--no-kv", *("--compression", codec) * (codec != "none"))
+            c.rest()
             leader = c.wait_whole()
             before, report = counts(), c.load("a", 5 * o.scale, "--values", "json", *BATCHES)
             yield Figure("compression", RATE, report["records_per_s"], "/s", codec)
@@ -67,6 +68,7 @@ def threads(o: argparse.Namespace) -> Figures:
         for row, load in LOADS.items():
             if load is not fetch:
                 s.begin()
+                s.members.rest()
             pid = s.members.nodes[s.members.wait_whole()].pid
             before, n = worked_ns(pid), load(s)
             s.members.checkpoint()

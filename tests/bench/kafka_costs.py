@@ -29,6 +29,11 @@ def flush(s: Peer) -> None:
         s.members.checkpoint()
 
 
+def rest(s: Peer) -> None:
+    if isinstance(s, Replog):
+        s.members.rest()
+
+
 def limit_links(s: Peer, mbit: int) -> None:
     """Limits each direction between each two hosts. 0 means no limit."""
     for i in NODES:
@@ -53,6 +58,7 @@ def record_bytes(codec: str, s: Peer) -> Parts:
     limit_links(s, 0)
     send_events(s, codec, 0, "--records", BATCH, *new_topic(s))
     leader, n = s.leader(), scaled(s, 400_000)
+    rest(s)
     before = counts()
     send_events(s, codec, 0, "--records", n)
     scan(s, BATCH + n, 0)
@@ -116,8 +122,7 @@ def compacted_time(s: Peer) -> Parts:
         time.sleep(3)
         send_events(s, "zstd", 0, "--batch", 1, "--keys", 1, "--records", 1,
                     "--first-ms", round(1000 * time.time()))  # Kafka begins a new segment
-        if isinstance(s, Replog):
-            s.members.rest()
+        rest(s)
         before_us, n_left = worked_us(), s.run(0, "--scan")["pass"]
         began_us += worked_us() - before_us
         if n_left < n_keys:
@@ -126,6 +131,7 @@ def compacted_time(s: Peer) -> Parts:
 
     new_topic(s, 1, "--compacted", "--lag-ms", "2000")
     pid, n_keys = leader_pid(s), scaled(s, 50_000)
+    rest(s)
     began_us = worked_us()
     send_events(s, "zstd", 0, "--keys", n_keys, "--records", 2 * n_keys)
     s.members.group.wait_for("the compaction", is_compacted, 300)
