@@ -119,7 +119,7 @@ static void encode_field(const struct kafka_field *f, int version, const void *f
     } else {
         const struct kafka_array *a = field;
         put_number(f, !a->items && f->may_be_null ? -1 : (int64_t)a->n, out);
-        for (size_t i = 0; i < a->n; i++)
+        for (size_t i = 0; a->items && i < a->n; i++)
             kafka_encode_with_gaps(f->item, version, (uint8_t *)a->items + i * f->item->size_bytes,
                                    out, gaps);
     }
