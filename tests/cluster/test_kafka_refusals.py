@@ -236,8 +236,9 @@ def test_invalid_huge_and_slow_requests_disturb_nobody(t, size):
 def test_clients_that_do_not_read_are_closed(t):
     c = kafka_cluster(t)
     k, value = connect(c).create("a"), bytes(MIB)
+    data = batch([Record(None, value)])
     for _ in range(4):
-        equal(k.produce("a", zipped(Record(None, value)))[0], 0, "the error of a batch")
+        equal(k.produce("a", data)[0], 0, "the error of a batch")
     idle = [Connection(c[1].kafka_port) for _ in range(60)]
     for other in idle:
         other.socket.sendall(frame(wire.FETCH, 5, wire.fetch_body("a", {0: 0})) * 20)
