@@ -29,7 +29,9 @@ PORT_TESTS = ["threads.producers_and_consumers_share_eight_threads",
               "kafka_connections.the_longest_idle_client_makes_room",
               "kafka_durable.a_failover_loses_no_commit_and_rebalances_no_group",
               "kafka_durable.compaction_keeps_the_last_record_of_each_key_at_its_offset",
-              "kafka_groups.members_join_commit_and_leave"]
+              "kafka_followers.the_spread_is_even_and_stable",
+              "kafka_groups.members_join_commit_and_leave",
+              "kafka_sessions.idle_partitions_report_elections"]
 WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_readers"
             " or python_grpcio or python.forked_children")
 EXITS = "(each_end_in_an_outage or each_end_with_refused)"
