@@ -30,6 +30,8 @@ enum kafka_error sim_kafka_produce_one(struct sim_kafka *k, unsigned log);
 void sim_kafka_follow(struct sim_tenant *t);
 /* Checks that a batch wakes an idle partition of such a consumer. */
 void sim_kafka_verify_session(struct sim_tenant *t);
+/* Fetches once with the rack of a member, if the leader misses that member. */
+void sim_kafka_seek_absent(struct sim_tenant *t);
 
 /* Runs one member of a group, until it leaves or falls silent. */
 void sim_kafka_consume(struct sim_tenant *t);

@@ -9,7 +9,7 @@
 #include "sim_oracle_kafka.h"
 #include "sim_port.h"
 
-enum { N_TOPICS = 2, CALL_MS = 3000, BRIEF_US = 50000, TRIES = 40 };
+enum { N_TOPICS = 2, CALL_MS = 3000, RETRY_US = 50000, TRIES = 40 };
 static const unsigned logs[N_TOPICS] = {SIM_LASTING_TOPIC, SIM_OTHER_TOPIC};
 
 struct position {
@@ -24,7 +24,7 @@ struct session_reader {
     int64_t session, epoch, max_bytes;
     struct position positions[N_TOPICS];
     /* Of the last fetch */
-    uint64_t floor, sent_us, next_member;
+    uint64_t floor, next_member;
     struct replica_view before; /* of its member; term 0: that did not run */
     bool has_waited;
 };
@@ -69,7 +69,6 @@ static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
         p->sent_offset = p->offset;
     }
     x->floor = sim_oracle_log_end(x->k.t->sim);
-    x->sent_us = sim_now_us(x->k.t->sim);
     x->has_waited = wait_ms > 0;
     x->next_member = x->k.member;
     view_member(x, &x->before);
@@ -104,7 +103,8 @@ static void check_role(const struct session_reader *x, const struct kafka_fetche
     const struct site site = sim_port_site(sim, id);
     require(x, site.spreads_reads || (site.rack[0] && strcmp(site.rack, x->site.rack) == 0),
             "kafka-follower", "sends a consumer to a member that does not want it");
-    bool is_brief = sim_now_us(sim) < x->sent_us + BRIEF_US;
+    /* In that time, a member cannot come and go. */
+    bool is_brief = after.now_ms < x->before.now_ms + 2 * (uint64_t)sim->core_options.election_ms;
     require(x, !is_brief || is_online(&x->before, id) || is_online(&after, id), "kafka-follower",
             "sends a consumer to an absent member");
 }
@@ -193,6 +193,23 @@ static bool obey(struct session_reader *x) {
     return x->k.member ? sim_kafka_connect(&x->k) : sim_kafka_find_leader(&x->k);
 }
 
+void sim_kafka_seek_absent(struct sim_tenant *t) {
+    const struct sim_member *leader = sim_member_leader(t->sim);
+    struct replica_view view;
+    struct session_reader x;
+    uint64_t id = sim_tenant_pick(t, 1, sim_n_nodes(t->sim));
+    if (leader) replica_view(leader->replica, &view);
+    if (!leader || is_online(&view, id)) return;
+    begin(&x, t);
+    x.site = sim_port_site(t->sim, id);
+    x.next_member = leader->id;
+    if (obey(&x)) {
+        send_fetch(&x, 0);
+        (void)take_fetch(&x);
+    }
+    sim_kafka_free(&x.k);
+}
+
 void sim_kafka_follow(struct sim_tenant *t) {
     struct session_reader x;
     begin(&x, t);
@@ -222,7 +239,7 @@ void sim_kafka_verify_session(struct sim_tenant *t) {
     sim_kafka_init(&writer, t, SIM_ADMIN);
     for (int i = 0; i < TRIES && !is_woken && sim_logs_must_settle(t->sim); i++) {
         sim_logs_put_off_end(t->sim, 5000 * (uint64_t)CALL_MS);
-        sim_thread_sleep(BRIEF_US * (uint64_t)i);
+        sim_thread_sleep(RETRY_US * (uint64_t)i);
         sim_kafka_close(&writer);
         p->offset = (int64_t)sim_oracle_log(t->sim, logs[0]).next_offset;
         if (!sim_kafka_find_leader(&writer) || !obey(&x)) continue;
