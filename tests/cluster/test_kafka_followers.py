@@ -8,6 +8,7 @@ import pytest
 
 import kafka_wire as wire
 from drivers import background
+from faulty_system import FaultySystem
 from harness import Loss, becomes, check, equal, paused, wait
 from http_port import metric
 from kafka_clusters import add_port, connect, consumed
@@ -92,6 +93,20 @@ def test_an_unfit_follower_has_no_consumers(t):
     later.ask()
     with paused([leader, other]):
         equal([later.ask(), waiting.receive()[0]], [back_to(leader)] * 2, "while it is cut off")
+
+
+def test_the_consumers_of_a_lagging_follower_return(t):
+    c, leader, node, _ = zoned_cluster(t)
+    node.stop()
+    system = FaultySystem.of(node)
+    await_offer(leader, node.start(), zone(node))
+    s = session_at(node, zone(node))
+    s.fetch({0: 0})
+    with system.having("sync"):
+        connect(c).write("a", numbered(1))
+        equal(s.fetch(wait_ms=60000), {0: back_to(leader)}, "the answer of the follower")
+        becomes(lambda: session_at(leader, zone(node)).ask().records, numbered(1), 10, "the record")
+    await_offer(leader, node, zone(node))
 
 
 def test_the_leader_serves_a_consumer_that_keeps_returning(t):
