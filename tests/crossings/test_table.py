@@ -66,7 +66,8 @@ TABLE = {
             cells.all_clients_go_on,
     },
     columns.read_at_followers: {
-        "default keyed keyless topic compacted queue timers groups": cells.all_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            cells.all_clients_go_on,
     },
     columns.upgrade: {
         "compressed": cells.compression_begins,
