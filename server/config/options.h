@@ -13,7 +13,7 @@
 #include "replog/status.h"
 #include "replog/wal.h"
 #include "record/config.h"
-#include "wire/site.h"
+#include "record/site.h"
 #include "server/config/member_list.h"
 
 enum {

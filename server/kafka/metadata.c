@@ -1,6 +1,6 @@
 /* Metadata and FindCoordinator. Any member answers after a read index. The leader of the cluster
- * leads every partition, and all members are its replicas. There are no leader epochs: they reveal a truncation, and the port serves only
- * committed records. */
+ * leads every partition, and all members are its replicas. There are no leader epochs: they reveal
+ * a truncation, and the port serves only committed records. */
 #include <inttypes.h>
 
 #include "server/kafka/apis.h"

@@ -155,7 +155,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     local_log_tick(c, fx);
     catalog_tick(c);
     replay_tick(c, event->tick.has_followers);
-    c->vitals.read_offer = event->tick.read_offer;
+    vitals_set_read_offer(c, event->tick.read_offer);
     vitals_tick(c, fx);
     leadership_tick(c, fx);
     space_tick(c, fx);

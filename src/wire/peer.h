@@ -8,8 +8,8 @@
 #include "raft/raft.h"
 #include "replog/status.h"
 #include "record/config.h"
+#include "record/site.h"
 #include "record/types.h"
-#include "wire/site.h"
 
 enum {
     PEER_VERSION = 1,

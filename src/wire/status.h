@@ -10,9 +10,9 @@
 #include "base/logger.h"
 #include "raft/raft.h"
 #include "record/archive_record.h"
+#include "record/site.h"
 #include "replog/client.h"
 #include "wire/archive.h"
-#include "wire/site.h"
 
 /* ---- StatusReply */
 

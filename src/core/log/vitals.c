@@ -182,6 +182,10 @@ static void look_at_links(struct core *c, const struct core_peer *leader) {
     if (leader && n_linked < leader->report.n_online) v->lacks_links = true;
 }
 
+void vitals_set_read_offer(struct core *c, uint32_t offer) {
+    c->vitals.read_offer = offer;
+}
+
 void vitals_tick(struct core *c, struct core_effects *fx) {
     struct vitals *v = &c->vitals;
     const struct vitals old = *v;

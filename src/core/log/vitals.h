@@ -6,6 +6,7 @@
 #include "core/common/state.h"
 
 void vitals_tick(struct core *c, struct core_effects *fx);
+void vitals_set_read_offer(struct core *c, uint32_t offer);
 /* Carries out CORE_EV_READS_WAIT. */
 void vitals_reads_wait(struct core *c, uint64_t waited_ms);
 /* Carries out CORE_EV_WHOLENESS. */

@@ -1,6 +1,6 @@
 /* site.h: the settings with which a member attracts Kafka's consumers. Its hello announces them. */
-#ifndef WIRE_SITE_H
-#define WIRE_SITE_H
+#ifndef RECORD_SITE_H
+#define RECORD_SITE_H
 
 #include <stdbool.h>
 
