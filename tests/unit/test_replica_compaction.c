@@ -1,0 +1,134 @@
+/* Tests when a leader passes over the kept records of a compacted log. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "core/common/state.h"
+#include "replica/inside.h"
+#include "replica_world.h"
+#include "sim_io.h"
+
+enum { KEYS = 20, QUIET_MS = 8000 };
+
+static struct world *w;
+static uint64_t leader;
+
+static void succeeds(struct core_event event) {
+    assert_int_equal(world_wait(w, world_post(w, leader, event), 10000), REPLOG_OK);
+}
+
+static void change(struct log_record record) {
+    succeeds((struct core_event){.type = CORE_EV_LOG, .log = {.name = "a", .record = &record}});
+}
+
+static struct replica *replica(void) {
+    return sim_member(w->sim, leader)->replica;
+}
+
+static const struct named_log *the_log(void) {
+    return log_table_find(replica_core(replica())->catalog.table, slice_of_text("a"));
+}
+
+/* Returns the seq of the record. */
+static uint64_t put(uint8_t key) {
+    static const uint8_t zeros[100];
+    struct core_event event = {.type = CORE_EV_APPEND, .append.ack = ACK_QUORUM};
+    struct block_builder b;
+    block_begin(&b);
+    assert_int_equal(block_add(&b, REPLOG_OP_PUT, (struct slice){&key, 1},
+                               (struct slice){zeros, sizeof zeros}, NULL),
+                     REPLOG_OK);
+    block_set_log(&b, slice_of_text("a"));
+    event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+    succeeds(event);
+    blob_unref(event.append.block);
+    return the_log()->state.last_seq;
+}
+
+static void trim(uint64_t seq) {
+    change((struct log_record){LOG_SET, LOG_OF_TOPIC, the_log()->state.id, .seq = seq});
+    world_run(w, QUIET_MS);
+    assert_int_equal(the_log()->state.dropped.data_seq, seq);
+}
+
+static size_t count_kept(void) {
+    struct store *store = replica_any_store(replica());
+    struct kept_list list = {0};
+    struct store_scan *scan;
+    assert_int_equal(compaction_open(store, the_log()->state.id, 0, &scan, NULL), REPLOG_OK);
+    for (struct kept_entry e; !compaction_next(store, scan, UINT64_MAX, &e, NULL);)
+        assert_true(e.is_group && !kept_list_add_entry(&list, &e, NULL));
+    store->ops->scan_close(scan);
+    size_t n = list.n;
+    kept_list_free(&list);
+    return n;
+}
+
+static int start(void **state) {
+    struct log_record record = {.change = LOG_CREATE};
+    (void)state;
+    w = world_new(3, 1);
+    w->sim->unchecked = true;     /* the oracle knows only the keys of its own clients */
+    w->options->stall_ms = 60000; /* a store that applies nothing counts as slow, not as stuck */
+    world_start_all(w);
+    leader = world_leader(w, 10000);
+    assert_true(world_settle(w, 5000));
+    log_record_set_topic(&record, TOPIC_POLICY, TOPIC_COMPACTS);
+    log_record_set_topic(&record, TOPIC_COMPRESSION, TOPIC_LZ4);
+    change(record);
+    for (unsigned key = 0; key < KEYS; key++) (void)put((uint8_t)key);
+    trim(the_log()->state.last_seq);
+    return 0;
+}
+
+static int finish(void **state) {
+    (void)state;
+    world_free(w);
+    return 0;
+}
+
+static void only_the_trim_of_an_unseen_record_causes_a_pass(void **state) {
+    (void)state;
+    assert_int_equal(the_log()->passes.ended_ms, 0);
+    uint64_t first_seq = put(0), second_seq = put(1);
+    trim(first_seq);
+    assert_int_equal(count_kept(), KEYS - 1);
+    uint64_t ended_ms = the_log()->passes.ended_ms;
+    trim(second_seq);
+    assert_int_equal(count_kept(), KEYS);
+    assert_int_equal(the_log()->passes.ended_ms, ended_ms);
+}
+
+static void hand_over(void) {
+    uint64_t next = leader % 3 + 1;
+    sim_node_post(w->sim, leader,
+                  &(struct core_event){.type = CORE_EV_TRANSFER, .transfer.id = next});
+    world_run(w, 2500);
+    assert_int_equal(leader = world_leader(w, 10000), next);
+}
+
+static void a_leader_with_a_slow_store_brings_no_record_back(void **state) {
+    struct sim_member *slow = sim_member(w->sim, (leader + 1) % 3 + 1);
+    (void)state;
+    (void)put(0);
+    assert_true(world_settle(w, 5000));
+    sim_io_hold(slow, WORKER_APPLY, true);
+    (void)put(1);
+    hand_over();
+    assert_int_equal(count_kept(), KEYS - 2);
+    hand_over();
+    sim_io_hold(slow, WORKER_APPLY, false);
+    assert_true(world_settle(w, 5000));
+    assert_int_equal(count_kept(), KEYS - 2);
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(only_the_trim_of_an_unseen_record_causes_a_pass, start,
+                                        finish),
+        cmocka_unit_test_setup_teardown(a_leader_with_a_slow_store_brings_no_record_back, start,
+                                        finish),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
