@@ -2,7 +2,7 @@
 
 import random
 
-from harness import equal, sound
+from harness import becomes, equal, sound
 from kafka_clusters import connect, consumed, kafka_cluster
 from kafka_codecs import LZ4, ZSTD
 from kafka_kept import Table, batches
@@ -41,3 +41,15 @@ def test_a_search_by_time_skips_groups(t):
     c.cli("checkpoint").ok()
     for time, offset in (PAST + 5900, 5900), (PAST + 6000, -1):
         check_search(c[1], "a", time, offset)
+
+
+def test_a_copy_may_lack_the_records_that_its_compaction_has_removed(t):
+    c, target = kafka_cluster(t), kafka_cluster(t, name="target")
+    table = Table(c, "a").write(range(20), ZSTD).settle()
+    equal(connect(c).set("a", max_compaction_lag_ms=3_600_000), 0, "the change")
+    table.write([3, 7], ZSTD)
+    target.cli(*(copy := ["log", "copy", "a", "--from", c.endpoints])).ok()
+    target[1].kill()
+    k = connect(target.start())
+    becomes(lambda: k.read("a"), table.kept(), 20, "the pass of a new leader")
+    equal(target.cli(*copy).ok().json[0]["kept_records"], 20, "the compared records")
