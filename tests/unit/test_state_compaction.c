@@ -67,7 +67,7 @@ static bool is_replaced(const struct history *h, unsigned offset, uint64_t clean
     return false;
 }
 
-/* Checks that the valid entries do not overlap, and have unchanged records. Returns their number. */
+/* Checks that the valid entries do not overlap, and have unchanged records. Counts them. */
 static unsigned read_kept(const struct history *h, bool is_kept[RECORDS]) {
     const struct log_state log = state_of(h->s, h->log);
     struct kept_list list = {0};

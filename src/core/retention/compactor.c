@@ -11,7 +11,7 @@
  * during a backlog therefore slows the appends down, like the lag of a store. */
 #include "core/retention/compactor.h"
 
-#include "core/cluster/upgrade.h"
+#include "core/common/members.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 
@@ -31,6 +31,10 @@ _Static_assert(RECORD_BYTES + 4 * GROUP_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KE
                    BLOCK_MAX_BYTES,
                "a KEEP has room for one more group, which ends with the largest record");
 
+static bool has_groups(const struct core *c) {
+    return members_committed(c)->config.packs;
+}
+
 bool compactor_may_search(struct core *c) {
     struct compactor *k = &c->compactor;
     if (k->term != raft_term(c->raft)) {
@@ -44,7 +48,7 @@ struct compaction_budget compactor_begin_search(struct core *c) {
     uint64_t bytes = c->options.pending_bytes;
     c->compactor.search_seq = c->replay.applied_seq;
     return (struct compaction_budget){
-        bytes, bytes / 8, upgrade_packs(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
+        bytes, bytes / 8, has_groups(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
 }
 
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
@@ -97,8 +101,9 @@ bool compactor_keep(struct core *c, struct named_log *log, const struct trim_poi
 
 /* ---- The backlog */
 
-void compactor_note_backlog(struct core *c, const struct trim_point *point) {
+void compactor_note_trim(struct core *c, const struct trim_point *point) {
     struct named_log *log = catalog_find(c, slice_of_text(point->log.name));
+    c->compactor.needed_seq = max_u64(c->compactor.needed_seq, c->trimmer.record_seq);
     if (!log || log->state.id != point->log.id) return;
     log->backlog.is_there = point->is_partial && !c->space.blocks_appends;
     c->compactor.has_backlog |= log->backlog.is_there;
@@ -203,7 +208,7 @@ uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point
     struct compactor *k = &c->compactor;
     struct log_passes *p = passes_of(c, log);
     /* On a low disk, a pass ends before its groups take more space than it has freed. */
-    bool gives_up = c->space.blocks_appends && upgrade_packs(c) &&
+    bool gives_up = c->space.blocks_appends && has_groups(c) &&
                     p->written_bytes + point->kept.size_bytes > point->pass.tally.removed_bytes;
     uint64_t seq = c->space.blocks_deletes ? 0 : gives_up ? 1 : append(c, point, fx);
     if (!seq) return 0;

@@ -17,8 +17,8 @@ bool compactor_choose(struct core *c, struct trim_point *point);
  * applied before the next round; 0 if the step has failed. */
 uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point *point,
                         struct core_effects *fx);
-/* Notes whether the log of a trim point has a backlog: the round's budget has ended too early. */
-void compactor_note_backlog(struct core *c, const struct trim_point *point);
+/* Notes the TRIM of a trim point, and its backlog if the round's budget has ended too early. */
+void compactor_note_trim(struct core *c, const struct trim_point *point);
 /* Notes that no record of a log has to go any more. */
 void compactor_end_backlog(struct named_log *log);
 /* Converts the growth of the backlog into a lag. The pace of appends treats it like a store's. */

@@ -260,7 +260,6 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
             drops_report(c, log, trim.mark.data_seq, point->verdict.reason, point->settings);
         k->record_seq =
             max_u64(k->record_seq, local_log_append_change(c, log->state.name, &trim, fx));
-        c->compactor.needed_seq = max_u64(c->compactor.needed_seq, k->record_seq);
     } else if (is_settled) {
         trimming->settled_hash = input_hash;
         trimming->settled_seq = min_u64(point->verdict.wanted_seq,
@@ -288,7 +287,7 @@ void trimmer_points_found(struct core *c, struct core_effects *fx) {
             if (log) k->record_seq = max_u64(k->record_seq, compactor_take(c, log, point, fx));
         } else {
             take_point(c, point, k->input_hashes[i], fx);
-            if (log_state_compacts(&point->log)) compactor_note_backlog(c, point);
+            if (log_state_compacts(&point->log)) compactor_note_trim(c, point);
         }
         k->kept_bytes += point->kept.size_bytes;
     }
