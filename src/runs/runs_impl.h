@@ -157,7 +157,6 @@ replog_status runs_scan_open(struct store *s, const struct store_range *range,
 replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err);
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                replog_error *err);
-bool runs_scan_has_checked(struct store_scan *scan);
 void runs_scan_close(struct store_scan *scan);
 replog_status runs_get_log(struct store *s, struct slice key, struct buffer *value, uint64_t *seq,
                            replog_error *err);

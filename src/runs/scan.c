@@ -26,7 +26,6 @@ struct runs_scan {
     bool has_ahead, has_index_ended;
     struct slice rest; /* the unread blocks of the present run, of the log at.id */
     struct blob *memory;
-    bool has_checked;   /* the present run is from a file */
     struct run_key key; /* of the last returned block */
     unsigned n_covered; /* the number of coming runs that a prefetch already covers */
 };
@@ -238,7 +237,6 @@ static replog_status enter_run(struct runs_scan *s, struct run_place last, replo
                                   &s->memory, err);
     else if (status == REPLOG_OK)
         status = run_read(&s->runs->dir, &run, &s->memory, err);
-    s->has_checked = run.file != 0;
     if (status != REPLOG_OK && s->n_clears != s->runs->n_clears)
         return error_set(err, REPLOG_UNAVAILABLE, "the store was replaced during this read");
     if (status == REPLOG_OK) s->rest = run.bytes;
@@ -263,7 +261,6 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
         while (run_item_take(&s->rest, &item))
             if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
         s->rest = (struct slice){0};
-        s->has_checked = false;
         replog_status status = look_ahead(s, err);
         if (status != REPLOG_OK) return status;
         struct run_place place =
@@ -281,10 +278,6 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
         status = enter_run(s, place, err);
         if (status != REPLOG_OK) return status;
     }
-}
-
-bool runs_scan_has_checked(struct store_scan *scan) {
-    return scan_of(scan)->has_checked;
 }
 
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,

@@ -33,8 +33,8 @@ static replog_status malformed(replog_error *err) {
     return error_set(err, REPLOG_DATA_LOSS, "an entry of a named log in the store is malformed");
 }
 
-static replog_status decode_block(const struct store_op *entry, bool is_checked,
-                                  struct history_block *block, replog_error *err) {
+replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
+                                   replog_error *err) {
     struct cursor c = {.data = entry->value.data, .size_bytes = entry->value.size_bytes};
     block->before.data_seq = entry->seq;
     block->before.bytes = cursor_u64(&c);
@@ -42,16 +42,7 @@ static replog_status decode_block(const struct store_op *entry, bool is_checked,
     if (c.failed || entry->key.size_bytes < HISTORY_PREFIX_BYTES) return malformed(err);
     block->log_id = __builtin_bswap64(get_u64(entry->key.data + 1));
     block->bytes = c.data + c.offset;
-    size_t size_bytes = c.size_bytes - c.offset;
-    if (is_checked && block_peek(block->bytes, size_bytes, &block->header, NULL) == REPLOG_OK &&
-        block->header.length == size_bytes)
-        return REPLOG_OK;
-    return block_check(block->bytes, size_bytes, &block->header, err);
-}
-
-replog_status history_decode_block(const struct store_op *entry, struct history_block *block,
-                                   replog_error *err) {
-    return decode_block(entry, false, block, err);
+    return block_check(block->bytes, c.size_bytes - c.offset, &block->header, err);
 }
 
 static bool peek(struct slice value, struct block_header *h) {
@@ -271,10 +262,8 @@ replog_status history_miscount(const char *log, uint64_t seq, replog_error *err)
 static replog_status read_block(struct history_cursor *c, struct history_block *block,
                                 replog_error *err) {
     struct store_op entry;
-    const struct store_ops *ops = c->store->ops;
-    replog_status status = ops->scan_next(c->scan, &entry, err);
-    bool is_checked = c->is_for_client && ops->scan_has_checked && ops->scan_has_checked(c->scan);
-    return status ? status : decode_block(&entry, is_checked, block, err);
+    replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
+    return status ? status : history_decode_block(&entry, block, err);
 }
 
 /* Opens the scan at next_seq, and reads its first block, if it has one. */

@@ -120,8 +120,7 @@ struct history_cursor {
  * cursor also after an error. NOT_FOUND: the store does not have that log. */
 replog_status history_open(struct history_cursor *c, struct store *store,
                            const struct log_state *log, uint64_t seq, replog_error *err);
-/* Does the same for blocks that only go to a client (store_range.is_for_client). The cursor does
- * not hash a block again that the store has checked. */
+/* Does the same for blocks that only go to a client (store_range.is_for_client). */
 replog_status history_open_for_client(struct history_cursor *c, struct store *store,
                                       const struct log_state *log, uint64_t seq, replog_error *err);
 /* Returns the next block. NOT_FOUND: no block is left, without an error text. */

@@ -116,9 +116,6 @@ struct store_ops {
      * and its key. INVALID_ARGUMENT: the scan has no such entry, and continues after its place. */
     replog_status (*scan_rewind)(struct store_scan *scan, const struct store_op *last,
                                  replog_error *err);
-    /* Returns true if the last entry is a block whose bytes have matched a hash of the store since
-     * they came from the disk. May be NULL. */
-    bool (*scan_has_checked)(struct store_scan *scan);
     void (*scan_close)(struct store_scan *scan);
     /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read
      * from the disk. NULL: the store has no estimate. */

@@ -105,8 +105,10 @@ def archive(x):
     def grow(row):
         for log in row.partitions:
             for _ in range(3):
-                append(row.client, log, records("large", size=400_000))
+                append(row.client, log, [r._replace(value=r.value + noise)
+                                         for r in records("large", size=50_000)])
 
+    noise = random.Random(1).randbytes(350_000)  # keeps a compressed log large
     c, where = x.stage.c, archives.place(x.t)
     x.stage.configure(*archives.options(where))
     x.begin()

@@ -51,7 +51,7 @@ static inline struct block_header packed_stage_seal(const struct kafka_intake *i
     return h;
 }
 
-/* Returns true if `packed` unpacks to exactly the bytes of `plain`, and has the same latest time. */
+/* Returns true if `packed` unpacks to the bytes of `plain`, and has the same latest time. */
 static inline bool packed_stage_equals(const struct kafka_intake *packed,
                                        const struct kafka_intake *plain) {
     struct block_header h = packed_stage_seal(packed), wanted = packed_stage_seal(plain);
@@ -82,8 +82,8 @@ static inline struct kafka_intake packed_stage_append(struct block_builder *reco
     return packed;
 }
 
-/* Takes any bytes as a batch, with the settings in the bits of `choice`. Packing must change neither
- * the error nor the records. */
+/* Takes any bytes as a batch, with the settings in the bits of `choice`. Packing must change
+ * neither the error nor the records. */
 static inline struct kafka_intake packed_stage_produce(struct slice batch, unsigned choice) {
     struct kafka_intake plain = {.log = slice_of_text("a"),
                                  .compression = (enum topic_compression)(choice % 4),

@@ -44,8 +44,9 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
 bool upgrade_packs(const struct core *c);
 /* Returns true if all members support packed blocks, and only `replog upgrade` can permit them. */
 bool upgrade_is_due(const struct core *c);
-/* Work like upgrade_invite and upgrade_gate, for packed blocks. */
+/* Does the same as upgrade_invite, for packed blocks. */
 bool upgrade_invite_packs(struct core *c);
+/* Does the same as upgrade_gate, for a log with a compression. */
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w, struct core_effects *fx);
 
 /* Carries out CORE_EV_UPGRADE. */
