@@ -2,6 +2,7 @@
 its `cross`. Steps that differ among the rows belong in cells.py."""
 
 import os
+import random
 
 import archives
 import cells
