@@ -145,7 +145,7 @@ static const struct spec specs[] = {
     {"store_block_cache_bytes", KIND_SIZE, AT(store_block_cache_bytes), 0, MIB, 64 * GIB, "SIZE",
      "16M", "cache for reads of the store"},
     {"threads", KIND_NUMBER, AT(threads), 0, 2, 64, "N", NULL,
-     "threads for connections, for reads of records, and for the Kafka port, each;\n"
+     "2 to 64 threads for connections, for reads, and for the Kafka port, each;\n"
      "                              default: 2 to 8, one for each core that the process may use"},
     {"max_connections", KIND_NUMBER, AT(max_connections), 0, 8, 65536, "N", NULL,
      "connections of clients; beyond it, the longest idle one is closed for a new\n"

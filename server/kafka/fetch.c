@@ -2,6 +2,7 @@
  * records come from the store, which may not have all of them yet. A fetch waits for those even
  * beyond its own time, and reads a partition again only when it has changed.
  *
+ * An idle partition of a session takes both offsets from the store, once that reaches the index.
  * Followers take read indexes, too, so their answers are as current as those of the leader. */
 #include "server/kafka/apis.h"
 #include "server/kafka/fetch_read.h"

@@ -69,6 +69,13 @@ static bool may_copy(const struct filling *g, struct slice batch, uint64_t offse
            (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(batch) != KAFKA_ZSTD);
 }
 
+/* Returns false if the reply has no room for the batch. */
+static bool copy_batch(struct filling *g, struct slice batch, uint64_t offset, uint64_t time_us) {
+    g->f->is_full = !is_reply_empty(g) && !has_room(g, batch.size_bytes);
+    if (!g->f->is_full) kafka_batches_add_whole(&g->f->batches, batch, offset, time_us);
+    return !g->f->is_full;
+}
+
 /* Copies the batches of a group of kept records, or has the reader return its records. */
 static enum read_result add_group(struct filling *g) {
     struct fetched *f = g->f;
@@ -76,9 +83,7 @@ static enum read_result add_group(struct filling *g) {
     for (struct kept_batch b; kept_group_next_batch(&rest, &b);) {
         if (b.last_offset < f->offset) continue;
         if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_entry(&g->reader);
-        f->is_full = !is_reply_empty(g) && !has_room(g, b.bytes.size_bytes);
-        if (f->is_full) return READ_OK;
-        kafka_batches_add_whole(&f->batches, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000);
+        if (!copy_batch(g, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000)) return READ_OK;
         f->offset = b.last_offset + 1;
         g->reader.p->end_offset = max_u64(g->reader.p->end_offset, f->offset);
     }
@@ -96,9 +101,7 @@ static void add_batch(struct filling *g, const struct source_block *block) {
     struct fetched *f = g->f;
     const struct slice batch = block_packing(block->bytes).batch;
     g->place.block_bytes = batch.size_bytes;
-    f->is_full = !is_reply_empty(g) && !has_room(g, batch.size_bytes);
-    if (f->is_full) return;
-    kafka_batches_add_whole(&f->batches, batch, block->offset, block->header.timestamp_us);
+    if (!copy_batch(g, batch, block->offset, block->header.timestamp_us)) return;
     f->offset = block->offset + block_data_count(&block->header);
 }
 

@@ -368,7 +368,7 @@ enum step produce_begin(struct request *r) {
     for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
         const struct kafka_produce_partition *sent = p->in;
         n_permitted += !p->error;
-        x->wants_packs |= !p->error && kafka_batch_is_worth_packing(sent->records);
+        x->wants_packs |= !p->error && kafka_batch_wants_packs(sent->records);
     }
     if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
     const struct topics_view view = replica_topics(r->s->replica);

@@ -638,7 +638,7 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->is_seeding = c->seeding.is_needed;
     out->topics = (struct topics_view){
         c->catalog.version, batches_are_taken(c), c->role == RAFT_LEADER,
-        out->term,          upgrade_packs(c),     core_pledge(c) >= LEVEL_PACKS,
+        out->term,          core_packs(c),        core_pledge(c) >= LEVEL_PACKS,
         out->leader};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);

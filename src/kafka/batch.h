@@ -56,9 +56,9 @@ struct kafka_intake {
     size_t inflated_bytes;         /* also after an error */
     char text[200];                /* explains an error */
 };
-/* Returns true if an unchecked batch is compressed or large. A fetch merges other batches, which
- * saves their headers. */
-bool kafka_batch_is_worth_packing(struct slice batch);
+/* Returns true if an unchecked batch is compressed or large, so that a cluster should begin to pack
+ * blocks. Other batches gain too little to end the backups of version 0.6. */
+bool kafka_batch_wants_packs(struct slice batch);
 /* Checks one batch, and builds its block. */
 enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *intake);
 

@@ -10,7 +10,11 @@
 #include "kafka/records.h"
 #include "record/block_parts.h"
 
-enum { LARGE_BATCH_BYTES = 1200, ADDED_RECORD_BYTES = 9 /* in a block, with its time */ };
+enum {
+    LEAST_KEPT_BYTES = 1200, /* without a codec. A fetch merges smaller batches */
+    LARGE_BATCH_BYTES = 8 << 10,
+    ADDED_RECORD_BYTES = 9 /* in a block, with its time */
+};
 
 static uint32_t crc_of(const uint8_t *batch, size_t size_bytes) {
     return ~crc32_iscsi((uint8_t *)batch + KAFKA_AT_ATTRIBUTES,
@@ -34,7 +38,7 @@ __attribute__((format(printf, 3, 4))) static enum kafka_error refuse(struct kafk
 
 /* ---- Records */
 
-bool kafka_batch_is_worth_packing(struct slice batch) {
+bool kafka_batch_wants_packs(struct slice batch) {
     return batch.size_bytes >= LARGE_BATCH_BYTES ||
            (batch.size_bytes > KAFKA_BATCH_HEADER_BYTES && kafka_batch_codec(batch));
 }
@@ -99,7 +103,7 @@ static enum kafka_error fill_block(struct decoder *d) {
                      codec = kafka_codec_for(in->compression, sent);
     uint32_t n = d->records.n_left;
     enum kafka_error error;
-    if (in->packs && codec == sent && kafka_batch_is_worth_packing(d->batch) &&
+    if (in->packs && codec == sent && (sent || d->batch.size_bytes >= LEAST_KEPT_BYTES) &&
         PACKING_HEAD_BYTES + d->batch.size_bytes <= REPLOG_MAX_BATCH_BYTES) {
         error = take_records(d, false);
         if (!error && !d->records.is_unusual) keep_batch(d);

@@ -111,15 +111,32 @@ enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in,
     return KAFKA_UNSUPPORTED_COMPRESSION_TYPE;
 }
 
-void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out) {
+/* ---- Compression. Each function returns the size of its result, or 0 if out of memory. */
+
+static size_t deflate_gzip(struct slice in, uint8_t *out, size_t room) {
+    z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = (uInt)room};
+    z.next_out = out;
+    if (deflateInit2(&z, Z_BEST_SPEED, Z_DEFLATED, 16 + MAX_WBITS, 8, Z_DEFAULT_STRATEGY) != Z_OK)
+        return 0;
+    size_t n = deflate(&z, Z_FINISH) == Z_STREAM_END ? z.total_out : 0;
+    (void)deflateEnd(&z);
+    return n;
+}
+
+static size_t deflate_any(enum kafka_codec codec, struct slice in, uint8_t *out, size_t room) {
     static const LZ4F_preferences_t lz4 = {.frameInfo.blockMode = LZ4F_blockIndependent};
-    bool is_lz4 = codec == KAFKA_LZ4;
-    size_t room =
-        is_lz4 ? LZ4F_compressFrameBound(in.size_bytes, &lz4) : ZSTD_compressBound(in.size_bytes);
+    if (codec == KAFKA_GZIP) return deflate_gzip(in, out, room);
+    if (codec == KAFKA_SNAPPY) /* one raw block, as from librdkafka */
+        return snappy_compress((const char *)in.data, in.size_bytes, (char *)out, &room) ? 0 : room;
+    size_t n = codec == KAFKA_LZ4 ? LZ4F_compressFrame(out, room, in.data, in.size_bytes, &lz4)
+                                  : ZSTD_compress(out, room, in.data, in.size_bytes, ZSTD_LEVEL);
+    return (codec == KAFKA_LZ4 ? LZ4F_isError(n) : ZSTD_isError(n)) ? 0 : n;
+}
+
+void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out) {
+    size_t room = snappy_max_compressed_length(in.size_bytes) + 256; /* no codec needs more */
     uint8_t *at = buffer_extend(out, room);
-    if (!at) return;
-    size_t n = is_lz4 ? LZ4F_compressFrame(at, room, in.data, in.size_bytes, &lz4)
-                      : ZSTD_compress(at, room, in.data, in.size_bytes, ZSTD_LEVEL);
-    out->failed = is_lz4 ? LZ4F_isError(n) : ZSTD_isError(n);
-    if (!out->failed) out->size_bytes -= room - n;
+    size_t n = at ? deflate_any(codec, in, at, room) : 0;
+    out->failed = n == 0;
+    if (n) out->size_bytes -= room - n;
 }

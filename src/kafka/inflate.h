@@ -16,7 +16,7 @@ struct kafka_inflated {
 /* Fills *out, of which only `data` is set. Trusts no size in the input. Returns CORRUPT_MESSAGE,
  * MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out of memory. */
 enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);
-/* Appends a frame of KAFKA_LZ4 or KAFKA_ZSTD. Sets out->failed if out of memory. */
+/* Appends a frame of any codec but KAFKA_PLAIN. Sets out->failed if out of memory. */
 void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out);
 
 #endif

@@ -37,7 +37,7 @@ static struct packing compress_records(const struct block_builder *plain, enum k
 
 bool kafka_pack(const struct block_builder *plain, enum kafka_codec codec, uint64_t content,
                 struct block_builder *packed) {
-    if ((codec != KAFKA_LZ4 && codec != KAFKA_ZSTD) || (plain->flags & (BLOCK_PARTS | BLOCK_TTL)) ||
+    if (codec == KAFKA_PLAIN || (plain->flags & (BLOCK_PARTS | BLOCK_TTL)) ||
         plain->blob->size_bytes < LEAST_PLAIN_BYTES)
         return false;
     struct buffer batch = {0};

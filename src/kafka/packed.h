@@ -10,7 +10,7 @@
 /* Returns the codec with which a log stores a batch that has arrived with the codec `sent`. */
 enum kafka_codec kafka_codec_for(enum topic_compression compression, enum kafka_codec sent);
 /* Begins *packed with the compressed records of `plain`, followed by its trailers. Returns false if
- * the block should stay plain: it has parts or TTLs, the codec is neither LZ4 nor zstd, it would
+ * the block should stay plain: it has parts or TTLs, the codec is KAFKA_PLAIN, it would
  * hardly shrink, or memory is short. `content`: see record/packing.h. */
 bool kafka_pack(const struct block_builder *plain, enum kafka_codec codec, uint64_t content,
                 struct block_builder *packed);

@@ -109,7 +109,10 @@ replog_status read_source_find_offset(struct read_source *s, uint64_t offset, ui
     status = replica_find_store(s->replica, &store, err);
     if (status != REPLOG_OK) return status;
     status = checked(s, history_find(store, &s->log, HISTORY_BY_COUNT, offset, &place, err), err);
+    bool takes_packed = s->takes_packed;
+    s->takes_packed = true; /* the walk needs only headers */
     if (status == REPLOG_OK) status = walk_to_offset(s, place.seq, offset, seq, err);
+    s->takes_packed = takes_packed;
     read_source_pause(s);
     bool was_trimmed = s->log.dropped.records > first_offset;
     return status != REPLOG_OK && was_trimmed ? REPLOG_ABORTED : status;

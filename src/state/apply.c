@@ -458,7 +458,8 @@ static replog_status next_block(struct applier *a, uint64_t seq, uint64_t upto,
 }
 
 static bool batch_full(const struct applier *a) {
-    return a->n_touched >= MAX_TOUCHED - 1 || a->batch.bytes.size_bytes >= BATCH_BYTES;
+    return a->n_touched >= MAX_TOUCHED - 1 || a->batch.bytes.size_bytes >= BATCH_BYTES ||
+           a->logs.unpacked_bytes >= BATCH_BYTES;
 }
 
 replog_status apply_step(struct applier *a, uint64_t upto, size_t max_bytes, uint64_t *applied,

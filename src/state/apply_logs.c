@@ -52,6 +52,7 @@ void apply_logs_clear(struct log_applier *a) {
     buffer_free(&a->part_block);
     blob_unref(a->unpacked);
     a->unpacked = NULL;
+    a->unpacked_bytes = 0;
 }
 
 /* ---- Blocks and keys */
@@ -85,6 +86,7 @@ static void add_keys(struct log_applier *a, const struct log_state *s, const str
 static void add_packed_keys(struct log_applier *a, const struct log_state *s, struct block_header h,
                             const uint8_t *bytes) {
     if (!(h.flags & BLOCK_KEYED) && !log_state_compacts(s)) return;
+    a->unpacked_bytes += block_packing(bytes).plain_bytes;
     if (kafka_unpack(&bytes, &h, &a->unpacked, NULL) == REPLOG_OK)
         add_keys(a, s, &h, bytes);
     else

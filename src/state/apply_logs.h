@@ -10,6 +10,7 @@ struct log_applier {
     struct log_table *table;
     struct store_batch *batch;
     struct blob *unpacked; /* the records of the last packed block with keys */
+    size_t unpacked_bytes; /* of all such blocks in the batch */
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */
     bool indexes_times;    /* LEVEL_PACKS is in force */
     /* The logs that the batch changes. */

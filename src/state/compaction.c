@@ -365,7 +365,7 @@ static uint64_t limit_of(const struct compaction_pass *pass) {
 static bool age_delete(const struct step *s, const struct compaction_pass *pass,
                        struct kept_item *k) {
     if (k->seq == 0) return k->noted_seq > pass->old_seq || k->offset + 1 == s->log->end.records;
-    k->seq = k->noted_seq = 0;
+    if (!pass->has_omitted) k->seq = k->noted_seq = 0;
     return true;
 }
 
@@ -384,6 +384,7 @@ static bool visit(struct step *s, struct compaction_pass *pass, size_t i) {
     if (k->offset < pass->offset || k->offset >= limit_of(pass)) return true;
     bool has_key = find_key(&record, &key), deletes = is_delete(&s->read, i);
     uint64_t *last = has_key && !pass->has_new_keys ? key_offsets_find(&pass->waiting, key) : NULL;
+    if (pass->is_sweeping && last && *last > k->offset) count(s, i, false, &pass->tally);
     if (pass->is_sweeping)
         return !last || (*last <= k->offset && (!deletes || age_delete(s, pass, k)));
     if (k->seq > pass->cleanable_seq) {

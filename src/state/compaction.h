@@ -103,6 +103,7 @@ struct compaction_pass {
      * up to max_new_bytes of them. */
     uint64_t new_offset, max_new_bytes;
     bool is_sweeping, has_new_keys;
+    bool has_omitted; /* set by the owner: the changes of a step were not applied */
     struct compaction_tally tally;
 };
 /* Continues a pass within the budget, and appends its changes to `kept`. */

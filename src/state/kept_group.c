@@ -53,7 +53,7 @@ static void put_number(struct buffer *rows, uint64_t number) {
 
 static void put_batch(struct slice batch, enum kafka_codec codec, struct buffer *out) {
     size_t begin = out->size_bytes;
-    if ((codec == KAFKA_LZ4 || codec == KAFKA_ZSTD) && batch.size_bytes >= LEAST_COMPRESSED_BYTES) {
+    if (codec != KAFKA_PLAIN && codec <= KAFKA_ZSTD && batch.size_bytes >= LEAST_COMPRESSED_BYTES) {
         kafka_batch_compress(batch, codec, out);
         if (out->size_bytes - begin < batch.size_bytes) return;
         out->size_bytes = begin;
@@ -76,7 +76,7 @@ void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint
         put_number(&rows, e.flags & EXTRA_TTL     ? e.ttl_ms + 1
                           : r.op == REPLOG_OP_PUT ? 0
                                                   : k->noted_seq);
-        group.codec = (uint8_t)kafka_codec_for(compression, k->codec);
+        group.codec = (uint8_t)kafka_codec_for(compression, k->codec ? k->codec : group.codec);
     }
     kafka_batches_finish(&plain);
     struct slice rest = {plain.bytes.data, plain.bytes.size_bytes};

@@ -6,9 +6,9 @@
  *   batches  Kafka's record batches with their final offsets, which may have gaps. They have no
  *            producer and no transaction. Fetch copies them
  *
- * Unless its log has a compression, a group has the codec of its last record. So a consumer needs
- * only the codecs of the producers. A batch stays plain if kafka_deflate lacks that codec, or saves
- * nothing. A record keeps the millisecond of its block only if it has no event time.
+ * Unless its log has a compression, a group has the codec of its last compressed record. So a
+ * consumer needs only the codecs of the producers. A batch stays plain if that codec saves nothing.
+ * A record keeps the millisecond of its block only if it has no event time.
  * Thread-safe. */
 #ifndef STATE_KEPT_GROUP_H
 #define STATE_KEPT_GROUP_H

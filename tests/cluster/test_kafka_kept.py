@@ -4,7 +4,7 @@ import random
 
 from harness import becomes, equal, sound
 from kafka_clusters import connect, consumed, kafka_cluster
-from kafka_codecs import LZ4, ZSTD
+from kafka_codecs import GZIP, LZ4, SNAPPY, ZSTD
 from kafka_kept import Table, batches
 from kafka_wire import PAST
 from test_kafka_times import QUIET, check_search
@@ -13,7 +13,7 @@ from test_kafka_times import QUIET, check_search
 def test_kept_records_have_the_codec_of_their_producer(t):
     k = connect(c := kafka_cluster(t))
     tables = {codec: Table(c, f"t{codec}").write([*range(20), *range(1, 20, 2)], codec)
-              for codec in (ZSTD, LZ4, 0)}
+              for codec in (ZSTD, LZ4, SNAPPY, GZIP, 0)}
     for codec, table in tables.items():
         kept, topic = table.settle().kept(), table.topic
         equal(batches(k, topic), [(codec, kept)], "one batch with gaps")

@@ -74,7 +74,7 @@ static struct buffer encode(const struct kafka_producer *p, const struct batch *
     if (batch->append % 3 == 0) return out.bytes;
     struct buffer compressed = {0};
     kafka_batch_compress((struct slice){out.bytes.data, out.bytes.size_bytes},
-                         batch->append % 3 == 1 ? KAFKA_LZ4 : KAFKA_ZSTD, &compressed);
+                         KAFKA_GZIP + batch->append % 4, &compressed);
     buffer_free(&out.bytes);
     return compressed;
 }

@@ -22,8 +22,7 @@ static void every_append_unpacks_to_its_plain_block(void **state) {
     (void)state;
     for (unsigned i = 0; i < ROUNDS; i++) {
         struct block_builder records = draw_records(&rng);
-        struct kafka_intake in =
-            packed_stage_append(&records, i % 2 ? KAFKA_LZ4 : KAFKA_ZSTD, i % 3 == 0);
+        struct kafka_intake in = packed_stage_append(&records, KAFKA_GZIP + i % 4, i % 3 == 0);
         if (in.block) n_with_flags[block_packing(in.block->data).flags]++;
         packed_stage_damage(&in, i, (uint8_t)rng_next(&rng));
     }

@@ -425,7 +425,8 @@ static uint64_t lose_block(uint64_t id, unsigned number) {
     uint64_t seq = stored("log").first_seq + number, applied;
     struct run_key from = run_block_key((struct run_place){stored("log").id, seq});
     const struct store_range range = {.from = run_key_slice(&from), .is_of_logs = true};
-    struct buffer memory = {0}, kept = {0};
+    struct buffer kept = {0};
+    struct blob *memory = NULL;
     struct store_batch batch = {0};
     struct store_scan *scan;
     struct store_op entry;
@@ -445,7 +446,7 @@ static uint64_t lose_block(uint64_t id, unsigned number) {
     assert_int_equal(store_batch_write(&batch, index, applied, NULL), REPLOG_OK);
     index->ops->scan_close(scan);
     store_batch_free(&batch);
-    buffer_free(&memory);
+    blob_unref(memory);
     buffer_free(&kept);
     sim_member_damaged(member(id), SIM_DISK_DAMAGED);
     return seq;

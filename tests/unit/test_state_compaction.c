@@ -163,7 +163,7 @@ static void trim_all(struct history *h, uint64_t cleanable_seq) {
     }
 }
 
-/* Returns false if the leader has failed. */
+/* Returns false if the leader has failed, or has omitted a step. */
 static bool try_pass(struct history *h, uint64_t cleanable_seq, unsigned failing_percent) {
     const struct log_state log = state_of(h->s, h->log);
     struct compaction_pass pass = {.end_offset = log.dropped.records,
@@ -172,17 +172,21 @@ static bool try_pass(struct history *h, uint64_t cleanable_seq, unsigned failing
                                    .old_seq = h->old_seq,
                                    .new_offset = h->new_offset,
                                    .max_new_bytes = UINT64_MAX};
-    bool leads = true;
+    bool leads = true, is_disk_low = failing_percent && rng_between(&h->rng, 0, 1);
     while (leads && pass.offset < pass.end_offset) {
         struct compaction_budget budget = draw_budget(h);
         struct buffer kept = {0};
         assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
                          REPLOG_OK);
+        if (is_disk_low && rng_between(&h->rng, 0, 1)) {
+            pass.has_omitted = true;
+            buffer_clear(&kept);
+        }
         leads = keep(h, &kept, failing_percent);
     }
     assert_false(leads && pass.waiting.size_bytes);
     key_offsets_clear(&pass.waiting);
-    return leads;
+    return leads && !pass.has_omitted;
 }
 
 static void pass_over(struct history *h, uint64_t cleanable_seq) {

@@ -230,17 +230,13 @@ enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *featu
     return GATE_REFUSED;
 }
 
-bool upgrade_packs(const struct core *c) {
-    return members_committed(c)->config.packs;
-}
-
 static bool packs_need_upgrade(const struct core *c) {
     return upgrade_has_level(c, LEVEL_TOPICS) && c->pledging.known.own < LEVEL_PACKS;
 }
 
 bool upgrade_is_due(const struct core *c) {
     const struct config *config = &c->members.current.config;
-    if (upgrade_packs(c) || !packs_need_upgrade(c)) return false;
+    if (core_packs(c) || !packs_need_upgrade(c)) return false;
     for (uint32_t i = 0; i < config->n_members; i++) {
         uint64_t incarnation = config->members[i].incarnation;
         const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
@@ -251,7 +247,7 @@ bool upgrade_is_due(const struct core *c) {
 }
 
 bool upgrade_invite_packs(struct core *c) {
-    if (upgrade_packs(c) || core_pledge(c) < LEVEL_PACKS) return false;
+    if (core_packs(c) || core_pledge(c) < LEVEL_PACKS) return false;
     if (!upgrade_has_level(c, LEVEL_PACKS) && !upgrade_invite(c, LEVEL_PACKS)) return false;
     c->upgrade.packs_ms = c->now_ms + DEMAND_MS;
     return true;
@@ -259,7 +255,7 @@ bool upgrade_invite_packs(struct core *c) {
 
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w,
                                      struct core_effects *fx) {
-    if (upgrade_packs(c)) return GATE_OPEN;
+    if (core_packs(c)) return GATE_OPEN;
     if (packs_need_upgrade(c)) {
         fx_refuse_caused(c, fx, w->token, REPLOG_FAILED_PRECONDITION, CAUSE(OLD_MEMBERS),
                          "compression needs all members and backups at version 0.7: upgrade "
@@ -315,7 +311,7 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
     if (!core_can_serve(c)) return wait_expire(c, w, fx);
     if (!w->upgrade.previous_level) {
         w->upgrade.previous_level = level_of(&members_committed(c)->config);
-        w->upgrade.begins_packing = !upgrade_packs(c);
+        w->upgrade.begins_packing = !core_packs(c);
     }
     if (!upgrade_has_level(c, request->level)) {
         enum upgrade_gate gate = check_members(c, request->level, "the upgrade", w->token, w, fx);

@@ -40,8 +40,6 @@ enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx);
 
-/* Returns true if blocks may be packed. */
-bool upgrade_packs(const struct core *c);
 /* Returns true if all members support packed blocks, and only `replog upgrade` can permit them. */
 bool upgrade_is_due(const struct core *c);
 /* Does the same as upgrade_invite, for packed blocks. */

@@ -156,3 +156,7 @@ const struct consumer_record *core_next_consumer_change(const struct core *c, ui
 uint32_t core_pledge(const struct core *c) {
     return c->pledging.saved < c->options.max_level ? c->pledging.saved : c->options.max_level;
 }
+
+bool core_packs(const struct core *c) {
+    return members_committed(c)->config.packs;
+}

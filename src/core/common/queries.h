@@ -62,5 +62,7 @@ const struct consumer_record *core_next_consumer_change(const struct core *c, ui
 bool core_can_spare_store(struct core *c, const struct core_peer *p);
 /* Returns the pledge that this member announces (record/pledges.h); 0: none. */
 uint32_t core_pledge(const struct core *c);
+/* Returns true if blocks may be packed. */
+bool core_packs(const struct core *c);
 
 #endif

@@ -81,7 +81,7 @@ void batches_prepare(struct core *c, const struct core_event *event, struct core
     if (is_invited && c->now_ms < c->batches.packs_ms)
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "the members prepare for packed blocks");
     else
-        fx_reply(fx, event->token)->packs = upgrade_packs(c);
+        fx_reply(fx, event->token)->packs = core_packs(c);
 }
 
 /* ---- Appends */

@@ -190,7 +190,13 @@ static bool index_parts(struct recent_keys *recent, const uint8_t *bytes,
     return true;
 }
 
-static bool index_packed(struct recent_keys *recent, const uint8_t *bytes, struct block_header h) {
+/* Small blocks can have large records, and this thread also sends the heartbeats. */
+enum { MAX_UNPACKED_BYTES = 32 << 20 }; /* in one call of conditions_index */
+
+static bool index_packed(struct recent_keys *recent, const uint8_t *bytes, struct block_header h,
+                         uint64_t *unpacked_bytes) {
+    *unpacked_bytes += block_packing(bytes).plain_bytes;
+    if (*unpacked_bytes > MAX_UNPACKED_BYTES) return false;
     struct blob *plain = NULL;
     bool ok = kafka_unpack(&bytes, &h, &plain, NULL) == REPLOG_OK && index_parts(recent, bytes, &h);
     blob_unref(plain);
@@ -206,7 +212,8 @@ static bool is_import(const uint8_t *bytes) {
 }
 
 /* Adds the records of a slice of blocks. Returns false if the index cannot take them. */
-static bool index_blocks(struct recent_keys *recent, const struct blob_slice *blocks) {
+static bool index_blocks(struct recent_keys *recent, const struct blob_slice *blocks,
+                         uint64_t *unpacked_bytes) {
     struct block_header h;
     for (size_t at = 0; at < blocks->size_bytes; at += h.length) {
         const uint8_t *bytes = blocks->blob->data + blocks->offset + at;
@@ -215,7 +222,7 @@ static bool index_blocks(struct recent_keys *recent, const struct blob_slice *bl
         CHECK(block_peek(bytes, blocks->size_bytes - at, &h, NULL) == REPLOG_OK);
         if (is_import(bytes)) return false;
         if (!(h.flags & BLOCK_KEYED)) continue;
-        if (h.flags & BLOCK_PACKED ? !index_packed(recent, bytes, h)
+        if (h.flags & BLOCK_PACKED ? !index_packed(recent, bytes, h, unpacked_bytes)
                                    : !index_parts(recent, bytes, &h))
             return false;
         while (!(h.flags & BLOCK_LOG) && block_next(bytes, &h, &walk, &record))
@@ -238,12 +245,12 @@ static uint64_t needed_seq(const struct core *c) {
 void conditions_index(struct core *c) {
     struct recent_keys *recent = c->conditions.recent;
     struct blob_slice blocks;
-    uint64_t last_seq;
+    uint64_t last_seq, unpacked_bytes = 0;
     bool ok = true;
     if (!recent || recent_keys_end_seq(recent) == tail_end(&c->log.tail).seq) return;
     while (ok && tail_slice(&c->log.tail, recent_keys_end_seq(recent) + 1, UINT64_MAX,
                             INDEX_SLICE_BYTES, &blocks, &last_seq)) {
-        ok = index_blocks(recent, &blocks);
+        ok = index_blocks(recent, &blocks, &unpacked_bytes);
         blob_unref(blocks.blob);
         recent_keys_cover(recent, last_seq);
     }

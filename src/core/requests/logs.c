@@ -126,7 +126,7 @@ static bool may_set(struct core *c, const struct core_event *event, struct log_r
 }
 
 static bool lacks_packs(const struct core *c, const struct log_record *record) {
-    return record->topic[TOPIC_COMPRESSION] && !upgrade_packs(c);
+    return record->topic[TOPIC_COMPRESSION] && !core_packs(c);
 }
 
 /* Returns the existing log of a CREATE that gets no record; NULL for any other request. A cluster
@@ -186,7 +186,7 @@ static void omit_compression(struct wait *w) {
 
 /* Appends the record of a request. Returns false, after failing the request, if out of memory. */
 static bool append(struct core *c, struct wait *w, struct core_effects *fx) {
-    if (!upgrade_packs(c)) omit_compression(w);
+    if (!core_packs(c)) omit_compression(w);
     w->seq = local_log_append_change(c, w->name, &w->log.record, fx);
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
     if (log) catalog_propose_change(log, &w->log.record, w->seq);

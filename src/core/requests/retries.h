@@ -2,7 +2,7 @@
  * session. A client that errs, or two processes that share a session, send other records with a
  * used number. Such appends must not be acknowledged.
  *
- * Ordinary appends cost no further hash: the hash of their block is the proof (session.h). Below
+ * Unpacked appends cost no further hash: the hash of their block is the proof (session.h). Below
  * LEVEL_PROOFS the proof is read from the log. If that block was trimmed, only the numbers of
  * records can be compared. */
 #ifndef CORE_REQUESTS_RETRIES_H

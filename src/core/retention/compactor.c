@@ -7,11 +7,11 @@
  * A pass removes all that the store's newest records replace, also if these are not trimmed yet. So
  * their trims need no further pass, unless a minimum lag has kept them from replacing.
  *
- * A trim needs a lookup for each record, so writers can be faster. The growth of the compacted logs
+ * A trim needs a lookup for each key, so writers can be faster. The growth of the compacted logs
  * during a backlog therefore slows the appends down, like the lag of a store. */
 #include "core/retention/compactor.h"
 
-#include "core/common/members.h"
+#include "core/common/queries.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 
@@ -31,10 +31,6 @@ _Static_assert(RECORD_BYTES + 4 * GROUP_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KE
                    BLOCK_MAX_BYTES,
                "a KEEP has room for one more group, which ends with the largest record");
 
-static bool has_groups(const struct core *c) {
-    return members_committed(c)->config.packs;
-}
-
 bool compactor_may_search(struct core *c) {
     struct compactor *k = &c->compactor;
     if (k->term != raft_term(c->raft)) {
@@ -48,7 +44,7 @@ struct compaction_budget compactor_begin_search(struct core *c) {
     uint64_t bytes = c->options.pending_bytes;
     c->compactor.search_seq = c->replay.applied_seq;
     return (struct compaction_budget){
-        bytes, bytes / 8, has_groups(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
+        bytes, bytes / 8, core_packs(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
 }
 
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
@@ -96,6 +92,8 @@ bool compactor_keep(struct core *c, struct named_log *log, const struct trim_poi
     *(is_seen ? &p->size_bytes : &p->added_bytes) += point->tally.stayed_bytes;
     if (is_seen) p->new_offset = max_u64(p->new_offset, point->place.before.records);
     p->has_deletes |= point->tally.has_deletes;
+    if (point->tally.has_deletes) /* only a pass begins their lifetime */
+        p->seen_seq = min_u64(p->seen_seq, log->state.dropped.data_seq);
     return append(c, point, fx) != 0;
 }
 
@@ -207,17 +205,19 @@ uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point
                         struct core_effects *fx) {
     struct compactor *k = &c->compactor;
     struct log_passes *p = passes_of(c, log);
-    /* On a low disk, a pass ends before its groups take more space than it has freed. */
-    bool gives_up = c->space.blocks_appends && has_groups(c) &&
-                    p->written_bytes + point->kept.size_bytes > point->pass.tally.removed_bytes;
-    uint64_t seq = c->space.blocks_deletes ? 0 : gives_up ? 1 : append(c, point, fx);
+    /* On a low disk, a pass omits the steps whose groups take more space than they free. */
+    bool omits = c->space.blocks_appends && core_packs(c) &&
+                 point->kept.size_bytes > point->pass.tally.removed_bytes;
+    uint64_t seq = c->space.blocks_deletes ? 0 : omits ? 1 : append(c, point, fx);
     if (!seq) return 0;
     k->pass = point->pass;
+    k->pass.has_omitted |= omits;
+    k->pass.tally.removed_bytes = 0;
     point->pass.waiting = (struct key_offsets){0};
     k->is_busy = true;
     p->written_bytes += point->kept.size_bytes;
-    if (k->pass.offset < k->pass.end_offset && !gives_up) return seq;
-    if (gives_up) p->seen_seq = p->new_offset = 0;
+    if (k->pass.offset < k->pass.end_offset) return seq;
+    if (k->pass.has_omitted) p->seen_seq = p->new_offset = 0;
     p->ended_ms = c->now_ms;
     p->size_bytes += k->pass.tally.stayed_bytes;
     p->has_deletes |= k->pass.tally.has_deletes;
