@@ -121,7 +121,7 @@ static void print_warnings(const struct copy *c) {
     if (c->defers_limit && !c->found.settings.retain_bytes)
         fprintf(
             stderr,
-            "replog: warning: the copy is larger than the source, so that limit would drop records\n");
+            "replog: warning: the copy is larger than the source, so that limit would drop records. For a small copy, first create its log with --compression\n");
     if (c->original.consumers)
         fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
 }
