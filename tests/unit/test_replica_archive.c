@@ -606,16 +606,19 @@ static void a_damaged_piece_is_not_delivered(void **state) {
 static void old_jobs_in_a_failing_archive_do_not_hold_back_new_ones(void **state) {
     (void)state;
     create_consumer(first_seq);
-    for (int i = 0; i < RECORDS - 1; i++) {
+    for (int i = 0; i < RECORDS; i++) {
         assert_int_equal(take(), i);
         if (i > 0) finish_job();
     }
     script = outage;
     restart();
     world_run(w, UINT64_C(2) * KEEP_MS); /* the lease ends */
-    AWAIT(take() == RECORDS - 1);
-    script = NULL;
+    uint64_t old_seq = lease.seq;
+    world_fill(w, 1, VALUE_BYTES); /* cannot move into the archive */
     AWAIT(take() == 0);
+    assert_true(lease.seq > old_seq);
+    script = NULL;
+    AWAIT(take() == 0 && lease.seq == first_seq);
 }
 
 int main(void) {
