@@ -11,7 +11,8 @@ from cluster import NODES, Cluster, cluster_of
 from figures import Figure, Figures
 from processes import Failed
 
-FLAGS = ("--election-ms", "5000", "--stall-ms", "20000")  # callgrind slows everything down
+# callgrind slows everything down. The scrub begins after a minute, within whichever load runs then.
+FLAGS = ("--election-ms", "5000", "--stall-ms", "20000", "--scrub", "off")
 # Makes memcpy use vector instructions: callgrind would count each byte of a single `rep movsb`.
 TUNABLES = ("GLIBC_TUNABLES=glibc.cpu.x86_rep_movsb_threshold=0x10000000:"
             "glibc.cpu.x86_rep_stosb_threshold=0x10000000")
