@@ -130,7 +130,7 @@ def compacted_time(s: Peer) -> Parts:
         return n_left <= 1.1 * n_keys
 
     new_topic(s, 1, "--compacted", "--lag-ms", "2000")
-    pid, n_keys = leader_pid(s), scaled(s, 50_000)
+    pid, n_keys = leader_pid(s), scaled(s, 200_000)
     rest(s)
     began_us = worked_us()
     send_events(s, "zstd", 0, "--keys", n_keys, "--records", 2 * n_keys)
