@@ -41,16 +41,9 @@ static int compare_at(const struct access_rules *rules, const struct query *q, s
 
 /* Returns the place in the index before the matching rules, or after them. */
 static size_t bound(const struct access_rules *rules, const struct query *q, bool is_after) {
-    size_t low = 0, high = rules->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int order = compare_at(rules, q, middle);
-        if (order < 0 || (order == 0 && is_after))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, rules->n, compare_at(rules, q, i) < (is_after ? 1 : 0));
+    return i;
 }
 
 /* Returns the rule at a place in the index if it matches, otherwise NULL. */

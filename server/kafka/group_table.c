@@ -67,16 +67,10 @@ void group_table_committed(struct group_table *t, size_t size_bytes) {
 /* Sets *at to the place of the name, and returns its item, or NULL. */
 static void *search(const void *array, size_t n, struct slice name, size_t *at) {
     struct slice *const *items = array;
-    size_t low = 0, high = n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (slice_compare(*items[middle], name) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    *at = low;
-    return low < n && slice_compare(*items[low], name) == 0 ? items[low] : NULL;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, n, slice_compare(*items[i], name) < 0);
+    *at = i;
+    return i < n && slice_compare(*items[i], name) == 0 ? items[i] : NULL;
 }
 
 static void insert(void *array, size_t *n, size_t at, void *item) {

@@ -17,15 +17,10 @@ bool array_grow(void *array, size_t *capacity, size_t item_bytes) {
 }
 
 size_t array_count_below(const void *array, size_t n, size_t item_bytes, uint64_t number) {
-    size_t low = 0;
-    while (low < n) {
-        size_t middle = low + (n - low) / 2;
-        if (*(const uint64_t *)(const void *)((const char *)array + middle * item_bytes) < number)
-            low = middle + 1;
-        else
-            n = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(
+        i, n, *(const uint64_t *)(const void *)((const char *)array + i * item_bytes) < number);
+    return i;
 }
 
 int array_compare_u64(const void *a, const void *b) {

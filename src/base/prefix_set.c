@@ -13,15 +13,9 @@ static int compare(struct slice a, struct slice b) {
 
 /* Returns how many of the first `end` items are not above the key. */
 static size_t count_up_to(const struct prefix_set *set, struct slice key, size_t end) {
-    size_t low = 0;
-    while (low < end) {
-        size_t middle = low + (end - low) / 2;
-        if (compare(*set->items[middle], key) <= 0)
-            low = middle + 1;
-        else
-            end = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, end, compare(*set->items[i], key) <= 0);
+    return i;
 }
 
 struct slice *prefix_set_find(const struct prefix_set *set, struct slice prefix) {

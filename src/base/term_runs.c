@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/array.h"
 #include "base/check.h"
 
 void term_runs_free(struct term_runs *runs) {
@@ -31,17 +32,11 @@ void term_runs_truncate_tail(struct term_runs *runs, uint64_t last_seq) {
 }
 
 size_t term_runs_find(const struct term_runs *runs, uint64_t seq) {
-    size_t low = 0, high = runs->n; /* the first run that begins above seq is in low .. high */
     /* Most searches are for the last run. */
     if (runs->n && runs->items[runs->n - 1].first_seq <= seq) return runs->n - 1;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (runs->items[middle].first_seq <= seq)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low ? low - 1 : SIZE_MAX;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, runs->n, runs->items[i].first_seq <= seq);
+    return i ? i - 1 : SIZE_MAX;
 }
 
 void term_runs_trim_head(struct term_runs *runs, uint64_t first_seq, uint64_t last_seq) {

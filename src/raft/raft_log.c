@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 
 bool raft_log_init(struct raft_log *log, const struct raft_start *start) {
@@ -62,15 +63,9 @@ uint64_t raft_log_term_at(const struct raft_log *log, uint64_t seq) {
 
 /* Returns the index of the last run whose term is at most `term`, SIZE_MAX if there is none. */
 static size_t run_up_to_term(const struct raft_log *log, uint64_t term) {
-    size_t low = 0, high = log->runs.n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (log->runs.items[middle].term <= term)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low > 0 ? low - 1 : SIZE_MAX;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, log->runs.n, log->runs.items[i].term <= term);
+    return i > 0 ? i - 1 : SIZE_MAX;
 }
 
 static uint64_t run_end(const struct raft_log *log, size_t i) {

@@ -42,15 +42,9 @@ void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *it
 
 size_t run_buffer_count_below(const struct run_buffer *b, const struct run_list *list,
                               uint64_t seq) {
-    size_t low = 0;
-    for (size_t high = list->n; low < high;) {
-        size_t middle = low + (high - low) / 2;
-        if (run_buffer_item(b, list, middle).key_seq < seq)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, list->n, run_buffer_item(b, list, i).key_seq < seq);
+    return i;
 }
 
 struct run_place run_buffer_find(const struct run_buffer *b, struct run_place from,

@@ -5,6 +5,7 @@
  * A point with the seq 0 has the incarnation instead of an age. Versions before 0.5 ignore it. */
 #include "state/ages.h"
 
+#include "base/array.h"
 #include "base/hash.h"
 
 enum { NOTES_PER_HORIZON = 32, FINE_PARTS = 8, HEAD_BYTES = 8, POINT_BYTES = 16, HASH_BYTES = 8 };
@@ -90,15 +91,10 @@ void ages_note_stamp(struct ages *a, uint64_t seq, uint64_t timestamp_us) {
 }
 
 uint64_t ages_find(const struct ages *a, uint64_t age_ms, uint64_t now_ms) {
-    unsigned low = 0, high = age_ms <= INT64_MAX ? a->n : 0;
-    while (low < high) {
-        unsigned middle = low + (high - low) / 2;
-        if ((int64_t)now_ms - a->points[middle].since_ms >= (int64_t)age_ms)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low ? a->points[low - 1].seq : 0;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, age_ms <= INT64_MAX ? a->n : 0,
+                     (int64_t)now_ms - a->points[i].since_ms >= (int64_t)age_ms);
+    return i ? a->points[i - 1].seq : 0;
 }
 
 void ages_encode(const struct ages *a, uint64_t now_ms, struct buffer *out) {

@@ -79,15 +79,9 @@ uint64_t consumer_table_dropped_seq(const struct consumer_table *t) {
 
 /* Returns the index of the first consumer whose name is not lower. */
 static size_t lower_bound(const struct consumer_table *t, const char *name) {
-    size_t low = 0, high = t->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (strcmp(t->items[middle].name, name) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, t->n, strcmp(t->items[i].name, name) < 0);
+    return i;
 }
 
 static struct consumer *find(const struct consumer_table *t, const char *name) {

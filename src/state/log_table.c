@@ -92,27 +92,16 @@ uint64_t log_name_hash(struct slice name) {
 }
 
 static size_t find_hash(const struct log_table *t, uint64_t hash) {
-    size_t low = 0, high = t->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (t->by_hash[middle].hash < hash)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, t->n, t->by_hash[i].hash < hash);
+    return i;
 }
 
 size_t log_table_lower_bound(const struct log_table *t, struct slice name) {
-    size_t low = 0, high = t->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (slice_compare(slice_of_text(t->by_name[middle].log->state.name), name) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, t->n,
+                     slice_compare(slice_of_text(t->by_name[i].log->state.name), name) < 0);
+    return i;
 }
 
 struct named_log *log_table_find_hash(const struct log_table *t, uint64_t hash) {

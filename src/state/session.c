@@ -155,15 +155,9 @@ struct session_table *session_table_copy(const struct session_table *t) {
 
 /* Returns the index of the first session whose id is at least `id`. */
 static size_t lower_bound(const struct session_table *t, uint64_t id) {
-    size_t low = 0, high = t->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (t->items[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, t->n, t->items[i].id < id);
+    return i;
 }
 
 struct session *session_by_id(const struct session_table *t, uint64_t id) {

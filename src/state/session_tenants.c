@@ -14,15 +14,9 @@ static bool is_before(struct session_owner a, struct session_owner b) {
 
 /* Returns the index of the first tenant that is not before `owner`. */
 static size_t lower_bound(const struct session_table *t, struct session_owner owner) {
-    size_t low = 0, high = t->n_tenants;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (is_before(t->tenants[middle].owner, owner))
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, t->n_tenants, is_before(t->tenants[i].owner, owner));
+    return i;
 }
 
 struct session_tenant *session_tenant_find(const struct session_table *t,

@@ -9,6 +9,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 #include "base/error.h"
 #include "wal/wal_impl.h"
@@ -30,15 +31,9 @@ struct wal_reader {
 
 /* ---- Users of a segment */
 struct wal_segment *wal_find_segment_locked(const struct wal *wal, uint64_t seq) {
-    size_t low = 0, high = wal->n_segments;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (wal->segments[middle]->header.first_seq <= seq)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low ? wal->segments[low - 1] : NULL;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, wal->n_segments, wal->segments[i]->header.first_seq <= seq);
+    return i ? wal->segments[i - 1] : NULL;
 }
 
 struct disk_file *wal_release_locked(struct wal_segment *segment) {

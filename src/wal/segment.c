@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/array.h"
 #include "base/hash.h"
 
 enum { SEAL_HEADER_BYTES = 88, ENTRY_BYTES = 8, RUN_BYTES = 12, RUNS_INCOMPLETE = 1 };
@@ -37,15 +38,9 @@ void index_add(struct segment_index *index, uint64_t seq_delta, uint64_t offset)
 }
 
 uint64_t index_find(const struct segment_index *index, uint64_t seq_delta) {
-    uint32_t low = 0, high = index->n;
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        if (index->entries[middle].seq_delta <= seq_delta)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low ? index->entries[low - 1].offset : SEGMENT_DATA_OFFSET;
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, index->n, index->entries[i].seq_delta <= seq_delta);
+    return i ? index->entries[i - 1].offset : SEGMENT_DATA_OFFSET;
 }
 
 /* ---- Header page */

@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/check.h"
 
 enum {
@@ -128,15 +129,9 @@ static size_t below(const struct tail *t, uint64_t seq) {
     uint64_t end_seq = tail_end(t).seq;
     if (seq > end_seq) return t->n;
     /* Most searches are for one of the last blocks, and each block has at least one seq. */
-    size_t low = end_seq - seq < t->n ? t->n - 1 - (size_t)(end_seq - seq) : 0, high = t->n;
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        if (at(t, middle)->last_seq < seq)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return low;
+    size_t i = end_seq - seq < t->n ? t->n - 1 - (size_t)(end_seq - seq) : 0;
+    ARRAY_SKIP_WHILE(i, t->n, at(t, i)->last_seq < seq);
+    return i;
 }
 
 bool tail_slice(const struct tail *t, uint64_t seq, uint64_t upto_seq, size_t max_bytes,
