@@ -23,7 +23,6 @@ struct intake {
     struct rpc_call *call;
     struct piece *head, **tail;
     size_t queued_bytes;
-    uint64_t received_bytes;
     bool is_active, is_paused, has_ended;
     replog_error error; /* why the call has ended */
 };
@@ -53,7 +52,6 @@ static void on_message(struct rpc_call *call, const uint8_t *bytes, size_t size_
     *in->tail = piece;
     in->tail = &piece->next;
     in->queued_bytes += size_bytes;
-    in->received_bytes += size_bytes;
     if (in->queued_bytes >= QUEUE_BYTES && !in->is_paused) {
         in->is_paused = true;
         rpc_pause(call); /* under the lock: the matching rpc_resume must come later */
@@ -80,7 +78,6 @@ void intake_start(struct intake *in, struct rpc_channel *channel, const char *pa
     mutex_lock(&in->lock);
     in->is_active = true;
     in->has_ended = in->is_paused = false;
-    in->received_bytes = 0;
     /* Under the lock: the call may end at once, and then intake_end needs it. */
     struct rpc_call *call = rpc_start_with(channel, path, 0, &handlers, in, header, header != NULL);
     in->call = call;
@@ -149,13 +146,6 @@ bool intake_end(struct intake *in) {
     else if (call)
         rpc_call_unref(call);
     return has_ended;
-}
-
-uint64_t intake_bytes(struct intake *in) {
-    mutex_lock(&in->lock);
-    uint64_t bytes = in->received_bytes;
-    mutex_unlock(&in->lock);
-    return bytes;
 }
 
 void intake_free(struct intake *in) {

@@ -2,7 +2,7 @@
  * that takes them at its own speed. If the queue is full, the call is paused, and flow control
  * stops the sender.
  *
- * One thread at a time uses the functions, except intake_bytes, which any thread may call. */
+ * One thread at a time uses the functions. */
 #ifndef RPC_INTAKE_H
 #define RPC_INTAKE_H
 
@@ -31,8 +31,6 @@ void intake_drop(struct intake *in);
 /* Cancels the call, drops its messages, and returns true if it has ended. Otherwise call it again
  * after the next wake: the call still uses `in`. */
 bool intake_end(struct intake *in);
-/* Returns the bytes that the current or last call has received. */
-uint64_t intake_bytes(struct intake *in);
 /* Frees the intake. No callback of rpc.h may run during or after the call. */
 void intake_free(struct intake *in);
 
