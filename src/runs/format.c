@@ -35,9 +35,8 @@ void index_meta_set(struct store_batch *b, enum index_meta kind, uint64_t number
 }
 
 struct run_key run_block_key(struct run_place place) {
-    struct run_key key = {{HISTORY_BLOCKS}, STORE_RANGE_KEY_BYTES};
-    put_u64(key.bytes + 1, __builtin_bswap64(place.id));
-    put_u64(key.bytes + HISTORY_PREFIX_BYTES, __builtin_bswap64(place.seq));
+    struct run_key key = {.size_bytes = STORE_RANGE_KEY_BYTES};
+    (void)history_number_key(key.bytes, HISTORY_BLOCKS, place.id, place.seq);
     return key;
 }
 

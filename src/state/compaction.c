@@ -19,10 +19,7 @@ struct kept_key {
 };
 
 static struct slice make_key(struct kept_key *key, uint64_t log_id, uint64_t offset) {
-    key->bytes[0] = KIND;
-    put_u64(key->bytes + 1, __builtin_bswap64(log_id));
-    put_u64(key->bytes + HISTORY_PREFIX_BYTES, __builtin_bswap64(offset));
-    return (struct slice){key->bytes, KEY_BYTES};
+    return history_number_key(key->bytes, KIND, log_id, offset);
 }
 
 static struct slice make_summary_key(struct kept_key *key, uint64_t log_id, uint64_t offset) {

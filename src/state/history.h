@@ -40,6 +40,14 @@ enum {
 /* Appends what precedes a key of a log, or the seq of a block. */
 void history_put_prefix(struct buffer *out, enum history_kind kind, uint64_t id);
 void history_put_block_key(struct buffer *out, uint64_t id, uint64_t last_seq);
+/* Writes a key that consists of a kind, the id of a log and a number, and returns the key. */
+static inline struct slice history_number_key(uint8_t out[HISTORY_PREFIX_BYTES + 8], uint8_t kind,
+                                              uint64_t id, uint64_t number) {
+    out[0] = kind;
+    put_u64(out + 1, __builtin_bswap64(id));
+    put_u64(out + HISTORY_PREFIX_BYTES, __builtin_bswap64(number));
+    return (struct slice){out, HISTORY_PREFIX_BYTES + 8};
+}
 void history_put_block(struct buffer *out, struct log_mark before, struct slice block);
 /* Appends the key of a log's state, or that of one of its consumers unless `consumer` is NULL. */
 void history_put_name(struct buffer *out, struct slice name, const char *consumer);

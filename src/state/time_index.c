@@ -25,10 +25,7 @@ struct span_key {
 };
 
 static struct slice make_key(struct span_key *key, uint64_t log_id, uint64_t number) {
-    key->bytes[0] = KIND;
-    put_u64(key->bytes + 1, __builtin_bswap64(log_id));
-    put_u64(key->bytes + HISTORY_PREFIX_BYTES, __builtin_bswap64(number));
-    return (struct slice){key->bytes, sizeof key->bytes};
+    return history_number_key(key->bytes, KIND, log_id, number);
 }
 
 enum { SEQ, BYTES, RECORDS, PLACE_NUMBERS };
