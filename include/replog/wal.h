@@ -208,7 +208,8 @@ typedef replog_status (*replog_record_fn)(const replog_record *record, void *use
 /* Calls `fn` for each PUT and DELETE record with a seq above `after`, in order. Includes a batch
  * only if it is complete. Errors: OUT_OF_RANGE if a PUT or DELETE after `after` was truncated, even
  * during the iteration (the text contains the first seq), or if `after` is above the last seq;
- * DATA_LOSS if a record is damaged (names file and offset). */
+ * DATA_LOSS if a record is damaged (names file and offset); FAILED_PRECONDITION at a packed block,
+ * which only the log of a cluster member can have. */
 replog_status replog_wal_replay(replog_wal *wal, uint64_t after, replog_record_fn fn, void *user,
                                 replog_error *err);
 

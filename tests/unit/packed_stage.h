@@ -42,6 +42,19 @@ static inline struct block_builder packed_stage_records(struct cursor *choices) 
     return b;
 }
 
+/* Returns a packed block for the log "a" that has few bytes, but the largest value. */
+static inline struct block_builder packed_stage_zeros(const char *key) {
+    static uint8_t zeros[REPLOG_MAX_VALUE_BYTES];
+    struct block_builder plain, packed;
+    block_begin(&plain);
+    CHECK(!block_add(&plain, REPLOG_OP_PUT, slice_of_text(key), (struct slice){zeros, sizeof zeros},
+                     NULL));
+    block_set_log(&plain, slice_of_text("a"));
+    CHECK(kafka_pack(&plain, KAFKA_ZSTD, 1, &packed));
+    block_builder_free(&plain);
+    return packed;
+}
+
 /* Seals a block, which must be valid. */
 static inline struct block_header packed_stage_seal(const struct kafka_intake *in) {
     struct block_header h = kafka_stage_header(in);

@@ -56,6 +56,12 @@ static replog_status walk_block(struct walk *walk, const struct block_header *he
                                 const uint8_t *bytes, replog_error *err) {
     struct block_walk at = {0};
     replog_record record;
+    if (header->flags & BLOCK_PACKED) /* the library's users do not link the codecs */
+        return error_set(err, REPLOG_FAILED_PRECONDITION,
+                         "seq %" PRIu64 " to %" PRIu64
+                         " are a packed block of a cluster: read them "
+                         "with a client, or with 'replog wal dump'",
+                         header->first_seq, block_last_seq(header));
     while (block_next(bytes, header, &at, &record)) {
         if (record.seq < walk->next_seq) continue;
         if (!walk->markers && record.op != REPLOG_OP_PUT && record.op != REPLOG_OP_DELETE) continue;
