@@ -6,6 +6,7 @@ from functools import partial
 from harness import becomes, check, equal
 from http_port import fetch, metric
 from kafka_clusters import connect, kafka_cluster
+from kafka_codecs import ZSTD
 from kafka_wire import Connection, numbered
 from named_logs import Logs
 from small_disks import healthy_disk
@@ -132,3 +133,26 @@ def test_a_copy_has_the_compression_and_loses_no_record_without_it(t):
     for c, expected in ((old, ["none", 0, 20]), (new, ["zstd", limit, 20])):
         equal([listed(c, x)[0] for x in ("compression", "retain_bytes", "records")], expected,
               "the copy")
+
+
+def test_a_copy_of_a_producers_batches_warns_of_its_size_or_is_compressed(t):
+    c, limit = kafka_cluster(t), 1 << 20
+    k, source = connect(c).create("a", retention_bytes=limit), f"--from {c.endpoints} --from-log a"
+    for first in range(0, 25, 5):
+        k.write("a", numbered(5, first, size=60_000), codec=ZSTD)
+    equal(k.cut("a", 5), (0, 5), "DeleteRecords")
+    becomes(lambda: listed(c, "records"), [20], 20, "the trim")
+    log(c, f"create held --no-kv --retain-bytes {limit}").ok()
+    c.cli("--log", "held", "consumer", "create", "c", "--hold").ok()
+    for name, warning in (("held", "copy exceeds"), *[("plain", "no size limit")] * 2):
+        text = log(c, f"copy {name} {source}").ok().text
+        check(warning in text and "copy with --compression" in text, text)
+    log(c, f"copy plain {source} --compression zstd").fails("another compression")
+    equal(log(c, f"copy small {source} --compression gzip").rc, 2, "the exit status")
+    old = t.cluster(1, HELD_BACK, name="o")
+    log(old, f"copy small {source} --compression zstd").fails("FAILED_PRECONDITION")
+    equal(listed(old), [], "the logs of a cluster that cannot compress")
+    text = log(c, f"copy small {source} --compression zstd").ok().text
+    check("warning" not in text, text)
+    equal(k.read("small", 5), k.read("a", 5), "the records at their offsets")
+    equal(listed(c, "retain_bytes")[-1], limit, "the limit")

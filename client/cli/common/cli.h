@@ -101,6 +101,8 @@ bool cli_set_log(struct cli *cli, const char *name);
 bool cli_time(const char *name, const char *text, uint64_t *time_us);
 /* Does the same for --at, but rejects a duration. Rounds up to milliseconds, at least 1. */
 bool cli_due_time(const char *text, uint64_t *at_ms);
+/* Parses an enum topic_compression. Returns false after an error message. */
+bool cli_compression(const char *text, uint64_t *compression);
 /* Parses "leader", "quorum" or "all". Returns false after an error message otherwise. */
 bool cli_ack(const char *text, replog_ack *ack);
 /* Sets the name of the running command, for error messages. The string is borrowed. */

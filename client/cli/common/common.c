@@ -19,6 +19,7 @@
 #include "client/cli/common/terminal.h"
 #include "client/lib/probe.h"
 #include "wire/consumer.h"
+#include "wire/logs.h"
 
 enum { MAX_OPTIONS = 32, PLAUSIBLE_TIMEOUT_MS = 100 };
 
@@ -160,6 +161,13 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
             return option;
         }
     }
+}
+
+bool cli_compression(const char *text, uint64_t *compression) {
+    for (*compression = 0; *compression <= TOPIC_ZSTD; ++*compression)
+        if (strcmp(text, log_compression_name(*compression)) == 0) return true;
+    (void)cli_usage(NULL, "--compression takes lz4, zstd or none, got '%s'", text);
+    return false;
 }
 
 bool cli_ack(const char *text, replog_ack *ack) {

@@ -140,21 +140,23 @@ static bool lacks_feature(const replog_error *err) {
            replog_error_cause(err) == REPLOG_CAUSE_UNKNOWN_FIELD;
 }
 
-/* Creates the target at that offset. If a member is old or absent, the target may lack its
- * compression, and begin at 0. */
+/* Creates the target at that offset. If a member is old or absent, the target may lack the
+ * source's compression, and begin at 0. */
 static replog_status create_target(struct copy *c, const replog_log_settings *settings,
                                    uint64_t offset) {
     bool is_new = false;
+    if (c->has_compression) c->topic[TOPIC_COMPRESSION] = c->compression;
     if (last_partition(c) != c->topic[TOPIC_LAST_PARTITION]) c->topic[TOPIC_LAST_PARTITION] = 0;
     replog_status status =
         client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
-    if (status && c->topic[TOPIC_COMPRESSION] && lacks_feature(&c->err)) {
+    if (status && !c->has_compression && c->topic[TOPIC_COMPRESSION] && lacks_feature(&c->err)) {
         c->uncompressed = c->err;
         c->topic[TOPIC_COMPRESSION] = TOPIC_AS_SENT;
         status =
             client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
     }
     if (!status && is_new && !c->imports) c->counted_keys = start_of(&c->original) - offset;
+    if (c->compression) return status;
     /* Without its policy, the retention of a compacted log would drop the last values. */
     if (!status || !offset || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS) return status;
     c->is_offset_refused = lacks_feature(&c->err);
@@ -194,6 +196,11 @@ static replog_status claim_target(struct copy *c) {
         return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
                          "only the %s log has --no-kv: " START_AGAIN,
                          settings.no_kv ? "source" : "target");
+    if (log.id && c->has_compression && c->found_topic[TOPIC_COMPRESSION] != c->compression)
+        return error_set(
+            &c->err, REPLOG_FAILED_PRECONDITION,
+            "log %s has another compression: change it with 'replog log set', or omit --compression",
+            c->name);
     status = copy_kept_prepare(c, &log);
     if (!status && !c->imports) status = find_first_offset(c, c->source, &c->original, &offset);
     if (status) return status;
@@ -497,6 +504,7 @@ static replog_status verify(struct copy *c) {
     if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
     if (!status) status = check_target(c, &log);
     if (status) return status;
+    c->size_bytes = log.bytes;
     c->dropped_records = start_of(&log) - start_of_copy(c);
     bool has_records = c->records.count >= c->original.records &&
                        log.appended_records == start_of_copy(c) + c->records.count &&
@@ -551,9 +559,7 @@ static replog_status finish_partition(struct copy *c) {
 /* Gives the target the size limit of the source, unless that would drop records. */
 static replog_status limit_target(struct copy *c) {
     const uint64_t *limit = &c->original.settings.retain_bytes;
-    replog_log_info log;
-    replog_status status = copy_find_log(c, c->target, c->name, &log);
-    if (status || log.bytes > *limit) return status;
+    if (c->size_bytes > *limit) return REPLOG_OK;
     c->found.settings.retain_bytes = *limit;
     return copy_explain(c, c->target,
                         replog_set_log(c->target, c->name, NULL, limit, 0, NULL, &c->err));

@@ -29,6 +29,8 @@ struct copy {
     const char *name, *from, *from_log; /* from_log NULL: the default log */
     replog_client_options from_options;
     uint32_t timeout_ms;
+    bool has_compression;
+    uint64_t compression; /* for a new target, instead of that of the source */
     replog_client *source, *target;
     replog_log_info original, found;      /* source and target at the start of this run */
     uint64_t topic[TOPIC_SETTINGS];       /* of the source */
@@ -44,6 +46,7 @@ struct copy {
     bool defers_limit;      /* the target gets its retain_bytes after the copy */
     replog_session session; /* as the last run has left it */
     uint64_t as_of_seq, old_keys, dropped_records;
+    uint64_t size_bytes;    /* of the target when it was verified */
     uint64_t first_offset;  /* of the target's first old key, or after its kept records */
     uint64_t counted_keys;  /* the old keys that this run has left offsets for */
     uint64_t timers;        /* that wait in the source */

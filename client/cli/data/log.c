@@ -390,13 +390,10 @@ static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plaus
 }
 
 static bool take_compression(struct log_record *record) {
-    for (uint64_t value = 0; value <= TOPIC_ZSTD; value++) {
-        if (strcmp(optarg, log_compression_name(value)) != 0) continue;
-        log_record_set_topic(record, TOPIC_COMPRESSION, value);
-        return true;
-    }
-    (void)cli_usage(NULL, "--compression takes lz4, zstd or none, got '%s'", optarg);
-    return false;
+    uint64_t value;
+    if (!cli_compression(optarg, &value)) return false;
+    log_record_set_topic(record, TOPIC_COMPRESSION, value);
+    return true;
 }
 
 static bool take_option(struct log_cmd *cmd, int option) {

@@ -9,6 +9,7 @@
 static const char help[] =
     "usage: replog log copy NAME --from LIST [--from-log NAME | --from-default-log]\n"
     "                       [--from-tls-ca FILE] [--from-tls-cert FILE] [--from-tls-key FILE]\n"
+    "                       [--compression CODEC]\n"
     "\n"
     "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
     "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
@@ -30,6 +31,8 @@ static const char help[] =
     "                            token of this cluster are never used for the source\n"
     "      --from-tls-cert FILE  like --tls-cert, for the source\n"
     "      --from-tls-key FILE   like --tls-key, for the source\n"
+    "      --compression CODEC   lz4, zstd or none, for a new target. Batches that Kafka's\n"
+    "                            producers have compressed stay small only with a codec\n"
     "\n"
     "environment:\n"
     "  REPLOG_FROM_TOKEN  a bearer token for the source, instead of a certificate\n"
@@ -78,6 +81,27 @@ static void warn_of_topic(const struct copy *c) {
             c->unset.text);
 }
 
+static void warn_of_size(const struct copy *c) {
+    uint64_t limit_bytes = c->found.settings.retain_bytes;
+    if ((limit_bytes && c->size_bytes > limit_bytes) ||
+        (c->dropped_records && exceeds(c, &c->found.settings)))
+        fprintf(
+            stderr,
+            "replog: warning: the copy exceeds the --retain-bytes of log %s, which drops its oldest records\n",
+            c->name);
+    if (c->original.settings.retain_bytes && !limit_bytes)
+        fprintf(
+            stderr,
+            "replog: warning: the copy has no size limit yet: create its consumers, then run 'replog log set %s --retain-bytes %" PRIu64
+            "'\n",
+            c->name, c->original.settings.retain_bytes);
+    if (!limit_bytes) limit_bytes = c->original.settings.retain_bytes;
+    if (limit_bytes && c->size_bytes > max_u64(limit_bytes, c->original.bytes))
+        fprintf(
+            stderr,
+            "replog: warning: the copy is larger than the source, so that limit drops more records. For a small copy, delete it, and copy with --compression zstd\n");
+}
+
 static void print_warnings(const struct copy *c) {
     warn_of_topic(c);
     if (c->from_log && !has_same_offsets(c))
@@ -107,21 +131,7 @@ static void print_warnings(const struct copy *c) {
                 "replog: warning: log %s has already dropped %" PRIu64 " of the copied records, "
                 "so records were only verified by their number: check its retention\n",
                 c->name, c->dropped_records);
-    if (exceeds(c, &c->found.settings))
-        fprintf(
-            stderr,
-            "replog: warning: the copy exceeds the --retain-bytes of log %s, which drops its oldest records\n",
-            c->name);
-    if (c->original.settings.retain_bytes && !c->found.settings.retain_bytes)
-        fprintf(
-            stderr,
-            "replog: warning: the copy has no size limit yet: create its consumers, then run 'replog log set %s --retain-bytes %" PRIu64
-            "'\n",
-            c->name, c->original.settings.retain_bytes);
-    if (c->defers_limit && !c->found.settings.retain_bytes)
-        fprintf(
-            stderr,
-            "replog: warning: the copy is larger than the source, so that limit would drop records. For a small copy, first create its log with --compression\n");
+    warn_of_size(c);
     if (c->original.consumers)
         fprintf(stderr, "replog: warning: the consumers of the source were not copied\n");
 }
@@ -161,6 +171,7 @@ static int parse(struct copy *c, struct cli *cli, int argc, char **argv) {
                                         {"from-tls-ca", required_argument, NULL, 'a'},
                                         {"from-tls-cert", required_argument, NULL, 'c'},
                                         {"from-tls-key", required_argument, NULL, 'k'},
+                                        {"compression", required_argument, NULL, 'z'},
                                         {0}};
     bool is_default = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
@@ -171,6 +182,8 @@ static int parse(struct copy *c, struct cli *cli, int argc, char **argv) {
         if (option == 'a') c->from_options.tls_ca = optarg;
         if (option == 'c') c->from_options.tls_cert = optarg;
         if (option == 'k') c->from_options.tls_key = optarg;
+        if (option == 'z' && !cli_compression(optarg, &c->compression)) return CLI_USAGE;
+        c->has_compression |= option == 'z';
     }
     c->name = optind < argc ? argv[optind] : "";
     if (cli->help) return CLI_DONE;
