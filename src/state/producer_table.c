@@ -69,6 +69,10 @@ size_t producer_table_count(const struct producer_table *t) {
     return t->n;
 }
 
+const struct known_producer *producer_table_at(const struct producer_table *t, size_t slot) {
+    return &t->slots[slot].known;
+}
+
 const struct known_producer *producer_table_find(const struct producer_table *t, uint64_t id,
                                                  uint64_t log_id) {
     for (uint32_t link = t->buckets[bucket_of(t, id, log_id)]; link;) {
@@ -80,7 +84,7 @@ const struct known_producer *producer_table_find(const struct producer_table *t,
 }
 
 const struct known_producer *producer_table_oldest(const struct producer_table *t) {
-    return &t->slots[t->oldest - 1].known;
+    return producer_table_at(t, t->oldest - 1);
 }
 
 bool producer_table_put(struct producer_table *t, const struct known_producer *producer) {

@@ -10,7 +10,8 @@ import pytest
 from drivers import (LIMIT_S, Confluent, Franz, KafkaJS, KafkaPython, equal_records, java_tool,
                      start, text_of)
 from harness import check, equal, wait
-from kafka_clusters import ODD, consumed, lines
+from kafka_clusters import ODD, connect, consumed, kafka_cluster, lines
+from kafka_kept import Table, batches
 from kafka_wire import CODECS, PAST, Record, numbered
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a client installs it
@@ -73,6 +74,18 @@ def test_java_uses_each_codec(t):
     equal(text_of(reference.read("a", 40000)), text * 8, "the values")
     equal(java_tool(c, "consumer.ConsoleConsumer", "--topic", "a", "--partition", 0, "--offset", 0,
                     "--max-messages", 40000), text * 8, "the lines")
+
+
+def test_java_reads_kept_records_with_each_codec(t):
+    c, wanted = kafka_cluster(t), []
+    for codec in range(5):
+        table = Table(c, f"t{codec}").write([*range(300), *range(1, 300, 2)], codec,
+                                            lambda: b"%d" % random.getrandbits(64) * 20).settle()
+        equal(batches(connect(c), table.topic)[0][0], codec, "the codec")
+        wanted += [f"Offset:{r.offset}\t{r.value.decode()}" for r in table.kept()]
+    text = java_tool(c, "consumer.ConsoleConsumer", "--include", "t.", "--from-beginning",
+                      "--max-messages", len(wanted), "--formatter-property=print.offset=true")
+    equal(sorted(text.splitlines()), sorted(wanted), "the lines")
 
 
 def test_javas_producers_get_the_offsets_of_their_records(t):

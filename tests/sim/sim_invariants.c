@@ -16,9 +16,9 @@ static const struct {
     invariants_walk *walk;
     bool follows_log; /* it is due only after the log or the commit seq has changed */
 } walks[] = {
-    {invariants_members, true}, {invariants_tail, true},     {invariants_sessions, true},
-    {invariants_catalog, true}, {invariants_windows, false}, {invariants_waits, false},
-    {invariants_jobs, false},
+    {invariants_members, true}, {invariants_tail, true},      {invariants_sessions, true},
+    {invariants_catalog, true}, {invariants_windows, false},  {invariants_waits, false},
+    {invariants_jobs, false},   {invariants_producers, true}, {invariants_compactor, true},
 };
 enum { N_WALKS = sizeof walks / sizeof *walks };
 

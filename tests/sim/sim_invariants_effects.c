@@ -78,6 +78,8 @@ static bool *task_of_effect(struct outstanding *open, const struct core_effect *
         return &open->gather;
     case CORE_FX_FIND_TIMERS:
         return &open->find_timers;
+    case CORE_FX_LOAD_PRODUCERS:
+        return &open->load_producers;
     case CORE_FX_FETCH:
         return &open->fetch[e->fetch.slot];
     default:
@@ -93,6 +95,7 @@ static void note_event(struct outstanding *open, const struct core_event *ev) {
     if (ev->type == CORE_EV_TRIM_POINTS_FOUND) open->find_trim_points = false;
     if (ev->type == CORE_EV_GATHERED) open->gather = false;
     if (ev->type == CORE_EV_TIMERS_FOUND) open->find_timers = false;
+    if (ev->type == CORE_EV_PRODUCERS_LOADED) open->load_producers = false;
     if (ev->type == CORE_EV_FETCHED) open->fetch[ev->fetched] = false;
 }
 
@@ -104,6 +107,7 @@ static void check_awaited(const struct core *c, const struct outstanding *open) 
     EQUAL(rule, open->find_trim_points, c->trimmer.n_points > 0);
     EQUAL(rule, open->gather, c->carry.is_running);
     EQUAL(rule, open->find_timers, c->timers.is_searching);
+    EQUAL(rule, open->load_producers, c->batches.is_loading);
     for (unsigned i = 0; i < JOB_FETCHES; i++)
         EQUAL(rule, open->fetch[i], c->jobs.slots[i].is_used);
 }

@@ -31,19 +31,23 @@ static const struct named_log *the_log(void) {
 }
 
 /* Returns the seq of the record. */
-static uint64_t put(uint8_t key) {
+static uint64_t append(replog_op op, uint8_t key) {
     static const uint8_t zeros[100];
     struct core_event event = {.type = CORE_EV_APPEND, .append.ack = ACK_QUORUM};
     struct block_builder b;
     block_begin(&b);
-    assert_int_equal(block_add(&b, REPLOG_OP_PUT, (struct slice){&key, 1},
-                               (struct slice){zeros, sizeof zeros}, NULL),
+    assert_int_equal(block_add(&b, op, (struct slice){&key, 1},
+                               (struct slice){zeros, op == REPLOG_OP_PUT ? sizeof zeros : 0}, NULL),
                      REPLOG_OK);
     block_set_log(&b, slice_of_text("a"));
     event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
     succeeds(event);
     blob_unref(event.append.block);
     return the_log()->state.last_seq;
+}
+
+static uint64_t put(uint8_t key) {
+    return append(REPLOG_OP_PUT, key);
 }
 
 static void trim(uint64_t seq) {
@@ -100,6 +104,42 @@ static void only_the_trim_of_an_unseen_record_causes_a_pass(void **state) {
     assert_int_equal(the_log()->passes.ended_ms, ended_ms);
 }
 
+static void the_trim_of_a_delete_causes_a_pass(void **state) {
+    (void)state;
+    uint64_t put_seq = put(0), delete_seq = append(REPLOG_OP_DELETE, 1);
+    trim(put_seq);
+    uint64_t ended_ms = the_log()->passes.ended_ms;
+    trim(delete_seq);
+    assert_true(the_log()->passes.ended_ms > ended_ms);
+}
+
+static void set_low_disks(bool is_low) {
+    struct core_event event = {.type = CORE_EV_SPACE,
+                               .space = {.kind = SPACE_OF_ROOM, .is_low = is_low}};
+    for (uint64_t i = 0; i < 3; i++) { /* the leader is never the only member without space */
+        sim_node_post(w->sim, (leader + i + (is_low ? 0 : 2)) % 3 + 1, &event);
+        world_run(w, QUIET_MS / 4);
+    }
+    assert_int_equal(replica_core(replica())->space.blocks_appends, is_low);
+}
+
+/* Writes the first n_keys keys so often that their trim is permitted on a low disk. */
+static void replace_on_low_disks(replog_op op, unsigned n_keys) {
+    for (unsigned i = 0; i < 10 * n_keys; i++) (void)append(op, (uint8_t)(i % n_keys));
+    set_low_disks(true);
+    trim(the_log()->state.last_seq);
+}
+
+static void a_low_disk_postpones_a_step_that_frees_little(void **state) {
+    (void)state;
+    replace_on_low_disks(REPLOG_OP_PUT, 1);
+    assert_int_equal(count_kept(), KEYS + 1);
+    set_low_disks(false);
+    assert_int_equal(count_kept(), KEYS);
+    replace_on_low_disks(REPLOG_OP_DELETE, KEYS);
+    assert_int_equal(count_kept(), KEYS);
+}
+
 static void hand_over(void) {
     uint64_t next = leader % 3 + 1;
     sim_node_post(w->sim, leader,
@@ -124,11 +164,12 @@ static void a_leader_with_a_slow_store_brings_no_record_back(void **state) {
 }
 
 int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(only_the_trim_of_an_unseen_record_causes_a_pass, start,
-                                        finish),
-        cmocka_unit_test_setup_teardown(a_leader_with_a_slow_store_brings_no_record_back, start,
-                                        finish),
+        TEST(only_the_trim_of_an_unseen_record_causes_a_pass),
+        TEST(the_trim_of_a_delete_causes_a_pass),
+        TEST(a_low_disk_postpones_a_step_that_frees_little),
+        TEST(a_leader_with_a_slow_store_brings_no_record_back),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

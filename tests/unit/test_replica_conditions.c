@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "packed_stage.h"
 #include "replica_world.h"
 
 static struct world *w;
@@ -354,6 +355,42 @@ static void a_store_that_lags_does_not_falsify_a_condition(void **state) {
     }
 }
 
+/* Writes the key "k" of the log "a". `condition` may be NULL. */
+static uint64_t post_packed(struct core_condition *condition) {
+    struct core_event event = {
+        .type = CORE_EV_APPEND,
+        .append = {.ack = ACK_QUORUM, .conditions = condition, .n_conditions = condition != NULL}};
+    struct block_builder b = packed_stage_zeros("k");
+    event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+    uint64_t token = world_post(w, leader, event);
+    blob_unref(event.append.block);
+    return token;
+}
+
+static void the_index_leaves_many_large_packed_blocks_to_the_store(void **state) {
+    struct log_record log = {.change = LOG_CREATE};
+    (void)state;
+    log_record_set_topic(&log, TOPIC_COMPRESSION, TOPIC_ZSTD);
+    for (int many = 0; many < 2; many++) {
+        start(1, 1 << 20);
+        w->sim->unchecked = true; /* the oracle knows only the logs of its own clients */
+        uint64_t last = 0,
+                 t = world_post(w, leader,
+                                (struct core_event){.type = CORE_EV_LOG,
+                                                    .log = {.name = "a", .record = &log}});
+        assert_int_equal(world_wait(w, t, 10000), REPLOG_OK);
+        assert_true(world_settle(w, 5000));
+        hold_store(true);
+        for (int i = 0; i < (many ? 40 : 4); i++) last = accepted(post_packed(NULL));
+        struct core_condition is_absent = {.key = slice_of_text("k")};
+        t = post_packed(&is_absent);
+        assert_int_equal(world_wait(w, t, 500), many ? REPLOG_UNKNOWN : REPLOG_OK);
+        hold_store(false);
+        assert_int_equal(rejected(t), last);
+        world_free(w);
+    }
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
     const struct CMUnitTest tests[] = {
@@ -371,6 +408,7 @@ int main(void) {
         cmocka_unit_test(a_full_index_makes_lookups_begin_again),
         cmocka_unit_test(many_small_records_do_not_fill_the_index),
         cmocka_unit_test(a_store_that_lags_does_not_falsify_a_condition),
+        cmocka_unit_test(the_index_leaves_many_large_packed_blocks_to_the_store),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,62 @@
+/* sim_invariants_topics.c: the invariants of a leader's table of producers, and of its compactor. */
+#include "core/log/catalog.h"
+#include "core/requests/batches.h"
+#include "sim_invariants_impl.h"
+
+static void check_batches(const struct core *c, const struct producer *p) {
+    const struct named_log *log = log_table_find_id(c->catalog.table, p->log_id);
+    uint64_t end_offset = log ? log->state.end.records : UINT64_MAX;
+    if (log && log->proposed.term == c->raft->term) end_offset = catalog_next_offset(log);
+    ALWAYS("a known producer has a batch", p->counts[0] > 0);
+    for (size_t i = 0; i < PRODUCER_BATCHES && p->counts[i]; i++) {
+        ORDERED("the batches of a producer are in its log, in order", p->offsets[i] + p->counts[i],
+                end_offset);
+        end_offset = p->offsets[i];
+    }
+}
+
+size_t invariants_producers(const struct core *c) {
+    if (!batches_are_taken(c)) return 0;
+    const struct producer_table *table = c->batches.load.table;
+    size_t n = producer_table_count(table);
+    ORDERED("the producers were loaded after all records of earlier terms",
+            c->batches.inherited_seq, c->replay.applied_seq);
+    for (size_t slot = 0; slot < n; slot++) {
+        const struct known_producer *p = producer_table_at(table, slot);
+        ALWAYS("a producer has one slot for a log",
+               p->state.slot == slot &&
+                   producer_table_find(table, p->state.id, p->state.log_id) == p);
+        ORDERED("the longest unused producer is evicted first", producer_table_oldest(table)->seq,
+                p->seq);
+        ORDERED("the last batch of a producer follows the creation of its log", p->state.log_id + 1,
+                p->seq, c->raft->log.last_seq);
+        check_batches(c, &p->state);
+    }
+    return n;
+}
+
+static void check_pass(const struct compaction_pass *pass, const struct log_state *log) {
+    ORDERED("a pass covers only kept records", pass->offset + 1, pass->end_offset,
+            log->dropped.records);
+    ORDERED("a sweep covers only records of its pass", pass->sweep_end, pass->end_offset);
+    ORDERED("a lap begins within its pass", pass->lap_offset, pass->end_offset);
+}
+
+size_t invariants_compactor(const struct core *c) {
+    const struct compactor *k = &c->compactor;
+    if (c->role != RAFT_LEADER || k->term != c->raft->term) return 0;
+    ORDERED("the compactor waits for a seq of the log", k->needed_seq, c->raft->log.last_seq);
+    ALWAYS("only a backlog of the compaction slows appends down",
+           k->has_backlog || !k->growth_bytes);
+    size_t n = log_table_count(c->catalog.table);
+    for (size_t i = 0; i < n; i++) {
+        const struct named_log *log = log_table_at(c->catalog.table, i);
+        if (k->log_id && log->state.id == k->log_id) check_pass(&k->pass, &log->state);
+        if (log->passes.term != k->term) continue;
+        ORDERED("a pass has seen only applied records", log->passes.seen_seq,
+                c->replay.applied_seq);
+        ORDERED("the next pass looks up the keys of all future records", log->passes.new_offset,
+                log->state.end.records);
+    }
+    return n;
+}
