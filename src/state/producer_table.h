@@ -35,7 +35,7 @@ struct known_producer {
     uint64_t seq; /* the end of its newest batch */
 };
 size_t producer_table_count(const struct producer_table *t);
-/* `slot` must be below producer_table_count. */
+/* Returns the producer in a slot below producer_table_count. */
 const struct known_producer *producer_table_at(const struct producer_table *t, size_t slot);
 /* Returns NULL if the producer has no slot for that log. */
 const struct known_producer *producer_table_find(const struct producer_table *t, uint64_t id,

@@ -84,7 +84,7 @@ def test_java_reads_kept_records_with_each_codec(t):
         equal(batches(connect(c), table.topic)[0][0], codec, "the codec")
         wanted += [f"Offset:{r.offset}\t{r.value.decode()}" for r in table.kept()]
     text = java_tool(c, "consumer.ConsoleConsumer", "--include", "t.", "--from-beginning",
-                      "--max-messages", len(wanted), "--formatter-property=print.offset=true")
+                     "--max-messages", len(wanted), "--formatter-property=print.offset=true")
     equal(sorted(text.splitlines()), sorted(wanted), "the lines")
 
 

@@ -1,4 +1,4 @@
-/* sim_invariants_topics.c: the invariants of a leader's table of producers, and of its compactor. */
+/* sim_invariants_topics.c: the invariants of a leader's table of producers and its compactor. */
 #include "core/log/catalog.h"
 #include "core/requests/batches.h"
 #include "sim_invariants_impl.h"
