@@ -45,11 +45,11 @@ def counted(o: argparse.Namespace, build: str, directory: object, log: str) -> F
         leader, kind = c.wait_whole(), log or "default"
         for dump, (row, (inflight, batch, *rate)) in enumerate(LOADS.items(), 1):
             load = ("--inflight", inflight, "--batch", batch, "--warmup", 0, *rate)
-            c.load(log, 3 * o.scale, *load)
+            c.load(log, 7.5 * o.scale, *load)
             seal(c, log)
             before = c.metrics(leader)["commit_seq"]
             control(c, "-i", "on")
-            c.load(log, 8 * o.scale, *load)
+            c.load(log, 20 * o.scale, *load)  # long, because the fixed cost of seal() counts, too
             seal(c, log)
             if c.wait_whole() != leader:
                 raise Failed("the leader has changed")
