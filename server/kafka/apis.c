@@ -1,43 +1,56 @@
 #include "server/kafka/apis.h"
 
-#include "server/kafka/request.h"
+#include "server/kafka/admin/handlers.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/connections/sasl.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/records/handlers.h"
+#include "record/levels.h"
 
-#define API(name, key, version, flags, message)                                                    \
+#define API(name, key, version, old_version, flags, message)                                       \
     {                                                                                              \
-        name, key, version, flags, &kafka_##message##_request_type, &kafka_##message##_reply_type, \
-            message##_begin                                                                        \
+        name, key, version, old_version, flags, &kafka_##message##_request_type,                   \
+            &kafka_##message##_reply_type, message##_begin                                         \
     }
 
 /* Each is offered from version 0, also if its oldest versions are refused: librdkafka derives from
  * these whether it may compress. */
 static const struct api apis[] = {
-    API("Produce", 0, 8, API_OVERLAPS, produce),
-    API("Fetch", 1, 11, API_READS_STORE, fetch),
-    API("ListOffsets", 2, 5, API_READS_STORE, list_offsets),
-    API("Metadata", 3, 8, 0, metadata),
-    API("OffsetCommit", 8, 7, 0, offset_commit),
-    API("OffsetFetch", 9, 5, 0, offset_fetch),
-    API("FindCoordinator", 10, 2, 0, find_coordinator),
-    API("JoinGroup", 11, 5, 0, join_group),
-    API("Heartbeat", 12, 3, 0, heartbeat),
-    API("LeaveGroup", 13, 3, 0, leave_group),
-    API("SyncGroup", 14, 3, 0, sync_group),
-    API("DescribeGroups", 15, 4, 0, describe_groups),
-    API("ListGroups", 16, 2, 0, list_groups),
-    API("SaslHandshake", 17, 1, API_PUBLIC, sasl_handshake),
-    API("ApiVersions", 18, 2, API_PUBLIC, api_versions),
-    API("CreateTopics", 19, 4, 0, create_topics),
-    API("DeleteTopics", 20, 3, 0, delete_topics),
-    API("DeleteRecords", 21, 1, API_READS_STORE, delete_records),
-    API("InitProducerId", 22, 1, 0, init_producer_id),
-    API("DescribeConfigs", 32, 2, 0, describe_configs),
-    API("AlterConfigs", 33, 1, 0, alter_configs),
-    API("SaslAuthenticate", 36, 1, API_PUBLIC, sasl_authenticate),
-    API("CreatePartitions", 37, 1, 0, create_partitions),
-    API("DeleteGroups", 42, 1, 0, delete_groups),
-    {"IncrementalAlterConfigs", 44, 0, 0, &kafka_edit_configs_request_type,
-     &kafka_alter_configs_reply_type, edit_configs_begin},
-    API("OffsetDelete", 47, 0, 0, offset_delete),
+    API("Produce", 0, 12, 8, API_OVERLAPS, produce),
+    API("Fetch", 1, 12, 11, API_READS_STORE, fetch),
+    API("ListOffsets", 2, 8, 5, API_READS_STORE, list_offsets),
+    API("Metadata", 3, 12, 8, 0, metadata),
+    API("OffsetCommit", 8, 8, 7, 0, offset_commit),
+    API("OffsetFetch", 9, 7, 5, 0, offset_fetch),
+    API("FindCoordinator", 10, 3, 2, 0, find_coordinator),
+    API("JoinGroup", 11, 6, 5, 0, join_group),
+    API("Heartbeat", 12, 4, 3, 0, heartbeat),
+    API("LeaveGroup", 13, 5, 3, 0, leave_group),
+    API("SyncGroup", 14, 4, 3, 0, sync_group),
+    API("DescribeGroups", 15, 5, 4, 0, describe_groups),
+    API("ListGroups", 16, 3, 2, 0, list_groups),
+    API("SaslHandshake", 17, 1, 1, API_PUBLIC, sasl_handshake),
+    API("ApiVersions", 18, 4, 2, API_PUBLIC, api_versions),
+    API("CreateTopics", 19, 4, 4, 0, create_topics),
+    API("DeleteTopics", 20, 5, 3, 0, delete_topics),
+    API("DeleteRecords", 21, 2, 1, API_READS_STORE, delete_records),
+    API("InitProducerId", 22, 5, 1, 0, init_producer_id),
+    API("OffsetForLeaderEpoch", 23, 4, -1, 0, offset_for_leader_epoch),
+    API("DescribeAcls", 29, 3, -1, 0, describe_acls),
+    API("DescribeConfigs", 32, 2, 2, 0, describe_configs),
+    API("AlterConfigs", 33, 2, 1, 0, alter_configs),
+    API("DescribeLogDirs", 35, 4, -1, API_READS_STORE, describe_log_dirs),
+    API("SaslAuthenticate", 36, 2, 1, API_PUBLIC, sasl_authenticate),
+    API("CreatePartitions", 37, 3, 1, 0, create_partitions),
+    API("DeleteGroups", 42, 2, 1, 0, delete_groups),
+    API("ElectLeaders", 43, 2, -1, 0, elect_leaders),
+    API("IncrementalAlterConfigs", 44, 1, 0, 0, incremental_alter_configs),
+    API("ListPartitionReassignments", 46, 0, -1, 0, list_partition_reassignments),
+    API("OffsetDelete", 47, 0, 0, 0, offset_delete),
+    API("DescribeClientQuotas", 48, 1, -1, 0, describe_client_quotas),
+    API("DescribeUserScramCredentials", 50, 0, -1, 0, describe_user_scram_credentials),
+    API("DescribeQuorum", 55, 1, -1, 0, describe_quorum),
+    API("DescribeCluster", 60, 1, -1, 0, describe_cluster),
 };
 enum { N_APIS = sizeof apis / sizeof apis[0] };
 _Static_assert(+N_APIS <= +PORT_MAX_APIS, "raise PORT_MAX_APIS");
@@ -52,12 +65,48 @@ const struct api *apis_find(int64_t key, size_t *i) {
     return NULL;
 }
 
-/* A client that has asked in a later version reads this reply in version 0, and asks again. */
+/* ---- ApiVersions */
+
+/* Tools derive the version of a broker from metadata.version, whose level 7 is Kafka 3.3: the
+ * lowest that they know. group.version 1 means KIP-848. */
+static void list_features(struct request *r, uint32_t level) {
+    struct kafka_api_versions_reply *out = r->out;
+    const struct {
+        const char *name;
+        int64_t lowest, highest, level;
+    } features[] = {{"group.version", 1, 1, 1},
+                    {"metadata.version", 7, 7, 7},
+                    {"replog.feature.level", 1, level_newest(), level}};
+    const size_t n = sizeof features / sizeof *features;
+    if (!KAFKA_FILL(&r->arena, out->supported_features, n) ||
+        !KAFKA_FILL(&r->arena, out->finalized_features, n))
+        return;
+    out->finalized_features_epoch = level;
+    for (size_t i = 0; i < n; i++) {
+        const struct slice name = slice_of_text(features[i].name);
+        out->supported_features.items[i] =
+            (struct kafka_supported_feature){name, features[i].lowest, features[i].highest};
+        out->finalized_features.items[i] =
+            (struct kafka_finalized_feature){name, features[i].level, features[i].level};
+    }
+}
+
+/* While a member may run version 0.6, all offer its versions: some clients ask only one broker.
+ *
+ * A client that has asked in a later version reads this reply in version 0, and asks again. If that
+ * reply listed other APIs, franz-go would take it as final, and miss the features. */
 enum step api_versions_begin(struct request *r) {
     struct kafka_api_versions_reply *out = r->out;
-    if (r->header.version != r->version) out->error = KAFKA_UNSUPPORTED_VERSION;
-    if (!KAFKA_FILL(&r->arena, out->apis, N_APIS)) return STEP_DONE;
-    for (size_t i = 0; i < N_APIS; i++)
-        out->apis.items[i] = (struct kafka_api_range){apis[i].key, 0, apis[i].highest_version};
+    const struct topics_view view = replica_topics(r->s->replica);
+    if (r->header.version != r->version) out->error_code = KAFKA_UNSUPPORTED_VERSION;
+    if (!KAFKA_FILL(&r->arena, out->api_keys, N_APIS)) return STEP_DONE;
+    out->api_keys.n = 0;
+    for (const struct api *api = apis; api < apis + N_APIS; api++) {
+        int64_t version = view.supports_epochs ? api->highest_version : api->old_version;
+        if (version >= 0 && (!out->error_code || api == r->api))
+            out->api_keys.items[out->api_keys.n++] = (struct kafka_api_range){api->key, 0, version};
+    }
+    out->finalized_features_epoch = -1;
+    if (view.supports_epochs) list_features(r, view.level);
     return STEP_DONE;
 }

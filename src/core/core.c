@@ -33,7 +33,7 @@
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/archive.h"
-#include "core/requests/batches.h"
+#include "core/requests/producers.h"
 #include "core/requests/conditions.h"
 #include "core/requests/consumers.h"
 #include "core/requests/job_queues.h"
@@ -136,7 +136,7 @@ void core_close(struct core *c) {
     waits_free(c);
     work_free(c);
     timers_free(c);
-    batches_free(c);
+    producers_free(c);
     carry_free(c);
     trimmer_free(c);
     reads_free(c);
@@ -166,7 +166,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     logs_tick(c, fx);
     work_tick(c, fx);
     timers_tick(c, fx);
-    batches_advance(c, fx);
+    producers_advance(c, fx);
     reads_tick(c, fx);
     holds_tick(c);
     archiving_tick(c);
@@ -215,7 +215,7 @@ static void on_applied(struct core *c, uint64_t seq, uint64_t bytes, struct core
     c->publish = true;
     conditions_applied(c, fx);
     timers_applied(c, fx);
-    batches_advance(c, fx);
+    producers_advance(c, fx);
     checkpoint_advance(c, fx);
 }
 
@@ -292,17 +292,11 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_LOOKED_UP:
         conditions_looked_up(c, event, fx);
         break;
-    case CORE_EV_TRIM_POINTS_FOUND:
-        trimmer_points_found(c, fx);
-        break;
-    case CORE_EV_GATHERED:
-        carry_gathered(c, fx);
-        break;
-    case CORE_EV_TIMERS_FOUND:
-        timers_found(c, fx);
-        break;
-    case CORE_EV_PRODUCERS_LOADED:
-        batches_loaded(c);
+    case CORE_EV_SEARCHED:
+        if (event->searched == SEARCH_TRIM_POINTS) trimmer_points_found(c, fx);
+        if (event->searched == SEARCH_CARRY) carry_gathered(c, fx);
+        if (event->searched == SEARCH_TIMERS) timers_found(c, fx);
+        if (event->searched == SEARCH_PRODUCERS) producers_loaded(c);
         break;
     case CORE_EV_FETCHED:
         job_queues_fetched(c, event->fetched);
@@ -326,7 +320,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         vitals_reads_wait(c, event->waited_ms);
         break;
     case CORE_EV_APPEND:
-        (event->append.batch ? batches_append : admission_append)(c, event, fx);
+        (event->append.batch ? producers_append : admission_append)(c, event, fx);
         break;
     case CORE_EV_OPEN_SESSION:
         admission_open_session(c, event, fx);
@@ -350,7 +344,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
         timers_cancel(c, event, fx);
         break;
     case CORE_EV_PREPARE_BATCHES:
-        batches_prepare(c, event, fx);
+        producers_prepare(c, event, fx);
         break;
     case CORE_EV_READ_INDEX:
         reads_request(c, event, fx);
@@ -636,10 +630,15 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
-    out->topics = (struct topics_view){
-        c->catalog.version, batches_are_taken(c), c->role == RAFT_LEADER,
-        out->term,          core_packs(c),        core_pledge(c) >= LEVEL_PACKS,
-        out->leader};
+    out->topics = (struct topics_view){c->catalog.version,
+                                       producers_are_loaded(c),
+                                       c->role == RAFT_LEADER,
+                                       out->term,
+                                       core_packs(c),
+                                       core_pledge(c) >= LEVEL_PACKS,
+                                       out->leader,
+                                       members_committed(c)->config.level,
+                                       upgrade_is_supported(c, LEVEL_EPOCHS)};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

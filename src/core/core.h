@@ -62,9 +62,11 @@ struct topics_view {
     bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
     bool leads;
     uint64_t term;
-    bool packs;      /* as in the committed CONFIG */
-    bool may_pack;   /* this member has pledged LEVEL_PACKS */
-    uint64_t leader; /* its id; 0: unknown */
+    bool packs;           /* as in the committed CONFIG */
+    bool may_pack;        /* this member has pledged LEVEL_PACKS */
+    uint64_t leader;      /* its id; 0: unknown */
+    uint32_t level;       /* as in the committed CONFIG */
+    bool supports_epochs; /* all members support LEVEL_EPOCHS */
 };
 
 /* A copy of the core's state, for other threads. */

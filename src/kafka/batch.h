@@ -87,5 +87,7 @@ void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64
                              uint64_t timestamp_us);
 /* Completes the last batch. */
 void kafka_batches_finish(struct kafka_batches *b);
+/* Gives all batches that leader epoch, which their CRC does not cover. They must be complete. */
+void kafka_batches_stamp(struct kafka_batches *b, int64_t leader_epoch);
 
 #endif

@@ -151,3 +151,11 @@ void kafka_batch_compress(struct slice batch, enum kafka_codec codec, struct buf
     out->data[begin + KAFKA_AT_ATTRIBUTES + 1] |= (uint8_t)codec;
     kafka_batch_seal(out->data + begin, out->size_bytes - begin);
 }
+
+void kafka_batches_stamp(struct kafka_batches *b, int64_t leader_epoch) {
+    for (size_t at = 0; at + KAFKA_BATCH_HEADER_BYTES <= b->bytes.size_bytes;) {
+        uint8_t *h = b->bytes.data + at;
+        kafka_put(h + KAFKA_AT_LEADER_EPOCH, 4, leader_epoch);
+        at += KAFKA_AT_LEADER_EPOCH + (uint32_t)kafka_get(h + KAFKA_AT_LENGTH, 4);
+    }
+}

@@ -28,18 +28,32 @@ void kafka_arena_free(struct kafka_arena *arena);
     ((array).items = kafka_allocate(arena, count, sizeof *(array).items),                          \
      (array).n = (array).items ? (count) : 0, (array).items != NULL)
 
-enum kafka_kind { KAFKA_END, KAFKA_INTEGER, KAFKA_SLICE, KAFKA_ARRAY };
+struct kafka_uuid {
+    int64_t high, low; /* both 0: none */
+};
+
+enum kafka_kind { KAFKA_END, KAFKA_INTEGER, KAFKA_UUID, KAFKA_SLICE, KAFKA_ARRAY, KAFKA_STRUCT };
 struct kafka_field {
-    uint8_t kind;  /* enum kafka_kind */
-    uint8_t width; /* of the integer, the length or the count */
-    bool may_be_null;
+    const char *name;
+    const struct kafka_type *item; /* of an array or a struct */
+    uint8_t kind;                  /* enum kafka_kind */
+    uint8_t width; /* of the integer, or of the length or count before the flexible versions */
     int8_t first_version, last_version;
-    const struct kafka_type *item;
+    bool may_be_null;
+    int8_t first_null_version; /* before it, null is sent as empty */
+    bool is_tagged;            /* it is only sent if it differs from its default, or has items */
+    uint8_t tag;
+    int32_t default_value; /* of an integer that a message lacks */
 };
 struct kafka_type {
     size_t size_bytes;                /* of its struct, in which the fields have no gaps */
+    int8_t first_flexible_version;    /* of a whole message; its parts follow the message */
+    bool is_item;                     /* a single value, which no tagged fields follow */
     const struct kafka_field *fields; /* ends with KAFKA_END */
 };
+static inline bool kafka_is_flexible(const struct kafka_type *type, int version) {
+    return version >= type->first_flexible_version;
+}
 struct kafka_array {
     void *items;
     size_t n;
@@ -49,6 +63,8 @@ struct kafka_array {
  * Returns false if the message is malformed, or the arena has failed. */
 bool kafka_decode(const struct kafka_type *type, int version, struct cursor *in,
                   struct kafka_arena *arena, void *message);
+/* Passes the tagged fields at the end of a header. Returns false if they are malformed. */
+bool kafka_skip_tags(struct cursor *in);
 /* Appends a message. Its strings must be shorter than 32 KiB. */
 void kafka_encode(const struct kafka_type *type, int version, const void *message,
                   struct buffer *out);

@@ -42,6 +42,8 @@ static const struct level levels[] = {
                         "keys show their expiry, and dead letters are counted and can run again"},
     [LEVEL_PACKS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
                      "compressed batches stay compressed, and event times have an index"},
+    [LEVEL_EPOCHS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
+                      "leader epochs, settings of topics as given, and groups of KIP-848"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TOPICS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false, "test records"},

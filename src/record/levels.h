@@ -51,7 +51,9 @@ enum {
                             if pledged, at the first letter */
     LEVEL_PACKS = 13,    /* a CONFIG may have `packs`; if pledged, at the first Produce. No level
                             implies that flag, so the backups of version 0.6 go on without it */
-    LEVEL_LAST = LEVEL_PACKS,
+    LEVEL_EPOCHS = 14,   /* leader epochs, given settings, and groups of KIP-848; at the first such
+                            group, or if pledged, at the first write through the Kafka port */
+    LEVEL_LAST = LEVEL_EPOCHS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 

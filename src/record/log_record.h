@@ -81,6 +81,11 @@ enum topic_policy {
     TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/group_record.h) */
 };
 
+/* Returns true for the settings of a log that only the server writes. */
+static inline bool log_is_internal(const uint64_t topic[TOPIC_SETTINGS]) {
+    return topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS;
+}
+
 /* Fields that a change does not use are 0. */
 struct log_record {
     enum log_change change;
@@ -91,6 +96,7 @@ struct log_record {
     bool marks_replaced; /* only in a request of ExportKept */
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t from_offset;
+    uint64_t term;     /* of its block, for log_table_apply; not encoded */
     struct slice kept; /* points into the decoded value. The encoder's caller adds it */
 };
 enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };

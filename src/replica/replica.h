@@ -216,6 +216,8 @@ uint64_t replica_time_us(struct replica *r);
  * log gets the highest possible number, because its repair needs the lists that show it. */
 replog_status replica_count_from(struct replica *r, const struct log_state *log, uint64_t seq,
                                  uint64_t *n, replog_error *err);
+/* Measures the file system of the store. Returns false if that fails. May wait for the disk. */
+bool replica_store_space(struct replica *r, uint64_t *free_bytes, uint64_t *total_bytes);
 /* Estimates the disk space of the keys of a named log; 0: unknown. May wait for the disk. */
 uint64_t replica_key_bytes(struct replica *r, uint64_t log_id);
 /* Calls trim_point_find, and returns the status of the cut. */

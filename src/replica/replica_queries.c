@@ -185,6 +185,11 @@ replog_status replica_count_from(struct replica *r, const struct log_state *log,
     return REPLOG_OK;
 }
 
+bool replica_store_space(struct replica *r, uint64_t *free_bytes, uint64_t *total_bytes) {
+    const struct disk *disk = r->io->disk;
+    return !disk->free_bytes(disk->ctx, r->store_space.dir.text, free_bytes, total_bytes, NULL);
+}
+
 uint64_t replica_key_bytes(struct replica *r, uint64_t log_id) {
     struct store *store = replica_store(r);
     if (!store || !store->ops->range_bytes) return 0;

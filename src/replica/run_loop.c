@@ -105,10 +105,7 @@ static void carry_out(struct run_loop *l, struct core_effect *fx) {
     case CORE_FX_LOOKUP:
         lookup_worker_look(parts->lookups, fx);
         break;
-    case CORE_FX_FIND_TRIM_POINTS:
-    case CORE_FX_GATHER:
-    case CORE_FX_FIND_TIMERS:
-    case CORE_FX_LOAD_PRODUCERS:
+    case CORE_FX_SEARCH:
         search_worker_start(parts->search, fx);
         break;
     case CORE_FX_FETCH:

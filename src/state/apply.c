@@ -153,6 +153,8 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         status = job_store_get_count(a->store, &a->n_stored_records, err);
     a->n_records = a->n_stored_records;
     if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, a->logs.table, err);
+    if (status == REPLOG_OK && a->config.config.level >= LEVEL_EPOCHS)
+        status = history_load_epochs(a->store, a->logs.table, err);
     if (status == REPLOG_OK) status = time_index_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {
@@ -190,7 +192,8 @@ static void evicted(uint64_t session, void *user) {
     buffer_append(store_batch_key(&a->batch, STORE_META_DELETE, 0), key, sizeof key);
 }
 
-static replog_status apply_config_record(struct applier *a, struct slice value, replog_error *err) {
+static replog_status apply_config_record(struct applier *a, const struct block_header *h,
+                                         struct slice value, replog_error *err) {
     replog_status status = config_decode(value, &a->config.config, err);
     if (status != REPLOG_OK) return status;
     session_set_level(a->sessions, a->config.config.level);
@@ -199,6 +202,9 @@ static replog_status apply_config_record(struct applier *a, struct slice value, 
         a->logs.has_expiries = true;
     }
     a->logs.indexes_times = a->config.config.level >= LEVEL_PACKS;
+    apply_logs_configure(&a->logs,
+                         (struct epoch_config){a->config.config.level, a->config.config.is_adoption,
+                                               h->term, h->timestamp_us});
     if (!a->config.config.is_adoption) return REPLOG_OK;
     struct session_info info;
     session_clear(a->sessions, evicted, a);
@@ -268,7 +274,8 @@ static replog_status apply_checkpoint_record(struct applier *a, struct slice val
     return status;
 }
 
-static replog_status apply_record(struct applier *a, const replog_record *r, replog_error *err) {
+static replog_status apply_record(struct applier *a, const struct block_header *h,
+                                  const replog_record *r, replog_error *err) {
     struct slice value = {r->value, r->value_bytes};
     switch (r->op) {
     case REPLOG_OP_PUT:
@@ -284,7 +291,7 @@ static replog_status apply_record(struct applier *a, const replog_record *r, rep
     case REPLOG_OP_CONFIG:
         a->config_touched = true;
         a->config.seq = r->seq;
-        return apply_config_record(a, value, err);
+        return apply_config_record(a, h, value, err);
     default:
 #ifdef REPLOG_TEST_LEVEL
         if (r->op == (replog_op)LEVEL_TEST_OP)
@@ -329,7 +336,7 @@ static replog_status apply_block(struct applier *a, const struct block_header *h
             else if (record.op == REPLOG_OP_WORK)
                 status = apply_work_record(a, log, value, err);
             else if (!is_named)
-                status = apply_record(a, &record, err);
+                status = apply_record(a, h, &record, err);
         }
     }
     if (status != REPLOG_OK) return status;

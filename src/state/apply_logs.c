@@ -190,6 +190,18 @@ static replog_status carry(struct log_applier *a, uint64_t seq, struct slice val
     return REPLOG_OK;
 }
 
+static void put_epochs(struct store_batch *b, const struct named_log *log) {
+    if (!log->epochs.base) return;
+    history_put_prefix(store_batch_key(b, STORE_LOG_PUT, 0), HISTORY_EPOCHS, log->state.id);
+    epochs_encode(&log->epochs, store_batch_value(b));
+}
+
+void apply_logs_configure(struct log_applier *a, struct epoch_config config) {
+    if (!log_table_configure(a->table, config)) return;
+    const struct named_log *log = log_table_default(a->table);
+    for (size_t i = 0; log; log = log_table_at(a->table, i++)) put_epochs(a->batch, log);
+}
+
 /* Deletes all entries of a log that is about to leave the table. */
 static void delete_log(struct log_applier *a, struct named_log *log, struct slice name) {
     const struct log_state *s = &log->state;
@@ -203,6 +215,8 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (s->end.records > 0) time_leads_forget(a->batch, s->id);
     time_index_forget(a->batch, s);
+    if (log->epochs.base)
+        history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE, 0), HISTORY_EPOCHS, s->id);
     if (log_state_compacts(s) && s->end.records > 0) compaction_forget(a->batch, s->id);
     if (!s->no_kv && s->end.records > 0) {
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE_RANGE, 0), HISTORY_KEYS,
@@ -215,7 +229,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
 }
 
 static replog_status change_log(struct log_applier *a, struct slice name, uint64_t seq,
-                                struct slice value, replog_error *err) {
+                                uint64_t term, struct slice value, replog_error *err) {
     struct log_record r;
     replog_status status = log_record_decode(value, &r, err);
     if (status != REPLOG_OK) return status;
@@ -223,9 +237,12 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     const struct log_state before = log ? log->state : (struct log_state){0};
     if (r.change == LOG_DELETE && name.size_bytes && log && r.id == before.id)
         delete_log(a, log, name);
+    r.term = term;
     enum log_verdict verdict = log_table_apply(a->table, name, seq, &r);
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
+    if (r.change == LOG_DELETE) put_epochs(a->batch, log_table_default(a->table));
     if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
+    if (r.change == LOG_CREATE) put_epochs(a->batch, log_table_find(a->table, name));
     if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
@@ -308,7 +325,7 @@ replog_status apply_logs_block(struct log_applier *a, const struct block_header 
     for (struct block_walk walk = {0}; status == REPLOG_OK && block_next(bytes, h, &walk, &r);) {
         struct slice value = {r.value, r.value_bytes};
         if (r.op == REPLOG_OP_CARRY) status = carry(a, r.seq, value, err);
-        if (r.op == REPLOG_OP_LOG) status = change_log(a, name, r.seq, value, err);
+        if (r.op == REPLOG_OP_LOG) status = change_log(a, name, r.seq, h->term, value, err);
         if (r.op == REPLOG_OP_ARCHIVE) status = change_archive(a, name, r.seq, value, err);
     }
     return status;

@@ -36,5 +36,7 @@ enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice na
 void apply_logs_finish(struct log_applier *a);
 /* Forgets the touched logs, when the batch is emptied. */
 void apply_logs_clear(struct log_applier *a);
+/* Applies a CONFIG record to the epochs of the logs. */
+void apply_logs_configure(struct log_applier *a, struct epoch_config config);
 
 #endif

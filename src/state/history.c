@@ -195,6 +195,30 @@ replog_status history_next_log(struct store *store, const char *name, struct log
     return status;
 }
 
+/* Returns NOT_FOUND if the log has no epochs. */
+static replog_status get_epochs(struct store *store, struct named_log *log, replog_error *err) {
+    struct buffer key = {0}, value = {0};
+    history_put_prefix(&key, HISTORY_EPOCHS, log->state.id);
+    replog_status status = get(store, &key, &value, &(uint64_t){0}, err);
+    if (status == REPLOG_OK && !epochs_decode(slice_of(&value), &log->epochs))
+        status =
+            error_set(err, REPLOG_DATA_LOSS, "the epochs of log %s are malformed", log->state.name);
+    buffer_free(&value);
+    return status;
+}
+
+replog_status history_load_epochs(struct store *store, struct log_table *table, replog_error *err) {
+    struct named_log *log = log_table_default(table);
+    for (size_t i = 0; log; log = log_table_at(table, i++)) {
+        replog_status status = get_epochs(store, log, err);
+        if (status == REPLOG_NOT_FOUND)
+            return error_set(err, REPLOG_DATA_LOSS, "the store lacks the epochs of log '%s'",
+                             log->state.name);
+        if (status != REPLOG_OK) return status;
+    }
+    return REPLOG_OK;
+}
+
 replog_status history_load(struct store *store, struct log_table *table, replog_error *err) {
     struct store_scan *scan = NULL;
     struct named_log *last = NULL;

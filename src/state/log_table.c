@@ -10,6 +10,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "record/levels.h"
 
 struct log_slot {
     uint64_t hash;
@@ -239,12 +240,17 @@ struct log_table *log_table_copy(const struct log_table *t) {
     struct log_table *copy = new_table(consumer_table_copy(t->default_log.consumers));
     if (!copy) return NULL;
     copy->default_log.state = t->default_log.state;
+    copy->default_log.epochs = t->default_log.epochs;
     copy->archive = t->archive;
     for (size_t i = 0; i < t->n; i++) {
         const struct named_log *log = t->by_name[i].log;
-        if (insert(copy, &log->state, consumer_table_copy(log->consumers), i, i)) continue;
-        log_table_free(copy);
-        return NULL;
+        struct named_log *twin =
+            insert(copy, &log->state, consumer_table_copy(log->consumers), i, i);
+        if (!twin) {
+            log_table_free(copy);
+            return NULL;
+        }
+        twin->epochs = log->epochs;
     }
     log_table_loaded(copy);
     return copy;
@@ -266,14 +272,17 @@ static enum log_verdict create(struct log_table *t, struct slice name, uint64_t 
                               .end.records = r->mark.records};
     memcpy(state.name, name.data, name.size_bytes);
     memcpy(state.topic, r->topic, sizeof state.topic);
-    return insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name),
-                  find_hash(t, hash))
-               ? LOG_DONE
-               : LOG_NO_MEMORY;
+    struct named_log *log =
+        insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name), find_hash(t, hash));
+    uint64_t base = t->default_log.epochs.base;
+    if (log && base) epochs_break(&log->epochs, base, r->term, state.end.records);
+    return log ? LOG_DONE : LOG_NO_MEMORY;
 }
 
 static void remove_log(struct log_table *t, struct named_log *log, struct slice name) {
     size_t name_at = log_table_lower_bound(t, name), hash_at = find_hash(t, log_name_hash(name));
+    if (log->epochs.base && log->epochs.base == t->default_log.epochs.base)
+        t->default_log.epochs.base++; /* for the next log with this name */
     t->n--;
     memmove(&t->by_name[name_at], &t->by_name[name_at + 1], (t->n - name_at) * sizeof *t->by_name);
     memmove(&t->by_hash[hash_at], &t->by_hash[hash_at + 1], (t->n - hash_at) * sizeof *t->by_hash);
@@ -288,6 +297,17 @@ void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
     if (s->end.bytes == s->dropped.bytes) s->first_seq = first_seq;
     s->last_seq = last_seq;
     log_mark_add(&s->end, part);
+}
+
+bool log_table_configure(struct log_table *t, struct epoch_config config) {
+    uint64_t *base = &t->default_log.epochs.base;
+    if (config.level < LEVEL_EPOCHS || (*base && !config.is_adoption)) return false;
+    *base = epochs_next_base(*base, config.time_us);
+    for (size_t i = 0; i < t->n; i++) {
+        struct named_log *log = t->by_name[i].log;
+        epochs_break(&log->epochs, *base, config.term, log->state.end.records);
+    }
+    return true;
 }
 
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *r) {

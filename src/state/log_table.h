@@ -20,6 +20,7 @@
 #include "record/types.h"
 #include "replog/client.h"
 #include "state/consumer_table.h"
+#include "state/epochs.h"
 #include "state/timer.h"
 
 /* The text of errors about a log that does not exist. Takes the length of its name, and the
@@ -127,6 +128,7 @@ enum { TIME_HEIGHTS = 5 };
 struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
+    struct epochs epochs; /* the default log has only the base for new logs */
     /* The other fields are not replicated, and are zero in a new log and in a copy of the table,
      * except samples[].records. Each comment names the only file that changes the field later. */
     /* apply_logs.c: the batch must store the state. runs/recover.c, in its own table: end.data_seq
@@ -247,6 +249,15 @@ void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
  * outdated. */
 bool log_table_carry(struct log_table *t, uint64_t seq, const struct carry_record *record);
+
+/* What a CONFIG record means for the epochs. */
+struct epoch_config {
+    uint32_t level;
+    bool is_adoption;
+    uint64_t term, time_us; /* of its block */
+};
+/* Applies a CONFIG. Returns true if it has given all logs a break. */
+bool log_table_configure(struct log_table *t, struct epoch_config config);
 
 enum log_verdict {
     LOG_DONE,

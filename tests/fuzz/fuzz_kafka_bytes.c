@@ -127,7 +127,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
         try_batch(&f);
         return 0;
     }
-    int version = fuzz_u8(&f) % 12;
+    int version = fuzz_u8(&f) % 13;
     uint8_t *exact = fuzz_exact(f.data, f.left);
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});

@@ -13,6 +13,7 @@ static struct {
     struct buffer in, out;
     size_t read_bytes, piece_bytes;
     int64_t last_fetch; /* the number of that request */
+    size_t session_at;  /* the place of the session in its reply */
     bool has_ended, is_closed;
 } client;
 
@@ -51,12 +52,11 @@ static void pass(uint64_t ms) {
 
 /* Makes a Fetch continue the session of the last reply, whose id no input could know. */
 static void continue_session(struct kafka_fetch_request *fetch) {
-    enum { AT_SESSION = 14 };
     const struct buffer *out = &client.out;
-    for (size_t at = 0; at + AT_SESSION + 4 <= out->size_bytes;
+    for (size_t at = 0; at + client.session_at + 4 <= out->size_bytes;
          at += 4 + (size_t)kafka_get(out->data + at, 4))
         if (kafka_get(out->data + at + 4, 4) == client.last_fetch)
-            fetch->session = kafka_get(out->data + at + AT_SESSION, 4);
+            fetch->session_id = kafka_get(out->data + at + client.session_at, 4);
 }
 
 static void add_request(struct fuzz *f, int64_t number) {
@@ -71,10 +71,12 @@ static void add_request(struct fuzz *f, int64_t number) {
     size_t begin = client.in.size_bytes;
     buffer_u32(&client.in, 0);
     kafka_encode(&kafka_header_type, 0, &header, &client.in);
+    if (kafka_is_flexible(api->request, (int)header.version)) buffer_u8(&client.in, 0);
     void *message = kafka_stage_message(api->request, &choices, &arena);
     if (api->request == &kafka_fetch_request_type) {
         if (!(how & 2)) continue_session(message);
         client.last_fetch = number;
+        client.session_at = apis_reply_has_tags(api, (int)header.version) ? 15 : 14;
     }
     kafka_encode(api->request, (int)header.version, message, &client.in);
     kafka_arena_free(&arena);

@@ -52,7 +52,8 @@ struct sim {
     bool wants_expiries;   /* or of LEVEL_EXPIRIES */
     uint64_t peak_time_us; /* the highest time of the cluster that any member has had */
     uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */
-    bool wants_topics;                  /* or of LEVEL_TOPICS or LEVEL_PACKS */
+    int64_t highest_epoch;              /* that a client of Kafka has seen */
+    bool wants_topics;                  /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
     bool no_init;                       /* nobody runs `replog init` when members start */
     bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */

@@ -19,6 +19,7 @@ static const struct {
     {invariants_members, true}, {invariants_tail, true},      {invariants_sessions, true},
     {invariants_catalog, true}, {invariants_windows, false},  {invariants_waits, false},
     {invariants_jobs, false},   {invariants_producers, true}, {invariants_compactor, true},
+    {invariants_epochs, true},
 };
 enum { N_WALKS = sizeof walks / sizeof *walks };
 

@@ -72,14 +72,8 @@ static bool *task_of_effect(struct outstanding *open, const struct core_effect *
         return &open->trim;
     case CORE_FX_SEED:
         return &open->seed;
-    case CORE_FX_FIND_TRIM_POINTS:
-        return &open->find_trim_points;
-    case CORE_FX_GATHER:
-        return &open->gather;
-    case CORE_FX_FIND_TIMERS:
-        return &open->find_timers;
-    case CORE_FX_LOAD_PRODUCERS:
-        return &open->load_producers;
+    case CORE_FX_SEARCH:
+        return &open->search[e->search.kind];
     case CORE_FX_FETCH:
         return &open->fetch[e->fetch.slot];
     default:
@@ -92,11 +86,20 @@ static void note_event(struct outstanding *open, const struct core_event *ev) {
     if (ev->type == CORE_EV_FLUSHED) open->flush = false;
     if (ev->type == CORE_EV_HEAD_TRIMMED) open->trim = false;
     if (ev->type == CORE_EV_SEEDED) open->seed = false;
-    if (ev->type == CORE_EV_TRIM_POINTS_FOUND) open->find_trim_points = false;
-    if (ev->type == CORE_EV_GATHERED) open->gather = false;
-    if (ev->type == CORE_EV_TIMERS_FOUND) open->find_timers = false;
-    if (ev->type == CORE_EV_PRODUCERS_LOADED) open->load_producers = false;
+    if (ev->type == CORE_EV_SEARCHED) open->search[ev->searched] = false;
     if (ev->type == CORE_EV_FETCHED) open->fetch[ev->fetched] = false;
+}
+
+static void check_search(const struct core *c, const struct core_search *s) {
+    const struct raft *r = c->raft;
+    for (unsigned i = 0; s->kind == SEARCH_TRIM_POINTS && i < s->trim.n; i++)
+        ALWAYS("compaction reads a store that has the records of all earlier leaders",
+               !log_state_compacts(&s->trim.points[i].log) ||
+                   raft_term_at(r, c->replay.applied_seq) == r->term);
+    if (s->kind != SEARCH_TIMERS) return;
+    ALWAYS("only a leader searches timers, for a round of its term",
+           r->role == RAFT_LEADER && c->timers.term == r->term && s->timers == c->timers.round);
+    ORDERED("timers are searched in a current store", c->timers.wanted_seq, c->replay.applied_seq);
 }
 
 static void check_awaited(const struct core *c, const struct outstanding *open) {
@@ -104,10 +107,10 @@ static void check_awaited(const struct core *c, const struct outstanding *open) 
     EQUAL(rule, open->flush, c->checkpoints.flush_pending);
     EQUAL(rule, open->trim, c->checkpoints.trim_ordered != c->checkpoints.trim_done);
     EQUAL(rule, open->seed, c->seeding.is_running);
-    EQUAL(rule, open->find_trim_points, c->trimmer.n_points > 0);
-    EQUAL(rule, open->gather, c->carry.is_running);
-    EQUAL(rule, open->find_timers, c->timers.is_searching);
-    EQUAL(rule, open->load_producers, c->batches.is_loading);
+    EQUAL(rule, open->search[SEARCH_TRIM_POINTS], c->trimmer.n_points > 0);
+    EQUAL(rule, open->search[SEARCH_CARRY], c->carry.is_running);
+    EQUAL(rule, open->search[SEARCH_TIMERS], c->timers.is_searching);
+    EQUAL(rule, open->search[SEARCH_PRODUCERS], c->producers.is_loading);
     for (unsigned i = 0; i < JOB_FETCHES; i++)
         EQUAL(rule, open->fetch[i], c->jobs.slots[i].is_used);
 }
@@ -158,18 +161,8 @@ static void check_effect(const struct core *c, const struct core_before *before,
         ORDERED("followers are fed from the durable log", c->log.base.seq + 1, e->feed.seq,
                 e->feed.limit_seq, r->persisted);
         break;
-    case CORE_FX_FIND_TIMERS:
-        ALWAYS("only a leader searches timers, for a round of its term",
-               r->role == RAFT_LEADER && c->timers.term == r->term &&
-                   e->find_timers == c->timers.round);
-        ORDERED("timers are searched in a current store", c->timers.wanted_seq,
-                c->replay.applied_seq);
-        break;
-    case CORE_FX_FIND_TRIM_POINTS:
-        for (unsigned i = 0; i < e->find_trim_points.n; i++)
-            ALWAYS("compaction reads a store that has the records of all earlier leaders",
-                   !log_state_compacts(&e->find_trim_points.points[i].log) ||
-                       raft_term_at(r, c->replay.applied_seq) == r->term);
+    case CORE_FX_SEARCH:
+        check_search(c, &e->search);
         break;
     case CORE_FX_SEND:
         if (e->send.msg.kind == PEER_RAFT) check_message(r, &e->send.msg);

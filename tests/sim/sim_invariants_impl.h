@@ -51,8 +51,7 @@ static inline size_t count_unnamed(const struct session_table *t) {
 /* Unfinished work, counted from the events and effects alone. */
 struct outstanding {
     uint64_t n_requests;
-    bool flush, trim, seed, find_trim_points, gather, find_timers, load_producers,
-        fetch[JOB_FETCHES];
+    bool flush, trim, seed, search[SEARCH_KINDS], fetch[JOB_FETCHES];
 };
 
 /* ---- The checks. All but invariants_effects need a core that has its raft core. */
@@ -72,6 +71,6 @@ void invariants_effects(const struct core *c, const struct core_before *before,
 typedef size_t invariants_walk(const struct core *c);
 invariants_walk invariants_members, invariants_tail, invariants_windows, invariants_sessions,
     invariants_catalog, invariants_waits, invariants_jobs, invariants_producers,
-    invariants_compactor;
+    invariants_compactor, invariants_epochs;
 
 #endif

@@ -1,6 +1,6 @@
 /* sim_invariants_topics.c: the invariants of a leader's table of producers and its compactor. */
 #include "core/log/catalog.h"
-#include "core/requests/batches.h"
+#include "core/requests/producers.h"
 #include "sim_invariants_impl.h"
 
 static void check_batches(const struct core *c, const struct producer *p) {
@@ -16,11 +16,11 @@ static void check_batches(const struct core *c, const struct producer *p) {
 }
 
 size_t invariants_producers(const struct core *c) {
-    if (!batches_are_taken(c)) return 0;
-    const struct producer_table *table = c->batches.load.table;
+    if (!producers_are_loaded(c)) return 0;
+    const struct producer_table *table = c->producers.load.table;
     size_t n = producer_table_count(table);
     ORDERED("the producers were loaded after all records of earlier terms",
-            c->batches.inherited_seq, c->replay.applied_seq);
+            c->producers.inherited_seq, c->replay.applied_seq);
     for (size_t slot = 0; slot < n; slot++) {
         const struct known_producer *p = producer_table_at(table, slot);
         ALWAYS("a producer has one slot for a log",
@@ -59,4 +59,20 @@ size_t invariants_compactor(const struct core *c) {
                 log->state.end.records);
     }
     return n;
+}
+
+size_t invariants_epochs(const struct core *c) {
+    const struct log_table *table = c->catalog.table;
+    uint64_t base = log_table_default(table)->epochs.base;
+    ALWAYS("no epoch precedes its level", !base || c->upgrade.stored >= LEVEL_EPOCHS);
+    for (size_t i = 0; i < log_table_count(table); i++) {
+        const struct named_log *log = log_table_at(table, i);
+        const struct epochs *e = &log->epochs;
+        EQUAL("all logs have epochs, or none", e->n_breaks > 0, base > 0);
+        ORDERED("a new log gets the highest base", e->base, base);
+        if (base)
+            ORDERED("a break lies within its log", e->breaks[e->n_breaks - 1].offset,
+                    log->state.end.records);
+    }
+    return log_table_count(table);
 }

@@ -23,32 +23,33 @@ static struct sim_partition question(struct sim *sim, unsigned log) {
 bool sim_kafka_find_leader(struct sim_kafka *k) {
     struct sim *sim = k->t->sim;
     struct sim_partition a = question(sim, sim_kafka_draw_topic(k->t));
-    struct kafka_name name = {slice_of_text(sim_log_name(a.log))};
+    struct kafka_metadata_request_topic name = {.name = slice_of_text(sim_log_name(a.log))};
     const struct kafka_metadata_request request = {
-        .topics = {&name, 1}, .may_create = sim_tenant_one_in(k->t, 4) && !sim->has_compaction};
+        .topics = {&name, 1},
+        .allow_auto_topic_creation = sim_tenant_one_in(k->t, 4) && !sim->has_compaction};
     if (k->conn) return true;
-    if (request.may_create) sim_oracle_create_asked(sim);
-    sim->wants_topics |= request.may_create;
+    if (request.allow_auto_topic_creation) sim_oracle_create_asked(sim);
+    sim->wants_topics |= request.allow_auto_topic_creation;
     const struct kafka_metadata_reply *reply = sim_kafka_call(k, "Metadata", &request);
     if (!reply) return false;
-    a.error = (enum kafka_error)reply->topics.items->error;
+    a.error = (enum kafka_error)reply->topics.items->error_code;
     sim_oracle_partition(sim, &a);
-    if (reply->controller != (int64_t)k->member) {
+    if (reply->controller_id != (int64_t)k->member) {
         sim_kafka_close(k);
-        k->member = reply->controller > 0 ? (uint64_t)reply->controller : 0;
+        k->member = reply->controller_id > 0 ? (uint64_t)reply->controller_id : 0;
     }
     return sim_kafka_connect(k);
 }
 
 static void create_compacted(struct sim_tenant *t) {
     bool has_lag = sim_tenant_one_in(t, 2);
-    struct kafka_setting settings[] = {
+    struct kafka_config settings[] = {
         {slice_of_text("cleanup.policy"), slice_of_text("compact")},
         {slice_of_text("min.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "0")},
         {slice_of_text("max.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "300")},
         {slice_of_text("delete.retention.ms"),
          slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")}};
-    struct kafka_new_topic topic = {
+    struct kafka_creatable_topic topic = {
         slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 4}};
     struct sim_kafka k;
     if (sim_oracle_log(t->sim, SIM_OTHER_TOPIC).id) return;
@@ -64,8 +65,9 @@ static void create_compacted(struct sim_tenant *t) {
 
 static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint32_t wait_ms) {
     struct kafka_fetch_partition partition = {
-        .offset = a->offset,
-        .max_bytes = (int64_t)sim_tenant_pick(k->t, 1, sim_tenant_one_in(k->t, 2) ? 500 : 100000)};
+        .fetch_offset = a->offset,
+        .partition_max_bytes =
+            (int64_t)sim_tenant_pick(k->t, 1, sim_tenant_one_in(k->t, 2) ? 500 : 100000)};
     struct kafka_fetch_topic topic = {slice_of_text(sim_log_name(a->log)), {&partition, 1}};
     const struct site site = sim_port_site(k->t->sim, k->member); /* so the member serves it */
     const struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
@@ -73,7 +75,7 @@ static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint3
                                                 .max_bytes = 1 << 20,
                                                 .session_epoch = -1,
                                                 .topics = {&topic, 1},
-                                                .rack = slice_of_text(site.rack)};
+                                                .rack_id = slice_of_text(site.rack)};
     sim_kafka_send(k, "Fetch", &request);
 }
 
@@ -81,10 +83,11 @@ static void take_fetch(struct sim_kafka *k, struct sim_partition *a, uint32_t ti
     const struct kafka_fetch_reply *reply = sim_kafka_receive(k, "Fetch", timeout_ms);
     a->error = KAFKA_TIMED_OUT;
     if (!reply) return;
-    const struct kafka_fetched_partition *got = reply->topics.items->partitions.items;
-    a->error = got->preferred_replica < 0 ? (enum kafka_error)got->error : KAFKA_NOT_LEADER;
-    a->start_offset = got->start_offset;
-    a->end_offset = got->end_offset;
+    const struct kafka_fetched_partition *got = reply->responses.items->partitions.items;
+    a->error =
+        got->preferred_read_replica < 0 ? (enum kafka_error)got->error_code : KAFKA_NOT_LEADER;
+    a->start_offset = got->log_start_offset;
+    a->end_offset = got->high_watermark;
     a->batches = got->records;
     sim_oracle_partition(k->t->sim, a);
 }
@@ -109,19 +112,19 @@ static enum kafka_error fetch(struct sim_kafka *k, unsigned log) {
 static enum kafka_error list_offsets(struct sim_kafka *k, unsigned log) {
     struct sim_tenant *t = k->t;
     struct sim_partition a = question(t->sim, log);
-    struct kafka_list_partition partition = {.time_ms = -(int64_t)sim_tenant_pick(t, 0, 2)};
+    struct kafka_list_partition partition = {.timestamp = -(int64_t)sim_tenant_pick(t, 0, 2)};
     struct kafka_list_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
-    if (partition.time_ms == 0)
-        partition.time_ms = a.time_ms =
+    if (partition.timestamp == 0)
+        partition.timestamp = a.time_ms =
             (int64_t)(sim_node_wall_us(t->sim, 1) / 1000 + sim_tenant_pick(t, 0, 15000) - 5000);
     const struct kafka_list_offsets_reply *reply = sim_kafka_call(
         k, "ListOffsets", &(struct kafka_list_offsets_request){.topics = {&topic, 1}});
     if (!reply) return KAFKA_TIMED_OUT;
     const struct kafka_listed_partition *got = reply->topics.items->partitions.items;
-    a.error = (enum kafka_error)got->error;
-    *(partition.time_ms == LATEST     ? &a.end_offset
-      : partition.time_ms == EARLIEST ? &a.start_offset
-                                      : &a.offset) = got->offset;
+    a.error = (enum kafka_error)got->error_code;
+    *(partition.timestamp == LATEST     ? &a.end_offset
+      : partition.timestamp == EARLIEST ? &a.start_offset
+                                        : &a.offset) = got->offset;
     sim_oracle_partition(t->sim, &a);
     return a.error;
 }
@@ -129,14 +132,15 @@ static enum kafka_error list_offsets(struct sim_kafka *k, unsigned log) {
 static enum kafka_error delete_records(struct sim_kafka *k, unsigned log) {
     struct sim *sim = k->t->sim;
     struct sim_partition a = question(sim, log);
-    struct kafka_cut_partition partition = {.offset = a.offset = sim_kafka_draw_offset(k->t, log)};
-    struct kafka_cut_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
+    struct kafka_delete_records_partition partition = {.offset = a.offset =
+                                                           sim_kafka_draw_offset(k->t, log)};
+    struct kafka_delete_records_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
     sim->wants_topics |= k->units && strcmp(k->units, SIM_ADMIN) == 0;
     const struct kafka_delete_records_reply *reply = sim_kafka_call(
         k, "DeleteRecords", &(struct kafka_delete_records_request){.topics = {&topic, 1}});
     if (!reply) return KAFKA_TIMED_OUT;
-    a.error = (enum kafka_error)reply->topics.items->partitions.items->error;
-    a.start_offset = reply->topics.items->partitions.items->start_offset;
+    a.error = (enum kafka_error)reply->topics.items->partitions.items->error_code;
+    a.start_offset = reply->topics.items->partitions.items->low_watermark;
     sim_oracle_partition(sim, &a);
     return a.error;
 }
@@ -216,6 +220,7 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, read_topics, 100000);
     sim_tenant_start(c, sim_kafka_follow, 60000);
     sim_tenant_start(c, sim_kafka_seek_absent, 100000);
+    sim_tenant_start(c, sim_kafka_validate, 200000);
     sim_tenant_start(c, intrude, 1000000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_consume, 300000);
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);

@@ -33,6 +33,9 @@ void sim_kafka_verify_session(struct sim_tenant *t);
 /* Fetches once with the rack of a member, if the leader misses that member. */
 void sim_kafka_seek_absent(struct sim_tenant *t);
 
+/* Runs a consumer that validates its position by leader epochs (sim_kafka_epochs.c). */
+void sim_kafka_validate(struct sim_tenant *t);
+
 /* Runs one member of a group, until it leaves or falls silent. */
 void sim_kafka_consume(struct sim_tenant *t);
 /* Runs the only member of another group, which must never have to join again. */

@@ -93,6 +93,7 @@ void sim_kafka_send(struct sim_kafka *k, const char *name, const void *request) 
     struct buffer frame = {0};
     buffer_u32(&frame, 0);
     kafka_encode(&kafka_header_type, 0, &header, &frame);
+    if (kafka_is_flexible(api->request, api->highest_version)) buffer_u8(&frame, 0);
     kafka_encode(api->request, api->highest_version, request, &frame);
     kafka_put(frame.data, 4, (int64_t)frame.size_bytes - 4);
     if (k->conn) sim_conn_send(k->conn, frame.data, frame.size_bytes);
@@ -113,6 +114,7 @@ const void *sim_kafka_receive(struct sim_kafka *k, const char *name, uint32_t ti
     struct cursor in = {.data = k->reply.data + 8, .size_bytes = size_bytes - 8};
     kafka_arena_free(&k->arena);
     void *reply = kafka_allocate(&k->arena, 1, api->reply->size_bytes);
+    CHECK(!apis_reply_has_tags(api, api->highest_version) || kafka_skip_tags(&in));
     CHECK(kafka_decode(api->reply, api->highest_version, &in, &k->arena, reply));
     CHECK(in.offset == in.size_bytes);
     return reply;

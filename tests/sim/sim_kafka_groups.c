@@ -35,14 +35,15 @@ static enum kafka_error sync_group(struct consumer_of_group *c,
     size_t n = min_u64(joined->members.n, MOST_MEMBERS);
     for (size_t i = 0; i < n; i++) {
         numbers[i] = rng_next(&c->k.t->rng);
-        assignments[i] = (struct kafka_named_bytes){joined->members.items[i].member,
+        assignments[i] = (struct kafka_named_bytes){joined->members.items[i].member_id,
                                                     {(const uint8_t *)&numbers[i], 8}};
     }
-    const struct kafka_sync_group_request request = {
-        c->group, c->generation, id_of(c), c->instance, {assignments, n}};
+    const struct kafka_sync_group_request request = {c->group, c->generation, id_of(c), c->instance,
+                                                     .assignments = {assignments, n}};
     if (sim_tenant_one_in(c->k.t, 8)) sim_thread_sleep(sim_tenant_pick(c->k.t, 0, 500000));
     const struct kafka_sync_group_reply *reply = call_and_wait(c, "SyncGroup", &request);
-    if (!reply || reply->error) return reply ? (enum kafka_error)reply->error : KAFKA_TIMED_OUT;
+    if (!reply || reply->error_code)
+        return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
     sim_oracle_assigned(c->k.t->sim, c->group, c->generation, id_of(c), reply->assignment);
     c->is_assigned = true;
     return KAFKA_OK;
@@ -51,14 +52,15 @@ static enum kafka_error sync_group(struct consumer_of_group *c,
 static enum kafka_error join_group(struct consumer_of_group *c) {
     struct kafka_named_bytes protocol = {slice_of_text("range"), slice_of_text("a")};
     const struct kafka_join_group_request request = {
-        c->group,    c->session_ms,        REBALANCE_MS,  id_of(c),
-        c->instance, slice_of_text("sim"), {&protocol, 1}};
+        c->group,    c->session_ms,        REBALANCE_MS,   id_of(c),
+        c->instance, slice_of_text("sim"), {&protocol, 1}, {0}};
     c->k.t->sim->wants_topics = true;
     const struct kafka_join_group_reply *reply = call_and_wait(c, "JoinGroup", &request);
-    if (!reply || reply->error) return reply ? (enum kafka_error)reply->error : KAFKA_TIMED_OUT;
-    c->generation = reply->generation;
+    if (!reply || reply->error_code)
+        return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
+    c->generation = reply->generation_id;
     buffer_clear(&c->id);
-    buffer_append(&c->id, reply->member.data, reply->member.size_bytes);
+    buffer_append(&c->id, reply->member_id.data, reply->member_id.size_bytes);
     return sync_group(c, reply);
 }
 
@@ -66,15 +68,16 @@ static enum kafka_error heartbeat(struct consumer_of_group *c) {
     const struct kafka_heartbeat_reply *reply = sim_kafka_call(
         &c->k, "Heartbeat",
         &(struct kafka_heartbeat_request){c->group, c->generation, id_of(c), c->instance});
-    return reply ? (enum kafka_error)reply->error : KAFKA_TIMED_OUT;
+    return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
 }
 
 static enum kafka_error commit(struct consumer_of_group *c) {
     struct sim *sim = c->k.t->sim;
     uint8_t generation[4];
     kafka_put(generation, 4, c->generation);
-    struct kafka_commit_partition partition = {.offset = (int64_t)(rng_next(&c->k.t->rng) >> 1),
-                                               .metadata = {generation, 4}};
+    struct kafka_commit_partition partition = {.committed_offset =
+                                                   (int64_t)(rng_next(&c->k.t->rng) >> 1),
+                                               .committed_metadata = {generation, 4}};
     struct kafka_commit_topic topic = {slice_of_text(sim_log_name(SIM_LASTING_TOPIC)),
                                        {&partition, 1}};
     const struct kafka_offset_commit_reply *reply =
@@ -82,8 +85,8 @@ static enum kafka_error commit(struct consumer_of_group *c) {
                        &(struct kafka_offset_commit_request){
                            c->group, c->generation, id_of(c), c->instance, 0, {&topic, 1}});
     if (!reply) return KAFKA_TIMED_OUT;
-    enum kafka_error error = (enum kafka_error)reply->topics.items->partitions.items->error;
-    if (!error) sim_oracle_offset(sim, c->group, SIM_LASTING_TOPIC, 0, partition.offset);
+    enum kafka_error error = (enum kafka_error)reply->topics.items->partitions.items->error_code;
+    if (!error) sim_oracle_offset(sim, c->group, SIM_LASTING_TOPIC, 0, partition.committed_offset);
     return error;
 }
 
@@ -91,12 +94,14 @@ static enum kafka_error fetch_offset(struct consumer_of_group *c) {
     struct sim *sim = c->k.t->sim;
     uint64_t floor = sim_oracle_log_end(sim);
     struct kafka_numbered_topic topic = {slice_of_text(sim_log_name(SIM_LASTING_TOPIC)),
-                                         {&(struct kafka_int32){0}, 1}};
-    const struct kafka_offset_fetch_reply *reply = sim_kafka_call(
-        &c->k, "OffsetFetch", &(struct kafka_offset_fetch_request){c->group, {&topic, 1}});
-    if (!reply || reply->error) return reply ? (enum kafka_error)reply->error : KAFKA_TIMED_OUT;
+                                         {&(struct kafka_index){0}, 1}};
+    const struct kafka_offset_fetch_reply *reply =
+        sim_kafka_call(&c->k, "OffsetFetch",
+                       &(struct kafka_offset_fetch_request){c->group, .topics = {&topic, 1}});
+    if (!reply || reply->error_code)
+        return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
     sim_oracle_offset(sim, c->group, SIM_LASTING_TOPIC, floor,
-                      reply->topics.items->partitions.items->offset);
+                      reply->topics.items->partitions.items->committed_offset);
     return KAFKA_OK;
 }
 
@@ -146,7 +151,7 @@ void sim_kafka_consume(struct sim_tenant *t) {
         (void)step(&c, do_anything);
         sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
     }
-    struct kafka_leaving_member member = {id_of(&c), c.instance};
+    struct kafka_leaving_member member = {id_of(&c), c.instance, {0}};
     if (sim_tenant_one_in(t, 2))
         (void)sim_kafka_call(&c.k, "LeaveGroup",
                              &(struct kafka_leave_group_request){c.group, {0}, {&member, 1}});

@@ -85,7 +85,7 @@ static void send_batch(struct kafka_producer *p, const struct batch *b) {
     struct kafka_produce_partition partition = {0, {bytes.data, bytes.size_bytes}};
     struct kafka_produce_topic topic = {slice_of_text(sim_log_name(p->log)), {&partition, 1}};
     const struct kafka_produce_request request = {.acks = sim_tenant_one_in(p->k->t, 3) ? 1 : -1,
-                                                  .topics = {&topic, 1}};
+                                                  .topic_data = {&topic, 1}};
     p->k->t->sim->wants_topics |= p->k->units && strcmp(p->k->units, SIM_ADMIN) == 0;
     sim_kafka_send(p->k, "Produce", &request);
     buffer_free(&bytes);
@@ -95,13 +95,13 @@ static enum kafka_error take_reply(struct kafka_producer *p, struct batch *b, ui
     struct sim *sim = p->k->t->sim;
     const struct kafka_produce_reply *reply = sim_kafka_receive(p->k, "Produce", REPLY_MS);
     const struct kafka_produced_partition *got =
-        reply ? reply->topics.items->partitions.items : NULL;
-    enum kafka_error error = got ? (enum kafka_error)got->error : KAFKA_TIMED_OUT;
+        reply ? reply->responses.items->partitions.items : NULL;
+    enum kafka_error error = got ? (enum kafka_error)got->error_code : KAFKA_TIMED_OUT;
     sim_trace(sim, p->k->t->caller.who, "batch %" PRIu32 " gets error %d", b->append, (int)error);
-    if (got && error && got->offset != -1)
+    if (got && error && got->base_offset != -1)
         sim_fail(sim, "[kafka-acked] batch %" PRIu32 " gets an error and an offset", b->append);
     if (error == KAFKA_UNKNOWN_TOPIC) sim_oracle_log_described(sim, p->log, floor, NULL);
-    if (!error) sim_oracle_batch_acked(sim, b->append, (uint64_t)got->offset);
+    if (!error) sim_oracle_batch_acked(sim, b->append, (uint64_t)got->base_offset);
     b->is_acked |= !error;
     b->may_be_logged |= !error || error == KAFKA_TIMED_OUT;
     return error;
@@ -136,7 +136,7 @@ static void send_second(struct kafka_producer *p) {
     if (!sim_kafka_find_leader(p->k)) return;
     const struct sim_member *m = sim_member(sim, p->k->member);
     uint64_t log_id = sim_oracle_log(sim, p->log).id, floor = sim_oracle_log_end(sim);
-    if (!m->running || !log_id || log_id > m->node->batches.inherited_seq) return;
+    if (!m->running || !log_id || log_id > m->node->producers.inherited_seq) return;
     while (p->n < 2) add_batch(p);
     send_batch(p, &p->window[1]);
     (void)take_reply(p, &p->window[1], floor);

@@ -46,24 +46,26 @@ static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
     struct kafka_fetch_partition partitions[N_TOPICS];
     struct kafka_fetch_topic topics[N_TOPICS];
     struct kafka_numbered_topic forgotten[N_TOPICS];
-    struct kafka_int32 first = {0};
+    struct kafka_index first = {0};
     struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
                                           .min_bytes = 1,
                                           .max_bytes = x->max_bytes,
-                                          .session = x->session,
+                                          .session_id = x->session,
                                           .session_epoch = x->epoch,
                                           .topics.items = topics,
-                                          .forgotten.items = forgotten,
-                                          .rack = slice_of_text(x->site.rack)};
+                                          .forgotten_topics_data.items = forgotten,
+                                          .rack_id = slice_of_text(x->site.rack)};
     for (size_t i = 0; i < N_TOPICS; i++) {
         struct position *p = &x->positions[i];
         struct slice name = slice_of_text(sim_log_name(logs[i]));
         bool is_new = x->epoch == 0 || !p->is_in_session;
-        partitions[i] = (struct kafka_fetch_partition){.offset = p->offset, .max_bytes = 1 << 20};
+        partitions[i] = (struct kafka_fetch_partition){.fetch_offset = p->offset,
+                                                       .partition_max_bytes = 1 << 20};
         if (p->is_wanted && (is_new || p->offset != p->sent_offset))
             topics[request.topics.n++] = (struct kafka_fetch_topic){name, {&partitions[i], 1}};
         if (!p->is_wanted && !is_new)
-            forgotten[request.forgotten.n++] = (struct kafka_numbered_topic){name, {&first, 1}};
+            forgotten[request.forgotten_topics_data.n++] =
+                (struct kafka_numbered_topic){name, {&first, 1}};
         if (is_new) p->end_offset = -1;
         p->is_in_session = p->is_wanted;
         p->sent_offset = p->offset;
@@ -76,10 +78,10 @@ static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
 }
 
 static void send_wrong_epoch(struct session_reader *x) {
-    const struct kafka_fetch_request request = {.session = x->session,
+    const struct kafka_fetch_request request = {.session_id = x->session,
                                                 .session_epoch = x->epoch + 1};
     const struct kafka_fetch_reply *reply = sim_kafka_call(&x->k, "Fetch", &request);
-    require(x, !reply || reply->error == KAFKA_INVALID_FETCH_SESSION_EPOCH, "kafka-session",
+    require(x, !reply || reply->error_code == KAFKA_INVALID_FETCH_SESSION_EPOCH, "kafka-session",
             "accepts a fetch after one that it has not seen");
 }
 
@@ -96,10 +98,10 @@ static void check_role(const struct session_reader *x, const struct kafka_fetche
     struct replica_view after;
     view_member(x, &after);
     if (!after.term || after.term != x->before.term || after.role != x->before.role) return;
-    require(x, after.role != RAFT_FOLLOWER || got->error != KAFKA_OFFSET_OUT_OF_RANGE,
+    require(x, after.role != RAFT_FOLLOWER || got->error_code != KAFKA_OFFSET_OUT_OF_RANGE,
             "kafka-follower", "follows, but makes a consumer reset its offset");
-    if (after.role != RAFT_LEADER || got->preferred_replica < 0) return;
-    uint64_t id = (uint64_t)got->preferred_replica;
+    if (after.role != RAFT_LEADER || got->preferred_read_replica < 0) return;
+    uint64_t id = (uint64_t)got->preferred_read_replica;
     const struct site site = sim_port_site(sim, id);
     require(x, site.spreads_reads || (site.rack[0] && strcmp(site.rack, x->site.rack) == 0),
             "kafka-follower", "sends a consumer to a member that does not want it");
@@ -123,28 +125,30 @@ static void take_answer(struct session_reader *x, size_t i,
     struct position *p = &x->positions[i];
     const struct sim_partition a = {.log = logs[i],
                                     .floor = x->floor,
-                                    .error = (enum kafka_error)got->error,
-                                    .start_offset = got->start_offset,
-                                    .end_offset = got->end_offset,
+                                    .error = (enum kafka_error)got->error_code,
+                                    .start_offset = got->log_start_offset,
+                                    .end_offset = got->high_watermark,
                                     .offset = p->offset,
                                     .batches = got->records,
                                     .time_ms = -1};
     require(x, p->is_in_session, "kafka-session", "answers for a forgotten partition");
     check_role(x, got);
-    if (got->preferred_replica < 0) sim_oracle_partition(x->k.t->sim, &a);
-    if (got->preferred_replica >= 0) x->next_member = (uint64_t)got->preferred_replica;
-    if (got->error == KAFKA_NOT_LEADER) x->next_member = 0;
-    p->start_offset = got->start_offset;
-    p->end_offset = got->end_offset;
+    if (got->preferred_read_replica < 0) sim_oracle_partition(x->k.t->sim, &a);
+    if (got->preferred_read_replica >= 0) x->next_member = (uint64_t)got->preferred_read_replica;
+    if (got->error_code == KAFKA_NOT_LEADER) x->next_member = 0;
+    p->start_offset = got->log_start_offset;
+    p->end_offset = got->high_watermark;
     p->offset = offset_after(got->records, p->offset);
-    if (got->end_offset < 0) p->offset = (int64_t)sim_oracle_log(x->k.t->sim, logs[i]).next_offset;
+    if (got->high_watermark < 0)
+        p->offset = (int64_t)sim_oracle_log(x->k.t->sim, logs[i]).next_offset;
 }
 
 /* A reply without records, to a fetch that does not wait, omits only unchanged partitions. */
 static void check_omitted(struct session_reader *x, size_t i, bool has_records) {
     const struct position *p = &x->positions[i];
-    const struct kafka_fetched_partition same = {
-        .start_offset = p->start_offset, .end_offset = p->end_offset, .preferred_replica = -1};
+    const struct kafka_fetched_partition same = {.log_start_offset = p->start_offset,
+                                                 .high_watermark = p->end_offset,
+                                                 .preferred_read_replica = -1};
     if (!p->is_in_session) return;
     require(x, p->end_offset >= 0, "kafka-session",
             "omits a partition that is new, or had an error");
@@ -157,11 +161,11 @@ static bool take_fetch(struct session_reader *x) {
     const struct kafka_fetch_reply *reply = sim_kafka_receive(&x->k, "Fetch", CALL_MS);
     bool is_answered[N_TOPICS] = {0}, has_records = false;
     if (!reply) return false;
-    require(x, !reply->error && reply->session > 0, "kafka-session", "refuses a session");
-    x->session = reply->session;
+    require(x, !reply->error_code && reply->session_id > 0, "kafka-session", "refuses a session");
+    x->session = reply->session_id;
     x->epoch++;
-    for (size_t n = 0; n < reply->topics.n; n++) {
-        const struct kafka_fetched_topic *topic = &reply->topics.items[n];
+    for (size_t n = 0; n < reply->responses.n; n++) {
+        const struct kafka_fetched_topic *topic = &reply->responses.items[n];
         size_t i = slice_compare(topic->name, slice_of_text(sim_log_name(logs[0]))) != 0;
         is_answered[i] = true;
         has_records |= topic->partitions.items->records.size_bytes > 0;

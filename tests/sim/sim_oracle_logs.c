@@ -532,8 +532,8 @@ struct sim_log sim_oracle_log(struct sim *sim, unsigned name) {
     const struct oracle_log *log = oracle_find_log(o, name);
     struct sim_log found = {0};
     if (log)
-        found =
-            (struct sim_log){log->id, 0, log->data_seq, log->records, log->no_kv, log->compacts};
+        found = (struct sim_log){
+            log->id, 0, log->data_seq, log->records, log->no_kv, log->compacts, log->first_offset};
     for (log = o->logs; log && !found.earlier_id; log = log->earlier)
         if (log->name == name && log->id != found.id) found.earlier_id = log->id;
     return found;

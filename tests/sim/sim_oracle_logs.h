@@ -32,6 +32,7 @@ struct sim_log {
     uint64_t data_seq;   /* of its last PUT or DELETE */
     uint64_t next_offset;
     bool no_kv, compacts;
+    uint64_t first_offset;
 };
 struct sim_log sim_oracle_log(struct sim *sim, unsigned log);
 /* Returns the seq with which a condition holds now. `key` may be SIM_ANY_KEY. */

@@ -4,8 +4,8 @@
 
 #include "base/check.h"
 #include "base/error.h"
-#include "server/kafka/group_store.h"
-#include "server/kafka/group_table.h"
+#include "server/kafka/groups/group_store.h"
+#include "server/kafka/groups/group_table.h"
 #include "sim_watch_impl.h"
 #include "state/apply.h"
 #include "store_mem.h"
@@ -99,6 +99,22 @@ static void check_groups(struct sim *sim, struct store *store) {
         sim_fail(sim, "[restore] in the restored groups, %s", err.text);
 }
 
+/* Adopts the logs, as the first CONFIG of the new cluster does. */
+static void check_epochs(struct sim *sim, const struct wal *wal, struct store *store) {
+    const struct epoch_config adoption = {LEVEL_EPOCHS, true, wal_tail(wal).term + 1,
+                                          sim_node_wall_us(sim, 1)};
+    struct log_table *table = log_table_new();
+    const struct named_log *log;
+    CHECK(table && history_load(store, table, NULL) == REPLOG_OK);
+    bool has_epochs = sim->highest_epoch && history_load_epochs(store, table, NULL) == REPLOG_OK;
+    (void)log_table_configure(table, adoption);
+    for (size_t i = 0; has_epochs && (log = log_table_at(table, i)); i++)
+        if (epochs_valid_end(&log->epochs, sim->highest_epoch) > log->state.end.records)
+            sim_fail(sim, "[restore] a consumer with epoch %" PRId64 " skips records of log %s",
+                     sim->highest_epoch, log->state.name);
+    log_table_free(table);
+}
+
 static void check_log(struct sim *sim, const struct restore *r, const struct wal *wal) {
     const struct sim_watch *w = sim->watch;
     struct wal_pos tail = wal_tail(wal);
@@ -133,6 +149,7 @@ replog_status sim_restore(struct sim *sim, struct sim_restore *s) {
     if (wal) check_log(sim, &r, wal);
     if (wal && store) check_store(sim, wal, store);
     if (wal && store) check_groups(sim, store);
+    if (wal && store) check_epochs(sim, wal, store);
     if (wal && store && s->inspect) s->inspect(sim, store, r.last.seq);
     sim_counters(sim)->restores++;
     wal_close(wal);

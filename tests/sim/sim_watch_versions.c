@@ -63,7 +63,7 @@ void watch_check_version(const struct sim_member *m) {
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
-    uint32_t wanted = sim->wants_topics     ? LEVEL_PACKS
+    uint32_t wanted = sim->wants_topics     ? LEVEL_EPOCHS
                       : sim->wants_expiries ? LEVEL_EXPIRIES
                       : sim->wants_extras   ? LEVEL_EXTRAS
                       : sim->wants_details  ? LEVEL_JOBS

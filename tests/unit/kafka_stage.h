@@ -13,6 +13,7 @@
 #include "kafka/batch.h"
 #include "kafka/inflate.h"
 #include "kafka/messages.h"
+#include "kafka/topic_id.h"
 
 static inline struct slice kafka_stage_slice(const struct buffer *b) {
     return (struct slice){b->data ? b->data : (const uint8_t *)"", b->size_bytes};
@@ -155,6 +156,7 @@ static inline void kafka_stage_fill(const struct kafka_type *type, struct cursor
         int64_t number;
         struct slice slice;
         struct kafka_array array;
+        struct kafka_uuid uuid;
     } v;
     uint8_t *at = message;
     for (const struct kafka_field *f = type->fields; f->kind; f++) {
@@ -163,8 +165,14 @@ static inline void kafka_stage_fill(const struct kafka_type *type, struct cursor
             v.slice = f->width == 4 && cursor_u8(choices) < 200
                           ? kafka_stage_records(choices, arena)
                           : kafka_stage_text(choices, f->may_be_null);
-        if (f->kind == KAFKA_ARRAY) {
+        if (f->kind == KAFKA_UUID) {
+            uint8_t id = cursor_u8(choices);
+            v.uuid =
+                id ? kafka_topic_id(kafka_stage_text(choices, false), id) : (struct kafka_uuid){0};
+        }
+        if (f->item) {
             size_t n = (cursor_u8(choices) + 1u) % 5, item_bytes = f->item->size_bytes;
+            if (f->kind == KAFKA_STRUCT && (n < 4 || !(f->may_be_null || f->is_tagged))) n = 1;
             v.array = (struct kafka_array){kafka_allocate(arena, n % 4, item_bytes), n % 4};
             for (size_t i = 0; i < v.array.n; i++)
                 kafka_stage_fill(f->item, choices, arena, (char *)v.array.items + i * item_bytes);

@@ -12,11 +12,11 @@ static void every_message_survives_and_no_part_of_one_is_accepted(void **state) 
     uint64_t rng = 74;
     uint8_t bytes[400];
     (void)state;
-    for (size_t i = 0; kafka_type_at(i / 48); i++) {
-        const struct kafka_type *type = kafka_type_at(i / 48);
+    for (size_t i = 0; kafka_type_at(i / 52); i++) {
+        const struct kafka_type *type = kafka_type_at(i / 52);
         struct kafka_arena arena = {.limit_bytes = 1 << 28};
         struct buffer once = {0}, twice = {0};
-        int version = (int)(i % 12);
+        int version = (int)(i % 13);
         for (size_t k = 0; k < sizeof bytes; k++) bytes[k] = (uint8_t)rng_next(&rng);
         struct cursor choices = {.data = bytes, .size_bytes = sizeof bytes};
         kafka_encode(type, version, kafka_stage_message(type, &choices, &arena), &once);

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "server/kafka/group_table.h"
+#include "server/kafka/groups/group_table.h"
 
 enum { N = 6, SESSION_MS = 5000, REBALANCE_MS = 2000, HOUR_MS = 3600000 };
 

@@ -234,16 +234,20 @@ static bool packs_need_upgrade(const struct core *c) {
     return upgrade_has_level(c, LEVEL_TOPICS) && c->pledging.known.own < LEVEL_PACKS;
 }
 
-bool upgrade_is_due(const struct core *c) {
+bool upgrade_is_supported(const struct core *c, uint32_t level) {
     const struct config *config = &c->members.current.config;
-    if (core_packs(c) || !packs_need_upgrade(c)) return false;
+    if (core_pledge(c) >= level || level_of(config) >= level) return true;
     for (uint32_t i = 0; i < config->n_members; i++) {
         uint64_t incarnation = config->members[i].incarnation;
         const struct core_peer *p = core_find_peer((struct core *)c, incarnation);
         bool is_self = incarnation == c->bootstrap.incarnation;
-        if (!is_self && (!p || p->link.hello.level < LEVEL_PACKS)) return false;
+        if (!is_self && (!p || p->link.hello.level < level)) return false;
     }
-    return c->options.max_level >= LEVEL_PACKS;
+    return config->n_members > 0 && c->options.max_level >= level;
+}
+
+bool upgrade_is_due(const struct core *c) {
+    return !core_packs(c) && packs_need_upgrade(c) && upgrade_is_supported(c, LEVEL_PACKS);
 }
 
 bool upgrade_invite_packs(struct core *c) {
@@ -371,8 +375,8 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     waits_advance(c, WAIT_UPGRADE, settle, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
     if (u->wanted >= LEVEL_TOPICS && u->wanted <= u->demanded &&
-        !upgrade_has_level(c, LEVEL_TOPICS) && !find_lacking(c, LEVEL_PACKS, &(bool){0}))
-        pledging_give(c, LEVEL_PACKS, fx);
+        !upgrade_has_level(c, LEVEL_TOPICS) && !find_lacking(c, LEVEL_LAST, &(bool){0}))
+        pledging_give(c, LEVEL_LAST, fx);
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
     upgrade_save(c, upgrade_needed(c), fx);
     if (u->sent != upgrade_needed(c)) {

@@ -40,6 +40,8 @@ enum upgrade_gate { GATE_OPEN, GATE_WAIT, GATE_REFUSED };
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx);
 
+/* Returns true if all members support a level, according to their last hellos or to a pledge. */
+bool upgrade_is_supported(const struct core *c, uint32_t level);
 /* Returns true if all members support packed blocks, and only `replog upgrade` can permit them. */
 bool upgrade_is_due(const struct core *c);
 /* Does the same as upgrade_invite, for packed blocks. */

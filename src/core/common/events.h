@@ -159,12 +159,8 @@ enum core_event_type {
     CORE_EV_FLUSHED,   /* the store is durable up to seq */
     CORE_EV_SEEDED,    /* the store was filled with that of another member, or this has failed */
     CORE_EV_LOOKED_UP, /* the result of a LOOKUP effect */
-    /* from the search worker */
-    CORE_EV_TRIM_POINTS_FOUND,
-    CORE_EV_GATHERED,
-    CORE_EV_TIMERS_FOUND,
-    CORE_EV_PRODUCERS_LOADED,
-    CORE_EV_FETCHED, /* from the reader of jobs */
+    CORE_EV_SEARCHED,  /* from the search worker */
+    CORE_EV_FETCHED,   /* from the reader of jobs */
     /* from the feed worker */
     CORE_EV_FED,       /* the result of a FEED effect: blocks for a follower, read from files */
     CORE_EV_UPLOADED,  /* from the uploader: the backup reaches up to seq; 0: no backup */
@@ -215,6 +211,28 @@ enum space_kind {
     SPACE_OF_ROOM,  /* more data would leave the store no room to merge its files */
     SPACE_OF_DRAIN, /* less than half of the reserve is free, or the log cannot be written */
     SPACE_KINDS
+};
+
+/* A read for the core. It has at most one of each kind at a time. */
+enum search_kind {
+    SEARCH_TRIM_POINTS,
+    SEARCH_CARRY,
+    SEARCH_TIMERS,
+    SEARCH_PRODUCERS,
+    SEARCH_KINDS
+};
+struct core_search {
+    enum search_kind kind;
+    union {
+        struct {
+            struct trim_point *points;
+            unsigned n;
+            struct compaction_budget budget; /* for all points together */
+        } trim;
+        struct carry_gather *carry;
+        struct timer_search *timers;
+        struct producer_load *producers;
+    };
 };
 
 /* An append through the Kafka port. Its block has one log, and no session, job or condition. */
@@ -447,7 +465,12 @@ struct core_event {
         } transfer;
         struct core_change change_member;
         struct core_upgrade upgrade;
-        bool wants_packs; /* PREPARE_BATCHES: also fails while packed blocks are being permitted */
+        struct {
+            bool wants_packs;    /* it also fails while packed blocks are being permitted */
+            uint32_t level;      /* that it needs beyond LEVEL_TOPICS; 0: none */
+            const char *feature; /* a constant text, as for upgrade_gate */
+        } prepare;
+        enum search_kind searched;
         struct core_limits limits;
         struct {
             uint64_t id; /* identifies the hold: random, not 0 */
@@ -489,10 +512,7 @@ enum core_effect_type {
     /* for the read workers */
     CORE_FX_LOOKUP, /* find the keys of conditions in the store, then LOOKED_UP */
     /* for the search worker, which borrows the struct of the effect until it posts the event */
-    CORE_FX_FIND_TRIM_POINTS, /* trim_point_find_for_leader, then TRIM_POINTS_FOUND */
-    CORE_FX_GATHER,           /* carry_gather_blocks, then GATHERED */
-    CORE_FX_FIND_TIMERS,      /* timer_search_find, then TIMERS_FOUND */
-    CORE_FX_LOAD_PRODUCERS,   /* producer_table_load, then PRODUCERS_LOADED */
+    CORE_FX_SEARCH, /* then SEARCHED */
     /* for the reader of jobs, which borrows the fetch in the same way */
     CORE_FX_FETCH, /* then FETCHED */
     /* for the store worker */
@@ -559,6 +579,7 @@ struct replica_reply {
             const struct ages *ages;      /* valid during the callback */
             uint64_t logs_version;        /* as in struct topics_view (core.h) */
             uint64_t term;                /* of this member, now */
+            uint64_t commit_term;         /* of the record at commit_seq */
             uint64_t now_ms;              /* for log_describe */
             uint64_t time_us;             /* the cluster's time when `seq` became known */
         } read_index;
@@ -668,14 +689,7 @@ struct core_effect {
             struct core_condition *conditions; /* owned by the core, valid until LOOKED_UP */
             uint32_t n;
         } lookup;
-        struct {
-            struct trim_point *points;
-            unsigned n;
-            struct compaction_budget budget; /* for all points together */
-        } find_trim_points;
-        struct carry_gather *gather;
-        struct timer_search *find_timers;
-        struct producer_load *load_producers;
+        struct core_search search;
         struct {
             struct job_fetch *job;
             unsigned slot; /* below JOB_FETCHES; a slot has one fetch at a time */

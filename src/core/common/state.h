@@ -249,6 +249,7 @@ struct pending_record {
     uint64_t seq, block_end_seq;
     replog_op op;
     struct checkpoint_record checkpoint;
+    struct epoch_config config;
     struct consumer_record *consumer; /* owned; of a CONSUMER or WORK record, or NULL */
     char *consumer_log;               /* owned; the log of `consumer`, which may not exist */
     struct log_change_record *change; /* owned; of a LOG, CARRY or ARCHIVE record, or NULL */
@@ -418,7 +419,7 @@ struct work {
 
 struct timers {
     struct timer_search *round; /* NULL: no round is running */
-    bool is_searching;          /* its FIND_TIMERS effect has no result yet */
+    bool is_searching;          /* its SEARCH effect has no result yet */
     uint64_t wanted_seq;        /* the end of the log when the round began; 0 without a round */
     uint64_t term;              /* of the round, wake_us and seen_seq */
     uint64_t wake_us, seen_seq; /* no timer that was set up to seen_seq is due before wake_us */
@@ -429,13 +430,13 @@ struct timers {
     uint64_t backlog_seq, backlog_bytes;
 };
 
-/* ---- batches.c */
+/* ---- producers.c */
 
-struct batches {
+struct producers {
     uint64_t packs_ms; /* until then, batches wait for `packs` in the CONFIG; 0: none has asked */
     uint64_t term;     /* in which this member leads, and uses `load`; 0: it does not */
     struct producer_load load; /* has the producers as of the end of the log */
-    bool is_loading;           /* a LOAD_PRODUCERS effect has no result yet */
+    bool is_loading;           /* a SEARCH effect has no result yet */
     uint64_t wanted_seq; /* the load waits until the store has applied this seq; 0: no load waits */
     uint64_t retry_ms;   /* no load begins before this time */
     uint64_t inherited_seq; /* no record of an earlier term has a higher seq */
@@ -660,7 +661,7 @@ struct compactor {
 
 struct carry {
     struct carry_gather gather;
-    bool is_running;     /* a GATHER effect has no result yet */
+    bool is_running;     /* a SEARCH effect has no result yet */
     uint64_t term;       /* in which `gather` began, and goal_seq and record_seq were set */
     uint64_t goal_seq;   /* the end of the segment that is being carried */
     uint64_t record_seq; /* of the last CARRY */
@@ -773,7 +774,7 @@ struct core {
     struct job_queues jobs;
     struct work work;
     struct timers timers;
-    struct batches batches;
+    struct producers producers;
     struct read_indexes reads;
     struct replay replay;
     struct handover handover;

@@ -98,6 +98,10 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
     return verdict;
 }
 
+void catalog_commit_config(struct core *c, const struct pending_record *r) {
+    c->catalog.version += log_table_configure(c->catalog.table, r->config);
+}
+
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,
                                               struct consumer *result) {
     struct named_log *log = log_table_find_any(c->catalog.table, slice_of_text(r->consumer_log));

@@ -16,6 +16,7 @@ void catalog_truncate(struct core *c, uint64_t keep_seq);
 void catalog_commit_blocks(struct core *c, uint64_t seq);
 /* Commits a LOG, CARRY or ARCHIVE record. The blocks before it must be committed. */
 enum log_verdict catalog_commit_change(struct core *c, const struct pending_record *r);
+void catalog_commit_config(struct core *c, const struct pending_record *r);
 /* Commits a CONSUMER record. In a named log, sets is_given_up in the result if the consumer is
  * lost. */
 enum consumer_verdict catalog_commit_consumer(struct core *c, const struct pending_record *r,

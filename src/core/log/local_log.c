@@ -98,7 +98,9 @@ static bool note_control_records(struct core *c, const uint8_t *bytes, const str
                                  struct rejected_record *rejected) {
     struct local_log *l = &c->log;
     struct config config;
+    struct epoch_config epochs = {0};
     if (config_find_in_block(bytes, h, &config)) {
+        epochs = (struct epoch_config){config.level, config.is_adoption, h->term, h->timestamp_us};
         members_added(c, block_last_seq(h), &config);
         /* No later leader truncates this CONFIG, since the new cluster has a single member. */
         if (config.is_adoption) session_clear(l->sessions, NULL, NULL);
@@ -111,10 +113,12 @@ static bool note_control_records(struct core *c, const uint8_t *bytes, const str
         struct pending_record r = {.seq = record.seq,
                                    .block_end_seq = block_last_seq(h),
                                    .op = record.op,
+                                   .config = epochs,
                                    .log_hash = log_name_hash(log)};
         bool ok = note_control_record(c, log, &record, &r, rejected);
+        if (r.change && r.op == REPLOG_OP_LOG) r.change->log.term = h->term;
         bool is_pending = record.op == REPLOG_OP_CHECKPOINT || record.op == REPLOG_OP_SESSION ||
-                          r.consumer || r.change;
+                          r.consumer || r.change || record.op == REPLOG_OP_CONFIG;
         if (ok && !is_pending) continue;
         if (!ok || !ARRAY_GROW(l->records, l->n_records, l->records_capacity)) {
             free_record(&r);
@@ -267,9 +271,9 @@ void local_log_free(struct core *c) {
 
 /* ---- Blocks of this leader */
 
-uint64_t local_log_append(struct core *c, struct blob *block, uint32_t n_records, uint16_t flags,
-                          uint64_t session, uint64_t number, uint64_t acked_below,
-                          struct core_effects *fx) {
+static uint64_t append_block(struct core *c, struct blob *block, uint32_t n_records, uint16_t flags,
+                             uint64_t session, uint64_t number, uint64_t acked_below,
+                             struct core_effects *fx) {
     struct local_log *l = &c->log;
     struct wal_pos end = tail_end(&l->tail);
     struct block_header h = {.length = (uint32_t)block->size_bytes,
@@ -316,8 +320,8 @@ static uint64_t append_control(struct core *c, const char *log, replog_op op, st
     block_add_control(&b, op, value);
     if (log) block_set_log(&b, slice_of_text(log));
     struct blob *block = block_finish(&b, &n_records, &flags);
-    uint64_t seq = block ? local_log_append(c, block, n_records, flags, of->session, of->number,
-                                            of->acked_below, fx)
+    uint64_t seq = block ? append_block(c, block, n_records, flags, of->session, of->number,
+                                        of->acked_below, fx)
                          : 0;
     blob_unref(block);
     block_builder_free(&b);
@@ -372,6 +376,21 @@ uint64_t local_log_append_rejected(struct core *c, const struct core_append *app
     uint64_t seq = value.failed ? 0 : append_control(c, log, REPLOG_OP_REJECTED, bytes, append, fx);
     buffer_free(&value);
     return seq;
+}
+
+uint64_t local_log_append(struct core *c, const struct core_append *a, struct named_log *log,
+                          struct core_effects *fx) {
+    bool packs = a->packed && log && log->state.topic[TOPIC_COMPRESSION] >= TOPIC_LZ4;
+    bool has_commit = a->flags & BLOCK_BATCH;
+    uint64_t last_seq =
+        append_block(c, packs ? a->packed : a->block, a->n_records,
+                     packs ? block_packed_flags(a->flags, log->state.no_kv) : a->flags, a->session,
+                     a->number, a->acked_below, fx);
+    if (last_seq && (a->flags & BLOCK_PARTS))
+        catalog_propose_parts(c, a, last_seq);
+    else if (last_seq && log)
+        catalog_propose_data(log, last_seq - has_commit, a->n_records - has_commit);
+    return last_seq;
 }
 
 void local_log_append_term(struct core *c, uint32_t first_level, struct core_effects *fx) {
@@ -475,6 +494,7 @@ static void commit_record(struct core *c, const struct pending_record *r,
                           const struct commit_listeners *listeners) {
     struct local_log *l = &c->log;
     catalog_commit_blocks(c, r->seq);
+    if (r->op == REPLOG_OP_CONFIG) catalog_commit_config(c, r);
     if (r->op == REPLOG_OP_CHECKPOINT) {
         l->committed = r->checkpoint;
         consumer_table_checkpoint(core_default_consumers(c), &r->checkpoint);

@@ -76,7 +76,7 @@ void replay_applied(struct core *c, uint64_t seq) {
 
 /* Returns the seq that jobs, timers or producers need in the store. */
 static uint64_t wanted_seq(const struct core *c) {
-    return max_u64(max_u64(c->jobs.wanted_seq, c->timers.wanted_seq), c->batches.wanted_seq);
+    return max_u64(max_u64(c->jobs.wanted_seq, c->timers.wanted_seq), c->producers.wanted_seq);
 }
 
 static bool is_due(const struct core *c) {

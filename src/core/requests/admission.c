@@ -429,14 +429,7 @@ static void append(struct core *c, const struct core_append *a, struct pending *
     p->term = raft_term(c->raft);
     p->first_seq = tail_end(&c->log.tail).seq + 1;
     if (is_accepted(c, a, &log, &p->rejected)) {
-        bool packs = a->packed && log && log->state.topic[TOPIC_COMPRESSION] >= TOPIC_LZ4;
-        uint16_t flags = packs ? block_packed_flags(a->flags, log->state.no_kv) : a->flags;
-        p->last_seq = local_log_append(c, packs ? a->packed : a->block, a->n_records, flags,
-                                       a->session, a->number, a->acked_below, fx);
-        bool has_commit = a->flags & BLOCK_BATCH;
-        if (log && p->last_seq)
-            catalog_propose_data(log, p->last_seq - has_commit, a->n_records - has_commit);
-        if ((a->flags & BLOCK_PARTS) && p->last_seq) catalog_propose_parts(c, a, p->last_seq);
+        p->last_seq = local_log_append(c, a, log, fx);
         if ((a->flags & BLOCK_JOB) && p->last_seq) work_finish(c, core_append_job(a));
         return;
     }

@@ -24,7 +24,7 @@ void admission_close_session(struct core *c, const struct core_event *event,
                              struct core_effects *fx);
 /* Answers a request once the record at `seq` is committed, like an append. */
 void admission_await(struct core *c, const struct wait *w, uint64_t seq, struct core_effects *fx);
-/* Answers an append of batches.h once it is committed. */
+/* Answers an append of producers.h once it is committed. */
 void admission_await_batch(struct core *c, const struct pending *p, struct core_effects *fx);
 /* Sends the error for an append whose number is rejected. */
 void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,

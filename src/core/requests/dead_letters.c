@@ -77,9 +77,9 @@ static void append(struct core *c, struct job_queue *q, struct named_log *log,
     block_set_log(&b, slice_of_text(log->state.name));
     struct blob *block = block_finish(&b, &n_records, &flags);
     CHECK_MEMORY(block);
-    q->moved_seq = local_log_append(c, block, n_records, flags, 0, 0, 0, fx);
+    q->moved_seq = local_log_append(
+        c, &(struct core_append){.block = block, .n_records = n_records, .flags = flags}, log, fx);
     CHECK_MEMORY(q->moved_seq);
-    catalog_propose_data(log, q->moved_seq, 1);
     blob_unref(block);
 }
 

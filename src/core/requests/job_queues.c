@@ -209,7 +209,7 @@ struct named_log *job_queues_dead_letter_log(struct core *c, const struct job_qu
     const char *name = q->window.consumer.policy.dead_letter;
     bool may_move = name[0] && !c->space.blocks_appends && raft_commit(c->raft) >= q->moved_seq;
     struct named_log *log = may_move ? catalog_find(c, slice_of_text(name)) : NULL;
-    return log && log->state.topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS ? log : NULL;
+    return log && !log_is_internal(log->state.topic) ? log : NULL;
 }
 
 struct job_time job_queues_now(const struct core *c) {

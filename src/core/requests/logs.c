@@ -25,13 +25,13 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
-#include "core/requests/batches.h"
+#include "core/requests/producers.h"
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/retention/checkpoint.h"
 #include "core/retention/trimmer.h"
 
-enum { COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
+enum { EPOCHS_MS = 3000, COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
 
 /* ---- Requests */
 
@@ -159,8 +159,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
     /* Other changes are always possible: they free a full disk. So is the one log of Kafka's
      * groups, which have to work off their backlog. */
     if (record->change == LOG_CREATE && !find_created(c, event) &&
-        record->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS &&
-        !admission_has_space(c, event->token, 0, true, fx))
+        !log_is_internal(record->topic) && !admission_has_space(c, event->token, 0, true, fx))
         return false;
     if (waits_reserve(c, WAIT_LOG)) return true;
     fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
@@ -214,6 +213,12 @@ static uint32_t needed_level(const struct wait *w) {
     return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
 }
 
+/* Returns true while the cluster rises to LEVEL_EPOCHS for the record of a topic. */
+static bool awaits_epochs(struct core *c, const struct wait *w) {
+    return needed_level(w) == LEVEL_TOPICS && c->now_ms < w->started_ms + EPOCHS_MS &&
+           upgrade_invite(c, LEVEL_EPOCHS);
+}
+
 void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     struct wait w = wait_of(c, event);
     w.log.record = *event->log.record;
@@ -224,7 +229,8 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
     if (w.log.record.change == LOG_CREATE && catalog_find(c, slice_of_text(w.name)))
         w.log.record.mark.records = 0;
     const struct named_log *log = find_created(c, event);
-    bool has_level = upgrade_has_level(c, needed_level(&w)) && !lacks_packs(c, &w.log.record);
+    bool has_level = upgrade_has_level(c, needed_level(&w)) && !lacks_packs(c, &w.log.record) &&
+                     !awaits_epochs(c, &w);
     if (log ? !confirm(c, &w, &log->state, fx) : has_level && !append(c, &w, fx)) return;
     waits_add(c, WAIT_LOG, &w);
 }
@@ -313,6 +319,7 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
                           : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
                                                   : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);
+    if (gate == GATE_OPEN && awaits_epochs(c, w)) return false;
     if (gate == GATE_OPEN && wants_packs && upgrade_invite_packs(c)) return false;
     return gate == GATE_OPEN ? !append(c, w, fx) : gate == GATE_REFUSED;
 }

@@ -248,6 +248,7 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         reply->read_index.logs = c->catalog.table;
         reply->read_index.logs_version = c->catalog.version;
         reply->read_index.term = raft_term(c->raft);
+        reply->read_index.commit_term = raft_term_at(c->raft, raft_commit(c->raft));
         reply->read_index.ages = &c->times.ages;
         reply->read_index.now_ms = c->now_ms;
         reply->read_index.time_us = r->time_us;

@@ -43,7 +43,7 @@ bool targets_refuse(struct core *c, const struct core_event *event, struct core_
         bool has_timer = timer_is_changed_by(&part);
         const struct named_log *log =
             has_timer || part.log.data[0] == '#' ? catalog_find(c, part.log) : NULL;
-        if (log && log->state.topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS) {
+        if (log && log_is_internal(log->state.topic)) {
             fx_refuse(c, fx, event->token, REPLOG_INVALID_ARGUMENT,
                       "log %s has the groups of Kafka's clients: append to another log",
                       log->state.name);

@@ -133,7 +133,7 @@ void timers_applied(struct core *c, struct core_effects *fx) {
     for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++)
         due->from = first_place(log_of(c, due), due->from.due_us);
     t->is_searching = true;
-    fx_add(fx, CORE_FX_FIND_TIMERS)->find_timers = s;
+    fx_add(fx, CORE_FX_SEARCH)->search = (struct core_search){SEARCH_TIMERS, .timers = s};
 }
 
 static void begin_round(struct core *c, struct core_effects *fx) {
@@ -158,9 +158,7 @@ static void flush(struct core *c, struct output *out, struct core_effects *fx) {
     if (out->parts.n == 0) return;
     a.block = parts_finish(&out->parts, NULL, &a.n_records, &a.flags);
     CHECK_MEMORY(a.block);
-    uint64_t last_seq = local_log_append(c, a.block, a.n_records, a.flags, 0, 0, 0, fx);
-    CHECK_MEMORY(last_seq);
-    catalog_propose_parts(c, &a, last_seq);
+    CHECK_MEMORY(local_log_append(c, &a, NULL, fx));
     blob_unref(a.block);
     out->has_writes = false;
 }

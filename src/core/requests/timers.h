@@ -9,7 +9,7 @@ void timers_cancel(struct core *c, const struct core_event *event, struct core_e
 void timers_tick(struct core *c, struct core_effects *fx);
 /* Continues a round that waits for the store. */
 void timers_applied(struct core *c, struct core_effects *fx);
-/* Processes the result of a FIND_TIMERS effect. */
+/* Processes the result of a SEARCH effect. */
 void timers_found(struct core *c, struct core_effects *fx);
 
 #endif

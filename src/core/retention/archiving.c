@@ -70,7 +70,7 @@ void archiving_want(struct core *c, uint64_t seq) {
  * groups. */
 static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
                      struct archive_view *out) {
-    bool stays = log_state_compacts(log) || log->topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS;
+    bool stays = log_state_compacts(log) || log_is_internal(log->topic);
     uint64_t bytes = stays ? 0 : log_state_local_bytes(log) + wal_bytes;
     out->local_bytes += bytes;
     out->archived_bytes += log_state_archived_bytes(log);

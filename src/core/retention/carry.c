@@ -69,7 +69,7 @@ void carry_tick(struct core *c, struct core_effects *fx) {
     k->gather.upto_seq = k->goal_seq;
     k->gather.max_bytes = max_bytes < CARRY_BYTES ? max_bytes : CARRY_BYTES;
     k->is_running = true;
-    fx_add(fx, CORE_FX_GATHER)->gather = &k->gather;
+    fx_add(fx, CORE_FX_SEARCH)->search = (struct core_search){SEARCH_CARRY, .carry = &k->gather};
 }
 
 /* Returns true if a CARRY is worth its space on a low disk. A range that is full of the default

@@ -207,10 +207,8 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
         checkpoint_want_flush(c, k->wanted_seq);
     }
     if (k->n_points == 0) return;
-    struct core_effect *e = fx_add(fx, CORE_FX_FIND_TRIM_POINTS);
-    e->find_trim_points.points = k->points;
-    e->find_trim_points.n = k->n_points;
-    e->find_trim_points.budget = compactor_begin_search(c);
+    fx_add(fx, CORE_FX_SEARCH)->search = (struct core_search){
+        SEARCH_TRIM_POINTS, .trim = {k->points, k->n_points, compactor_begin_search(c)}};
 }
 
 /* ---- Appending the TRIM records */

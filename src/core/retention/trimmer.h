@@ -5,7 +5,7 @@
 
 #include "core/common/state.h"
 
-/* Begins a round if one is due: chooses logs, and adds a FIND_TRIM_POINTS effect for them. */
+/* Begins a round if one is due: chooses logs, and adds a SEARCH effect for them. */
 void trimmer_tick(struct core *c, struct core_effects *fx);
 /* Ends the round: appends a TRIM record for each log whose trim point lies after its beginning. */
 void trimmer_points_found(struct core *c, struct core_effects *fx);

@@ -18,17 +18,14 @@ struct search_worker {
     void (*store_damaged)(void *user, const replog_error *err);
     void *user;
 
-    struct task trim_task, gather_task, timer_task, producer_task;
-    struct trim_point *points;
-    struct compaction_budget budget;
-    unsigned n_points;
-    struct carry_gather *gather;
-    struct timer_search *timers;
-    struct producer_load *producers;
+    struct search_task {
+        struct task task; /* must be the first field */
+        struct search_worker *worker;
+        struct core_search search;
+    } tasks[SEARCH_KINDS];
 };
 
-/* Starts a FIND_TRIM_POINTS, GATHER, FIND_TIMERS or LOAD_PRODUCERS effect. The worker posts its
- * event, and borrows `k` until then. */
+/* Starts a SEARCH effect. The worker posts SEARCHED, and borrows `k` until then. */
 void search_worker_start(struct search_worker *k, const struct core_effect *fx);
 
 #endif

@@ -1,0 +1,117 @@
+#include "server/kafka/connections/entrance.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "server/kafka/connections/chore.h"
+#include "server/kafka/connections/request.h"
+
+/* GRACE_MS outlasts the start of a cluster, and an election with several rounds. */
+enum { GRACE_MS = 2000, LOOK_MS = 250 };
+
+struct entrance {
+    struct chore chore; /* must be the first field */
+    const struct transport *transport;
+    uint32_t (*accepted)(void *port, struct byte_stream *stream);
+    atomic_bool has_delayed;   /* a client, since the member became unfit */
+    uint64_t closing_ms;       /* only for the chore; 0: the member is fit */
+    struct mutex lock;         /* guards the next two fields; taken before that of the port */
+    struct listener *listener; /* NULL: the port is closed */
+    bool is_stopped;
+};
+
+static replog_status listen_locked(struct entrance *e, replog_error *err) {
+    struct kafka_port *port = e->chore.port;
+    atomic_store(&port->is_closed, false);
+    return e->transport->listen(e->transport, port->s->options.kafka_listen, e->accepted, port,
+                                &e->listener, &(uint16_t){0}, err);
+}
+
+static void open_locked(struct entrance *e) {
+    struct logger *log = &e->chore.port->s->log;
+    replog_error err;
+    if (listen_locked(e, &err) == REPLOG_OK)
+        log_event(log, LOG_INFO, "kafka_port_opened");
+    else
+        log_problem(log, LOG_ERROR, "kafka_port_closed", log_text("reason", err.text));
+}
+
+static void close_locked(struct entrance *e, enum ailment ailment) {
+    struct kafka_port *port = e->chore.port;
+    e->transport->stop(e->listener);
+    e->listener = NULL;
+    atomic_store(&port->is_closed, true);
+    mutex_lock(&port->lock);
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
+        connection_wake(c);
+    mutex_unlock(&port->lock);
+    log_event(&port->s->log, LOG_WARN, "kafka_port_closed",
+              log_text("reason", fitness_text(ailment)));
+}
+
+/* A slow member can often still name the leader. A stuck loop has no tick to end the grace. */
+static bool must_close(struct entrance *e, enum ailment ailment, uint64_t now_ms) {
+    bool is_only_slow = ailment == AILMENT_BEHIND || fitness_is_stall(ailment);
+    if (!e->closing_ms) e->closing_ms = now_ms + GRACE_MS;
+    return ailment == AILMENT_LOOP_STANDS ||
+           (now_ms >= e->closing_ms && (!is_only_slow || atomic_load(&e->has_delayed)));
+}
+
+static void run(struct chore *chore) {
+    struct entrance *e = (struct entrance *)(void *)chore;
+    enum ailment ailment = replica_lacks(chore->port->s->replica, NEED_STORE);
+    uint64_t now_ms = clock_mono_ms();
+    mutex_lock(&e->lock);
+    if (ailment == AILMENT_NONE) {
+        e->closing_ms = 0;
+        atomic_store(&e->has_delayed, false);
+        if (!e->listener && !e->is_stopped) open_locked(e);
+    } else if (e->listener && must_close(e, ailment, now_ms)) {
+        close_locked(e, ailment);
+    }
+    mutex_unlock(&e->lock);
+    chore_plan(chore, READ_KAFKA, now_ms + LOOK_MS);
+}
+
+replog_status entrance_start(struct kafka_port *port, const struct transport *transport,
+                             uint32_t (*accepted)(void *port, struct byte_stream *stream),
+                             replog_error *err) {
+    struct entrance *e = port->entrance = calloc(1, sizeof *e);
+    if (!e) return error_no_memory(err, "the Kafka port");
+    chore_init(&e->chore, port, run);
+    chore_plan(&e->chore, READ_KAFKA, 0);
+    e->transport = transport;
+    e->accepted = accepted;
+    mutex_init(&e->lock);
+    mutex_lock(&e->lock);
+    replog_status status = listen_locked(e, err);
+    mutex_unlock(&e->lock);
+    return status;
+}
+
+void entrance_free(struct entrance *e) {
+    if (e) mutex_destroy(&e->lock);
+    free(e);
+}
+
+void entrance_stop(struct entrance *e) {
+    if (!e) return;
+    mutex_lock(&e->lock);
+    if (e->listener) e->transport->stop(e->listener);
+    e->listener = NULL;
+    e->is_stopped = true;
+    mutex_unlock(&e->lock);
+}
+
+void entrance_review(struct entrance *e) {
+    chore_wake(&e->chore);
+}
+
+void entrance_tick(struct entrance *e, uint64_t now_ms) {
+    chore_tick(&e->chore, now_ms);
+}
+
+void entrance_note_delay(struct entrance *e) {
+    atomic_store(&e->has_delayed, true);
+}

@@ -1,0 +1,188 @@
+/* Memory has three kinds. A Produce frees its frame by itself, and a read index arrives by itself,
+ * so the gates `frames` and `reads` let new large requests wait. Fetches that wait for records have
+ * a budget. Only clients can free the rest, so the port closes those that hold it too long.
+ *
+ * A size alone claims nothing: a frame counts at the gate as it arrives, and only for a second. */
+#include "server/kafka/connections/frames.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "server/kafka/connections/request.h"
+
+enum { SIZE_BYTES = 4, FIRST_BYTES = 1100 << 10, CLAIM_TIMES = 8, CLAIM_MS = 1000 };
+
+static size_t frame_bytes(const struct connection *c) {
+    return __builtin_bswap32(get_u32(c->size));
+}
+
+bool frames_is_complete(const struct connection *c) {
+    return c->frame.data && c->frame.size_bytes >= frame_bytes(c);
+}
+
+struct buffer frames_take(struct connection *c) {
+    struct buffer frame = c->frame;
+    size_t size_bytes = frame_bytes(c);
+    c->n_size = frame.size_bytes - size_bytes;
+    memcpy(c->size, frame.data + size_bytes, c->n_size);
+    frame.size_bytes = size_bytes;
+    c->frame = (struct buffer){0};
+    c->moved_ms = c->now_ms;
+    return frame;
+}
+
+/* Adds the number of bytes that were read to *n. */
+static bool read_into(struct connection *c, uint8_t *bytes, size_t capacity, size_t *n) {
+    struct byte_stream *stream = c->stream;
+    ssize_t got = stream->ops->read(stream, bytes + *n, capacity - *n);
+    if (got > 0) {
+        *n += (size_t)got;
+        c->work_bytes += (size_t)got / 4;
+        stats_add(&c->port->bytes_in, (size_t)got);
+    }
+    c->has_ended = got == STREAM_FAILED;
+    if (got != STREAM_AGAIN || stream->has_more) return true;
+    stream->ops->wait(stream, STREAM_READABLE);
+    return false;
+}
+
+static bool has_credentials(struct connection *c) {
+    replog_error err;
+    return c->stream->identity || connection_has_rights(c, &err);
+}
+
+static void drop_large(struct connection *c) {
+    char text[200];
+    (void)snprintf(text, sizeof text, "a request has %zu bytes, limit %d%s: %s", frame_bytes(c),
+                   has_credentials(c) ? FRAMES_MAX_BYTES : FRAMES_SMALL_BYTES,
+                   has_credentials(c) ? "" : " without credentials",
+                   c->size[0] == 0x16    ? "the client seems to use TLS, and this member does not"
+                   : c->size[0] >= 'A'   ? "the client does not seem to be one of Kafka"
+                   : !has_credentials(c) ? "give the client a certificate or a token"
+                                         : "lower the client's limit for a request");
+    connection_drop(c, text);
+}
+
+/* Has room for the size of the next frame, too, which saves a read. */
+static bool grow_frame(struct connection *c) {
+    size_t capacity =
+        min_u64(frame_bytes(c), max_u64(FIRST_BYTES, 2 * c->frame.size_bytes)) + SIZE_BYTES;
+    uint8_t *data = realloc(c->frame.data, capacity);
+    if (!data) return false;
+    c->frame.data = data;
+    c->frame.capacity = capacity;
+    return true;
+}
+
+bool frames_read(struct connection *c, bool is_wanted) {
+    if (c->has_ended || frames_is_complete(c)) return false;
+    if (c->n_size < SIZE_BYTES) return read_into(c, c->size, SIZE_BYTES, &c->n_size);
+    if (!c->frame.data && frame_bytes(c) > FRAMES_SMALL_BYTES) {
+        if (!is_wanted) return false;
+        if (frame_bytes(c) > FRAMES_MAX_BYTES || !has_credentials(c)) {
+            drop_large(c);
+            return true;
+        }
+        if (gate_ticket_waits(&c->frame_ticket, &c->port->frames)) return false;
+    }
+    if (!c->frame.data) c->moved_ms = c->frame_ms = c->now_ms;
+    if (c->frame.size_bytes == c->frame.capacity && !grow_frame(c)) {
+        connection_drop(c, "out of memory for a request");
+        return true;
+    }
+    return frames_is_complete(c) ||
+           read_into(c, c->frame.data, c->frame.capacity, &c->frame.size_bytes);
+}
+
+bool frames_write(struct connection *c) {
+    struct byte_stream *stream = c->stream;
+    if (c->out.size_bytes == 0) return false;
+    while (c->sent_bytes < c->out.size_bytes) {
+        const struct iovec rest = {c->out.data + c->sent_bytes, c->out.size_bytes - c->sent_bytes};
+        ssize_t n = stream->ops->writev(stream, &rest, 1);
+        if (n == STREAM_AGAIN) stream->ops->wait(stream, STREAM_WRITABLE);
+        if (n == STREAM_FAILED) connection_drop(c, NULL);
+        if (n < 0) return false;
+        c->sent_bytes += (size_t)n;
+        stats_add(&c->port->bytes_out, (size_t)n);
+    }
+    buffer_free(&c->out);
+    c->sent_bytes = 0;
+    c->moved_ms = c->now_ms;
+    return true;
+}
+
+/* After an error of the stream, `out` keeps both pieces, and frames_write gets that error again. */
+static void write_or_keep(struct connection *c, const struct iovec pieces[2]) {
+    bool is_next = c->out.size_bytes == 0 && !c->out.failed;
+    ssize_t n = is_next ? c->stream->ops->writev(c->stream, pieces, 2) : 0;
+    size_t sent_bytes = n > 0 ? (size_t)n : 0;
+    stats_add(&c->port->bytes_out, sent_bytes);
+    for (const struct iovec *p = pieces; p < pieces + 2; p++) {
+        size_t own_bytes = min_u64(sent_bytes, p->iov_len);
+        buffer_append(&c->out, (uint8_t *)p->iov_base + own_bytes, p->iov_len - own_bytes);
+        sent_bytes -= own_bytes;
+    }
+}
+
+void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps) {
+    struct buffer fields = c->out;
+    size_t offset = 0;
+    c->out = (struct buffer){0};
+    for (const struct kafka_gap *gap = gaps->items; gap < gaps->items + gaps->n; gap++) {
+        const struct iovec pieces[2] = {{fields.data + offset, gap->offset - offset},
+                                        {(void *)gap->bytes.data, gap->bytes.size_bytes}};
+        write_or_keep(c, pieces);
+        offset = gap->offset;
+    }
+    buffer_append(&c->out, fields.data + offset, fields.size_bytes - offset);
+    buffer_free(&fields);
+}
+
+/* ---- Memory */
+
+bool frames_park(struct request *r) {
+    atomic_size_t *all_bytes = &r->c->port->parked_bytes;
+    size_t size_bytes = request_size_bytes(r);
+    if (size_bytes <= max_u64(r->parked_bytes, PORT_FREE_BYTES)) return true;
+    size_t more_bytes = size_bytes - r->parked_bytes;
+    if (atomic_load(all_bytes) + more_bytes > PORT_PARKED_BYTES) return false;
+    (void)atomic_fetch_add(all_bytes, more_bytes);
+    r->parked_bytes = size_bytes;
+    return true;
+}
+
+void frames_unpark(struct request *r) {
+    if (r->parked_bytes) (void)atomic_fetch_sub(&r->c->port->parked_bytes, r->parked_bytes);
+    r->parked_bytes = 0;
+}
+
+static void set_share(struct gate *gate, size_t *share_bytes, size_t size_bytes) {
+    if (size_bytes > *share_bytes) gate_enter(gate, size_bytes - *share_bytes);
+    if (size_bytes < *share_bytes) gate_leave(gate, *share_bytes - size_bytes);
+    *share_bytes = size_bytes;
+}
+
+uint64_t frames_count(struct connection *c) {
+    const struct request *r = c->newest;
+    bool is_queued = frames_is_complete(c) && c->out.size_bytes == 0; /* it waits for the member */
+    bool is_fresh = !is_queued && c->frame.size_bytes > 0 && c->now_ms < c->frame_ms + CLAIM_MS;
+    size_t gate_bytes = r && (r->api->flags & API_OVERLAPS) ? r->frame.size_bytes : 0;
+    size_t held_bytes = c->out.size_bytes, read_bytes = 0;
+    if (r && c->request_bytes > PORT_FREE_BYTES) {
+        read_bytes = r->awaits_index ? r->counted_bytes : 0;
+        held_bytes +=
+            c->request_bytes - min_u64(c->request_bytes, gate_bytes + read_bytes + r->parked_bytes);
+    }
+    if (!is_queued)
+        held_bytes += c->frame.size_bytes;
+    else if (frame_bytes(c) > FRAMES_SMALL_BYTES)
+        gate_bytes += c->frame.size_bytes;
+    if (is_fresh) gate_bytes += min_u64(frame_bytes(c), CLAIM_TIMES * c->frame.size_bytes);
+    if (c->is_over) gate_bytes = held_bytes = read_bytes = 0;
+    set_share(&c->port->frames, &c->gate_bytes, gate_bytes);
+    set_share(&c->port->reads, &c->read_bytes, read_bytes);
+    size_t before_bytes = atomic_exchange(&c->held_bytes, held_bytes);
+    (void)atomic_fetch_add(&c->port->held_bytes, held_bytes - before_bytes);
+    return is_fresh ? c->frame_ms + CLAIM_MS : UINT64_MAX;
+}

@@ -1,0 +1,28 @@
+/* frames.h: reads the frames of a connection, writes its replies, and counts their memory. */
+#ifndef SERVER_KAFKA_CONNECTIONS_FRAMES_H
+#define SERVER_KAFKA_CONNECTIONS_FRAMES_H
+
+#include "server/kafka/connections/state.h"
+
+enum { FRAMES_MAX_BYTES = 16 << 20, FRAMES_SMALL_BYTES = 64 << 10 /* also before credentials */ };
+
+/* Reads a part of the next frame; of a large one only if `is_wanted`. Returns false if nothing has
+ * happened. The connection is then woken when more arrives. */
+bool frames_read(struct connection *c, bool is_wanted);
+bool frames_is_complete(const struct connection *c);
+/* Returns the complete frame, which the caller frees. */
+struct buffer frames_take(struct connection *c);
+/* Writes as much of `out` as the stream takes. Returns true if that has emptied it. */
+bool frames_write(struct connection *c);
+/* Writes the only reply in `out` with the slices of its gaps. Copies just the bytes that the stream
+ * does not take at once: `out` then has these, or has failed. */
+void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps);
+/* Updates the connection's share of the port's memory. Returns the time at which that changes by
+ * itself; UINT64_MAX: never. */
+uint64_t frames_count(struct connection *c);
+/* Returns true if a request may keep its memory while it waits for records. */
+bool frames_park(struct request *r);
+/* Ends that, if it has begun. */
+void frames_unpark(struct request *r);
+
+#endif

@@ -1,0 +1,234 @@
+/* state.h: the port, its connections and their requests. Only server/kafka may include it.
+ *
+ * A connection is a task of the replica's workers. Only that task uses the connection and its
+ * requests, except for the fields whose comment names a lock or a callback. */
+#ifndef SERVER_KAFKA_CONNECTIONS_STATE_H
+#define SERVER_KAFKA_CONNECTIONS_STATE_H
+
+#include "kafka/errors.h"
+#include "kafka/messages.h"
+#include "rpc/admission.h"
+#include "rpc/transport.h"
+#include "server/call/access.h"
+#include "server/methods/gate.h"
+#include "server/methods/pace.h"
+
+enum {
+    PORT_MAX_APIS = 48,
+    PORT_WATCH_BUCKETS = 4096,
+    PORT_PLACES = 65536,
+    /* Above this, the memory that waits for clients is scarce: see kafka_tick. */
+    PORT_HELD_BYTES = 64 << 20,
+    PORT_PARKED_BYTES = 64 << 20,  /* of all fetches that wait for records */
+    PORT_SESSION_BYTES = 64 << 20, /* of all fetch sessions */
+    PORT_FREE_BYTES = 16 << 10, /* of a connection's requests; max_connections limits their sum */
+    PORT_MAX_PARTITIONS = 20000 /* of one request, or one fetch session */
+};
+
+struct connection;
+struct coordinator;
+struct entrance;
+struct fetch_session;
+struct group_meter;
+struct indexing;
+struct planning;
+struct request;
+struct topics;
+struct visit;
+
+/* The result of one bounded piece of work for a request. */
+enum step {
+    STEP_AGAIN, /* its `step` is called again soon */
+    STEP_WAIT,  /* it is called again after connection_wake, or at due_ms; perhaps earlier */
+    STEP_DONE   /* `out` is complete, or the connection is over, or the arena has failed */
+};
+typedef enum step step_fn(struct request *r);
+
+enum api_flag {
+    API_PUBLIC = 1,      /* needs no credentials */
+    API_READS_STORE = 2, /* may wait for the disk */
+    API_OVERLAPS = 4     /* may begin when the request before it has set is_submitted */
+};
+struct api {
+    const char *name;
+    int16_t key, highest_version;
+    int16_t old_version; /* the highest one of version 0.6; -1: none */
+    unsigned flags;
+    const struct kafka_type *request, *reply;
+    step_fn *begin;
+};
+
+struct request {
+    STAILQ_ENTRY(request) link;
+    struct connection *c;
+    struct server *s;
+    const struct api *api;
+    struct kafka_header header;
+    int version;
+    struct buffer frame; /* the slices of `header` and `in` point into it */
+    struct kafka_arena arena;
+    void *in, *out, *state; /* its two messages, and whatever its handler needs; in the arena */
+    step_fn *step;
+    /* `leave` stops using the replica, and `release` frees memory. Each is called once, unless it
+     * is NULL. Between the two, the last answers arrive. */
+    void (*leave)(struct request *r), (*release)(struct request *r);
+    uint64_t began_ms, due_ms; /* due_ms 0: none */
+    size_t own_bytes;          /* memory of the handler outside the arena */
+    size_t counted_bytes;      /* its part of the connection's request_bytes */
+    size_t parked_bytes;       /* the part of those that frames_park has granted */
+    bool awaits_index;         /* it has API_READS_STORE, and has not begun to read */
+    atomic_uint n_awaited;     /* answers of other threads; falls under the connection's lock */
+    bool needs_answers;        /* `step` is not called while any are awaited */
+    bool is_submitted;         /* it only waits for its answers */
+    bool has_no_reply;
+    struct indexing *indexing;        /* partitions.c */
+    struct planning *planning;        /* plans.c */
+    struct visit *visit;              /* coordinator.c */
+    uint64_t index_term;              /* of this member at its last read index */
+    uint64_t index_seq, logs_version; /* of that read index */
+    uint64_t epoch_term;              /* for epochs_at, as of that read index */
+    struct topics *topics;            /* as of its last read index; may be NULL */
+    replog_error refusal;             /* of its last question to the replica, by a callback */
+};
+
+/* The place of a connection in the queue of a gate. */
+struct gate_ticket {
+    struct gate_waiter waiter; /* must be the first field */
+    struct connection *c;
+    struct gate *gate; /* NULL: it does not wait */
+    atomic_bool is_resumed;
+};
+
+/* Where the consumer of a connection reads (steering.c). */
+struct seat {
+    _Atomic uint64_t member, until_ms; /* it counts for the member with that id until then */
+    struct {
+        uint64_t log_id, offset, sent_ms;
+        unsigned n_returns;
+    } probe; /* a partition that the leader has sent away, and its returns without progress */
+    uint64_t stays_until_ms; /* the leader serves the consumer itself until then */
+    bool was_redirected;     /* its last reply has named a preferred replica */
+};
+
+enum farewell { FAREWELL_NONE, FAREWELL_NO_OFFER, FAREWELL_SENDS_BACK };
+struct steering {
+    _Atomic enum farewell farewell; /* how far this member is with stopping */
+    struct tally {
+        uint64_t member, n_seats;
+    } tallies[CONFIG_MAX_MEMBERS]; /* under the port's lock; member 0: unused */
+    uint64_t unfit_ms;             /* only for the tick: when this member was last not ready */
+    _Atomic uint64_t leader;       /* the id of the last one that a fetch has seen */
+};
+
+enum run_state { RUN_PARKED, RUN_QUEUED, RUN_RUNNING, RUN_AGAIN };
+enum sasl_state {
+    SASL_UNUSED,
+    SASL_FRAMED, /* the token follows in SaslAuthenticate */
+    SASL_BARE,   /* it follows as a frame without a header */
+    SASL_OVER
+};
+
+struct connection {
+    struct task task; /* must be the first field */
+    struct kafka_port *port;
+    struct byte_stream *stream; /* NULL: the connection is closed */
+    char peer[64];
+    uint64_t opened_ms;
+    TAILQ_ENTRY(connection) of_port;  /* under the port's lock */
+    struct admission_entry admission; /* likewise */
+    bool is_busy;                     /* see crowd_begin */
+    bool is_admitted;                 /* it has had rights, so handshake_ms no longer applies */
+
+    struct mutex lock; /* guards the next two fields */
+    enum run_state run;
+    enum read_kind pool;
+
+    /* For the port's tick. */
+    _Atomic uint64_t due_ms, moved_ms; /* moved_ms: when a frame was last completed or sent */
+    atomic_size_t held_bytes;          /* memory that only its client can free */
+    const char *_Atomic eviction;      /* why it has to close; NULL: it need not */
+
+    uint8_t size[4]; /* of the next frame */
+    size_t n_size;
+    struct buffer frame; /* the part of it that has arrived */
+    uint64_t frame_ms;   /* when its first bytes were read */
+    struct buffer out;
+    size_t sent_bytes; /* of `out` */
+    STAILQ_HEAD(, request) requests;
+    struct request *newest; /* NULL: there is none */
+    size_t n_requests, request_bytes;
+    unsigned n_refusals; /* that were logged since a request has ended */
+    size_t gate_bytes;   /* its part of the port's gate `frames` */
+    size_t read_bytes;   /* and of its gate `reads` */
+    uint64_t muted_ms;   /* until then, no request is read or begun */
+    struct gate_ticket frame_ticket, request_ticket;
+
+    uint64_t now_ms;     /* at the beginning of this run */
+    size_t work_bytes;   /* an estimate of the work in this run */
+    bool has_asked;      /* the replica, in this run */
+    bool reads_store;    /* its newest request may wait for the disk */
+    bool has_ended;      /* the client sends no more */
+    bool is_over;        /* it is closed at once */
+    uint64_t closing_ms; /* since then it closes after its replies; 0: it does not */
+
+    struct access_client client;
+    enum sasl_state sasl;
+    char *authorization; /* of `client` */
+
+    struct pace_flow flow;
+    bool is_aborted;               /* see struct core_append */
+    bool has_refused_batch;        /* for its content; the client may split it, and send it again */
+    enum kafka_error cut_error;    /* the answer to all further batches; OK: none */
+    bool follows_logs;             /* see replica_follow_logs */
+    struct fetch_session *session; /* NULL: none */
+    struct seat seat;
+};
+
+/* A partition of a fetch or a fetch session that waits for records (watches.h). */
+TAILQ_HEAD(watch_queue, watch);
+struct watch {
+    LIST_ENTRY(watch) link;
+    struct watch_queue *queue;   /* which it enters at a change; NULL: none */
+    TAILQ_ENTRY(watch) of_queue; /* under watch_lock, like is_queued */
+    bool is_queued;
+    struct connection *c; /* NULL: it is not in use */
+    uint64_t log_id;
+    atomic_bool has_changed;
+};
+
+struct kafka_port {
+    struct server *s;
+    struct entrance *entrance;
+    struct coordinator *coordinator;
+    struct group_meter *meter;
+    struct steering steering;
+    atomic_bool is_draining, is_stopped;
+    atomic_bool is_closed; /* while the member cannot serve (entrance.h) */
+
+    /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
+     * of the loop looks up, and the LOG records in flight. */
+    struct gate frames, lookups, changes;
+    struct gate reads; /* limits the memory of large requests with awaits_index */
+
+    struct mutex lock; /* guards the next four fields; taken before that of a connection */
+    TAILQ_HEAD(, connection) connections;
+    size_t n_connections;
+    struct admission admission;
+    struct topics *topics; /* the newest copy of the logs; NULL: none was made yet */
+    struct cond is_empty;
+
+    struct mutex watch_lock; /* guards `watches`; taken before that of a connection */
+    LIST_HEAD(, watch) watches[PORT_WATCH_BUCKETS];
+
+    struct mutex place_lock; /* guards `places` (reader.c) */
+    struct place {
+        uint64_t log_id, offset, seq;
+        size_t block_bytes; /* of the last block that was read there; 0: unknown */
+    } places[PORT_PLACES];
+
+    atomic_size_t held_bytes, parked_bytes, session_bytes; /* of all connections */
+    _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
+    _Atomic uint64_t fetched_bytes, redirects, n_sessions, opened_sessions, declined_sessions;
+};
+
+#endif

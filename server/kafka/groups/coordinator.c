@@ -1,0 +1,372 @@
+/* The coordinator is a task with at most one question to the replica. So its appends keep their
+ * order, and a failed one can simply be repeated. They name their term, and the core refuses them
+ * in any other: the table is always the result of the log and of the queue. */
+#include "server/kafka/groups/coordinator.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "kafka/text.h"
+#include "replica/peer/log_change.h"
+#include "server/kafka/connections/chore.h"
+#include "server/kafka/connections/request.h"
+
+enum {
+    TICK_MS = 100,
+    RETRY_MS = 20,
+    PRUNE_MS = 1000,
+    QUESTION_MS = 5000, /* also the longest wait of a request for the table, or for a commit */
+    HISTORY_BYTES = 16 << 20,
+    HISTORY_MS = 3600000
+};
+
+enum question { ASKS_NOTHING, ASKS_INDEX, ASKS_CREATION, ASKS_APPEND };
+
+struct coordinator {
+    struct log_changing change; /* must be the first field. Its `request` serves all questions */
+    struct chore chore;
+    struct kafka_port *port;
+
+    /* For the task, and for the answer to its question. */
+    enum question question;
+    atomic_bool is_answered;
+    uint64_t retry_ms, ticked_ms, pruned_ms;
+    struct core_batch batch;
+    bool is_aborted, needs_index;
+    size_t appended_bytes;
+    struct topics *topics; /* of the last read index, until it is used */
+    uint64_t index_seq, index_term, logs_version;
+
+    struct mutex lock; /* guards the rest; taken before that of a connection */
+    struct group_table table;
+    uint64_t term;             /* of the table; 0: it is not loaded */
+    uint64_t epoch;            /* rises when the table is dropped */
+    uint64_t log_id;           /* 0: there is no log yet */
+    LIST_HEAD(, visit) visits; /* those that wait for the table, or for a commit */
+    replog_error failure;      /* of the last question; logged when a visit gives up */
+};
+
+/* The way of one request through the coordinator. */
+struct visit {
+    struct group_waiter waiter; /* must be the first field */
+    LIST_ENTRY(visit) link;
+    bool is_listed, is_served;
+    struct request *r;
+    const struct group_handler *handler;
+    uint64_t epoch;        /* of the table that it has seen; 0: none */
+    uint64_t needed_bytes; /* of the table's committed_bytes */
+    uint64_t until_ms;
+};
+
+/* ---- The table */
+
+static void wake_visits_locked(struct coordinator *k) {
+    for (struct visit *v = LIST_FIRST(&k->visits); v; v = LIST_NEXT(v, link))
+        if (v->epoch != k->epoch || v->needed_bytes <= k->table.committed_bytes)
+            connection_wake(v->r->c);
+}
+
+static void drop_locked(struct coordinator *k) {
+    group_table_free(&k->table);
+    k->term = k->log_id = 0;
+    k->epoch++;
+    wake_visits_locked(k);
+}
+
+static uint64_t leading_term(const struct coordinator *k) {
+    const struct topics_view view = replica_topics(k->port->s->replica);
+    return view.leads ? view.term : 0;
+}
+
+static uint64_t cluster_id_of(struct replica *replica) {
+    struct replica_view view;
+    replica_view(replica, &view);
+    return view.cluster_id;
+}
+
+/* Uses the result of a read index. Without a table, that waits for the disk. */
+static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_error *err) {
+    struct replica *replica = k->port->s->replica;
+    const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));
+    struct group_table table = {.cluster_id = cluster_id_of(replica)};
+    struct store *store;
+    replog_status status = REPLOG_OK;
+    if (log && log->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS)
+        status = error_set(err, REPLOG_FAILED_PRECONDITION,
+                           "groups need the name " GROUP_LOG ", which another log has: copy that "
+                           "with 'replog log copy', and delete it");
+    if (!status && log && !k->term && !(status = replica_find_store(replica, &store, err)))
+        status = group_table_load(&table, store, now_ms, err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(replica, err);
+    mutex_lock(&k->lock);
+    if (status != REPLOG_OK) {
+        group_table_free(&table);
+        if (k->term) drop_locked(k);
+    } else if (k->log_id && (!log || log->id != k->log_id)) {
+        drop_locked(k);
+    } else {
+        if (!k->term) k->table = table;
+        k->term = k->term ? k->term : k->index_term;
+        k->log_id = log ? log->id : 0;
+        group_table_prune(&k->table, k->topics, k->index_seq);
+        group_table_review(&k->table, k->topics, now_ms);
+        wake_visits_locked(k);
+    }
+    mutex_unlock(&k->lock);
+    return status;
+}
+
+/* ---- Questions */
+
+static void changed(struct log_changing *change) {
+    struct coordinator *k = (struct coordinator *)(void *)change;
+    atomic_store(&k->is_answered, true);
+    chore_wake(&k->chore);
+}
+
+static void answered(struct replica_request *request, const struct replica_reply *reply) {
+    struct coordinator *k = (struct coordinator *)(void *)request;
+    replica_reply_copy_error(reply, &k->change.error);
+    if (reply->status == REPLOG_OK && k->question == ASKS_INDEX) {
+        k->topics = topics_copy(k->port, reply->read_index.logs, reply->read_index.logs_version);
+        k->index_seq = reply->read_index.commit_seq;
+        k->index_term = reply->read_index.term;
+        if (!k->topics) (void)error_no_memory(&k->change.error, "the list of topics");
+    }
+    changed(&k->change);
+}
+
+static void ask(struct coordinator *k, enum question question, const struct core_event *event,
+                uint64_t deadline_ms) {
+    struct replica *replica = k->port->s->replica;
+    k->question = question;
+    k->change.request = (struct replica_request){.done = answered};
+    replog_error err;
+    if (replica_ask(replica, &k->change.request, event, deadline_ms, &err) == REPLOG_OK) {
+        replica_help(replica);
+        return;
+    }
+    k->change.error = err;
+    changed(&k->change);
+}
+
+static void create_log(struct coordinator *k, uint64_t now_ms) {
+    k->question = ASKS_CREATION;
+    k->change = (struct log_changing){.what = {.log = GROUP_LOG,
+                                               .record = {.change = LOG_CREATE,
+                                                          .retain_ms = HISTORY_MS,
+                                                          .retain_bytes = HISTORY_BYTES}},
+                                      .done = changed};
+    log_record_set_topic(&k->change.what.record, TOPIC_POLICY, TOPIC_HAS_GROUPS);
+    log_change_start(k->port->s->replica, &k->change, now_ms + QUESTION_MS);
+    replica_help(k->port->s->replica);
+}
+
+/* Has no deadline: a table that is loaded later in this term must not miss the block. */
+static void append(struct coordinator *k) {
+    struct core_event event = {.type = CORE_EV_APPEND,
+                               .append = {.is_aborted = &k->is_aborted, .batch = &k->batch}};
+    struct block_builder b;
+    block_begin(&b);
+    mutex_lock(&k->lock);
+    k->appended_bytes = k->table.queue.failed ? 0 : group_table_fill(&k->table, &b);
+    mutex_unlock(&k->lock);
+    if (b.n_records > 1) block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
+    block_set_log(&b, slice_of_text(GROUP_LOG));
+    if (k->appended_bytes)
+        event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
+    block_builder_free(&b);
+    k->batch = (struct core_batch){.log_id = k->log_id, .term = k->term, .uses_reserve = true};
+    k->is_aborted = false;
+    if (event.append.block) ask(k, ASKS_APPEND, &event, 0);
+    blob_unref(event.append.block);
+}
+
+static void take_answer(struct coordinator *k, uint64_t now_ms) {
+    replog_error *err = &k->change.error;
+    if (k->topics) {
+        k->logs_version = k->topics->version;
+        k->pruned_ms = now_ms;
+        k->needs_index = false;
+        if (k->index_term == leading_term(k)) err->status = take_index(k, now_ms, err);
+        topics_release(k->topics);
+        k->topics = NULL;
+    }
+    mutex_lock(&k->lock);
+    k->failure = *err;
+    if (k->question == ASKS_APPEND && err->status == REPLOG_OK) {
+        group_table_committed(&k->table, k->appended_bytes);
+        wake_visits_locked(k);
+    }
+    mutex_unlock(&k->lock);
+    k->needs_index |=
+        k->question == ASKS_CREATION || replog_error_cause(err) == REPLOG_CAUSE_NO_LOG;
+    if (err->status) k->retry_ms = now_ms + (k->question == ASKS_APPEND ? RETRY_MS : TICK_MS);
+    k->question = ASKS_NOTHING;
+    atomic_store(&k->is_answered, false);
+}
+
+/* ---- The task */
+
+static void run(struct chore *chore) {
+    struct coordinator *k =
+        (struct coordinator *)(void *)((char *)chore - offsetof(struct coordinator, chore));
+    uint64_t now_ms = clock_mono_ms(), term = leading_term(k);
+    if (atomic_load(&k->is_answered)) take_answer(k, now_ms);
+    mutex_lock(&k->lock);
+    if (k->term && !k->question && (k->term != term || k->table.queue.failed)) drop_locked(k);
+    if (k->term == term && now_ms >= k->ticked_ms + TICK_MS / 2) {
+        group_table_tick(&k->table, now_ms);
+        k->ticked_ms = now_ms;
+    }
+    bool has_records = k->table.queue.size_bytes > 0, needs_review = k->table.needs_review;
+    mutex_unlock(&k->lock);
+    chore_plan(chore, k->term ? READ_KAFKA : READ_BULK,
+               now_ms + (k->retry_ms > now_ms ? RETRY_MS : TICK_MS));
+    if (k->question || !term || now_ms < k->retry_ms) return;
+    k->needs_index |=
+        k->log_id && now_ms >= k->pruned_ms + PRUNE_MS &&
+        (needs_review || replica_topics(k->port->s->replica).logs_version != k->logs_version);
+    const struct core_event index = {.type = CORE_EV_READ_INDEX,
+                                     .read_index = {.needs_names = true, .wait_applied = !k->term}};
+    if (!k->term || k->needs_index)
+        ask(k, ASKS_INDEX, &index, now_ms + QUESTION_MS);
+    else if (has_records && !k->log_id)
+        create_log(k, now_ms);
+    else if (has_records)
+        append(k);
+}
+
+struct coordinator *coordinator_new(struct kafka_port *port) {
+    struct coordinator *k = calloc(1, sizeof *k);
+    if (!k) return NULL;
+    k->port = port;
+    k->epoch = 1;
+    chore_init(&k->chore, port, run);
+    mutex_init(&k->lock);
+    return k;
+}
+
+void coordinator_free(struct coordinator *k) {
+    if (!k) return;
+    group_table_free(&k->table);
+    topics_release(k->topics);
+    mutex_destroy(&k->lock);
+    free(k);
+}
+
+void coordinator_tick(struct coordinator *k, uint64_t now_ms) {
+    chore_tick(&k->chore, now_ms);
+}
+
+/* ---- Requests */
+
+struct slice coordinator_copy_name(struct request *r, struct slice name) {
+    return kafka_text_copy(&r->arena, name, GROUP_MAX_NAME_BYTES);
+}
+
+enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
+    const struct access_client *client = &r->c->client;
+    char text[700];
+    if (!group_is_name(group)) {
+        request_log_refusal(r, NULL, "the name of a group has 1 to 255 bytes, and no NUL");
+        return KAFKA_INVALID_GROUP_ID;
+    }
+    if (access_client_role(client, group) >= role) return KAFKA_OK;
+    (void)snprintf(text, sizeof text,
+                   "\"%s\" needs the grant \"%s %.*s\" for that group: see section [logs] of the "
+                   "access file",
+                   client->name, role_name(role), (int)group.size_bytes, (const char *)group.data);
+    request_log_refusal(r, NULL, text);
+    return KAFKA_GROUP_AUTHORIZATION_FAILED;
+}
+
+static void wake_visit(struct group_waiter *waiter) {
+    connection_wake(((struct visit *)(void *)waiter)->r->c);
+}
+
+struct group_waiter *coordinator_waiter(struct request *r) {
+    return &r->visit->waiter;
+}
+
+void coordinator_await(struct request *r, uint64_t committed_bytes) {
+    r->visit->needed_bytes = max_u64(r->visit->needed_bytes, committed_bytes);
+}
+
+static void unlist_locked(struct visit *v) {
+    if (v->is_listed) LIST_REMOVE(v, link);
+    v->is_listed = false;
+}
+
+static enum step refuse(struct visit *v, enum kafka_error error) {
+    v->handler->refuse(v->r, error);
+    return STEP_DONE;
+}
+
+/* Waits for the table or for a commit, and then gives up with `error`. */
+static enum step wait_locked(struct coordinator *k, struct visit *v, enum kafka_error error) {
+    struct request *r = v->r;
+    if (r->c->now_ms >= v->until_ms) {
+        if (k->failure.status) request_log_refusal(r, GROUP_LOG, k->failure.text);
+        return refuse(v, error);
+    }
+    LIST_INSERT_HEAD(&k->visits, v, link);
+    v->is_listed = true;
+    r->due_ms = v->epoch ? v->until_ms : r->c->now_ms + TICK_MS;
+    chore_wake(&k->chore);
+    return STEP_WAIT;
+}
+
+static enum step visit_locked(struct coordinator *k, struct visit *v, uint64_t term) {
+    struct request *r = v->r;
+    struct group_table *t = &k->table;
+    if (!term || r->refusal.status || r->index_term > term || t->queue.failed ||
+        (v->epoch && (v->epoch != k->epoch || k->term != term)))
+        return refuse(v, KAFKA_NOT_COORDINATOR);
+    if (k->term != term) return wait_locked(k, v, KAFKA_COORDINATOR_LOADING);
+    bool writes = v->handler->wait == WAITS_FOR_ALL;
+    if (!v->epoch && writes && group_table_is_behind(t))
+        return refuse(v, KAFKA_COORDINATOR_LOADING);
+    v->epoch = k->epoch;
+    if (!v->is_served) {
+        enum step step = v->handler->serve(r, t);
+        if (t->queue.size_bytes > 0 && writes) chore_wake(&k->chore);
+        if (t->queue.failed || (step == STEP_WAIT && (r->c->closing_ms || r->c->has_ended)))
+            return refuse(v, KAFKA_NOT_COORDINATOR);
+        if (step == STEP_WAIT) return step;
+        v->is_served = true;
+        if (writes) v->needed_bytes = t->committed_bytes + t->queue.size_bytes;
+        v->until_ms = r->c->now_ms + QUESTION_MS;
+    }
+    if (t->committed_bytes >= v->needed_bytes) return STEP_DONE;
+    return wait_locked(k, v, KAFKA_COORDINATOR_NOT_AVAILABLE);
+}
+
+static enum step visit(struct request *r) {
+    struct coordinator *k = r->c->port->coordinator;
+    uint64_t term = leading_term(k);
+    mutex_lock(&k->lock);
+    unlist_locked(r->visit);
+    enum step step = visit_locked(k, r->visit, term);
+    mutex_unlock(&k->lock);
+    return step;
+}
+
+static void leave(struct request *r) {
+    struct coordinator *k = r->c->port->coordinator;
+    struct visit *v = r->visit;
+    mutex_lock(&k->lock);
+    unlist_locked(v);
+    if (v->epoch == k->epoch && v->handler->leave) v->handler->leave(r, &k->table);
+    mutex_unlock(&k->lock);
+}
+
+enum step coordinator_serve(struct request *r, const struct group_handler *handler) {
+    if (!(r->visit = REQUEST_NEW(r, struct visit))) return STEP_DONE;
+    *r->visit = (struct visit){
+        .waiter = {wake_visit}, .r = r, .handler = handler, .until_ms = r->c->now_ms + QUESTION_MS};
+    r->leave = leave;
+    return request_continue(r, visit);
+}

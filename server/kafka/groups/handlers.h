@@ -1,0 +1,11 @@
+/* handlers.h: the first steps of the requests about groups. */
+#ifndef SERVER_KAFKA_GROUPS_HANDLERS_H
+#define SERVER_KAFKA_GROUPS_HANDLERS_H
+
+#include "server/kafka/connections/state.h"
+
+step_fn join_group_begin, sync_group_begin, heartbeat_begin, leave_group_begin;
+step_fn offset_commit_begin, offset_fetch_begin, offset_delete_begin;
+step_fn describe_groups_begin, list_groups_begin, delete_groups_begin;
+
+#endif

@@ -1,0 +1,171 @@
+/* A block that two replies share is read twice. So a reply ends between large blocks, and its first
+ * block may exceed the client's limits, like a batch in Kafka. While memory is scarce, only its
+ * first record may exceed SCARCE_REPLY_BYTES. */
+#include "server/kafka/records/fetch_read.h"
+
+#include "server/kafka/connections/request.h"
+#include "kafka/packed.h"
+
+enum {
+    ZSTD_VERSION = 10,
+    LARGE_BLOCK_BYTES = 8 << 10, /* a smaller block may be read twice */
+    REPLY_BYTES = 4 << 20,
+    SCARCE_REPLY_BYTES = 128 << 10 /* while many replies wait for their clients */
+};
+
+/* The reading of one partition. */
+struct filling {
+    struct reader reader;
+    struct fetched *f;
+    size_t others_bytes; /* of the other partitions in the reply */
+    size_t limit_bytes;  /* for this partition */
+    bool fills_reply;    /* that limit is the rest of the reply's */
+    bool is_scarce;
+    struct place place; /* at which the next fetch continues */
+};
+
+static void find_limit(const struct request *r, const struct partition *p, struct filling *g) {
+    int64_t asked_bytes = ((const struct kafka_fetch_request *)r->in)->max_bytes;
+    int64_t own_bytes = ((const struct kafka_fetch_partition *)p->in)->partition_max_bytes;
+    g->is_scarce = atomic_load(&r->c->port->held_bytes) > PORT_HELD_BYTES / 2;
+    size_t room_bytes = min_u64(asked_bytes > 0 ? (size_t)asked_bytes : 0,
+                                g->is_scarce ? SCARCE_REPLY_BYTES : REPLY_BYTES);
+    room_bytes -= min_u64(g->others_bytes, room_bytes);
+    g->limit_bytes = min_u64(own_bytes > 0 ? (size_t)own_bytes : 0, room_bytes);
+    g->fills_reply = g->limit_bytes == room_bytes;
+}
+
+static bool is_reply_empty(const struct filling *g) {
+    return g->others_bytes + g->f->batches.bytes.size_bytes == 0;
+}
+
+static bool has_room(const struct filling *g, size_t size_bytes) {
+    return g->f->batches.bytes.size_bytes + size_bytes <= g->limit_bytes;
+}
+
+/* Returns true if the next block is probably too large for the reply, and would be read in vain. */
+static bool expects_no_room(const struct filling *g, const struct partition *p) {
+    return g->place.block_bytes >= LARGE_BLOCK_BYTES && g->f->offset < p->end_offset &&
+           !is_reply_empty(g) && !has_room(g, g->place.block_bytes);
+}
+
+static void add_records(struct filling *g, const struct source_block *block, size_t limit_bytes) {
+    struct fetched *f = g->f;
+    uint64_t offset = block->offset, end = offset + block_data_count(&block->header);
+    replog_record record;
+    for (struct block_walk at = {0};
+         offset < end && block_next(block->bytes, &block->header, &at, &record); offset++) {
+        if (offset < f->offset) continue;
+        f->is_full = !kafka_batches_add(&f->batches, &record, offset, block->header.timestamp_us,
+                                        is_reply_empty(g) ? SIZE_MAX : limit_bytes);
+        if (f->is_full) return;
+        f->offset = offset + 1;
+    }
+}
+
+static bool may_copy(const struct filling *g, struct slice batch, uint64_t offset) {
+    if (g->is_scarce && is_reply_empty(g) && batch.size_bytes > SCARCE_REPLY_BYTES) return false;
+    return offset >= g->f->offset &&
+           (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(batch) != KAFKA_ZSTD);
+}
+
+/* Returns false if the reply has no room for the batch. */
+static bool copy_batch(struct filling *g, struct slice batch, uint64_t offset, uint64_t time_us) {
+    g->f->is_full = !is_reply_empty(g) && !has_room(g, batch.size_bytes);
+    if (!g->f->is_full) kafka_batches_add_whole(&g->f->batches, batch, offset, time_us);
+    return !g->f->is_full;
+}
+
+/* Copies the batches of a group of kept records, or has the reader return its records. */
+static enum read_result add_group(struct filling *g) {
+    struct fetched *f = g->f;
+    struct slice rest = g->reader.entry.batches;
+    for (struct kept_batch b; kept_group_next_batch(&rest, &b);) {
+        if (b.last_offset < f->offset) continue;
+        if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_entry(&g->reader);
+        if (!copy_batch(g, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000)) return READ_OK;
+        f->offset = b.last_offset + 1;
+        g->reader.p->end_offset = max_u64(g->reader.p->end_offset, f->offset);
+    }
+    return rest.size_bytes ? reader_open_entry(&g->reader) : READ_OK; /* which reports the damage */
+}
+
+/* Returns true if the client can take the batch of a block as it is stored. */
+static bool takes_batch(const struct filling *g, const struct source_block *block) {
+    if (!(block->header.flags & BLOCK_PACKED)) return false;
+    const struct packing p = block_packing(block->bytes);
+    return !(p.flags & PACKING_PRIVATE) && may_copy(g, p.batch, block->offset);
+}
+
+static void add_batch(struct filling *g, const struct source_block *block) {
+    struct fetched *f = g->f;
+    const struct slice batch = block_packing(block->bytes).batch;
+    g->place.block_bytes = batch.size_bytes;
+    if (!copy_batch(g, batch, block->offset, block->header.timestamp_us)) return;
+    f->offset = block->offset + block_data_count(&block->header);
+}
+
+static enum read_result add_block(struct filling *g, struct source_block *block) {
+    struct partition *p = g->reader.p;
+    uint64_t end = block->offset + block_data_count(&block->header);
+    if (takes_batch(g, block)) {
+        add_batch(g, block);
+    } else {
+        enum read_result result = reader_unpack(&g->reader, block);
+        if (result != READ_OK) return result;
+        g->place.block_bytes = block->header.length;
+        bool is_whole =
+            is_reply_empty(g) && !g->is_scarce && block->header.length >= LARGE_BLOCK_BYTES;
+        add_records(g, block, is_whole ? SIZE_MAX : g->limit_bytes);
+    }
+    p->end_offset = max_u64(p->end_offset, end);
+    if (block->last_seq) /* a kept record has no seq */
+        g->place.seq = g->f->offset < end ? block->header.first_seq + (g->f->offset - block->offset)
+                                          : block->last_seq + 1;
+    return READ_OK;
+}
+
+static enum read_result add_blocks(struct request *r, struct partition *p, struct filling *g) {
+    struct fetched *f = g->f;
+    struct source_block block;
+    enum read_result result = reader_open(&g->reader, r, p, &((struct fetch *)r->state)->archive);
+    if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
+    g->place.seq = g->reader.seq;
+    g->reader.takes_groups = true;
+    while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
+        if (block.offset > max_u64(f->offset, g->reader.kept_end)) {
+            request_log_refusal(r, p->log, "the store lacks records before its next block");
+            p->error = KAFKA_STORAGE_ERROR;
+            break;
+        }
+        f->offset = max_u64(f->offset, block.offset);
+        result = block.bytes ? add_block(g, &block) : add_group(g);
+        f->is_full |= expects_no_room(g, p);
+    }
+    reader_close(&g->reader);
+    g->place.log_id = p->log_id;
+    g->place.offset = f->offset;
+    if (g->place.seq) reader_note_place(r->c->port, g->place);
+    return result;
+}
+
+void fetch_read(struct request *r, struct partition *p, struct fetched *f) {
+    struct fetch *x = r->state;
+    replog_error err;
+    (void)access_review_client(r->s, &r->c->client, &err); /* the fetch may have waited long */
+    if (!partitions_permit(r, p->log, ROLE_READ)) {
+        p->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        return;
+    }
+    struct filling g = {.f = f,
+                        .others_bytes = x->size_bytes - f->batches.bytes.size_bytes,
+                        .place = reader_find_place(r->c->port, p->log_id, f->offset)};
+    find_limit(r, p, &g);
+    f->is_full = expects_no_room(&g, p);
+    enum read_result result = f->is_full ? READ_OK : add_blocks(r, p, &g);
+    x->is_full = f->is_full && g.fills_reply;
+    r->own_bytes = x->size_bytes = g.others_bytes + f->batches.bytes.size_bytes;
+    if (f->batches.bytes.failed) connection_drop(r->c, "out of memory for a reply");
+    f->is_due = result == READ_PENDING || result == READ_AGAIN;
+    if (result == READ_AGAIN) connection_wake(r->c);
+}

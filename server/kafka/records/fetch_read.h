@@ -1,0 +1,34 @@
+/* fetch_read.h: the state of a Fetch, and how the records of one partition enter its reply. */
+#ifndef SERVER_KAFKA_RECORDS_FETCH_READ_H
+#define SERVER_KAFKA_RECORDS_FETCH_READ_H
+
+#include "kafka/batch.h"
+#include "server/kafka/records/reader.h"
+
+struct fetched {
+    struct kafka_batches batches;
+    uint64_t offset;      /* of the next record to add */
+    uint64_t owed_offset; /* the end as of the read index */
+    bool is_due;          /* it has to be read, also without a change */
+    bool is_full;
+};
+
+struct fetch {
+    struct partitions list;
+    struct fetch_session *session; /* NULL: none. Otherwise `list` has only its due partitions */
+    struct fetched *fetched;       /* one for each partition, without a session */
+    size_t n_checked;              /* the first partitions of `list`, whose offsets are checked */
+    bool is_at_follower, is_steered;
+    enum kafka_error refusal; /* of all partitions */
+    uint64_t target;          /* the follower to which the leader sends the consumer; 0: none */
+    struct archive_wait archive;
+    size_t next;       /* the partition whose turn it is */
+    uint64_t pass_ms;  /* when the first one had its turn */
+    size_t size_bytes; /* of all records */
+    bool is_full;
+};
+
+/* Adds the records that the store has from f->offset on, up to the limits of the request. */
+void fetch_read(struct request *r, struct partition *p, struct fetched *f);
+
+#endif

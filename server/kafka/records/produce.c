@@ -1,0 +1,407 @@
+/* Produce and InitProducerId. The partitions of a request are decoded and submitted one at a time,
+ * within the limits of all appends (server/methods/append.c). Every `acks` waits for the quorum.
+ *
+ * A client may have several batches in flight, and sends a refused one again. So that no later one
+ * overtakes it, such a refusal cuts the connection: it takes no further batch. */
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "kafka/batch.h"
+#include "server/kafka/records/handlers.h"
+#include "server/kafka/topics/partitions.h"
+#include "server/kafka/connections/request.h"
+#include "server/methods/services.h"
+#include "server/kafka/topics/brokers.h"
+
+enum {
+    HINT_VERSION = 10,
+    FIRST_VERSION = 3,       /* with batches of format 2 */
+    LEAST_TIMEOUT_MS = 5000, /* with Kafka, the timeout only concerns acks=all */
+    MOST_TIMEOUT_MS = 120000,
+    PREPARE_MS = 2000, /* how long a request waits for this member to become ready */
+    RETRY_MS = 10
+};
+
+/* A batch from its decoding to its answer. */
+struct batch {
+    struct replica_request request; /* must be the first field */
+    struct request *r;
+    struct partition *p;
+    struct core_batch core;
+    struct blob *block; /* until it is submitted */
+    uint32_t n_records;
+    uint16_t flags;
+    uint64_t size_bytes;
+    bool has_append_time;
+    char text[200]; /* explains its error */
+};
+
+struct produce {
+    struct pace_entry entry; /* must be the first field */
+    struct request *r;
+    struct partitions list;
+    size_t next;         /* in `list` */
+    struct batch *held;  /* is decoded, and waits for the pace; NULL: none */
+    atomic_int pacing;   /* enum pacing, of `held` */
+    atomic_bool is_left; /* the connection is closed */
+    uint64_t deadline_ms, retry_ms;
+    bool has_indexed;
+    bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
+    struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
+};
+enum pacing { PACE_NEEDED, PACE_PARKED, PACE_PASSED };
+
+static void refuse(struct request *r, struct partition *p, enum kafka_error error,
+                   const char *text) {
+    p->error = error;
+    ((struct kafka_produced_partition *)p->out)->error_message = request_text(r, "%s", text);
+}
+
+/* ---- The reply */
+
+static bool cuts(enum kafka_error error) {
+    return error == KAFKA_NOT_LEADER || error == KAFKA_TIMED_OUT || error == KAFKA_STORAGE_ERROR;
+}
+
+/* An error that means "not appended" for one batch means the same for those behind it. */
+static void cut(struct connection *c, enum kafka_error error) {
+    if (!c->cut_error) c->cut_error = error == KAFKA_TIMED_OUT ? KAFKA_NOT_LEADER : error;
+}
+
+static void name_leader(struct request *r, const struct partition *p, struct brokers **brokers) {
+    struct kafka_produce_reply *reply = r->out;
+    struct kafka_produced_partition *out = p->out;
+    out->current_leader.items = brokers_hint(r, p, brokers);
+    if (!out->current_leader.items) return;
+    reply->node_endpoints.items = (*brokers)->brokers;
+    reply->node_endpoints.n = out->current_leader.n = 1;
+}
+
+static enum step finish(struct request *r) {
+    const struct produce *x = r->state;
+    struct brokers *brokers = NULL;
+    for (size_t i = 0; i < x->list.n; i++) {
+        const struct partition *p = &x->list.items[i];
+        struct kafka_produced_partition *out = p->out;
+        out->error_code = p->error;
+        if (!p->error) continue;
+        out->base_offset = out->log_append_time_ms = -1;
+        if (cuts(p->error)) cut(r->c, p->error);
+        if (p->error == KAFKA_NOT_LEADER && r->version >= HINT_VERSION) name_leader(r, p, &brokers);
+        if (out->error_message.data && p->error != KAFKA_NOT_LEADER)
+            request_log_refusal(r, p->log, (const char *)out->error_message.data);
+        if (r->has_no_reply) connection_close_soon(r->c); /* its client learns nothing else */
+    }
+    /* The client needs a new connection to this leader. */
+    if (r->c->cut_error && replica_topics(r->s->replica).takes_batches) connection_close_soon(r->c);
+    return STEP_DONE;
+}
+
+static enum step await_all(struct request *r) {
+    gate_ticket_forget(&r->c->request_ticket);
+    topics_release(r->topics);
+    r->topics = NULL;
+    buffer_free(&r->frame);
+    r->is_submitted = true;
+    return request_await(r, finish);
+}
+
+/* Refuses the partitions that are not submitted yet. */
+static enum step refuse_rest(struct request *r, enum kafka_error error, const char *text) {
+    struct produce *x = r->state;
+    struct slice message = text ? request_text(r, "%s", text) : (struct slice){0};
+    for (struct partition *p = x->list.items + x->next; p < x->list.items + x->list.n; p++) {
+        if (p->error) continue;
+        p->error = error;
+        ((struct kafka_produced_partition *)p->out)->error_message = message;
+    }
+    if (cuts(error)) cut(r->c, error);
+    return await_all(r);
+}
+
+/* ---- Batches */
+
+static enum kafka_error error_of(const struct replica_reply *reply) {
+    replog_cause cause = reply->error.cause.code;
+    if (reply->error.outcome != REPLOG_OUTCOME_NOT_APPLIED) return KAFKA_TIMED_OUT;
+    if (cause == REPLOG_CAUSE_NO_LOG) return KAFKA_UNKNOWN_TOPIC;
+    if (cause == CAUSE_PRODUCER_GAP) return KAFKA_OUT_OF_ORDER_SEQUENCE;
+    if (cause == CAUSE_PRODUCER_FENCED) return KAFKA_INVALID_PRODUCER_EPOCH;
+    if (cause == CAUSE_PRODUCER_UNKNOWN) return KAFKA_NOT_ENOUGH_REPLICAS;
+    return reply->status == REPLOG_RESOURCE_EXHAUSTED ? KAFKA_STORAGE_ERROR : KAFKA_NOT_LEADER;
+}
+
+static void appended(struct replica_request *request, const struct replica_reply *reply) {
+    struct batch *b = (struct batch *)(void *)request;
+    struct kafka_produced_partition *out = b->p->out;
+    if (reply->status == REPLOG_OK) {
+        bool has_time = b->has_append_time && reply->append.time_us;
+        out->base_offset = (int64_t)reply->append.offset;
+        out->log_append_time_ms = has_time ? (int64_t)(reply->append.time_us / 1000) : -1;
+    } else {
+        b->p->error = error_of(reply);
+        (void)snprintf(b->text, sizeof b->text, "%.199s", reply->error.text);
+        out->error_message = slice_of_text(b->text);
+    }
+    gate_leave(appends_gate(b->r->s), b->size_bytes);
+    request_answered(b->r);
+}
+
+/* The batch must have entered the gate of the appends. */
+static void submit(struct request *r, struct batch *b) {
+    const struct produce *x = r->state;
+    const struct core_event event = {.type = CORE_EV_APPEND,
+                                     .append = {.block = b->block,
+                                                .n_records = b->n_records,
+                                                .flags = b->flags,
+                                                .is_aborted = &r->c->is_aborted,
+                                                .batch = &b->core}};
+    /* The core cuts the connection, unless the batch does not reach it. */
+    if (!request_ask(r, &b->request, &event, x->deadline_ms)) cut(r->c, b->p->error);
+    blob_unref(b->block);
+}
+
+/* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
+ * that no later batch of its producer overtakes it when the log appears. */
+static struct batch *decode(struct request *r, struct partition *p) {
+    const struct kafka_produce_partition *in = p->in;
+    const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
+    static const struct topic_log missing;
+    if (!log) log = &missing;
+    struct kafka_intake intake = {.log = slice_of_text(p->log),
+                                  .drops_times = log->topic[TOPIC_APPEND_TIME],
+                                  .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES,
+                                  .packs = ((const struct produce *)r->state)->packs,
+                                  .no_kv = log->no_kv,
+                                  .compression =
+                                      (enum topic_compression)log->topic[TOPIC_COMPRESSION]};
+    uint64_t limit_bytes = log->topic[TOPIC_MAX_BATCH_BYTES] - 1;
+    enum kafka_error error = KAFKA_MESSAGE_TOO_LARGE;
+    if (in->records.size_bytes <= limit_bytes)
+        error = kafka_batch_take(in->records, &intake);
+    else
+        (void)snprintf(intake.text, sizeof intake.text,
+                       "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
+                       in->records.size_bytes, (unsigned long long)limit_bytes);
+    r->c->work_bytes += in->records.size_bytes + intake.inflated_bytes;
+    ((struct kafka_produced_partition *)p->out)->log_start_offset =
+        (int64_t)log->topic[TOPIC_START_OFFSET];
+    struct batch *b = error ? NULL : REQUEST_NEW(r, struct batch);
+    if (!b) {
+        blob_unref(intake.block);
+        if (!log->id) error = KAFKA_UNKNOWN_TOPIC;
+        refuse(r, p, error, intake.text);
+        r->c->has_refused_batch = true;
+        if (cuts(error)) cut(r->c, error);
+        return NULL;
+    }
+    b->request.done = appended;
+    b->r = r;
+    b->p = p;
+    b->core = (struct core_batch){
+        .log_id = log->id, .numbers = intake.numbers, .follows_refusal = r->c->has_refused_batch};
+    b->block = intake.block;
+    b->n_records = intake.n_records;
+    b->flags = intake.flags;
+    b->size_bytes = intake.block->size_bytes;
+    b->has_append_time = intake.drops_times;
+    return b;
+}
+
+/* ---- The pace */
+
+static void leave_pace(struct pace_entry *entry, replog_status status, const char *text) {
+    struct produce *x = (struct produce *)(void *)entry;
+    (void)text;
+    atomic_store(&x->pacing, status == REPLOG_OK ? PACE_PASSED : PACE_NEEDED);
+    connection_wake(x->r->c);
+    request_answered(x->r);
+}
+
+static bool cannot_wait(const struct pace_entry *entry) {
+    const struct produce *x = (const struct produce *)(const void *)entry;
+    return atomic_load(&x->is_left) || clock_mono_ms() >= x->deadline_ms;
+}
+
+/* Returns true if the held batch has to wait for the stores. */
+static bool is_paced(struct request *r, struct produce *x) {
+    const struct batch *b = x->held;
+    uint64_t cost = apply_cost_of(b->block->data, b->flags, b->n_records, b->size_bytes);
+    if (atomic_load(&x->pacing) == PACE_PASSED || pace_admit(appends_pace(r->s), &r->c->flow, cost))
+        return false;
+    x->entry = (struct pace_entry){
+        .cost = cost, .size_bytes = b->size_bytes, .leave = leave_pace, .cannot_wait = cannot_wait};
+    atomic_store(&x->pacing, PACE_PARKED);
+    request_expect(r);
+    if (appends_park(r->s, &r->c->flow, &x->entry)) return true;
+    atomic_store(&x->pacing, PACE_NEEDED);
+    (void)atomic_fetch_sub(&r->n_awaited, 1);
+    return true;
+}
+
+static void drop_held(struct request *r) {
+    struct produce *x = r->state;
+    if (x->held) blob_unref(x->held->block);
+    x->held = NULL;
+}
+
+static void leave(struct request *r) {
+    atomic_store(&((struct produce *)r->state)->is_left, true);
+}
+
+/* ---- The request */
+
+static enum step submit_next(struct request *r) {
+    struct produce *x = r->state;
+    struct connection *c = r->c;
+    if (atomic_load(&x->pacing) == PACE_PARKED) return STEP_WAIT;
+    while (x->next < x->list.n && x->list.items[x->next].error) x->next++;
+    if (x->next == x->list.n) return await_all(r);
+    if (c->cut_error || c->now_ms >= x->deadline_ms) {
+        drop_held(r);
+        return refuse_rest(r, c->cut_error ? c->cut_error : KAFKA_TIMED_OUT, NULL);
+    }
+    r->due_ms = x->deadline_ms;
+    if (c->now_ms < x->retry_ms) r->due_ms = x->retry_ms;
+    if (c->now_ms < x->retry_ms || gate_ticket_waits(&c->request_ticket, appends_gate(r->s)))
+        return STEP_WAIT;
+    if (!x->held) x->held = decode(r, &x->list.items[x->next]);
+    if (!x->held) return STEP_AGAIN;
+    if (is_paced(r, x)) {
+        if (atomic_load(&x->pacing) != PACE_NEEDED) return STEP_WAIT;
+        drop_held(r); /* too many are parked, and the frame is smaller than its blocks */
+        x->retry_ms = c->now_ms + RETRY_MS;
+        return STEP_AGAIN;
+    }
+    if (!gate_try_enter(appends_gate(r->s), x->held->size_bytes)) {
+        drop_held(r); /* other threads have filled the gate, and the core would refuse the batch */
+        return STEP_AGAIN;
+    }
+    submit(r, x->held);
+    atomic_store(&x->pacing, PACE_NEEDED);
+    x->held = NULL;
+    x->next++;
+    return STEP_AGAIN;
+}
+
+static bool lacks_a_log(const struct request *r) {
+    const struct produce *x = r->state;
+    for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++)
+        if (!p->error && !topics_find(r->topics, slice_of_text(p->log))) return true;
+    return false;
+}
+
+/* The copy of the logs suffices, because the core checks their ids. Only a read index can prove
+ * that one is missing. */
+static enum step find_logs(struct request *r) {
+    struct produce *x = r->state;
+    if (!x->has_indexed) {
+        const struct topics_view view = replica_topics(r->s->replica);
+        r->topics = topics_acquire(r->c->port, view.logs_version);
+        x->packs |= view.packs;
+        x->has_indexed = true;
+        if (!r->topics || lacks_a_log(r))
+            return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, find_logs);
+    }
+    if (!r->topics) return refuse_rest(r, KAFKA_NOT_LEADER, r->refusal.text);
+    return request_continue(r, submit_next);
+}
+
+/* A question of CORE_EV_PREPARE_BATCHES. */
+struct preparing {
+    struct replica_request request; /* must be the first field */
+    struct request *r;
+    uint64_t leader;
+    bool packs;
+};
+
+static void prepared(struct replica_request *request, const struct replica_reply *reply) {
+    struct preparing *q = (struct preparing *)(void *)request;
+    replica_reply_copy_error(reply, &q->r->refusal);
+    q->leader = reply->status == REPLOG_OK ? 0 : reply->error.leader;
+    q->packs = reply->status == REPLOG_OK && reply->packs;
+    request_answered(q->r);
+}
+
+static step_fn prepare;
+
+/* Waits for some time for a member that may be about to lead, or to raise the feature level. */
+static enum step check_prepared(struct request *r) {
+    struct produce *x = r->state;
+    const struct preparing *q = (const struct preparing *)(const void *)x->question;
+    x->packs = q->packs;
+    if (r->refusal.status == REPLOG_OK) return request_continue(r, find_logs);
+    if (r->refusal.status == REPLOG_FAILED_PRECONDITION)
+        return refuse_rest(r, KAFKA_POLICY_VIOLATION, r->refusal.text);
+    bool is_elsewhere = (q->leader && q->leader != r->s->options.id) || r->c->closing_ms;
+    bool awaits_packs =
+        replica_topics(r->s->replica).takes_batches && r->c->now_ms < x->deadline_ms;
+    if (is_elsewhere || (r->c->now_ms >= r->began_ms + PREPARE_MS && !awaits_packs)) {
+        if (replog_error_cause(&r->refusal) == REPLOG_CAUSE_OLD_MEMBERS)
+            request_log_refusal(r, NULL, r->refusal.text);
+        return refuse_rest(r, KAFKA_NOT_LEADER, r->refusal.text);
+    }
+    x->retry_ms = r->c->now_ms + RETRY_MS;
+    return request_continue(r, prepare);
+}
+
+static enum step prepare(struct request *r) {
+    struct produce *x = r->state;
+    r->due_ms = x->retry_ms;
+    if (r->c->now_ms < x->retry_ms) return STEP_WAIT;
+    struct preparing *q =
+        x->question ? (struct preparing *)(void *)x->question : REQUEST_NEW(r, struct preparing);
+    if (!q) return STEP_DONE;
+    x->question = &q->request;
+    q->request.done = prepared;
+    q->r = r;
+    const struct core_event event = {.type = CORE_EV_PREPARE_BATCHES,
+                                     .prepare.wants_packs = x->wants_packs};
+    (void)request_ask(r, &q->request, &event, 0);
+    return request_await(r, check_prepared);
+}
+
+enum step produce_begin(struct request *r) {
+    const struct kafka_produce_request *in = r->in;
+    struct kafka_produce_reply *out = r->out;
+    struct produce *x = r->state = REQUEST_NEW(r, struct produce);
+    if (!x || !PARTITIONS_LIST(r, in->topic_data, out->responses, ROLE_APPEND, &x->list))
+        return STEP_DONE;
+    x->r = r;
+    x->deadline_ms =
+        r->began_ms + min_u64(max_u64((uint32_t)in->timeout_ms, LEAST_TIMEOUT_MS), MOST_TIMEOUT_MS);
+    r->leave = leave;
+    r->release = drop_held;
+    r->has_no_reply = in->acks == 0;
+    if (r->version < FIRST_VERSION) return refuse_rest(r, KAFKA_UNSUPPORTED_VERSION, NULL);
+    if (in->acks < -1 || in->acks > 1) return refuse_rest(r, KAFKA_INVALID_REQUIRED_ACKS, NULL);
+    if (in->transactional_id.size_bytes > 0)
+        return refuse_rest(r, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, KAFKA_NO_TRANSACTIONS);
+    if (r->c->cut_error) return refuse_rest(r, r->c->cut_error, NULL);
+    size_t n_permitted = 0;
+    for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
+        const struct kafka_produce_partition *sent = p->in;
+        n_permitted += !p->error;
+        x->wants_packs |= !p->error && kafka_batch_wants_packs(sent->records);
+    }
+    if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
+    const struct topics_view view = replica_topics(r->s->replica);
+    bool lacks_packs = x->wants_packs && view.may_pack && !view.packs;
+    return request_continue(r, view.takes_batches && !lacks_packs ? find_logs : prepare);
+}
+
+/* An id is random, and needs no record. A counter would repeat ids after a restore, and a new batch
+ * could then be taken for a known one. */
+enum step init_producer_id_begin(struct request *r) {
+    const struct kafka_init_producer_id_request *in = r->in;
+    struct kafka_init_producer_id_reply *out = r->out;
+    out->producer_id = out->producer_epoch = -1;
+    if (in->transactional_id.data) {
+        out->error_code = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+        request_log_refusal(r, NULL, KAFKA_NO_TRANSACTIONS);
+        return STEP_DONE;
+    }
+    out->producer_id = (int64_t)(random_u64() >> 1);
+    out->producer_epoch = 0;
+    return STEP_DONE;
+}

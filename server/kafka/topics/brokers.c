@@ -1,0 +1,67 @@
+#include "server/kafka/topics/brokers.h"
+
+#include <inttypes.h>
+
+#include "server/kafka/connections/request.h"
+
+/* Returns false for a member that is absent, or is still being filled and has closed its port.
+ * Tools that ask every broker would wait for it. */
+static bool can_serve(const struct replica_view *view, const struct replica_member *member) {
+    const struct config_member *listed = config_find_directory(&view->config, member->incarnation);
+    bool is_filling = listed && (listed->needed_seq || listed->is_released);
+    if (is_filling && member->incarnation != view->leader_incarnation) return false;
+    /* Followers send each other no messages. */
+    return member->online || (view->role != RAFT_LEADER && member->stream);
+}
+
+static void add_member(struct request *r, struct brokers *m, const struct replica_view *view,
+                       const struct replica_member *member) {
+    char address[CONFIG_MAX_ADDRESS + 1], host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    int64_t id = (int64_t)member->id;
+    for (size_t i = 0; i < m->n_all; i++)
+        if (m->all[i].value == id) return; /* it is being replaced */
+    if (member->id > INT32_MAX) return;
+    m->all[m->n_all++].value = id;
+    if (!can_serve(view, member)) {
+        m->offline[m->n_offline++].value = id;
+        return;
+    }
+    m->connected[m->n_connected++].value = id;
+    (void)replica_kafka_address(r->s->replica, member->incarnation, address);
+    if (!options_split_address(address, host, &port)) return;
+    const struct site site = replica_site(r->s->replica, member->incarnation);
+    struct slice rack = site.rack[0] ? request_text(r, "%s", site.rack) : (struct slice){0};
+    m->brokers[m->n_brokers++] = (struct kafka_broker){id, request_text(r, "%s", host), port, rack};
+    if (member->incarnation == view->leader_incarnation) m->leader = id;
+}
+
+struct brokers *brokers_list(struct request *r) {
+    struct brokers *m = REQUEST_NEW(r, struct brokers);
+    struct replica_view view;
+    if (!m) return NULL;
+    replica_view(r->s->replica, &view);
+    m->leader = -1;
+    m->term = view.term;
+    m->cluster_id = request_text(r, "%016" PRIx64, view.cluster_id);
+    for (unsigned i = 0; i < view.n_peers; i++)
+        if (view.peers[i].incarnation == view.leader_incarnation)
+            add_member(r, m, &view, &view.peers[i]);
+    for (unsigned i = 0; i < view.n_peers; i++) add_member(r, m, &view, &view.peers[i]);
+    return m;
+}
+
+/* The copy of the logs may be old. Then the epoch is too low, and the client asks for Metadata. */
+struct kafka_current_leader *brokers_hint(struct request *r, const struct partition *p,
+                                          struct brokers **brokers) {
+    if (!*brokers) *brokers = brokers_list(r);
+    if (!r->topics) r->topics = topics_acquire(r->c->port, 0);
+    if (!*brokers || (*brokers)->leader < 0 || !r->topics || !p->log) return NULL;
+    const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
+    struct kafka_current_leader *hint =
+        log && log->epochs.base ? REQUEST_NEW(r, struct kafka_current_leader) : NULL;
+    if (hint)
+        *hint = (struct kafka_current_leader){(*brokers)->leader,
+                                              epochs_at(&log->epochs, (*brokers)->term)};
+    return hint;
+}

@@ -1,0 +1,25 @@
+/* brokers.h: the members as Kafka's clients see them. The leader of the cluster leads every
+ * partition, and all members are its replicas. */
+#ifndef SERVER_KAFKA_TOPICS_BROKERS_H
+#define SERVER_KAFKA_TOPICS_BROKERS_H
+
+#include "server/kafka/topics/partitions.h"
+
+struct brokers {
+    struct kafka_broker brokers[CONFIG_MAX_MEMBERS]; /* connected, and with a port */
+    struct kafka_int32 all[CONFIG_MAX_MEMBERS], connected[CONFIG_MAX_MEMBERS];
+    struct kafka_int32 offline[CONFIG_MAX_MEMBERS];
+    size_t n_brokers, n_all, n_connected, n_offline;
+    int64_t leader; /* -1: unknown, or without a port. Otherwise it is first in each list */
+    uint64_t term;
+    struct slice cluster_id;
+};
+/* Returns the members as of now; NULL if the arena has failed. */
+struct brokers *brokers_list(struct request *r);
+
+/* Returns the leader of a partition and its epoch, for a reply with NOT_LEADER or FENCED_LEADER_EPOCH
+ * (KIP-951); NULL if either is unknown. *brokers is NULL at first, and serves the whole request. */
+struct kafka_current_leader *brokers_hint(struct request *r, const struct partition *p,
+                                          struct brokers **brokers);
+
+#endif

@@ -1,0 +1,220 @@
+#include "server/kafka/topics/plans.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+
+#include "replica/peer/log_change.h"
+#include "server/kafka/topics/partitions.h"
+#include "server/kafka/connections/request.h"
+#include "server/methods/services.h"
+
+enum { ROUND = 64, ROUND_MS = 10000 };
+
+/* ---- Checks */
+
+/* Returns false for the answers that sound programs get, and for the one that partitions_permit has
+ * logged. */
+static bool needs_line(enum kafka_error error) {
+    return error != KAFKA_TOPIC_ALREADY_EXISTS && error != KAFKA_UNKNOWN_TOPIC &&
+           error != KAFKA_NOT_CONTROLLER && error != KAFKA_TOPIC_AUTHORIZATION_FAILED;
+}
+
+bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, const char *format,
+                 ...) {
+    char text[400];
+    va_list ap;
+    if (plan->error) return false;
+    va_start(ap, format);
+    (void)vsnprintf(text, sizeof text, format, ap);
+    va_end(ap);
+    plan->message = request_text(r, "%s", text);
+    plan->error = error;
+    if (needs_line(error)) request_log_topic(r, plan->topic, text);
+    return false;
+}
+
+static bool has_role(struct request *r, struct plan *plan, size_t index, enum role role) {
+    const struct log_name log = topics_log_name(plan->topic, index);
+    return partitions_permit(r, log.text, role) ||
+           plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s %s\"",
+                       role_name(role), log.text);
+}
+
+bool plan_name(struct request *r, struct plan *plan, struct slice topic, enum role role) {
+    plan->topic = topic;
+    if (!topics_is_name(topic)) return plan_refuse(r, plan, KAFKA_INVALID_TOPIC, TOPICS_NAME_RULES);
+    return has_role(r, plan, 0, role);
+}
+
+const struct topic_log *plan_find(struct request *r, struct plan *plan, struct slice topic,
+                                  enum role role) {
+    if (!plan_name(r, plan, topic, role)) return NULL;
+    const struct topic_log *log = topics_find(r->topics, topic);
+    if (!log) (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC, "there is no such topic");
+    return log;
+}
+
+bool plan_permit(struct request *r, struct plans *plans, struct plan *plan) {
+    size_t n = plan->end - plan->first + (plan->last.change && plan->first <= 1);
+    if (plans->n_logs + n > PORT_MAX_PARTITIONS)
+        return plan_refuse(r, plan, KAFKA_INVALID_REQUEST,
+                           "a request may change %d partitions: split it", PORT_MAX_PARTITIONS);
+    plans->n_logs += n;
+    for (size_t i = plan->first; i < plan->end; i++)
+        if (!has_role(r, plan, i, ROLE_ADMIN)) return false;
+    return true;
+}
+
+bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size_t first,
+                 size_t end) {
+    replog_error err;
+    if (r->topics->n + plans->n_logs + end - first > REPLOG_MAX_LOGS)
+        return plan_refuse(r, plan, KAFKA_POLICY_VIOLATION,
+                           "the cluster has %zu logs, limit %u, and each partition is one: use "
+                           "fewer partitions, or delete some topics",
+                           r->topics->n + plans->n_logs, REPLOG_MAX_LOGS);
+    if (logs_check_space(r->s, "topic", &err) != REPLOG_OK)
+        return plan_refuse(r, plan, KAFKA_POLICY_VIOLATION, "%s", err.text);
+    plan->record.change = LOG_CREATE;
+    plan->first = max_u64(first, 1);
+    plan->end = end;
+    plan->last = first == 0 ? plan->record : (struct log_record){.change = LOG_SET};
+    log_record_set_topic(&plan->last, TOPIC_LAST_PARTITION, end - 1);
+    return plan_permit(r, plans, plan);
+}
+
+/* ---- Rounds of changes */
+
+struct change {
+    struct log_changing changing; /* must be the first field */
+    struct request *r;
+    struct plan *plan;
+    bool is_last;
+};
+
+struct planning {
+    struct plans plans;
+    step_fn *next;
+    bool does_lasts;
+    size_t at, n_begun; /* the plan whose turn it is, and how many of its records have begun */
+    struct change *changes;
+    size_t n, capacity;
+};
+
+static void changed(struct log_changing *changing) {
+    struct request *r = ((struct change *)(void *)changing)->r;
+    gate_leave(&r->c->port->changes, 1);
+    request_answered(r);
+}
+
+static void log_plan(const struct request *r, const struct plan *plan) {
+    log_event(&r->s->log, LOG_INFO, "admin_call", log_text("method", r->api->name),
+              log_text("caller", r->c->client.name), log_client("address", r->c->peer),
+              log_text("forwarded_by", NULL),
+              log_text("request", topics_log_name(plan->topic, 0).text));
+}
+
+/* Compares two limits of a retention, of which 0 means none. */
+static bool keeps_as_much(uint64_t limit, uint64_t wanted) {
+    return limit == 0 || (wanted != 0 && limit >= wanted);
+}
+
+/* Returns true if a log, which may be NULL, was made or copied as the partition that `record` would
+ * create, and has no shorter retention. A growing topic takes such a log with its records. */
+static bool is_partition(const struct topic_log *log, const struct log_record *record) {
+    return log && log->topic[TOPIC_LAST_PARTITION] == record->topic[TOPIC_LAST_PARTITION] &&
+           log->topic[TOPIC_POLICY] == record->topic[TOPIC_POLICY] &&
+           keeps_as_much(log->retain_ms, record->retain_ms) &&
+           keeps_as_much(log->retain_bytes, record->retain_bytes);
+}
+
+static void begin(struct request *r, struct plan *plan, size_t index, struct log_record record) {
+    struct planning *x = r->planning;
+    const struct log_name name = topics_log_name(plan->topic, index);
+    if (record.change == LOG_CREATE && index > 0) {
+        log_record_set_topic(&record, TOPIC_LAST_PARTITION, index);
+        if (plan->last.change == LOG_SET &&
+            is_partition(topics_find(r->topics, slice_of_text(name.text)), &record))
+            return;
+    }
+    if (record.change != LOG_CREATE && !record.id) {
+        const struct topic_log *log = topics_find(r->topics, slice_of_text(name.text));
+        if (!log) return;
+        record.id = log->id;
+    }
+    struct change *change = &x->changes[x->n++];
+    *change = (struct change){{.what.record = record, .done = changed}, r, plan, x->does_lasts};
+    memcpy(change->changing.what.log, name.text, sizeof name.text);
+    request_expect(r);
+    gate_enter(&r->c->port->changes, 1);
+    log_change_start(r->s->replica, &change->changing, r->c->now_ms + ROUND_MS);
+}
+
+static enum kafka_error error_of(const struct log_changing *changing) {
+    replog_status status = changing->error.status;
+    if (status == REPLOG_NOT_FOUND) return KAFKA_UNKNOWN_TOPIC;
+    if (status == REPLOG_INVALID_ARGUMENT) return KAFKA_INVALID_TOPIC;
+    if (status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_FAILED_PRECONDITION)
+        return KAFKA_POLICY_VIOLATION;
+    return changing->may_have_changed ? KAFKA_TIMED_OUT : KAFKA_NOT_CONTROLLER;
+}
+
+/* Is logged, because programs take this error for a success, although the topic does not exist. */
+static void refuse_taken(struct request *r, struct plan *plan, const char *log) {
+    if (plan->error) return;
+    (void)plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS,
+                      "the log %s exists, with records or other settings: if no topic uses it, "
+                      "remove it with 'replog log delete'",
+                      log);
+    request_log_refusal(r, log, (const char *)plan->message.data);
+}
+
+/* An empty log with the right settings is left from an earlier attempt, or is that of a concurrent
+ * one. It becomes a partition. */
+static void judge(struct request *r, const struct change *change) {
+    const struct log_changing *k = &change->changing;
+    replog_status status = k->error.status;
+    bool has_existed = k->what.record.change == LOG_CREATE && !k->reply.is_new &&
+                       (status == REPLOG_OK || status == REPLOG_ALREADY_EXISTS);
+    bool is_gone = status == REPLOG_NOT_FOUND && k->what.record.change == LOG_DELETE;
+    if (has_existed && change->is_last)
+        (void)plan_refuse(r, change->plan, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists");
+    else if (has_existed && (status != REPLOG_OK || k->reply.has_records))
+        refuse_taken(r, change->plan, k->what.log);
+    else if (status != REPLOG_OK && !is_gone)
+        (void)plan_refuse(r, change->plan, error_of(k), "%.300s", k->error.text);
+}
+
+static enum step run_round(struct request *r) {
+    struct planning *x = r->planning;
+    for (size_t i = 0; i < x->n; i++) judge(r, &x->changes[i]);
+    x->n = 0;
+    if (x->at == x->plans.n && x->does_lasts)
+        return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, x->next);
+    if (x->at == x->plans.n) {
+        x->does_lasts = true;
+        x->at = 0;
+    }
+    if (gate_ticket_waits(&r->c->request_ticket, &r->c->port->changes)) return STEP_WAIT;
+    while (x->at < x->plans.n && x->n < x->capacity) {
+        struct plan *plan = &x->plans.items[x->at];
+        if (!plan->error && plan->end && !x->does_lasts && x->n_begun == 0) log_plan(r, plan);
+        if (!plan->error && !x->does_lasts && plan->first + x->n_begun < plan->end) {
+            begin(r, plan, plan->first + x->n_begun++, plan->record);
+            continue;
+        }
+        if (!plan->error && x->does_lasts && plan->last.change) begin(r, plan, 0, plan->last);
+        x->at++;
+        x->n_begun = 0;
+    }
+    return request_await(r, run_round);
+}
+
+enum step plans_run(struct request *r, struct plans plans, step_fn *next) {
+    if (plans.n_logs == 0) return request_continue(r, next);
+    struct planning *x = r->planning = REQUEST_NEW(r, struct planning);
+    if (!x) return STEP_DONE;
+    *x = (struct planning){.plans = plans, .next = next, .capacity = min_u64(plans.n_logs, ROUND)};
+    x->changes = kafka_allocate(&r->arena, x->capacity, sizeof *x->changes);
+    return request_continue(r, run_round);
+}
