@@ -198,12 +198,16 @@ class Connection:
         self.socket.sendall(frame(key, version, body, self.n_sent, self.client))
         return self
 
-    def receive(self, layout):
+    def receive_body(self):
         if len(size := self.input.read(4)) < 4:
             raise ConnectionError("the member has closed the connection")
         stream = io.BytesIO(self.input.read(int.from_bytes(size, "big")))
         self.n_received += 1
         equal(unpack("i", stream), self.n_received, "the number of a reply")
+        return stream
+
+    def receive(self, layout):
+        stream = self.receive_body()
         values = unpack(layout, stream)
         equal(stream.read(), b"", "the bytes after a reply")
         return values
