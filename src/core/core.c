@@ -422,7 +422,7 @@ struct store_lags core_store_lags(const struct core *c) {
 static void view_peer(const struct core *c, const struct core_peer *p, struct replica_member *v) {
     const struct peer_report *report = &p->report;
     v->online = core_peer_online(c, p);
-    v->stream = p->link.in_stream;
+    v->stream = p->link.up ? p->link.in_stream : 0; /* only the outgoing stream reports its end */
     v->is_stalled = report->is_stalled;
     v->read_offer = v->online && v->stream && p->link.up ? report->read_offer : 0;
     v->is_full = report->full_ms != 0;

@@ -112,7 +112,7 @@ def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):
 def test_an_upgrade_that_only_begins_to_pack_is_described(t):
     c = kafka_cluster(t)
     connect(c).create("a").write("a", numbered(1))
-    becomes(lambda: c.status()["feature_level"], 13, 20, "the level")
+    becomes(lambda: c.status()["feature_level"], 14, 20, "the level")
     for option, is_final, packs in (("--dry-run", True, False), ("--yes", True, True),
                                     ("--yes", False, True)):
         text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()

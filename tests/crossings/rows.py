@@ -3,10 +3,12 @@
 import copy
 import functools
 import itertools
+import operator
 
 from harness import becomes, checkpoint_of, equal, sound, wait
 from kafka_clusters import ODD
 from kafka_codecs import LZ4
+from kafka_epochs import epoch_end, leader_epoch
 from kafka_groups import Group
 from kafka_wire import PAST, Record
 from model import DAY_MS, SOON_S, Log
@@ -48,6 +50,7 @@ class Row:
         self.partitions = [log for log in self.logs if log.topic == self.topic]
         self.grants = [f"read {self.group}", *(f"append {x.name}" for x in self.logs if x.name)]
         self.client, self.readers, self.producer, self.member = None, [], None, None
+        self.seen = {}  # for each partition, its leader epoch and its records at the last check
 
     def expect(self, logs):
         """Replaces the content of the models, to which the running clients refer."""
@@ -112,8 +115,21 @@ class Row:
             equal(k.topics([self.topic]), {self.topic: (0, len(self.partitions))}, "the topic")
             for log in self.logs:
                 log.check_kafka(k)
+            self.check_epochs(k)
             self.check_settings(k)
             self.check_group(k, self.group)
+
+    def check_epochs(self, k):
+        """A consumer that has read everything goes back exactly to the first changed record."""
+        for log in self.partitions:
+            old, read = self.seen.get(log.partition, (-1, []))
+            epoch = leader_epoch(k, self.topic, log.partition)
+            sound(epoch >= old, f"the epoch of {log.name} falls from {old} to {epoch}")
+            self.seen[log.partition] = epoch, list(log.records)
+            if old >= 0:
+                error, end = epoch_end(k, self.topic, old, partition_index=log.partition)
+                n_same = sum(itertools.takewhile(bool, map(operator.eq, read, log.records)))
+                equal((error, min(end, len(read))), (0, n_same), f"the valid end of {log.name}")
 
     def check_settings(self, k):
         wanted = dict(self.SETTINGS)

@@ -105,6 +105,7 @@ static void try_stored(struct slice value) {
     }
     kafka_group_free(&g);
     kafka_arena_free(&arena);
+    (void)epochs_decode(value, &(struct epochs){0});
     memset(buffer_extend(&keep, LOG_RECORD_BYTES), 0, LOG_RECORD_BYTES);
     keep.data[0] = LOG_KEEP;
     buffer_append(&keep, value.data, value.size_bytes);

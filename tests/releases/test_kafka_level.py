@@ -12,7 +12,7 @@ from test_bulk_calls import mixed
 from test_extras import check_files_refused, check_refusal
 from versions import Version, current, for_releases, install
 
-LEVEL, WRITTEN_LEVEL = 10, 13
+LEVEL, WRITTEN_LEVEL = 10, 14
 DATA = batch(numbered(1), producer=(7, 0, 0))
 
 
@@ -68,6 +68,7 @@ def test_a_mixed_cluster_refuses_writes_until_its_last_upgrade(t: Test) -> None:
     install(add_port(c[3]), current(t))
     takes_part(c, c[3])
     connect(c).create("a")
-    wait(lambda: all(metric(node, "feature_level") == LEVEL for node in c.nodes), 10, "the level")
+    wait(lambda: all(metric(node, "feature_level") == WRITTEN_LEVEL for node in c.nodes), 10,
+         "the level")
     equal(retried(c, lambda k: k.produce("red", DATA)), (0, 1), "the first batch")
     c.cli("verify").ok()

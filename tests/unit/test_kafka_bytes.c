@@ -31,6 +31,26 @@ static void every_message_survives_and_no_part_of_one_is_accepted(void **state) 
     }
 }
 
+static void unknown_tags_are_passed_and_wrong_sizes_refused(void **state) {
+    static const struct {
+        uint8_t bytes[10];
+        bool is_valid;
+    } cases[] = {{{2, 'x', 2, 5, 1, 9, 0x81, 1, 1, 9}, true},
+                 {{2, 'x', 1, 5, 6}, false},
+                 {{2, 'x', 0xff, 0xff, 0xff, 0xff, 0x07}, false},
+                 {{0x82, 0x80, 0x80, 0x80, 0x80, 0, 'x'}, false},
+                 {{0}, false}};
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct cursor in = {.data = cases[i].bytes, .size_bytes = sizeof cases[i].bytes};
+        struct kafka_sasl_authenticate_request request = {0};
+        assert_int_equal(
+            kafka_decode(&kafka_sasl_authenticate_request_type, 2, &in, NULL, &request),
+            cases[i].is_valid);
+        assert_true(!cases[i].is_valid || in.offset == in.size_bytes);
+    }
+}
+
 static void a_count_claims_no_memory_beyond_its_bytes_or_the_limit(void **state) {
     static uint8_t bytes[4 + 20000];
     struct kafka_arena arena = {.limit_bytes = 100000};
@@ -164,6 +184,7 @@ static void a_producer_knows_its_last_five_batches(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_message_survives_and_no_part_of_one_is_accepted),
+        cmocka_unit_test(unknown_tags_are_passed_and_wrong_sizes_refused),
         cmocka_unit_test(a_count_claims_no_memory_beyond_its_bytes_or_the_limit),
         cmocka_unit_test(every_codec_gives_the_same_records),
         cmocka_unit_test(no_codec_expands_beyond_the_limit),

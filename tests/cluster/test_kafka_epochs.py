@@ -1,0 +1,108 @@
+"""Tests leader epochs, hints and topic ids on the wire."""
+
+import io
+
+import kafka_wire as wire
+from harness import check, equal, wait
+from kafka_clusters import connect, kafka_cluster, restore_in_place
+from kafka_epochs import FENCED_EPOCH, UNKNOWN_EPOCH, epoch_end, leader_epoch, one
+from kafka_messages import call
+from kafka_wire import Connection, batch, numbered
+from operations import change
+
+UNKNOWN_TOPIC_ID = 100
+
+
+def fetch(k, epoch):
+    topics = one("a", current_leader_epoch=epoch, partition_max_bytes=1 << 20)
+    return call(k, "Fetch", 12, replica_id=-1, topics=topics).responses[0].partitions[0]
+
+
+def stamps(data):
+    stream = io.BytesIO(data)
+    while stream.tell() < len(data):
+        yield int.from_bytes(wire.unpack("qy", stream)[1][:4], "big", signed=True)
+
+
+def commit(k, offset, epoch):
+    """Returns the offset and the epoch that the group has afterwards."""
+    call(k, "OffsetCommit", 8, group_id="g",
+         topics=one("a", committed_offset=offset, committed_leader_epoch=epoch))
+    (found,) = call(k, "OffsetFetch", 7, group_id="g").topics[0].partitions
+    return found.committed_offset, found.committed_leader_epoch
+
+
+def describe(k, **topic):
+    return call(k, "Metadata", 12, topics=[topic]).topics[0]
+
+
+def test_a_new_creation_fences_the_old_epoch_and_id(t):
+    k = connect(kafka_cluster(t)).create("a").create("other")
+    old, old_id, other = leader_epoch(k, "a"), describe(k, name="a").topic_id, describe(
+        k, name="other")
+    equal(describe(k, topic_id=old_id).name, "a", "the topic with that id")
+    equal(k.delete("a"), 0, "the deletion")
+    k.create("a").write("a", numbered(2))
+    k.write("a", numbered(3, 2), codec=1)
+    new = leader_epoch(k, "a")
+    equal(list(stamps(fetch(k, new).records)), [new, new], "a plain and a packed batch")
+    equal([fetch(k, epoch).error_code for epoch in (old, new + 1, -1, 0)],
+          [FENCED_EPOCH, UNKNOWN_EPOCH, 0, 0], "fetches with other epochs, and with none")
+    equal([epoch_end(k, "a", epoch) for epoch in (old, new, new + 1)], [(0, 0), (0, 5), (0, -1)],
+          "the ends of the epochs")
+    equal([commit(k, 4, epoch) for epoch in (old, new, -1, 0)], [(0, new)] + [(4, new)] * 3,
+          "the committed offsets")
+    equal(describe(k, topic_id=old_id).error_code, UNKNOWN_TOPIC_ID, "the old id")
+    equal(describe(k, name="other"), other, "another topic")
+
+
+def test_a_restore_ends_the_epoch_at_its_offset(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a")
+    k.write("a", numbered(3))
+    c.cli("backup", backup := f"{t.dir}/backup").ok()
+    c[1].kill()
+    k = connect(c.start())  # in a term that the backup lacks
+    old, old_id = leader_epoch(k, "a"), describe(k, name="a").topic_id
+    restore_in_place(c, backup).write("a", numbered(9, 3))
+    c.stop()
+    k = connect(c.start())
+    equal((fetch(k, old).error_code, epoch_end(k, "a", old)), (FENCED_EPOCH, (0, 3)), "the epoch")
+    equal([commit(k, offset, old)[0] for offset in (2, 7)], [2, 3], "commits with that epoch")
+    equal(describe(k, name="a").topic_id, old_id, "the id")
+
+
+def test_an_old_leader_names_its_successor(t):
+    c = kafka_cluster(t, 3)
+    k, successor = connect(c).create("a"), c.others(c.leader())[0]
+    k.write("a", numbered(2))
+    old = leader_epoch(k, "a")
+    change(c, "lead", successor.id)
+    hint = {"leader_id": successor.id, "leader_epoch": leader_epoch(k, "a")}
+    check(hint["leader_epoch"] > old, "the epoch rises")
+    reply = call(k, "Produce", 10, acks=-1, topic_data=one("a", records=batch(numbered(1))))
+    for answer in (reply.responses[0].partitions[0], fetch(k, old)):
+        equal((answer.error_code, answer.current_leader), (wire.NOT_LEADER, hint), "the hint")
+    equal([(b.node_id, b.port) for b in reply.node_endpoints],
+          [(successor.id, successor.kafka_port)], "the address")
+    equal(epoch_end(connect(c), "a", old), (0, 2), "an election changes no record")
+
+
+def test_new_versions_wait_for_the_last_member(t):
+    def offered(node):
+        keys = call(Connection(node.kafka_port), "ApiVersions", 0).api_keys
+        return len(keys), {api.api_key: api.max_version for api in keys}[wire.METADATA]
+
+    c = kafka_cluster(t, 3, ["--feature-level", "10"])
+    connect(c).create("a")
+    for node in c.nodes:
+        equal({offered(other) for other in c.nodes}, {(26, 8)}, "the offer of version 0.6")
+        node.stop()
+        node.extra = node.extra[2:]
+        node.start()
+        c.ready()
+    wait(lambda: all(offered(node)[1] == 12 for node in c.nodes), 10, "the new versions")
+    connect(c).write("a", numbered(1))
+    equal(leader_epoch(connect(c), "a"), -1, "the epoch, while the members can go back")
+    c.cli("upgrade").ok()
+    check(leader_epoch(connect(c), "a") > 0, "the topic has an epoch")

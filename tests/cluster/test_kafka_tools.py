@@ -1,0 +1,88 @@
+"""Tests the requests with which Kafka's tools look at a cluster."""
+
+import random
+
+import kafka_wire as wire
+from harness import check, equal, wait
+from kafka_clusters import connect, kafka_cluster
+from kafka_epochs import epoch_end, one
+from kafka_messages import call
+from kafka_wire import PAST, Connection, Record, numbered
+from test_kafka_access import Shop
+
+CLUSTER_DENIED, INVALID_REQUEST, SECURITY_DISABLED, NOT_NEEDED = 31, 42, 54, 84
+MAX_TIMESTAMP, EARLIEST_LOCAL = -3, -4
+READ, DESCRIBE, DESCRIBE_CONFIGS = 1 << 3, 1 << 8, 1 << 10
+
+
+def sizes(k, **request):
+    (directory,) = call(k, "DescribeLogDirs", 4, **request).results
+    check(0 < directory.usable_bytes <= directory.total_bytes, "the size of the disk")
+    return {(topic.name, p.partition_index): p.partition_size
+            for topic in directory.topics for p in topic.partitions}
+
+
+def elections(k, topic):
+    reply = call(k, "ElectLeaders", 2, topic_partitions=[{"name": topic, "partitions": [1, 2]}])
+    return [p.error_code for p in reply.replica_election_results[0].partitions]
+
+
+def test_a_follower_describes_the_cluster(t):
+    c = kafka_cluster(t, 3)
+    leader, (follower, absent) = c.leader(), c.others(c.leader())
+    connect(c).create("a", 2)
+    c.wait_equal()
+    absent.kill()
+    connect(c).write("a", numbered(10, size=500))
+    k = Connection(follower.kafka_port)
+    found = sizes(k)
+    check(5000 < found.pop(("a", 0)) < 6000, "the size of the partition")
+    equal((found, sizes(k, topics=[{"name": name, "partitions": [1, 2]} for name in "ab"])),
+          ({("a", 1): 0},) * 2, "the other partitions")
+    quorum = call(k, "DescribeQuorum", 1, topics=one("__cluster_metadata")).topics[0].partitions[0]
+    equal((quorum.leader_id, {v.replica_id: v.log_end_offset < quorum.high_watermark
+                              for v in quorum.current_voters}),
+          (leader.id, {leader.id: False, follower.id: False, absent.id: True}), "who lags")
+    wait(lambda: [b.broker_id for b in call(k, "DescribeCluster", 1).brokers]
+         == [leader.id, follower.id], 10, "the brokers")
+    equal(elections(k, "a"), [NOT_NEEDED, wire.UNKNOWN_TOPIC], "the elections")
+    equal(call(k, "DescribeAcls", 3).error_code, SECURITY_DISABLED, "the ACLs")
+    features = {f.name: f.max_version_level for f in call(k, "ApiVersions", 4).finalized_features}
+    equal(features["replog.feature.level"], c.status()["feature_level"], "the level")
+    equal(k.send(wire.API_VERSIONS, 99).receive("h[hhh]"),
+          (wire.NO_VERSION, [(wire.API_VERSIONS, 0, 4)]), "the answer to a later client")
+
+
+def test_tools_show_only_what_a_client_may_read(t):
+    shop = Shop(t, ann="read orders")
+    secret = call(shop.admin.create("secret"), "Metadata", 12, topics=[{"name": "secret"}])
+    k = shop.connect("ann")
+    equal(list(sizes(k)), [("orders", 0)], "the partitions")
+    (by_id,) = call(k, "Metadata", 12, topics=[{"topic_id": secret.topics[0].topic_id}]).topics
+    equal((by_id.error_code, by_id.name, by_id.partitions), (wire.DENIED, None, []), "the topic")
+    (own,) = call(k, "Metadata", 12, include_topic_authorized_operations=1).topics
+    equal(own.topic_authorized_operations, READ | DESCRIBE | DESCRIBE_CONFIGS, "the rights")
+    equal(epoch_end(k, "secret", 0), (wire.DENIED, -1), "the end of an epoch")
+    equal(elections(k, "secret"), [CLUSTER_DENIED] * 2, "the elections")
+    equal(call(shop.admin, "DescribeAcls", 3).error_code, INVALID_REQUEST, "the ACLs")
+
+
+def test_the_latest_time_is_found(t):
+    def listed(time, version=8):
+        reply = call(k, "ListOffsets", version, topics=one("a", timestamp=time))
+        (found,) = reply.topics[0].partitions
+        return found.error_code, found.timestamp, found.offset
+
+    k, rng, records = connect(kafka_cluster(t)).create("a"), random.Random(1), []
+    equal(listed(MAX_TIMESTAMP), (0, -1, -1), "an empty partition")
+    for first in range(0, 300, 20):
+        records += [Record(None, bytes(1000), (), PAST + rng.randrange(100), first + i)
+                    for i in range(20)]
+        k.write("a", records[first:], codec=first % 3 // 2)
+    while records:
+        latest = max(records, key=lambda r: r.time)
+        equal(listed(MAX_TIMESTAMP), (0, latest.time, latest.offset), "the first latest record")
+        equal(k.cut("a", latest.offset + 1)[0], 0, "DeleteRecords")
+        records = [r for r in records if r.offset > latest.offset]
+    equal(listed(EARLIEST_LOCAL), (0, -1, 300), "the first local offset")
+    equal(listed(MAX_TIMESTAMP, 6)[0], wire.NO_VERSION, "an older version")
