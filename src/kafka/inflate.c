@@ -14,20 +14,24 @@ enum { LIMIT = KAFKA_MAX_INFLATED_BYTES, ZSTD_LEVEL = 1 };
 enum {
     AT_FLAGS = 4,
     AT_WINDOW = 5,
+    GZIP_MAGIC = 0x8b1f,
     LZ4_MAGIC = 0x184d2204,
+    LZ4_SKIPPABLE_MAGIC = 0x184d2a50, /* with any lowest four bits */
     LZ4_INDEPENDENT = 32,
     LZ4_DICTIONARY = 1,
     ZSTD_NO_WINDOW = 32,
     ZSTD_USUAL_WINDOW = 17 << 3 /* 128 MiB, the default limit of decoders */
 };
 
+/* Like Kafka, this and inflate_lz4 ignore padding: bytes after a frame that begin no further one. */
 static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out) {
     z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = LIMIT};
     z.next_out = out->data;
     if (inflateInit2(&z, 16 + MAX_WBITS) != Z_OK) return KAFKA_STORAGE_ERROR;
     int result = inflate(&z, Z_FINISH);
     out->is_unusual = z.avail_in > 0;
-    while (result == Z_STREAM_END && z.avail_in > 0 && inflateReset(&z) == Z_OK)
+    while (result == Z_STREAM_END && z.avail_in >= 2 && get_u16(z.next_in) == GZIP_MAGIC &&
+           inflateReset(&z) == Z_OK)
         result = inflate(&z, Z_FINISH); /* a further member */
     out->size_bytes = LIMIT - z.avail_out;
     (void)inflateEnd(&z);
@@ -58,11 +62,21 @@ static enum kafka_error inflate_snappy(struct slice in, struct kafka_inflated *o
     enum kafka_error error = KAFKA_OK;
     out->is_unusual = kafka_get(header + 8, 4) != 1 || kafka_get(header + 12, 4) != 1;
     while (error == KAFKA_OK && c.offset < c.size_bytes) {
+        if (c.size_bytes - c.offset >= 16 && memcmp(c.data + c.offset, magic, sizeof magic) == 0) {
+            c.offset += 16; /* a further stream */
+            out->is_unusual = true;
+            continue;
+        }
         struct slice block = {.size_bytes = __builtin_bswap32(cursor_u32(&c))};
         block.data = cursor_bytes(&c, block.size_bytes);
         error = block.data ? add_snappy(block, out) : KAFKA_CORRUPT_MESSAGE;
     }
     return error;
+}
+
+static bool begins_lz4_frame(struct slice in) {
+    uint32_t magic = in.size_bytes >= 4 ? get_u32(in.data) : 0;
+    return magic == LZ4_MAGIC || (magic & ~15u) == LZ4_SKIPPABLE_MAGIC;
 }
 
 static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out) {
@@ -76,6 +90,7 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
     for (size_t taken = 1; in.size_bytes > 0 && taken > 0 && !LZ4F_isError(result);) {
         size_t written = LIMIT - out->size_bytes;
         out->is_unusual |= result == 0;
+        if (result == 0 && !begins_lz4_frame(in)) break;
         taken = in.size_bytes;
         result = LZ4F_decompress(context, out->data + out->size_bytes, &written, in.data, &taken,
                                  &options);
@@ -83,7 +98,7 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
         out->size_bytes += written;
     }
     (void)LZ4F_freeDecompressionContext(context);
-    if (result == 0 && in.size_bytes == 0) return KAFKA_OK;
+    if (result == 0) return KAFKA_OK;
     return out->size_bytes == LIMIT ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_CORRUPT_MESSAGE;
 }
 

@@ -85,10 +85,27 @@ static void only_batches_that_every_client_reads_are_kept(void **state) {
     }
 }
 
+static void padded_frames_and_joined_streams_are_encoded_again(void **state) {
+    static const uint8_t zeros[30];
+    static const enum kafka_codec codecs[] = {KAFKA_GZIP, KAFKA_LZ4};
+    (void)state;
+    for (size_t i = 0; i < sizeof codecs / sizeof codecs[0]; i++)
+        for (size_t n = 1; n <= sizeof zeros; n++) {
+            struct buffer frame = kafka_stage_pack(codecs[i], BYTES(FIRST, SECOND));
+            buffer_append(&frame, zeros, n);
+            assert_false(is_kept(codecs[i], frame));
+        }
+/* Java's header, and a block with a literal of seven bytes */
+#define STREAM 0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0, 9, 7, 6 << 2
+    const struct slice streams = BYTES(STREAM, FIRST, STREAM, SECOND);
+    assert_false(is_kept(KAFKA_SNAPPY, kafka_stage_pack(KAFKA_PLAIN, streams)));
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_append_unpacks_to_its_plain_block),
         cmocka_unit_test(every_batch_unpacks_to_its_plain_block),
+        cmocka_unit_test(padded_frames_and_joined_streams_are_encoded_again),
         cmocka_unit_test(only_batches_that_every_client_reads_are_kept)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
