@@ -7,7 +7,7 @@
 #include "server/kafka/topics/brokers.h"
 #include "server/kafka/connections/rights.h"
 
-enum { GROUP_KEY = 0 };
+enum { GROUP_KEY = 0, TRANSACTION_KEY = 1 };
 
 /* ---- Metadata */
 
@@ -87,7 +87,10 @@ static void describe_named(struct request *r, struct brokers *m) {
         struct kafka_metadata_topic *topic = &out->topics.items[i];
         const struct topic_log *log = is_by_id(asked) ? find_by_id(r, asked->topic_id, topic)
                                                       : find_by_name(r, &plans->items[i], topic);
-        topic->topic_authorized_operations = RIGHTS_OMITTED;
+        bool has_rights =
+            in->include_topic_authorized_operations && topic->error_code == KAFKA_UNKNOWN_TOPIC;
+        topic->topic_authorized_operations =
+            rights_operations(r, has_rights, RESOURCE_TOPIC, topic->name);
         if (log) describe(r, m, log, topic);
     }
 }
@@ -170,8 +173,12 @@ enum step find_coordinator_begin(struct request *r) {
         out->error_code = coordinator_permit(r, in->key, ROLE_READ);
         return out->error_code ? STEP_DONE : partitions_await_topics(r, name_coordinator);
     }
-    out->error_code = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-    out->error_message = slice_of_text(KAFKA_NO_TRANSACTIONS);
-    request_log_refusal(r, NULL, KAFKA_NO_TRANSACTIONS);
+    bool is_transaction = in->key_type == TRANSACTION_KEY;
+    const char *text =
+        is_transaction ? KAFKA_NO_TRANSACTIONS : "replog coordinates only groups: use key type 0";
+    out->error_code =
+        is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
+    out->error_message = slice_of_text(text);
+    request_log_refusal(r, NULL, text);
     return STEP_DONE;
 }

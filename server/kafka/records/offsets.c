@@ -224,7 +224,7 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
     if (p->compacts)
         refuse(r, p, KAFKA_POLICY_VIOLATION,
                "the records of a compacted topic cannot be deleted: write tombstones");
-    if (offset > p->end_offset)
+    else if (offset > p->end_offset)
         refuse(r, p, KAFKA_OFFSET_OUT_OF_RANGE,
                "the offset is beyond the partition's end: use -1 to delete all records");
     if (p->error || offset <= p->start_offset) return READ_OK;

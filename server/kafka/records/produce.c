@@ -86,6 +86,7 @@ static enum step finish(struct request *r) {
         out->error_code = p->error;
         if (!p->error) continue;
         out->base_offset = out->log_append_time_ms = -1;
+        if (!p->log_id) out->log_start_offset = -1;
         if (cuts(p->error)) cut(r->c, p->error);
         if (p->error == KAFKA_NOT_LEADER && r->version >= HINT_VERSION) name_leader(r, p, &brokers);
         if (out->error_message.data && p->error != KAFKA_NOT_LEADER)
@@ -168,6 +169,7 @@ static struct batch *decode(struct request *r, struct partition *p) {
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
     static const struct topic_log missing;
     if (!log) log = &missing;
+    p->log_id = log->id;
     struct kafka_intake intake = {.log = slice_of_text(p->log),
                                   .drops_times = log->topic[TOPIC_APPEND_TIME],
                                   .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES,
