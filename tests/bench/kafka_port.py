@@ -33,7 +33,7 @@ ALONE = (Replog,)  # for memory: that of Kafka shows the size of its heap
 PAIR = Replog, Kafka  # where fsync makes no difference, or would only slow Kafka down
 READERS = "decoded", "not decoded"
 SIZES = {100: "100 bytes", 1024: "1 KiB"}
-LOADS = install.ROOT / "tests/torture/kafka"
+LOADS = clients.HERE / "load"
 PROGRAMS = {"Java": lambda: clients.java(LOADS / "KafkaLoad.java"),
             "librdkafka": lambda: [*clients.python(), str(LOADS / "kafka_load.py")],
             "franz-go": lambda: clients.franz(LOADS / "kafka_load.go")}

@@ -23,7 +23,7 @@ import networks
 from common import Loss, Torture, check, check_said, equal, sound, spawn, timed, verify, wait
 from harness import paused
 
-LOADS = pathlib.Path(__file__).resolve().parent / "kafka"
+LOADS = clients.HERE / "load"
 TOPIC, PARTITIONS, PORT = "torture", 4, 9092
 BROKERS = ",".join(f"{networks.address(i)}:{PORT}" for i in (1, 2, 3))
 LONG_KEY = "k" * 70_000  # clients send it, and members refuse it
