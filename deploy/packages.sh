@@ -30,13 +30,14 @@ short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
-ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format)
+ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format
+    maven default-jdk-headless)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     python3-pip python3-setuptools python3-venv python3-wheel python3-yaml gunicorn
     python3-matplotlib libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
-    libclang-rt-dev e2fsprogs xfsprogs mount nftables maven default-jdk-headless
+    libclang-rt-dev e2fsprogs xfsprogs mount nftables
     lintian systemd-container podman runc curl)
 bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
     python3-pip python3-matplotlib)

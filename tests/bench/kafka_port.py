@@ -10,6 +10,7 @@ import pathlib
 import shutil
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -33,15 +34,17 @@ ALONE = (Replog,)  # for memory: that of Kafka shows the size of its heap
 PAIR = Replog, Kafka  # where fsync makes no difference, or would only slow Kafka down
 READERS = "decoded", "not decoded"
 SIZES = {100: "100 bytes", 1024: "1 KiB"}
-LOADS = clients.HERE / "load"
-PROGRAMS = {"Java": lambda: clients.java(LOADS / "KafkaLoad.java"),
-            "librdkafka": lambda: [*clients.python(), str(LOADS / "kafka_load.py")],
-            "franz-go": lambda: clients.franz(LOADS / "kafka_load.go")}
+PROGRAMS = clients.LOADS
 # The settings of docs/use/kafka.md that shorten the pause after a frozen leader.
 TUNED = {"Java": ["request.timeout.ms=3000"],
          "librdkafka": ["socket.timeout.ms=3000"]}
 FROZEN = {name + ", tuned" * bool(settings): (name, settings)
           for name in TUNED for settings in ([], TUNED[name])}
+ROLLING = {f"{name}, {role}": (name, role) for role in ("producer", "consumer")
+           for name in PROGRAMS}
+JOINING = {"until it is settled": "settled_ms",
+           "longest pause of a partition that stays": "pause_ms",
+           "the same without a join": "usual_pause_ms"}
 QUARTERS = tuple(f"{what} in quarter {i}" for what in ("memory", "disk") for i in (1, 2, 3, 4))
 
 
@@ -201,8 +204,9 @@ def group_pause_once(s: systems.Peer) -> Iterator[tuple[str, float]]:
 
     new_topic(s)  # the former members are still in their groups
     group, leader, topic = s.members.group, s.leader(), s.first_log()
-    running = [group.start(name, [*program(), "member", s.endpoints(), topic, f"{topic}-{name}",
-                                  "45000"]) for name, program in PROGRAMS.items()]
+    running = [group.start(name, [*program(), "member", s.endpoints(), topic,
+                                  f"group.id={topic}-{name}"])
+               for name, program in PROGRAMS.items()]
     running.append(group.start("feed", s.command("--rate", 100, "--size", 100, "--keyed",
                                                  "--failover", "--seconds", 600)))
     commit(0)
@@ -229,6 +233,63 @@ def pause(once: Callable[[systems.Peer], Iterator[tuple[str, float]]],
 def frozen(s: systems.Peer) -> Iterator[tuple[str, float]]:
     new_topic(s)
     yield from pause_once(s, freezes=True)
+
+
+def rolling(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Restarts each member with SIGTERM, 5 s after the last one has returned. Each consumer is a
+    group, and reads the records of all producers, so that a slow producer does not delay it."""
+    def command(client: str, role: str) -> list[str]:
+        if role == "producer":
+            return [*PROGRAMS[client](), "produce", s.endpoints(), topic]
+        return [*PROGRAMS[client](), "consume", s.endpoints(), topic, "0",
+                f"group.id={topic}-{client}", "auto.offset.reset=earliest"]
+
+    def times_ms(name: str) -> list[int]:
+        lines = [line for line in printed(s, name) if not line.startswith(("assigned", "revoked"))]
+        if failed := [line for line in lines if not line.startswith(("acknowledged", "record"))]:
+            raise Failed(f"{name} reports: {failed[0]}")
+        return [int(line.split()[-1]) for line in lines]
+
+    def feed() -> None:
+        while not is_stopping.wait(0.01):
+            for process in running[:len(PROGRAMS)]:
+                os.write(process.stdin.fileno(), b"0 key %s\n" % (b"v" * 100))
+
+    def go_on(seconds: float) -> float:
+        """Waits until all clients have got beyond that time from now, and returns the time."""
+        at_ms = 1000 * (time.time() + seconds)
+        time.sleep(seconds + 0.1)
+        for name in ROLLING:
+            m.group.wait_for(name, lambda: max(times_ms(name), default=0) > at_ms, 240)
+        return at_ms
+
+    new_topic(s)
+    m, topic, is_stopping = s.members, s.first_log(), threading.Event()
+    running = [m.group.start(name, command(*pair), subprocess.PIPE)
+               for name, pair in ROLLING.items()]
+    threading.Thread(target=feed, daemon=True).start()
+    try:
+        go_on(0)
+        began_ms = go_on(5)
+        for i in NODES:
+            m.group.stop(m.nodes[i])
+            m.start_node(i)
+            s.leader()  # waits for all replicas
+            go_on(5)
+    finally:
+        is_stopping.set()
+        m.group.stop(*running)
+    for name in ROLLING:
+        yield name, max(b - a for a, b in itertools.pairwise(times_ms(name)) if b > began_ms)
+
+
+def joining(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """peers/load/joining.go has the method."""
+    n = max(math.ceil(100 * s.o.scale), 2)
+    report = s.run(0, "--members", n, "--joins", math.ceil(3 * s.o.scale), "--size", 100,
+                   *new_topic(s, 10 * n))
+    for part, field in JOINING.items():
+        yield from ((part, value) for value in report[field])
 
 
 def n_sockets(pid: int) -> int:
@@ -363,7 +424,11 @@ ROWS = {
     "idle": Row("a record among {} idle partitions", " bytes", costs.idle_bytes,
                 (Goal(1.5, is_upper=True, parts=("1,000",), base="10"),), tuple(costs.IDLE),
                 kinds=PAIR),
+    "join": Row("a member joins a KIP-848 group of 100 with 1,000 partitions: {}", " ms", joining,
+                (Goal(1, NO_FSYNC, True, tuple(JOINING)[:1]),), tuple(JOINING), kinds=PAIR),
     # These are last, because a restarted Java is slow.
+    "rolling": Row("pause in a rolling restart: {}", " ms", rolling, (Goal(500, is_upper=True),),
+                   tuple(ROLLING), kinds=PAIR),
     "frozen": Row("pause after the leader freezes: {}", " ms", frozen, (), tuple(FROZEN),
                   kinds=PAIR),
     "pause": Row("pause of {} after the leader is killed", " ms", partial(pause, pause_once),
@@ -387,5 +452,6 @@ def prepare(o: argparse.Namespace) -> None:
         install.release(Unpacking.release)
     if not shutil.which("kcat"):
         raise Failed(f"the group {GROUP} needs kcat: install it")
-    for program in PROGRAMS.values() if {"pause", "group-pause", "frozen"} & {*o.rows} else ():
-        program()
+    if {"pause", "group-pause", "frozen", "rolling"} & {*o.rows}:
+        for program in PROGRAMS.values():
+            program()

@@ -1,5 +1,6 @@
-"""Tests Kafka's clients that keep running while their topic is replaced or restored."""
+"""Tests Kafka's clients that keep running while their topic, their group or the leader changes."""
 
+import contextlib
 import pathlib
 import signal
 import subprocess
@@ -8,11 +9,13 @@ import pytest
 
 import clients
 from drivers import background
+from flows import Consumer, Flow, flowing
 from harness import Loss, becomes, equal, spawn, wait
 from http_port import scrape
 from kafka_clusters import bootstrap, connect, kafka_cluster, restore_in_place
 from kafka_groups import Group, subscription
 from kafka_wire import Record, batch
+from operations import change
 
 KINDS = ("java", "confluent", "kafka-python", "franz", "kafkajs")
 JAVA_ASSIGNORS = {"range": "RangeAssignor", "cooperative-sticky": "CooperativeStickyAssignor"}
@@ -62,11 +65,12 @@ def test_an_idempotent_producer_goes_on(t, kind):
     write("new", kept)
 
 
-def write(k, word, *counts):
-    """Writes a number of records to each partition, and returns their values."""
+def write(k, word, *counts, topic="a"):
+    """Writes some records to each partition, and returns their values, which are their keys."""
     values = [[f"{word}{p}.{i}" for i in range(n)] for p, n in enumerate(counts)]
     for p, part in enumerate(values):
-        equal(k.produce("a", batch([Record(None, v.encode()) for v in part]), p)[0], 0, "a batch")
+        equal(k.produce(topic, batch([Record(v.encode(), v.encode()) for v in part]), p)[0], 0,
+              "a batch")
     return {v for part in values for v in part}
 
 
@@ -110,3 +114,61 @@ def test_members_return_to_their_restored_offsets(t, kind, state):
     for member in members:
         member.send_signal(signal.SIGCONT)
     all_read(new)
+
+
+def start_consumers(c, kind):
+    """The first one has no group. A mere reset of its position would skip records."""
+    consumers = [Consumer(c, kind, "alone", "a", 2, auto_offset_reset="latest"),
+                 Consumer(c, kind, "classic", "a", group_id="classic")]
+    for consumer in consumers:
+        consumer.may_go_back = True
+    return consumers
+
+
+def await_keys(consumers, keys):
+    for consumer in consumers:
+        consumer.await_keys(keys)
+    return keys
+
+
+@contextlib.contextmanager
+def suspended(consumers):
+    """Keeps them from seeing a partition while it is shorter than their position."""
+    for consumer in consumers:
+        consumer.process.send_signal(signal.SIGSTOP)
+    yield
+    for consumer in consumers:
+        consumer.process.send_signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("kind", clients.LOADS)
+def test_consumers_skip_nothing_after_a_restore(t, kind):
+    k = connect(c := kafka_cluster(t)).create("a", 2)
+    consumers = start_consumers(c, kind)
+    keys = await_keys(consumers, write(k, "kept", 5, 5))
+    c.cli("backup", backup := f"{t.dir}/backup").ok()
+    keys |= await_keys(consumers, write(k, "undone", 10, 10))
+    with suspended(consumers):
+        keys |= write(restore_in_place(c, backup), "new", 20, 3)  # one position is out of range
+    await_keys(consumers, keys)
+    equal(sorted(consumers[0].keys), sorted(keys), "the records of the consumer without a group")
+
+
+@pytest.mark.parametrize("kind", clients.LOADS)
+def test_consumers_skip_nothing_of_a_topic_that_was_created_again(t, kind):
+    k = connect(c := kafka_cluster(t)).create("a", 2)
+    consumers = start_consumers(c, kind)
+    keys = await_keys(consumers, write(k, "old", 10, 10))
+    with suspended(consumers):
+        equal(k.delete("a"), 0, "deleting the topic")
+        keys |= write(k.create("a", 2), "new", 20, 11)
+    await_keys(consumers, keys)
+    equal(sorted(consumers[0].keys), sorted(keys), "the records of the consumer without a group")
+
+
+def test_java_writes_and_reads_through_a_change_of_leader(t):
+    """Is the part `java` of the runner."""
+    c = kafka_cluster(t, 3, calm=True)
+    with flowing([Flow(c, "Java", has_loner=False)]) as await_progress:
+        await_progress()
+        change(c, "lead", str(c.others(c.leader())[0].id))

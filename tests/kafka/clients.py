@@ -49,15 +49,15 @@ def jars(pom="pom.xml"):
     return str(cached(CACHE, [HERE / pom], fill, "kafka-jars") / "*")
 
 
-def java(source=None):
+def java(source=None, pom="pom.xml"):
     """Returns the command of the class in a .java file. Without one, add the name of a class, such
     as org.apache.kafka.tools.TopicCommand."""
-    path = jars()
+    path = jars(pom)
     if not source:
         return [*JVM, "-cp", path]
     needs(shutil.which("javac"), "no Java compiler")
     source = pathlib.Path(source)
-    classes = cached(CACHE, [HERE / "pom.xml", source], lambda directory: step(
+    classes = cached(CACHE, [HERE / pom, source], lambda directory: step(
         "javac", "-proc:none", "-cp", path, "-d", directory, source), f"kafka-{source.stem}")
     return [*JVM, "-cp", f"{path}:{classes}", source.stem]
 
@@ -86,3 +86,9 @@ def franz(source):
 def kafkajs(source):
     """Returns the command of a CommonJS program, which may require KafkaJS."""
     return ["env", f"NODE_PATH={node_modules(HERE)}", "node", str(source)]
+
+
+# Each function returns the command of a program that load/kafka_load.py describes.
+LOADS = {"Java": lambda: java(HERE / "load/KafkaLoad.java", "client.xml"),
+         "librdkafka": lambda: [*python(), str(HERE / "load/kafka_load.py")],
+         "franz-go": lambda: franz(HERE / "load/kafka_load.go")}

@@ -7,9 +7,9 @@ has the name of the topic."""
 import contextlib
 import pathlib
 import subprocess
-import threading
 
 import clients
+from flows import flowing
 from harness import Loss, becomes, check, equal, spawn, wait
 from kafka_clusters import bootstrap, connect, kcat_command
 from kafka_groups import Group
@@ -30,31 +30,9 @@ def kcat(c, topic):
                     "fetch.error.backoff.ms=50", "-u", "-G", topic, topic))
 
 
-def in_python(library, c, topic):
-    return [[*clients.python(), PROGRAMS / "kafka_lines.py", f"{library}_{role}", bootstrap(c),
-             topic] for role in ("producer", "consumer")]
-
-
-def confluent(c, topic):
-    return in_python("confluent", c, topic)
-
-
 def kafka_python(c, topic):
-    return in_python("kafka_python", c, topic)
-
-
-def java(c, topic):
-    def tool(name, *args):
-        return [*clients.java(), f"org.apache.kafka.tools.{name}", "--bootstrap-server",
-                bootstrap(c), "--topic", topic, *args]
-
-    return (tool("ConsoleProducer", "--reader-property", "parse.key=true", "--reader-property",
-                 "key.separator=:", "--command-property", "enable.idempotence=true",
-                 "--command-property", "retries=100000", "--command-property", "linger.ms=5"),
-            tool("consumer.ConsoleConsumer", "--group", topic, "--from-beginning"))
-
-
-CURRENT_CLIENTS = [confluent, kafka_python, java]
+    return [[*clients.python(), PROGRAMS / "kafka_lines.py", f"kafka_python_{role}", bootstrap(c),
+             topic] for role in ("producer", "consumer")]
 
 
 class Flow:
@@ -88,6 +66,9 @@ class Flow:
 
         wait(have_arrived, 60, f"the consumer of {self.topic} has {count} records", error=Loss)
 
+    def await_progress(self):
+        self.await_records(self.n_sent + 1)
+
     def finish(self):
         def by_key(numbers):
             return sorted(numbers, key=lambda n: n % KEYS)
@@ -106,23 +87,7 @@ class Flow:
         becomes(committed, self.n_sent, 20, f"the offsets of the group {self.topic}")
 
 
-@contextlib.contextmanager
-def kafka_clients(c, kinds):
-    """Yields a function that waits until each consumer has new records. Afterwards the topics and
-    the consumers must have each record once, and those of a key in their order."""
-    flows, is_stopping = [Flow(c, kind) for kind in kinds], threading.Event()
-    feeders = [threading.Thread(target=f.feed, args=[is_stopping], daemon=True) for f in flows]
-
-    def await_progress():
-        for flow, count in [(flow, flow.n_sent + 1) for flow in flows]:
-            flow.await_records(count)
-
-    for feeder in feeders:
-        feeder.start()
-    try:
-        yield await_progress
-        await_progress()
-    finally:
-        is_stopping.set()
-    for flow in flows:
-        flow.finish()
+def kafka_clients(c, kinds, others=()):
+    """Runs these clients, and other flows. Afterwards the topics and the consumers must have each
+    record once, and those of a key in their order."""
+    return flowing([*(Flow(c, kind) for kind in kinds), *others])

@@ -4,10 +4,12 @@ import contextlib
 import json
 import os
 
+import clients
 from content import Content, goes_on, options_of
+from flows import Flow
 from harness import Appender, Loss, check_once, equal, spawn, wait
 from http_port import scrape
-from kafka_load import CURRENT_CLIENTS, kafka_clients, kcat
+from kafka_load import kafka_clients, kafka_python, kcat
 from operations import change, takes_part
 from topics import LOAD
 from versions import current, for_releases, install
@@ -80,9 +82,13 @@ def a_held_level_permits_the_way_back_to(t, old):
 
 @for_releases(min_level=10, is_long=True)
 def kafkas_clients_keep_running_on_the_way_from_and_to(t, old):
-    """Leaders of both versions take over the producers and groups of each other."""
+    """Leaders of both versions take over the producers and groups of each other. At last, the
+    clients get new versions of their requests, and then leader epochs."""
     c = old.cluster(3, kafka=True)
-    with kafka_clients(c, CURRENT_CLIENTS) as await_progress:
+    # Only an eager member shows each rebalance. The other two clients are eager by default.
+    eager = {"franz-go": {"partition_assignment_strategy": "range"}}
+    flows = [Flow(c, kind, has_loner=True, **eager.get(kind, {})) for kind in clients.LOADS]
+    with kafka_clients(c, [kafka_python], flows) as await_progress:
         roll(c, current(t), await_progress, ["--feature-level", str(old.level)])
         install(c[1], old)
         takes_part(c, c[1])
@@ -90,4 +96,10 @@ def kafkas_clients_keep_running_on_the_way_from_and_to(t, old):
             change(c, "lead", leader)
             await_progress()
         roll(c, old, await_progress)
+        roll(c, current(t), await_progress)
+        await_progress()
+        c.cli("upgrade").ok()
+        for leader in "123":
+            await_progress()
+            change(c, "lead", leader)
     c.cli("verify").ok()

@@ -28,7 +28,7 @@ def make_parser():
                                      epilog="\n".join(["parts, and their runs:", *rows]),
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     runs = parser.add_mutually_exclusive_group()
-    for run, text in (("ci", "also lint and the newest release; unit tests run under sanitizers"),
+    for run, text in (("ci", "also lint, Java and the newest release; unit tests under sanitizers"),
                       ("long", "all tests that --ci leaves out, except for debian-12"),
                       ("fast", "only the unit tests, under sanitizers")):
         runs.add_argument(f"--{run}", dest="run", action="store_const", const=run, help=text)

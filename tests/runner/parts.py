@@ -258,6 +258,8 @@ PARTS = {
                         ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
                               "-E", exactly(LONG_SIM_TESTS))),
     "cluster": Part("cluster tests", "release", pytest("cluster", 3, "-m", "not long")),
+    "java": Part("Kafka's Java client", "release", pytest("cluster", 1, tests=[
+        "kafka_running.java_writes_and_reads_through_a_change_of_leader"])),
     "crossings": Part("each kind of data through some operations", "release",
                       pytest("crossings", 3, "-m", "not long")),
     "quickstart": Part("the quickstart", "release", quickstart),
@@ -307,7 +309,8 @@ PARTS = {
 }
 SHORT = ["unit", "cluster", "crossings", "quickstart"]
 LINT = ["lint", "lint-c"]
-CI = ["types", "sim-and-wal", "cluster", "crossings", "quickstart", "releases", "unit-asan", *LINT]
+CI = ["types", "sim-and-wal", "cluster", "java", "crossings", "quickstart", "releases", "unit-asan",
+      *LINT]
 RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
         "long": [name for name in PARTS if name not in [*CI, "debian-12"] or name == "quickstart"]}
 # These have no timers. They start early, and use the processor time that other parts leave.

@@ -5,14 +5,13 @@ get the same records as `replog read`, without an error. Needs root.
 
 In `three_groups`, the consumers are groups, whose members are also killed and paused. No group may
 miss a record, and no member may begin below a commit that was acknowledged before its assignment.
+`three_new_groups` does the same with the protocol of KIP-848.
 """
 
 import collections
 import concurrent.futures
-import pathlib
 import random
 import signal
-import subprocess
 import threading
 import time
 import zlib
@@ -20,39 +19,22 @@ import zlib
 import clients
 import kill_loop
 import networks
-from common import Loss, Torture, check, check_said, equal, sound, spawn, timed, verify, wait
+from common import Loss, Torture, check, check_said, equal, sound, timed, verify, wait
+from flows import Program
 from harness import paused
 
-LOADS = clients.HERE / "load"
 TOPIC, PARTITIONS, PORT = "torture", 4, 9092
 BROKERS = ",".join(f"{networks.address(i)}:{PORT}" for i in (1, 2, 3))
 LONG_KEY = "k" * 70_000  # clients send it, and members refuse it
-PATIENCE_S, SESSION_S = 30, 6
-GROUP_SIZES = {"java": 2, "librdkafka": 3, "franz": 3}
+PATIENCE_S = 30
+GROUP_SIZES = {"Java": 2, "librdkafka": 3, "franz-go": 3}
 Record = tuple[str, int]  # the key, and the CRC32 of the value
 
 
-class Client:
-    """A program of kafka/. Its output stays in the directory of the test."""
-
-    is_killed = False
-
+class Client(Program):
     def __init__(self, t: Torture, name: str, command: list[str]) -> None:
-        self.name, self.path, self.n_bytes = name, pathlib.Path(t.dir, f"{name}.out"), 0
-        with open(self.path, "wb") as out, open(self.path.with_suffix(".err"), "wb") as err:
-            self.process = spawn(command, stdin=subprocess.PIPE, stdout=out, stderr=err)
+        super().__init__(t, name, command)
         t.children.append(self.process)
-
-    def new_lines(self) -> list[list[str]]:
-        status = self.process.poll()
-        with open(self.path, "rb") as f:
-            f.seek(self.n_bytes)
-            data = f.read()
-        data = data[:data.rfind(b"\n") + 1]
-        self.n_bytes += len(data)
-        check(data or status is None or self.is_killed,
-              f"{self.name} has ended with status {status}")
-        return [line.split() for line in data.decode().splitlines()]
 
 
 class Producer(Client):
@@ -93,7 +75,7 @@ class Consumer(Client):
     def has_read(self, logs: list[list[Record]]) -> bool:
         for kind, *words in self.new_lines():
             sound(kind == "record", f"{self.name} reports: {' '.join(words)}")
-            key, (partition, offset, crc) = words[0], map(int, words[1:])
+            key, (partition, offset, crc) = words[0], map(int, words[1:4])
             what = f"{self.name} got {key} at offset {offset} of partition {partition}"
             sound(offset == len(self.logs[partition]),
                   f"{what}, after {len(self.logs[partition])} records")
@@ -112,9 +94,9 @@ class Member(Client):
 class Group:
     """`members` includes the killed ones, whose last lines count too."""
 
-    def __init__(self, t: Torture, name: str, program: list[str]) -> None:
+    def __init__(self, t: Torture, name: str, program: list[str], settings: list[str]) -> None:
         self.t, self.name, self.members = t, name, []
-        self.command = [*program, "member", BROKERS, TOPIC, name, str(1000 * SESSION_S)]
+        self.command = [*program, "member", BROKERS, TOPIC, f"group.id={name}", *settings]
         self.seen: list[set[int]] = [set() for _ in range(PARTITIONS)]
         self.commits = [[(0, 0)] for _ in range(PARTITIONS)]  # the offset and the time in ms
         self.totals: dict[str, int] = collections.Counter()
@@ -126,10 +108,10 @@ class Group:
         self.members.append(Member(self.t, f"{self.name}-{len(self.members)}", self.command))
 
     def any_member(self) -> Member:
-        return self.t.rng.choice([m for m in self.members if not m.is_killed])
+        return self.t.rng.choice([m for m in self.members if not m.may_end])
 
     def check_record(self, m: Member, logs: list[list[Record]], key: str, *numbers: str) -> None:
-        partition, offset, crc = map(int, numbers)
+        partition, offset, crc = map(int, numbers[:3])
         what = f"{m.name} got {key} at offset {offset} of partition {partition}"
         sound(logs[partition][offset:offset + 1] == [(key, crc)], f"{what}: the log differs")
         floor, position = m.floors[partition], m.positions.get(partition, offset)
@@ -152,7 +134,7 @@ class Group:
                 partition, at_ms = map(int, words)
                 m.floors[partition] = max(n for n, ms in self.commits[partition] if ms < at_ms)
                 m.positions.pop(partition, None)
-            else:
+            elif kind != "revoked":
                 sound(kind == "record", f"{m.name} reports: {' '.join(words)}")
                 self.check_record(m, logs, *words)
         return all(max(commits)[0] == len(log) for commits, log in zip(self.commits, logs))
@@ -172,9 +154,7 @@ class KafkaLoop(kill_loop.KillLoop):
 
     def __init__(self, t: Torture) -> None:
         # The installation needs the network of the machine, and does not count as time.
-        self.programs = {"java": clients.java(LOADS / "KafkaLoad.java"),
-                         "librdkafka": [*clients.python(), str(LOADS / "kafka_load.py")],
-                         "franz": clients.franz(LOADS / "kafka_load.go")}
+        self.programs = {name: program() for name, program in clients.LOADS.items()}
         t.begun = time.monotonic()
         super().__init__(t, "sync")
         self.net, self.is_running = networks.Net(t), False
@@ -354,23 +334,24 @@ class KafkaLoop(kill_loop.KillLoop):
 class GroupLoop(KafkaLoop):
     EVENTS = (*KafkaLoop.EVENTS, ("kill_consumers", 8), ("pause_consumers", 8))
     OPENINGS = ("kill_consumers_and_leader", "expel_consumers", "lose_replies")
+    SESSION_S, PAUSE_S, ROUND_S, CATCHING_UP_S = 6, 9, 25, 2 * PATIENCE_S
+    SETTINGS = [f"session.timeout.ms={1000 * SESSION_S}", "heartbeat.interval.ms=400"]
 
     def kill_consumers(self) -> None:
         for group in self.groups:
             member = group.any_member()
             check(member.process.poll() is None, f"{member.name} has ended")
-            member.is_killed = True
+            member.may_end = True
             member.process.kill()
             group.add()
             self.totals["consumers killed"] += 1
 
-    def pause_consumers(self, least_s: float = 0) -> None:
+    def pause_consumers(self, least_s: float = 0, most_s: float = PAUSE_S) -> None:
         """Returns at once, so that further faults happen during the pauses."""
         for group in self.groups:
             send = group.any_member().process.send_signal
             send(signal.SIGSTOP)
-            timer = threading.Timer(self.rng.uniform(least_s, SESSION_S + 3), send,
-                                    [signal.SIGCONT])
+            timer = threading.Timer(self.rng.uniform(least_s, most_s), send, [signal.SIGCONT])
             timer.start()
             self.totals["consumers paused"] += 1
 
@@ -381,13 +362,13 @@ class GroupLoop(KafkaLoop):
 
     def expel_consumers(self) -> None:
         """Their sessions expire. They continue with stale partitions, and must not commit them."""
-        self.pause_consumers(SESSION_S + 2)
-        time.sleep(SESSION_S + 3)
+        self.pause_consumers(self.SESSION_S + 2, self.SESSION_S + 3)
+        time.sleep(self.SESSION_S + 3)
 
     def check_round(self) -> None:
         super().check_round()
         for group in self.groups:
-            wait(lambda: group.has_committed(self.logs), 2 * PATIENCE_S,
+            wait(lambda: group.has_committed(self.logs), self.CATCHING_UP_S,
                  f"{group.name} commits the ends", 0.2, Loss)
             group.check_nothing_missed(self.logs)
 
@@ -406,11 +387,11 @@ class GroupLoop(KafkaLoop):
         self.begin()
         self.producers = [Producer(self.t, "librdkafka", self.programs["librdkafka"])]
         self.consumers = []
-        self.groups = [Group(self.t, *pair) for pair in self.programs.items()]
+        self.groups = [Group(self.t, *pair, self.SETTINGS) for pair in self.programs.items()]
         self.producers[0].send([""] * 100)
         self.wait_answered()
         self.check_round()
-        while self.rounds < len(self.OPENINGS) or self.t.time_left() > 25:
+        while self.rounds < len(self.OPENINGS) or self.t.time_left() > self.ROUND_S:
             self.round(self.rng.uniform(4, 14))
             self.check_round()
             self.rounds += 1
@@ -422,5 +403,13 @@ class GroupLoop(KafkaLoop):
         self.end()
 
 
+class NewGroupLoop(GroupLoop):
+    """The server sets the session timeout. A killed member keeps its partitions for that time."""
+
+    SESSION_S, ROUND_S, CATCHING_UP_S = 45, 70, 4 * PATIENCE_S
+    SETTINGS = ["group.protocol=consumer"]
+
+
 TESTS = {"three_clients": timed(lambda t: KafkaLoop(t).run(), short_s=110, share=12),
-         "three_groups": timed(lambda t: GroupLoop(t).run(), short_s=120, share=12)}
+         "three_groups": timed(lambda t: GroupLoop(t).run(), short_s=120, share=12),
+         "three_new_groups": timed(lambda t: NewGroupLoop(t).run(), short_s=240, share=12)}

@@ -6,6 +6,7 @@ import java.util.Collection;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Semaphore;
 import java.util.stream.IntStream;
 import java.util.zip.CRC32;
 import org.apache.kafka.clients.consumer.CommitFailedException;
@@ -13,6 +14,7 @@ import org.apache.kafka.clients.consumer.ConsumerRebalanceListener;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.consumer.OffsetAndMetadata;
+import org.apache.kafka.clients.consumer.SubscriptionPattern;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
@@ -23,10 +25,10 @@ import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
 public class KafkaLoad {
-    static void produce(String brokers, String topic, List<String> more) {
+    static volatile boolean isStopping;
+
+    static void produce(String topic, Map<String, Object> settings) {
         var text = new StringSerializer();
-        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", brokers));
-        more.forEach(setting -> settings.put(setting.split("=")[0], setting.split("=")[1]));
         try (var producer = new KafkaProducer<>(settings, text, text)) {
             new BufferedReader(new InputStreamReader(System.in)).lines().forEach(line -> {
                 String[] words = line.split(" ");
@@ -45,43 +47,65 @@ public class KafkaLoad {
         var crc = new CRC32();
         crc.update(r.value().getBytes());
         System.out.println("record " + r.key() + " " + r.partition() + " " + r.offset() + " "
-            + crc.getValue());
+            + crc.getValue() + " " + System.currentTimeMillis());
     }
 
-    static void consume(String brokers, String topic, int nPartitions) {
-        var text = new StringDeserializer();
-        Map<String, Object> settings =
-            Map.of("bootstrap.servers", brokers, "auto.offset.reset", "none");
-        try (var consumer = new KafkaConsumer<>(settings, text, text)) {
-            consumer.assign(IntStream.range(0, nPartitions)
-                .mapToObj(i -> new TopicPartition(topic, i)).toList());
-            consumer.assignment().forEach(partition -> consumer.seek(partition, 0));
-            while (true) {
-                consumer.poll(Duration.ofSeconds(1)).forEach(KafkaLoad::print);
-            }
-        } catch (KafkaException error) {
-            System.out.println("error " + error);
-        }
+    static void print(String event, Collection<TopicPartition> partitions) {
+        partitions.forEach(p -> System.out.println(
+            event + " " + p.partition() + " " + System.currentTimeMillis()));
     }
 
-    static void member(String brokers, String topic, String group, int sessionMs)
-        throws InterruptedException {
-        var text = new StringDeserializer();
-        var pending = new HashMap<TopicPartition, OffsetAndMetadata>();
-        Map<String, Object> settings = Map.of("bootstrap.servers", brokers, "group.id", group,
-            "auto.offset.reset", "earliest", "enable.auto.commit", false,
-            "session.timeout.ms", sessionMs, "heartbeat.interval.ms", sessionMs / 15);
-        var consumer = new KafkaConsumer<>(settings, text, text);
-        consumer.subscribe(List.of(topic), new ConsumerRebalanceListener() {
+    static void subscribe(KafkaConsumer<?, ?> consumer, String topic,
+                          Map<TopicPartition, ?> pending) {
+        var listener = new ConsumerRebalanceListener() {
             public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
-                partitions.forEach(p -> System.out.println(
-                    "assigned " + p.partition() + " " + System.currentTimeMillis()));
+                print("assigned", partitions);
             }
 
             public void onPartitionsRevoked(Collection<TopicPartition> partitions) {
+                print("revoked", partitions);
                 pending.keySet().removeAll(partitions);
             }
-        });
+        };
+        if (topic.startsWith("^")) {
+            consumer.subscribe(new SubscriptionPattern(topic), listener);
+        } else {
+            consumer.subscribe(List.of(topic), listener);
+        }
+    }
+
+    static void consume(String topic, int nPartitions, Map<String, Object> settings) {
+        var text = new StringDeserializer();
+        var closed = new Semaphore(0);
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> {
+            isStopping = true;
+            closed.acquireUninterruptibly();
+        }));
+        settings.putIfAbsent("auto.offset.reset", "none");
+        try (var consumer = new KafkaConsumer<>(settings, text, text)) {
+            if (nPartitions > 0) {
+                consumer.assign(IntStream.range(0, nPartitions)
+                    .mapToObj(i -> new TopicPartition(topic, i)).toList());
+                consumer.assignment().forEach(partition -> consumer.seek(partition, 0));
+            } else {
+                subscribe(consumer, topic, new HashMap<>());
+            }
+            while (!isStopping) {
+                consumer.poll(Duration.ofMillis(100)).forEach(KafkaLoad::print);
+            }
+        } catch (KafkaException error) {
+            System.out.println("error " + error);
+        } finally {
+            closed.release();
+        }
+    }
+
+    static void member(String topic, Map<String, Object> settings) throws InterruptedException {
+        var text = new StringDeserializer();
+        var pending = new HashMap<TopicPartition, OffsetAndMetadata>();
+        settings.putAll(Map.of("auto.offset.reset", "earliest", "enable.auto.commit", false));
+        var consumer = new KafkaConsumer<>(settings, text, text);
+        subscribe(consumer, topic, pending);
         for (;; Thread.sleep(50)) {
             try {
                 var records = consumer.poll(Duration.ofSeconds(1));
@@ -101,12 +125,14 @@ public class KafkaLoad {
     }
 
     public static void main(String[] args) throws InterruptedException {
-        if (args[0].equals("produce")) {
-            produce(args[1], args[2], List.of(args).subList(3, args.length));
-        } else if (args[0].equals("member")) {
-            member(args[1], args[2], args[3], Integer.parseInt(args[4]));
-        } else {
-            consume(args[1], args[2], Integer.parseInt(args[3]));
+        Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", args[1]));
+        for (String arg : args) {
+            if (arg.contains("=")) settings.put(arg.split("=")[0], arg.split("=")[1]);
+        }
+        switch (args[0]) {
+            case "produce" -> produce(args[2], settings);
+            case "member" -> member(args[2], settings);
+            default -> consume(args[2], Integer.parseInt(args[3]), settings);
         }
     }
 }

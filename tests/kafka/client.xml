@@ -1,0 +1,19 @@
+<!-- Only Kafka's Java client, which is a much smaller download than pom.xml. -->
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>replog</groupId>
+  <artifactId>kafka-client</artifactId>
+  <version>1</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>kafka-clients</artifactId>
+      <version>4.4.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-simple</artifactId>
+      <version>1.7.36</version>
+    </dependency>
+  </dependencies>
+</project>
