@@ -139,6 +139,7 @@ replog_status replog_set_log_compression(replog_client *client, const char *name
 /* ---- Lists */
 
 struct list {
+    struct buffer *given;             /* gets those of the reply, unless it is NULL */
     struct list_logs_request request; /* for the next page */
     struct listed_log *logs;          /* has room for one more, after the first page */
     size_t n, capacity;
@@ -169,6 +170,12 @@ static replog_status add_page(replog_client *client, struct list *l, uint64_t de
         memcpy(l->request.after, name, sizeof l->request.after);
     }
     valid = valid && !at.failed && (l->n > n_before || !l->has_more);
+    if (l->given) {
+        struct slice given =
+            list_logs_given((struct slice){reply.message->data, reply.message->size_bytes});
+        buffer_append(l->given, given.data, given.size_bytes);
+        has_room &= !l->given->failed;
+    }
     status = client_finish_reply(&reply, "ListLogs", valid, err);
     return status || has_room ? status : error_no_memory(err, "the list");
 }
@@ -284,9 +291,18 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
 
 /* ---- Copies of partitions */
 
+replog_status client_find_given(replog_client *client, const char *name, struct buffer *given,
+                                replog_error *err) {
+    struct list l = {.request.limit = 1, .given = given};
+    snprintf(l.request.prefix, sizeof l.request.prefix, "%s", name);
+    replog_status status = add_page(client, &l, client_deadline_ms(client, 0), err);
+    free(l.logs);
+    return status;
+}
+
 replog_status client_set_partition(replog_client *client, const replog_log_info *log,
-                                   const uint64_t *topic, replog_error *err) {
-    struct log_record record = {.change = LOG_SET, .id = log->id};
+                                   const uint64_t *topic, struct slice given, replog_error *err) {
+    struct log_record record = {.change = LOG_SET, .id = log->id, .given = given};
     memcpy(record.topic, topic, sizeof record.topic);
     return change(client, log->name, &record, 0, NULL, NULL, err);
 }

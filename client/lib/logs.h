@@ -23,9 +23,13 @@ replog_status client_find_log(replog_client *client, const char *name, uint32_t 
 replog_status client_create_copy(replog_client *client, const char *name,
                                  const replog_log_settings *settings, const uint64_t *topic,
                                  uint64_t first_offset, bool *created, replog_error *err);
-/* Raises TOPIC_LAST_PARTITION and TOPIC_START_OFFSET of a log to those in `topic`. */
+/* Appends the given settings of a log (record/given.h) to `given`. */
+replog_status client_find_given(replog_client *client, const char *name, struct buffer *given,
+                                replog_error *err);
+/* Raises TOPIC_LAST_PARTITION and TOPIC_START_OFFSET of a log to those in `topic`, and adds
+ * given settings. */
 replog_status client_set_partition(replog_client *client, const replog_log_info *log,
-                                   const uint64_t *topic, replog_error *err);
+                                   const uint64_t *topic, struct slice given, replog_error *err);
 
 /* Some kept records of a compacted log. Begins as zeros; release `message` at the end. */
 struct kept_page {

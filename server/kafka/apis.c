@@ -31,13 +31,13 @@ static const struct api apis[] = {
     API("ListGroups", 16, 3, 2, 0, list_groups),
     API("SaslHandshake", 17, 1, 1, API_PUBLIC, sasl_handshake),
     API("ApiVersions", 18, 4, 2, API_PUBLIC, api_versions),
-    API("CreateTopics", 19, 4, 4, 0, create_topics),
-    API("DeleteTopics", 20, 5, 3, 0, delete_topics),
+    API("CreateTopics", 19, 7, 4, 0, create_topics),
+    API("DeleteTopics", 20, 6, 3, 0, delete_topics),
     API("DeleteRecords", 21, 2, 1, API_READS_STORE, delete_records),
     API("InitProducerId", 22, 5, 1, 0, init_producer_id),
     API("OffsetForLeaderEpoch", 23, 4, -1, 0, offset_for_leader_epoch),
     API("DescribeAcls", 29, 3, -1, 0, describe_acls),
-    API("DescribeConfigs", 32, 2, 2, 0, describe_configs),
+    API("DescribeConfigs", 32, 4, 2, 0, describe_configs),
     API("AlterConfigs", 33, 2, 1, 0, alter_configs),
     API("DescribeLogDirs", 35, 4, -1, API_READS_STORE, describe_log_dirs),
     API("SaslAuthenticate", 36, 2, 1, API_PUBLIC, sasl_authenticate),
@@ -51,6 +51,7 @@ static const struct api apis[] = {
     API("DescribeUserScramCredentials", 50, 0, -1, 0, describe_user_scram_credentials),
     API("DescribeQuorum", 55, 1, -1, 0, describe_quorum),
     API("DescribeCluster", 60, 1, -1, 0, describe_cluster),
+    API("ListConfigResources", 74, 1, -1, 0, list_config_resources),
 };
 enum { N_APIS = sizeof apis / sizeof apis[0] };
 _Static_assert(+N_APIS <= +PORT_MAX_APIS, "raise PORT_MAX_APIS");

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
+#include "record/given.h"
 #include "replica/log_figures.h"
 #include "server/call/access.h"
 #include "server/call/unary.h"
@@ -83,6 +84,11 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     bool is_forced;
     struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
                                   (struct slice){bytes, size_bytes}, what, &is_forced);
+    if (u && u->change.given.size_bytes) { /* must outlive the message */
+        buffer_append(&u->items, u->change.given.data, u->change.given.size_bytes);
+        u->change.given.data = u->items.data;
+        if (!unary_count_items(u)) return;
+    }
     if (u && (what != LOG_CREATE || !logs_lack_space(u, "named log")))
         unary_ask(u, &(struct core_event){
                          .type = CORE_EV_LOG,
@@ -162,7 +168,7 @@ static void preview_message(struct rpc_call *call, const uint8_t *bytes, size_t 
 
 const struct rpc_handlers preview_set_log_handlers = {.message = preview_message};
 
-/* ---- ListLogs. `key` of the call has the request, and `items` the logs that were found. */
+/* ---- ListLogs. `key` of the call has a listing, and `items` the logs that were found. */
 
 enum { MEASURED_HOLDS = 32 }; /* in one reply */
 
@@ -179,8 +185,14 @@ struct listed {
     uint64_t unmeasured_bytes; /* held_at_most, until info.held_bytes is set */
 };
 
-static const struct list_logs_request *request_of(const struct unary *u) {
-    return (const struct list_logs_request *)(const void *)u->key.data;
+struct listing {
+    struct list_logs_request request;
+    uint32_t given_bytes;
+    uint8_t given[GIVEN_MAX_BYTES]; /* of the log whose name is the prefix */
+};
+
+static struct listing *listing_of(const struct unary *u) {
+    return (struct listing *)(const void *)u->key.data;
 }
 
 /* Returns an upper bound for the bytes that consumers keep from being dropped. */
@@ -220,7 +232,8 @@ static replog_status measure(struct replica *r, struct listed *l, replog_error *
 static void measure_all(struct task *task) {
     struct unary *u = unary_of_task(task);
     struct listed *logs = (struct listed *)(void *)u->items.data;
-    size_t n = u->items.size_bytes / sizeof *logs, limit = request_of(u)->limit;
+    const struct listing *listing = listing_of(u);
+    size_t n = u->items.size_bytes / sizeof *logs, limit = listing->request.limit;
     struct buffer out = {0};
     replog_error err;
     measure_holds(u->s->replica, logs, n < limit ? n : limit);
@@ -234,7 +247,7 @@ static void measure_all(struct task *task) {
         memcpy(log.topic, logs[i].log.topic, sizeof log.topic);
         list_logs_encode(&out, &log);
     }
-    list_logs_encode_end(&out, n > limit);
+    list_logs_encode_end(&out, n > limit, (struct slice){listing->given, listing->given_bytes});
     unary_answer(u, &out);
 }
 
@@ -254,7 +267,7 @@ static const struct named_log *find_granted(const struct log_table *table, const
 static void listed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
-    const struct list_logs_request *q = request_of(u);
+    const struct list_logs_request *q = &listing_of(u)->request;
     const struct log_table *table = reply->read_index.logs;
     const struct named_log *log;
     char grants[GRANTS_BYTES];
@@ -264,6 +277,10 @@ static void listed(struct replica_request *request, const struct replica_reply *
     for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
+        if (log->given && strcmp(log->state.name, q->prefix) == 0) {
+            memcpy(listing_of(u)->given, log->given->data, log->given->size_bytes);
+            listing_of(u)->given_bytes = (uint32_t)log->given->size_bytes;
+        }
         struct trim_point point;
         trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
                            reply->read_index.now_ms, &point);
@@ -290,7 +307,8 @@ static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
         return;
     }
     if (q.limit == 0 || q.limit > LIST_LOGS_MAX) q.limit = LIST_LOGS_MAX;
-    struct unary *u = unary_new(call, (struct slice){(const uint8_t *)&q, sizeof q}, listed);
+    struct unary *u = unary_new(call, (struct slice){NULL, sizeof(struct listing)}, listed);
+    if (u) listing_of(u)->request = q;
     ask_for_table(u);
 }
 

@@ -1,6 +1,7 @@
 #include "record/log_record.h"
 
 #include "base/error.h"
+#include "record/given.h"
 
 #define GROUP_MARK UINT64_MAX /* in the place of a single record's seq */
 enum { GROUP_HEAD_BYTES = 29 };
@@ -133,7 +134,8 @@ static bool take_rest(struct cursor *c, struct log_record *r) {
     r->topic_mask = mask ? get_u16(mask) : 0;
     for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
         if (r->topic_mask & 1u << i) r->topic[i] = cursor_u64(c);
-    return !c->failed && c->offset == c->size_bytes && r->topic_mask >> TOPIC_SETTINGS == 0 &&
+    r->given = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    return !c->failed && given_is_valid(r->given) && r->topic_mask >> TOPIC_SETTINGS == 0 &&
            r->change <= LOG_SET && r->topic[TOPIC_POLICY] <= TOPIC_HAS_GROUPS &&
            r->topic[TOPIC_COMPRESSION] <= TOPIC_ZSTD &&
            r->topic[TOPIC_LAST_PARTITION] < REPLOG_MAX_LOGS;

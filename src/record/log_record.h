@@ -3,7 +3,7 @@
  *
  *   LOG    enum log_change (1), enum log_flag (1), then 8 bytes each: id, retain_ms, retain_bytes,
  *          seq, and the three numbers of a struct log_mark
- *          with LOG_OF_TOPIC: topic_mask (2), and 8 bytes for each setting in it
+ *          with LOG_OF_TOPIC: topic_mask (2), 8 bytes for each setting in it, and `given`
  *          with LOG_KEEP, for each entry: its last offset (8), size of the rest (4), and then
  *            for a removal: nothing
  *            for a single record: seq (8), time_us (8), and the record as in its block
@@ -96,8 +96,9 @@ struct log_record {
     bool marks_replaced; /* only in a request of ExportKept */
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t from_offset;
-    uint64_t term;     /* of its block, for log_table_apply; not encoded */
-    struct slice kept; /* points into the decoded value. The encoder's caller adds it */
+    uint64_t term;      /* of its block, for log_table_apply; not encoded */
+    struct slice kept;  /* points into the decoded value. The encoder's caller adds it */
+    struct slice given; /* likewise: changes of the given settings (given.h) */
 };
 enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };
 static inline void log_record_set_topic(struct log_record *record, enum topic_setting setting,

@@ -155,6 +155,8 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
     if (status == REPLOG_OK && a->applied > 0) status = history_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK && a->config.config.level >= LEVEL_EPOCHS)
         status = history_load_epochs(a->store, a->logs.table, err);
+    if (status == REPLOG_OK && a->config.config.level >= LEVEL_EPOCHS)
+        status = history_load_given(a->store, a->logs.table, err);
     if (status == REPLOG_OK) status = time_index_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {

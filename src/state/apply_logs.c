@@ -202,6 +202,12 @@ void apply_logs_configure(struct log_applier *a, struct epoch_config config) {
     for (size_t i = 0; log; log = log_table_at(a->table, i++)) put_epochs(a->batch, log);
 }
 
+static void put_given(struct store_batch *b, uint64_t id, const struct blob *given) {
+    history_put_prefix(store_batch_key(b, given ? STORE_LOG_PUT : STORE_LOG_DELETE, 0),
+                       HISTORY_GIVEN, id);
+    if (given) buffer_append(store_batch_value(b), given->data, given->size_bytes);
+}
+
 /* Deletes all entries of a log that is about to leave the table. */
 static void delete_log(struct log_applier *a, struct named_log *log, struct slice name) {
     const struct log_state *s = &log->state;
@@ -215,6 +221,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (s->end.records > 0) time_leads_forget(a->batch, s->id);
     time_index_forget(a->batch, s);
+    if (log->given) put_given(a->batch, s->id, NULL);
     if (log->epochs.base)
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE, 0), HISTORY_EPOCHS, s->id);
     if (log_state_compacts(s) && s->end.records > 0) compaction_forget(a->batch, s->id);
@@ -242,12 +249,14 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
     if (r.change == LOG_DELETE) put_epochs(a->batch, log_table_default(a->table));
     if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
-    if (r.change == LOG_CREATE) put_epochs(a->batch, log_table_find(a->table, name));
+    if (!log) log = log_table_find(a->table, name);
+    if (r.change == LOG_CREATE) put_epochs(a->batch, log);
+    if (r.given.size_bytes) put_given(a->batch, log->state.id, log->given);
     if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
     if (r.change == LOG_TRIM) time_index_trim(a->batch, &before, r.mark.bytes);
-    touch(a, log ? log : log_table_find(a->table, name));
+    touch(a, log);
     return REPLOG_OK;
 }
 

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "record/given.h"
 #include "state/archived.h"
 
 /* ---- The form */
@@ -217,6 +218,24 @@ replog_status history_load_epochs(struct store *store, struct log_table *table, 
         if (status != REPLOG_OK) return status;
     }
     return REPLOG_OK;
+}
+
+static replog_status get_given(struct store *store, struct named_log *log, replog_error *err) {
+    struct buffer key = {0}, value = {0};
+    history_put_prefix(&key, HISTORY_GIVEN, log->state.id);
+    replog_status status = get(store, &key, &value, &(uint64_t){0}, err);
+    if (status == REPLOG_OK && !given_is_valid(slice_of(&value))) status = malformed(err);
+    if (status == REPLOG_OK && !given_merge(&log->given, slice_of(&value)))
+        status = error_no_memory(err, "the settings of a topic");
+    buffer_free(&value);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status history_load_given(struct store *store, struct log_table *table, replog_error *err) {
+    replog_status status = REPLOG_OK;
+    for (size_t i = 0; status == REPLOG_OK && i < log_table_count(table); i++)
+        status = get_given(store, log_table_at(table, i), err);
+    return status;
 }
 
 replog_status history_load(struct store *store, struct log_table *table, replog_error *err) {

@@ -9,6 +9,7 @@
  *                        of 0.6 rejects a longer value
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'g' ID               its leader epochs (epochs.h)
+ *   'h' ID               its given settings, if it has any (record/given.h)
  *   'k' ID KEY           a key of the log, with the seq and the value of its last PUT. If that seq
  *                        has the bit HISTORY_EXPIRES, the time of its expiry follows the value
  *   'r' ID LAST_SEQ      the mark before a block (data_seq as the entry's seq, then bytes and
@@ -34,6 +35,7 @@
 enum history_kind {
     HISTORY_CATALOG = 'c',
     HISTORY_EPOCHS = 'g',
+    HISTORY_GIVEN = 'h',
     HISTORY_KEYS = 'k',
     HISTORY_BLOCKS = 'r'
 };
@@ -77,6 +79,8 @@ replog_status history_open_scan(struct store *store, struct buffer bounds[2],
 replog_status history_load(struct store *store, struct log_table *table, replog_error *err);
 /* Adds the epochs to that table. The store must have LEVEL_EPOCHS, and must not change. */
 replog_status history_load_epochs(struct store *store, struct log_table *table, replog_error *err);
+/* Adds the given settings likewise. */
+replog_status history_load_given(struct store *store, struct log_table *table, replog_error *err);
 /* Finds a log. NOT_FOUND: it does not exist, which never applies to the default log. */
 replog_status history_find_log(struct store *store, struct slice name, struct log_state *state,
                                replog_error *err);

@@ -10,6 +10,7 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "record/given.h"
 #include "record/levels.h"
 
 struct log_slot {
@@ -43,6 +44,7 @@ struct log_table *log_table_new(void) {
 
 static void free_log(struct named_log *log) {
     consumer_table_free(log->consumers);
+    blob_unref(log->given);
     free(log);
 }
 
@@ -251,6 +253,7 @@ struct log_table *log_table_copy(const struct log_table *t) {
             return NULL;
         }
         twin->epochs = log->epochs;
+        twin->given = blob_ref(log->given);
     }
     log_table_loaded(copy);
     return copy;
@@ -272,10 +275,14 @@ static enum log_verdict create(struct log_table *t, struct slice name, uint64_t 
                               .end.records = r->mark.records};
     memcpy(state.name, name.data, name.size_bytes);
     memcpy(state.topic, r->topic, sizeof state.topic);
+    struct blob *given = NULL;
+    if (!given_merge(&given, r->given)) return LOG_NO_MEMORY;
     struct named_log *log =
         insert(t, &state, consumer_table_new(), log_table_lower_bound(t, name), find_hash(t, hash));
     uint64_t base = t->default_log.epochs.base;
     if (log && base) epochs_break(&log->epochs, base, r->term, state.end.records);
+    if (log) log->given = blob_ref(given);
+    blob_unref(given);
     return log ? LOG_DONE : LOG_NO_MEMORY;
 }
 
@@ -394,6 +401,7 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     case LOG_CREATE:
         return log_state_has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
     case LOG_SET:
+        if (!given_merge(&log->given, r->given)) return LOG_NO_MEMORY;
         log_state_set(s, r);
         break;
     case LOG_DELETE:

@@ -129,6 +129,7 @@ struct named_log {
     struct log_state state;
     struct consumer_table *consumers;
     struct epochs epochs; /* the default log has only the base for new logs */
+    struct blob *given;   /* see record/given.h */
     /* The other fields are not replicated, and are zero in a new log and in a copy of the table,
      * except samples[].records. Each comment names the only file that changes the field later. */
     /* apply_logs.c: the batch must store the state. runs/recover.c, in its own table: end.data_seq

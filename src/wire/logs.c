@@ -4,10 +4,12 @@
 
 #include "base/error.h"
 #include "record/control_record.h"
+#include "record/given.h"
 #include "replog.fields.h"
 #include "replog.pb-c.h"
 #include "replog/logs.h"
 #include "wire/message.h"
+#include "wire/request.h"
 
 /* ---- Compression. It has a field of its own, so topic_settings are those of version 0.6. */
 
@@ -92,6 +94,13 @@ static bool decode_listed(const struct pb_field *field, struct listed_log *log) 
 
 /* ---- Changes */
 
+static struct slice find_bytes(struct slice message, uint32_t number) {
+    struct pb_field field;
+    struct slice bytes = {0};
+    if (request_find(message, number, &field)) (void)pb_get_bytes(&field, &bytes);
+    return bytes;
+}
+
 void change_log_encode_request(struct buffer *out, const struct log_record *r, bool force) {
     if (r->change == LOG_CREATE)
         MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
@@ -103,7 +112,8 @@ void change_log_encode_request(struct buffer *out, const struct log_record *r, b
     Replog__V1__SetLogRequest m =
         MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes,
                 .id = r->id, .last_partition = r->topic[TOPIC_LAST_PARTITION],
-                .start_offset = r->topic[TOPIC_START_OFFSET], .compression = compression_field(r));
+                .start_offset = r->topic[TOPIC_START_OFFSET], .compression = compression_field(r),
+                .given_settings = {r->given.size_bytes, (uint8_t *)r->given.data});
     if (r->flags & LOG_SETS_MS)
         m.time_limit_case = REPLOG__V1__SET_LOG_REQUEST__TIME_LIMIT_RETAIN_MS;
     if (r->flags & LOG_SETS_BYTES)
@@ -135,7 +145,8 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
         r->flags =
             (m->time_limit_case ? LOG_SETS_MS : 0u) | (m->size_limit_case ? LOG_SETS_BYTES : 0u);
         r->id = m->id;
-        if (m->id || m->last_partition || m->start_offset) {
+        r->given = find_bytes((struct slice){bytes, size_bytes}, PB_SET_LOG_REQUEST_GIVEN_SETTINGS);
+        if (m->id || m->last_partition || m->start_offset || r->given.size_bytes) {
             log_record_set_topic(r, TOPIC_LAST_PARTITION, m->last_partition);
             log_record_set_topic(r, TOPIC_START_OFFSET, m->start_offset);
         }
@@ -158,6 +169,9 @@ replog_status change_log_check(const struct log_record *r, replog_error *err) {
     if (r->topic[TOPIC_COMPRESSION] > TOPIC_ZSTD)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the compression is unknown: use lz4, zstd or none");
+    if (!given_is_valid(r->given))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "given_settings is malformed: pass on those of ListLogs");
     if (r->mark.records <= REPLOG_MAX_FIRST_OFFSET) return REPLOG_OK;
     return error_set(err, REPLOG_INVALID_ARGUMENT,
                      "first_offset is %" PRIu64 ", limit %llu: choose a lower one", r->mark.records,
@@ -266,8 +280,14 @@ void list_logs_encode(struct buffer *out, const struct listed_log *log) {
     encode_info(out, PB_LIST_LOGS_REPLY_LOGS, log);
 }
 
-void list_logs_encode_end(struct buffer *out, bool has_more) {
+void list_logs_encode_end(struct buffer *out, bool has_more, struct slice given) {
     pb_put_varint(out, PB_LIST_LOGS_REPLY_MORE, has_more);
+    if (given.size_bytes)
+        pb_put_bytes(out, PB_LIST_LOGS_REPLY_GIVEN_SETTINGS, given.data, given.size_bytes);
+}
+
+struct slice list_logs_given(struct slice reply) {
+    return find_bytes(reply, PB_LIST_LOGS_REPLY_GIVEN_SETTINGS);
 }
 
 bool list_logs_decode(struct pb_reader *at, struct listed_log *log, bool *has_more) {

@@ -26,6 +26,7 @@ const char *log_compression_name(uint64_t compression);
  * method. `force` is that of DeleteLog. */
 
 void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
+/* record->given points into the message. */
 bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
                                struct log_record *record, bool *force);
 /* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high, its
@@ -67,7 +68,9 @@ bool list_logs_decode_request(const uint8_t *bytes, size_t size_bytes,
 
 /* Encodes one log of a reply. list_logs_encode_end follows the last one. */
 void list_logs_encode(struct buffer *out, const struct listed_log *log);
-void list_logs_encode_end(struct buffer *out, bool has_more);
+void list_logs_encode_end(struct buffer *out, bool has_more, struct slice given);
+/* Returns the given settings in a reply, unchecked. */
+struct slice list_logs_given(struct slice reply);
 /* Finds the next log of a reply, from `at` on, which begins with pb_read. Returns false at the end,
  * or if the reply is malformed; at->failed is then set. Sets *has_more when it passes that
  * field. */

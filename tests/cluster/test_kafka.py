@@ -162,7 +162,7 @@ def check_changes(c, admin):
     equal((admin.set("a", retention_ms=-1, max_message_bytes=999), admin.grow("a", 3)),
           (0, 0), "the changes")
     equal(k.settings("a"), (0, {"retention.ms": "-1", "retention.bytes": "1000000000",
-                                "max.message.bytes": "999"}), "the settings")
+                                "max.message.bytes": "999", "segment.ms": "1"}), "the settings")
     equal({name: (log["retain_ms"], log["retain_bytes"]) for name, log in logs_of(c).items()},
           {"a": (0, 10**9), "a#1": (0, 10**9), "a#2": (0, 10**9), "b": (WEEK_MS, 0),
            "not/visible": (0, 0)}, "the logs")

@@ -226,7 +226,7 @@ def check_filled(k, records, kept):
     n = len(records)
     equal((k.topics(), k.settings("a"), k.settings("keyed")),
           ({"a": (0, 2), "keyed": (0, 1)}, (0, SETTINGS),
-           (0, {"cleanup.policy": "compact", "retention.ms": "-1", "max.compaction.lag.ms": "1"})),
+           (0, {"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})),
           "the topics")
     equal(k.read("keyed"), kept, "the kept records")
     becomes(Group(k, "g").fetch, (0, {"a#1": (15, "", 0), "keyed": (5, "", 0)}), 10, "the commits")

@@ -89,9 +89,7 @@ def test_names_counts_and_settings_of_topics(t):
             (wire.INVALID_CONFIG, "no setting", "a", 1, {"colour": "red"}),
             (wire.INVALID_CONFIG, "soon", "a", 1, {"retention_ms": "soon"}),
             (wire.INVALID_CONFIG, "is below", "a", 1, {"max_compaction_lag_ms": 1,
-                                                       "min_compaction_lag_ms": 2}),
-            (wire.INVALID_CONFIG, "both policies", "a", 1, {"max_compaction_lag_ms": 1,
-                                                            "cleanup_policy": "compact,delete"})):
+                                                       "min_compaction_lag_ms": 2})):
         got, text = k.try_create(topic, partitions, **settings)
         sound(got == error and words in text, f"{topic}, {partitions}, {settings}: {got}, {text}")
     equal(k.topics(["a/b"], True), {"a/b": (wire.INVALID_TOPIC, 0)}, "a name in Metadata")

@@ -78,7 +78,7 @@ def test_compression_type_is_the_same_setting(t):
     for given, kept in (("lz4", "lz4"), ("gzip", None), ("uncompressed", "uncompressed"),
                         ("producer", None), ("snappy", None)):
         equal((k.set("a", compression_type=given), described(k, "a"), listed(c)),
-              (0, kept, [kept or "none"] * 3), given)
+              (0, given, [kept or "none"] * 3), given)
 
 
 def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):

@@ -181,10 +181,17 @@ class Topic(Row):
     LOGS = [Log("orders", p, retain_ms=2 * DAY_MS) for p in range(3)]
     SETTINGS = {"max.message.bytes": "2000000"}
     HISTORY_CODEC = 0
+    GIVEN = {"segment.ms": "3600000", "message.timestamp.type": "CreateTime"}  # without effect
 
     def create(self):
         retention = {} if self.log.is_compacted else {"retention_ms": self.log.retain_ms}
-        self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **retention)
+        self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **self.GIVEN,
+                                  **retention)
+        self.given = self.GIVEN if self.stage.packs else {}
+
+    def check_settings(self, k):
+        super().check_settings(k)
+        equal(self.given.items() - k.settings(self.topic)[1].items(), set(), "lost settings")
 
     def write_history(self):
         """DeleteRecords hides a part of a batch in the last partition."""

@@ -7,6 +7,7 @@
 #include "kafka/group.h"
 #include "kafka/group_lag.h"
 #include "kafka/member_id.h"
+#include "kafka/settings.h"
 #include "kafka/text.h"
 #include "state/compaction.h"
 #include "wire/logs.h"
@@ -121,6 +122,23 @@ static void try_stored(struct slice value) {
     buffer_free(&keep);
 }
 
+/* Takes the bytes as a list of given settings, and as an edit. */
+static void try_settings(struct slice bytes) {
+    struct settings s = settings_default(3);
+    struct blob *stored = NULL;
+    uint8_t list[GIVEN_MAX_BYTES];
+    if (bytes.size_bytes == 0) return;
+    if (given_is_valid(bytes)) CHECK(given_merge(&stored, bytes));
+    settings_add_partition(&s, 0, 0, (uint64_t[TOPIC_SETTINGS]){0});
+    settings_add_given(&s, given_list(stored));
+    (void)settings_edit(&s, slice_of_text(setting_rows[bytes.data[0] / 4 % SETTINGS].name),
+                        (enum edit)(bytes.data[0] % 4),
+                        (struct slice){bytes.data + 1, bytes.size_bytes - 1}, NULL);
+    CHECK(given_merge(&stored, settings_given(&s, LOG_SET, list)));
+    CHECK(given_is_valid(given_list(stored)));
+    blob_unref(stored);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
     const struct kafka_type *type = kafka_type_at(fuzz_u8(&f));
@@ -132,6 +150,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint8_t *exact = fuzz_exact(f.data, f.left);
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});
+    try_settings((struct slice){exact, f.left});
     try_consumer((struct slice){exact, f.left});
     try_text((struct slice){exact, f.left}, (size_t)version);
     free(exact);

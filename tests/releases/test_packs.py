@@ -1,7 +1,7 @@
 """Tests when a cluster begins to pack blocks, with the programs of releases."""
 
 from harness import becomes, check, equal
-from kafka_clusters import add_port, connect, kafka_cluster
+from kafka_clusters import add_port, connect, kafka_cluster, restart_with_port
 from kafka_codecs import LZ4
 from kafka_wire import numbered
 from operations import LAST_LEVEL, restored
@@ -60,9 +60,11 @@ def a_first_use_of_the_port_needs_no_step_after(t, old):
 @for_releases(min_level=10, max_level=LAST_WITHOUT_PACKS)
 def the_level_alone_keeps_the_backups_of(t, old):
     c, path = kafka_cluster(t), f"{t.dir}/backup"
-    k = connect(c).create("a")
+    k = connect(c).create("a", segment_ms=5)
     for r in numbered(100, size=1000):
         k.write("a", [r])
     becomes(lambda: c.status()["feature_level"], LAST_LEVEL, 10, "the level")
     old.client_of(c).cli("backup", path).ok()
-    check_read(restored(t, path, "restored")[0], "a")
+    t.run(old.replog, "backup", "verify", path).ok()
+    check_read(copy := restored(t, path, "restored")[0], "a")
+    equal(restart_with_port(copy).settings("a"), (0, {"segment.ms": "5"}), "the given settings")

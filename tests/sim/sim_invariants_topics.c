@@ -69,6 +69,7 @@ size_t invariants_epochs(const struct core *c) {
         const struct named_log *log = log_table_at(table, i);
         const struct epochs *e = &log->epochs;
         EQUAL("all logs have epochs, or none", e->n_breaks > 0, base > 0);
+        ALWAYS("no given setting precedes its level", !log->given || base);
         ORDERED("a new log gets the highest base", e->base, base);
         if (base)
             ORDERED("a break lies within its log", e->breaks[e->n_breaks - 1].offset,

@@ -221,6 +221,7 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, sim_kafka_follow, 60000);
     sim_tenant_start(c, sim_kafka_seek_absent, 100000);
     sim_tenant_start(c, sim_kafka_validate, 200000);
+    sim_kafka_start_administrators(c);
     sim_tenant_start(c, intrude, 1000000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_consume, 300000);
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);

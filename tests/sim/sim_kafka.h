@@ -35,6 +35,8 @@ void sim_kafka_seek_absent(struct sim_tenant *t);
 
 /* Runs a consumer that validates its position by leader epochs (sim_kafka_epochs.c). */
 void sim_kafka_validate(struct sim_tenant *t);
+/* Starts the threads that change and describe settings (sim_kafka_settings.c). */
+void sim_kafka_start_administrators(struct sim_client *c);
 
 /* Runs one member of a group, until it leaves or falls silent. */
 void sim_kafka_consume(struct sim_tenant *t);

@@ -417,7 +417,7 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_CREATE && r.mark.records) oracle_need_extras_level(o, "a first offset");
     if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
     if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
-    if (r.flags & LOG_OF_TOPIC && o->level < LEVEL_TOPICS)
+    if (r.flags & LOG_OF_TOPIC && o->level < (r.given.size_bytes ? LEVEL_EPOCHS : LEVEL_TOPICS))
         sim_fail(o->sim, "[version] seq %" PRIu64 " has the settings of a topic, at level %" PRIu32,
                  record->seq, o->level);
     if (!log) return;

@@ -542,6 +542,24 @@ static replog_status begin_compacted(struct copy *c) {
     return status;
 }
 
+/* Copies the given settings of a topic, unless the target has its own. */
+static replog_status copy_given(const struct copy *c, replog_error *err) {
+    struct buffer given = {0}, found = {0};
+    replog_status status = client_find_given(c->source, c->from_log, &given, err);
+    if (!status && given.size_bytes) status = client_find_given(c->target, c->name, &found, err);
+    if (!status && given.size_bytes && !found.size_bytes) {
+        status = client_set_partition(c->target, &c->found, c->found_topic,
+                                      (struct slice){given.data, given.size_bytes}, err);
+        if (!status) status = client_find_given(c->target, c->name, &found, err);
+        if (!status && !found.size_bytes)
+            status = error_set(err, REPLOG_FAILED_PRECONDITION,
+                               "run 'replog upgrade', and repeat the copy");
+    }
+    buffer_free(&given);
+    buffer_free(&found);
+    return status;
+}
+
 /* Gives the target its place in the topic, and hides the records that the source hides from Kafka's
  * clients. A copy is also possible without the grant or the version for that. */
 static replog_status finish_partition(struct copy *c) {
@@ -551,7 +569,9 @@ static replog_status finish_partition(struct copy *c) {
             start_of_copy(c) + c->topic[TOPIC_START_OFFSET] - start_of(&c->original);
     if (topic[TOPIC_LAST_PARTITION] > c->found_topic[TOPIC_LAST_PARTITION] ||
         topic[TOPIC_START_OFFSET] > c->found_topic[TOPIC_START_OFFSET])
-        c->unset.status = client_set_partition(c->target, &c->found, topic, &c->unset);
+        c->unset.status =
+            client_set_partition(c->target, &c->found, topic, (struct slice){0}, &c->unset);
+    if (c->from_log) c->ungiven.status = copy_given(c, &c->ungiven);
     return copy_explain(c, c->target,
                         partition_find(c->target, c->name, 0, &c->target_partition, &c->err));
 }

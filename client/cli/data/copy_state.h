@@ -41,6 +41,7 @@ struct copy {
     uint64_t next_seq;     /* of the source's first record that is not copied yet */
     replog_error
         unset; /* why the target lacks the settings of a partition; status 0: it has them */
+    replog_error ungiven; /* likewise for the given settings of a topic */
     replog_error
         uncompressed;       /* why the target has refused the compression; status 0: it has not */
     bool defers_limit;      /* the target gets its retain_bytes after the copy */

@@ -79,6 +79,11 @@ static void warn_of_topic(const struct copy *c) {
             stderr,
             "replog: warning: the copy lacks the start offset of the partition, or its place in the topic: %s\n",
             c->unset.text);
+    if (c->ungiven.status)
+        fprintf(
+            stderr,
+            "replog: warning: Kafka's tools see only those settings of the copy that have an effect: %s\n",
+            c->ungiven.text);
 }
 
 static void warn_of_size(const struct copy *c) {

@@ -298,6 +298,7 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
         if (r.topic_mask & 1u << i) add_number(d, settings[i], r.topic[i]);
     if (r.topic_mask & 1u << TOPIC_COMPRESSION)
         add_text(d, "compression", log_compression_name(r.topic[TOPIC_COMPRESSION]));
+    if (r.given.size_bytes) add_number(d, "given_bytes", r.given.size_bytes);
     return REPLOG_OK;
 }
 

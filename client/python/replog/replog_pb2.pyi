@@ -625,12 +625,14 @@ class ListJobsRequest(_message.Message):
     def __init__(self, consumer: _Optional[str] = ..., from_seq: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ListLogsReply(_message.Message):
-    __slots__ = ["logs", "more"]
+    __slots__ = ["given_settings", "logs", "more"]
+    GIVEN_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     LOGS_FIELD_NUMBER: _ClassVar[int]
     MORE_FIELD_NUMBER: _ClassVar[int]
+    given_settings: bytes
     logs: _containers.RepeatedCompositeFieldContainer[LogInfo]
     more: bool
-    def __init__(self, logs: _Optional[_Iterable[_Union[LogInfo, _Mapping]]] = ..., more: bool = ...) -> None: ...
+    def __init__(self, logs: _Optional[_Iterable[_Union[LogInfo, _Mapping]]] = ..., more: bool = ..., given_settings: _Optional[bytes] = ...) -> None: ...
 
 class ListLogsRequest(_message.Message):
     __slots__ = ["after", "limit", "prefix"]
@@ -1103,8 +1105,9 @@ class SetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ...) -> None: ...
 
 class SetLogRequest(_message.Message):
-    __slots__ = ["compression", "id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
+    __slots__ = ["compression", "given_settings", "id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
     COMPRESSION_FIELD_NUMBER: _ClassVar[int]
+    GIVEN_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LAST_PARTITION_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
@@ -1112,13 +1115,14 @@ class SetLogRequest(_message.Message):
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
     compression: Compression
+    given_settings: bytes
     id: int
     last_partition: int
     log: str
     retain_bytes: int
     retain_ms: int
     start_offset: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., compression: _Optional[_Union[Compression, str]] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., compression: _Optional[_Union[Compression, str]] = ..., given_settings: _Optional[bytes] = ..., log: _Optional[str] = ...) -> None: ...
 
 class SkipJobReply(_message.Message):
     __slots__ = ["skipped"]

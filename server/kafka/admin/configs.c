@@ -1,17 +1,23 @@
-/* DescribeConfigs, AlterConfigs and IncrementalAlterConfigs. Each partition has its own copy of the
- * settings, and `replog log set` changes only one copy. */
-#include "server/kafka/admin/handlers.h"
-#include "server/kafka/topics/partitions.h"
+#include "server/kafka/admin/configs.h"
+
+#include "record/levels.h"
 #include "server/kafka/connections/request.h"
-#include "server/kafka/admin/settings.h"
 
-enum { TYPE_TOPIC = 2, TYPE_BROKER = 4 };
-enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+enum { MANY_TOPICS = 2000 };
 
-/* Returns partition 0 of a topic like plan_find, and adds the topic's partitions to *n_partitions.
- * That bounds the work of a request that names a wide topic again and again. */
-static const struct topic_log *find_topic(struct request *r, struct plan *plan, struct slice name,
-                                          enum role role, size_t *n_partitions) {
+const struct settings *configs_default(struct request *r) {
+    struct settings *s = REQUEST_NEW(r, struct settings);
+    struct replica_view view;
+    unsigned n_voters = 0;
+    replica_view(r->s->replica, &view);
+    for (uint32_t i = 0; i < view.config.n_members; i++)
+        n_voters += view.config.members[i].role == MEMBER_VOTER;
+    if (s) *s = settings_default(n_voters);
+    return s;
+}
+
+const struct topic_log *configs_find(struct request *r, struct plan *plan, struct slice name,
+                                     enum role role, size_t *n_partitions) {
     const struct topic_log *first = plan_find(r, plan, name, role);
     if (!first || (*n_partitions += topics_count_partitions(first)) <= PORT_MAX_PARTITIONS)
         return first;
@@ -21,158 +27,51 @@ static const struct topic_log *find_topic(struct request *r, struct plan *plan, 
     return NULL;
 }
 
-/* ---- DescribeConfigs */
-
-static bool is_wanted(const struct kafka_resource *in, const char *name) {
-    for (size_t i = 0; i < in->configuration_keys.n; i++)
-        if (slice_is(in->configuration_keys.items[i].name, name)) return true;
-    return in->configuration_keys.n == 0;
-}
-
-static void describe(struct request *r, const struct kafka_resource *in,
-                     struct kafka_described_resource *out, const struct settings *s) {
-    const struct settings usual = settings_default();
-    if (!KAFKA_FILL(&r->arena, out->configs, SETTINGS)) return;
-    out->configs.n = 0;
-    for (enum setting i = 0; i < SETTINGS; i++) {
-        const char *name = settings_name(i, in->resource_type == TYPE_BROKER);
-        bool is_default = s->values[i] == usual.values[i];
-        if (!is_wanted(in, name)) continue;
-        out->configs.items[out->configs.n++] = (struct kafka_described_config){
-            .name = slice_of_text(name),
-            .value = settings_text(r, s, i),
-            .read_only = in->resource_type == TYPE_BROKER,
-            .is_default = is_default,
-            .config_source = is_default ? SOURCE_DEFAULT : SOURCE_TOPIC};
+void configs_read(struct request *r, const struct topic_log *first, struct settings *s) {
+    for (size_t i = 0; i < topics_count_partitions(first); i++) {
+        const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
+        if (log) settings_add_partition(s, log->retain_ms, log->retain_bytes, log->topic);
     }
+    settings_add_given(s, given_list(first->given));
 }
 
-static enum step describe_all(struct request *r) {
-    const struct kafka_describe_configs_request *in = r->in;
-    struct kafka_describe_configs_reply *out = r->out;
-    if (!KAFKA_FILL(&r->arena, out->results, in->resources.n)) return STEP_DONE;
-    for (size_t i = 0, n_partitions = 0; i < in->resources.n && !r->arena.failed; i++) {
-        const struct kafka_resource *asked = &in->resources.items[i];
-        struct kafka_described_resource *answer = &out->results.items[i];
-        struct plan plan = {0};
-        const struct topic_log *log =
-            asked->resource_type == TYPE_TOPIC
-                ? find_topic(r, &plan, asked->resource_name, ROLE_READ, &n_partitions)
-                : NULL;
-        const struct settings s = log ? settings_of_topic(r->topics, log) : settings_default();
-        if (asked->resource_type != TYPE_TOPIC && asked->resource_type != TYPE_BROKER)
-            (void)plan_refuse(r, &plan, KAFKA_INVALID_REQUEST,
-                              "only topics and brokers have settings");
-        *answer = (struct kafka_described_resource){.error_code = plan.error,
-                                                    .error_message = plan.message,
-                                                    .resource_type = asked->resource_type,
-                                                    .resource_name = asked->resource_name};
-        if (!plan.error) describe(r, asked, answer, &s);
+/* Kafka's tools describe all topics in one request, which must also succeed in a full cluster. */
+uint64_t configs_make_room(struct request *r, size_t n_topics) {
+    r->arena.limit_bytes *= 2;
+    return (UINT64_C(1) << (n_topics > MANY_TOPICS ? SETTING_MIN_COPIES + 1 : SETTINGS_USUAL)) - 1;
+}
+
+struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
+                          enum setting i) {
+    return settings_has(s->own, i) ? request_text(r, "%s", s->texts[i].text)
+                                   : slice_of_text(usual->texts[i].text);
+}
+
+void configs_warn(const struct request *r, const struct plan *plan, const char *name,
+                  const char *caveat) {
+    log_problem(&r->s->log, LOG_WARN, "kafka_setting_not_enforced",
+                log_text("log", topics_log_name(plan->topic, 0).text), log_text("setting", name),
+                log_text("reason", caveat));
+}
+
+/* Returns true if the cluster has no place for a setting, and will not rise to it unasked. */
+static bool needs_upgrade(const struct topics_view *view, const struct settings *s,
+                          enum setting i) {
+    if (view->supports_epochs && (view->level < LEVEL_TOPICS || view->may_pack)) return false;
+    if (i == SETTING_COMPRESSION) return !view->packs && s->values[i] != TOPIC_AS_SENT;
+    return i >= SETTINGS_OF_LOGS && view->level < LEVEL_EPOCHS && settings_has(s->own, i);
+}
+
+void configs_plan(struct request *r, struct plan *plan, const struct settings *s,
+                  bool validate_only) {
+    const struct topics_view view = replica_topics(r->s->replica);
+    uint8_t list[GIVEN_MAX_BYTES];
+    plan->last.given = request_copy(r, settings_given(s, plan->last.change, list));
+    for (enum setting i = 0; i < SETTINGS && !validate_only; i++) {
+        if (!settings_has(s->changed | s->ignored, i)) continue;
+        const char *caveat = settings_caveat(s, i);
+        if (!caveat && needs_upgrade(&view, s, i))
+            caveat = "the cluster cannot store it yet: run 'replog upgrade', and set it again";
+        if (caveat) configs_warn(r, plan, setting_rows[i].name, caveat);
     }
-    return STEP_DONE;
-}
-
-enum step describe_configs_begin(struct request *r) {
-    return partitions_index_topics(r, describe_all);
-}
-
-/* ---- Changes. AlterConfigs is turned into edits, which begin with the defaults. */
-
-struct altering {
-    struct kafka_incremental_alter_configs_request edits;
-    struct plans plans;
-    size_t n_partitions;
-    bool replaces_all;
-};
-
-/* Returns false if it has refused the plan. The retention of a compacted log only decides when its
- * compaction begins, so another log would lose records by the same settings. */
-static bool check_policy(struct request *r, struct plan *plan, const struct topic_log *first) {
-    bool compacts = first->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
-    for (size_t i = 1; i < topics_count_partitions(first); i++) {
-        const struct topic_log *log = topics_partition(r->topics, first, i);
-        if (log && (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) != compacts)
-            return plan_refuse(
-                r, plan, KAFKA_INVALID_CONFIG,
-                "only one of the logs %s and %s is compacted: replace the wrong one with 'replog log copy'",
-                first->name, log->name);
-    }
-    return !(plan->record.flags & LOG_NO_KV) == compacts ||
-           plan_refuse(r, plan, KAFKA_INVALID_CONFIG,
-                       "cleanup.policy cannot change to or from \"compact\": create another topic");
-}
-
-static void plan_edits(struct request *r, struct plan *plan,
-                       const struct kafka_alterable_resource *in) {
-    struct altering *x = r->state;
-    if (in->resource_type != TYPE_TOPIC) {
-        (void)plan_refuse(
-            r, plan, KAFKA_INVALID_REQUEST,
-            "only the settings of topics can be changed: those of a member are in its "
-            "configuration file");
-        return;
-    }
-    const struct topic_log *log =
-        find_topic(r, plan, in->resource_name, ROLE_ADMIN, &x->n_partitions);
-    if (!log) return;
-    struct settings s = x->replaces_all ? settings_default() : settings_of_topic(r->topics, log);
-    for (size_t i = 0; i < in->configs.n; i++)
-        if (!settings_edit(r, plan, &s, &in->configs.items[i])) return;
-    if (!settings_check(r, plan, &s)) return;
-    plan->record = settings_record(&s);
-    if (!check_policy(r, plan, log)) return;
-    plan->record.change = LOG_SET;
-    plan->record.flags &= ~(unsigned)LOG_NO_KV;
-    plan->last = plan->record;
-    plan->first = 1;
-    plan->end = topics_count_partitions(log);
-    (void)plan_permit(r, &x->plans, plan);
-}
-
-static enum step finish_edits(struct request *r) {
-    const struct altering *x = r->state;
-    struct kafka_alter_configs_reply *out = r->out;
-    _Static_assert(sizeof *out == sizeof(struct kafka_incremental_alter_configs_reply), "the same");
-    if (!KAFKA_FILL(&r->arena, out->responses, x->plans.n)) return STEP_DONE;
-    for (size_t i = 0; i < x->plans.n; i++) {
-        const struct kafka_alterable_resource *in = &x->edits.resources.items[i];
-        const struct plan *plan = &x->plans.items[i];
-        out->responses.items[i] = (struct kafka_altered_resource){
-            plan->error, plan->message, in->resource_type, in->resource_name};
-    }
-    return STEP_DONE;
-}
-
-static enum step edit_all(struct request *r) {
-    struct altering *x = r->state;
-    if (!KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
-    for (size_t i = 0; i < x->plans.n; i++)
-        plan_edits(r, &x->plans.items[i], &x->edits.resources.items[i]);
-    return x->edits.validate_only ? finish_edits(r) : plans_run(r, x->plans, finish_edits);
-}
-
-enum step incremental_alter_configs_begin(struct request *r) {
-    struct altering *x = r->state = REQUEST_NEW(r, struct altering);
-    if (!x) return STEP_DONE;
-    x->edits = *(const struct kafka_incremental_alter_configs_request *)r->in;
-    return partitions_index_topics(r, edit_all);
-}
-
-enum step alter_configs_begin(struct request *r) {
-    const struct kafka_alter_configs_request *in = r->in;
-    struct altering *x = r->state = REQUEST_NEW(r, struct altering);
-    if (!x || !KAFKA_FILL(&r->arena, x->edits.resources, in->resources.n)) return STEP_DONE;
-    x->replaces_all = true;
-    x->edits.validate_only = in->validate_only;
-    for (size_t i = 0; i < in->resources.n; i++) {
-        const struct kafka_alter_configs_resource *from = &in->resources.items[i];
-        struct kafka_alterable_resource *to = &x->edits.resources.items[i];
-        *to = (struct kafka_alterable_resource){.resource_type = from->resource_type,
-                                                .resource_name = from->resource_name};
-        if (!KAFKA_FILL(&r->arena, to->configs, from->configs.n)) return STEP_DONE;
-        for (size_t k = 0; k < from->configs.n; k++)
-            to->configs.items[k] = (struct kafka_alterable_config){
-                from->configs.items[k].name, EDIT_SET, from->configs.items[k].value};
-    }
-    return partitions_index_topics(r, edit_all);
 }

@@ -11,5 +11,6 @@ step_fn list_partition_reassignments_begin;
 
 step_fn create_topics_begin, create_partitions_begin, delete_topics_begin;
 step_fn describe_configs_begin, alter_configs_begin, incremental_alter_configs_begin;
+step_fn list_config_resources_begin;
 
 #endif

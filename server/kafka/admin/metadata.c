@@ -3,7 +3,7 @@
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/connections/request.h"
-#include "server/kafka/admin/settings.h"
+#include "server/kafka/admin/configs.h"
 #include "server/kafka/topics/brokers.h"
 #include "server/kafka/connections/rights.h"
 
@@ -123,13 +123,13 @@ static bool is_internal(struct slice name) {
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
-    const struct settings usual = settings_default();
     if (!plans || !KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;
     for (size_t i = 0; i < plans->n; i++) {
         struct plan *plan = &plans->items[i];
         struct slice name = in->topics.items[i].name;
         if (is_by_id(&in->topics.items[i])) continue;
         if (!plan_name(r, plan, name, ROLE_READ) || topics_find(r->topics, name)) continue;
+        const struct settings usual = settings_default(0);
         plan->record = settings_record(&usual);
         if (is_internal(name))
             request_log_topic(

@@ -2,6 +2,7 @@
 
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 
 #include "replica/peer/log_change.h"
 #include "server/kafka/topics/partitions.h"
@@ -16,7 +17,8 @@ enum { ROUND = 64, ROUND_MS = 10000 };
  * logged. */
 static bool needs_line(enum kafka_error error) {
     return error != KAFKA_TOPIC_ALREADY_EXISTS && error != KAFKA_UNKNOWN_TOPIC &&
-           error != KAFKA_NOT_CONTROLLER && error != KAFKA_TOPIC_AUTHORIZATION_FAILED;
+           error != KAFKA_UNKNOWN_TOPIC_ID && error != KAFKA_NOT_CONTROLLER &&
+           error != KAFKA_TOPIC_AUTHORIZATION_FAILED;
 }
 
 bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, const char *format,
@@ -81,6 +83,36 @@ bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size
     plan->last = first == 0 ? plan->record : (struct log_record){.change = LOG_SET};
     log_record_set_topic(&plan->last, TOPIC_LAST_PARTITION, end - 1);
     return plan_permit(r, plans, plan);
+}
+
+static int compare_topics(const void *a, const void *b) {
+    const struct plan *x = *(struct plan *const *)a, *y = *(struct plan *const *)b;
+    int order = slice_compare(x->topic, y->topic);
+    return order ? order : memcmp(&x->id, &y->id, sizeof x->id);
+}
+
+void plans_refuse_repeated(struct request *r, struct plans *plans) {
+    struct plan **sorted = (struct plan **)kafka_allocate(&r->arena, plans->n, sizeof(void *));
+    size_t n = 0;
+    if (!sorted) return;
+    for (size_t i = 0; i < plans->n; i++)
+        if (!plans->items[i].error) sorted[n++] = &plans->items[i];
+    qsort((void *)sorted, n, sizeof(void *), compare_topics);
+    for (size_t i = 1; i < n; i++) {
+        if (compare_topics((void *)&sorted[i - 1], (void *)&sorted[i]) != 0) continue;
+        (void)plan_refuse(r, sorted[i - 1], KAFKA_INVALID_REQUEST,
+                          "the request names this topic twice: name it once");
+        sorted[i]->error = KAFKA_INVALID_REQUEST;
+        sorted[i]->message = sorted[i - 1]->message;
+        sorted[i]->is_repeated = true;
+    }
+}
+
+void plans_drop_repeated(struct plans *plans) {
+    size_t n = 0;
+    for (size_t i = 0; i < plans->n; i++)
+        if (!plans->items[i].is_repeated) plans->items[n++] = plans->items[i];
+    plans->n = n;
 }
 
 /* ---- Rounds of changes */

@@ -7,6 +7,7 @@
 
 struct plan {
     struct slice topic;
+    struct kafka_uuid id; /* of the topic; only DeleteTopics sets it */
     /* `record` is for the partitions from `first` up to `end`, which is excluded. Partition 0 then
      * gets `last`, unless its `change` is 0. If a SET or DELETE has no id, it is for the log in the
      * request's `topics`. */
@@ -37,6 +38,11 @@ bool plan_permit(struct request *r, struct plans *plans, struct plan *plan);
  * `record`. Returns true if the cluster has room for them, and plan_permit agrees. */
 bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size_t first,
                  size_t end);
+
+/* Refuses all plans without an error whose topic the request names more than once. */
+void plans_refuse_repeated(struct request *r, struct plans *plans);
+/* Leaves one of those plans for each topic, for a reply that names a topic once. */
+void plans_drop_repeated(struct plans *plans);
 
 /* Carries out the plans, and continues with `next`. The request then has newer `topics`, or none if
  * this member has lost contact with the leader. */

@@ -5,7 +5,9 @@
 #include "base/array.h"
 
 void topics_release(struct topics *t) {
-    if (t && atomic_fetch_sub(&t->refs, 1) == 1) free(t);
+    if (!t || atomic_fetch_sub(&t->refs, 1) != 1) return;
+    for (size_t i = 0; i < t->n; i++) blob_unref(t->logs[i].given);
+    free(t);
 }
 
 struct topics *topics_acquire(struct kafka_port *port, uint64_t version) {
@@ -39,7 +41,8 @@ static struct topics *make_copy(const struct log_table *table) {
                                         s->retain_bytes,
                                         {0},
                                         s->no_kv,
-                                        log_table_at(table, i)->epochs};
+                                        log_table_at(table, i)->epochs,
+                                        blob_ref(log_table_at(table, i)->given)};
         t->by_id[i] = &t->logs[i];
         memcpy(t->logs[i].topic, s->topic, sizeof s->topic);
         name = stpcpy(name, s->name) + 1;

@@ -12,6 +12,7 @@ struct topic_log {
     uint64_t topic[TOPIC_SETTINGS];
     bool no_kv;
     struct epochs epochs;
+    struct blob *given; /* see record/given.h */
 };
 /* All named logs, sorted by their names. It never changes. */
 struct topics {

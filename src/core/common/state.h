@@ -239,7 +239,7 @@ struct peer_report {
 /* A LOG, CARRY or ARCHIVE record. */
 struct log_change_record {
     char name[REPLOG_MAX_NAME_BYTES + 1];
-    struct log_record log;
+    struct log_record log;           /* its `given` follows this struct */
     struct carry_record carry;       /* without its blocks */
     struct archive_record archive[]; /* one element for an ARCHIVE record, otherwise empty */
 };

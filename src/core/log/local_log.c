@@ -55,13 +55,18 @@ static bool note_consumer(struct slice log, struct slice value, struct pending_r
 
 static bool note_change(struct slice log, struct slice value, struct pending_record *r) {
     bool is_archive = r->op == REPLOG_OP_ARCHIVE;
-    r->change = calloc(1, sizeof *r->change + (is_archive ? sizeof *r->change->archive : 0));
+    struct log_record change = {0};
+    if (r->op == REPLOG_OP_LOG && log_record_decode(value, &change, NULL) != REPLOG_OK)
+        return false;
+    size_t rest_bytes = is_archive ? sizeof *r->change->archive : change.given.size_bytes;
+    r->change = calloc(1, sizeof *r->change + rest_bytes);
     if (!r->change) return false;
     memcpy(r->change->name, log.data, log.size_bytes);
     if (is_archive) return archive_record_decode(value, r->change->archive, NULL) == REPLOG_OK;
-    replog_status status = r->op == REPLOG_OP_LOG
-                               ? log_record_decode(value, &r->change->log, NULL)
-                               : carry_record_decode(value, &r->change->carry, NULL);
+    change.given.data = rest_bytes ? memcpy(r->change + 1, change.given.data, rest_bytes) : NULL;
+    r->change->log = change;
+    replog_status status =
+        r->op == REPLOG_OP_LOG ? REPLOG_OK : carry_record_decode(value, &r->change->carry, NULL);
     r->change->carry.blocks = r->change->log.kept = (struct slice){0};
     return status == REPLOG_OK;
 }
@@ -344,9 +349,10 @@ uint64_t local_log_append_change(struct core *c, const char *log, const struct l
     uint8_t head[LOG_RECORD_MAX_BYTES];
     struct slice value = {head, log_record_encode(record, head)};
     struct buffer whole = {0};
-    if (record->kept.size_bytes) {
+    const struct slice rest = record->flags & LOG_OF_TOPIC ? record->given : record->kept;
+    if (rest.size_bytes) {
         buffer_append(&whole, value.data, value.size_bytes);
-        buffer_append(&whole, record->kept.data, record->kept.size_bytes);
+        buffer_append(&whole, rest.data, rest.size_bytes);
         value = (struct slice){whole.data, whole.size_bytes};
     }
     uint64_t seq = whole.failed ? 0 : local_log_append_named(c, log, REPLOG_OP_LOG, value, fx);

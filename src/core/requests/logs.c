@@ -186,6 +186,7 @@ static void omit_compression(struct wait *w) {
 /* Appends the record of a request. Returns false, after failing the request, if out of memory. */
 static bool append(struct core *c, struct wait *w, struct core_effects *fx) {
     if (!core_packs(c)) omit_compression(w);
+    if (!upgrade_has_level(c, LEVEL_EPOCHS)) w->log.record.given = (struct slice){0};
     w->seq = local_log_append_change(c, w->name, &w->log.record, fx);
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
     if (log) catalog_propose_change(log, &w->log.record, w->seq);

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "record/given.h"
 #include "rpc/call_cause.h"
 
 static void send_buffer(struct rpc_call *call, struct buffer *message) {
@@ -82,6 +83,7 @@ void log_change_start(struct replica *r, struct log_changing *change, uint64_t d
 struct served {
     struct log_changing change; /* must be the first field */
     struct rpc_call *call;
+    uint8_t given[GIVEN_MAX_BYTES];
 };
 
 static void answer(struct log_changing *change) {
@@ -107,6 +109,8 @@ static void serve(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes
         free(s);
         return;
     }
+    struct slice *given = &s->change.what.record.given;
+    if (given->data) given->data = memcpy(s->given, given->data, given->size_bytes);
     s->change.done = answer;
     s->call = rpc_call_ref(call);
     ask(rpc_call_user(call), &s->change, 0);

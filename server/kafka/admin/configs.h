@@ -1,0 +1,34 @@
+/* configs.h: the settings of topics (kafka/settings.h) in requests and plans. */
+#ifndef SERVER_KAFKA_ADMIN_CONFIGS_H
+#define SERVER_KAFKA_ADMIN_CONFIGS_H
+
+#include "kafka/settings.h"
+#include "server/kafka/topics/plans.h"
+
+enum { TYPE_TOPIC = 2, TYPE_BROKER = 4, TYPE_LOGGER = 8, TYPE_METRICS = 16, TYPE_GROUP = 32 };
+enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+#define CONFIGS_NO_VALUE "%s has no value: give one, or remove the setting"
+
+/* Returns the defaults for the present members, in the arena; NULL if that has failed. */
+const struct settings *configs_default(struct request *r);
+/* Returns partition 0 of a topic like plan_find, and adds the topic's partitions to *n_partitions.
+ * That bounds the work of a request that names a wide topic again and again. */
+const struct topic_log *configs_find(struct request *r, struct plan *plan, struct slice name,
+                                     enum role role, size_t *n_partitions);
+/* Turns the defaults in *s into the settings of the topic whose partition 0 is `first`. */
+void configs_read(struct request *r, const struct topic_log *first, struct settings *s);
+/* Prepares a reply about n_topics, and returns the set of the defaults that it has room for. */
+uint64_t configs_make_room(struct request *r, size_t n_topics);
+/* Returns the text of a setting, which lives as long as the request and `usual`. */
+struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
+                          enum setting i);
+
+/* Adds the given settings to a complete plan. Warns of their caveats, unless the request only
+ * validates. */
+void configs_plan(struct request *r, struct plan *plan, const struct settings *s,
+                  bool validate_only);
+/* Logs that a setting of the plan's topic promises more than replog does. */
+void configs_warn(const struct request *r, const struct plan *plan, const char *name,
+                  const char *caveat);
+
+#endif

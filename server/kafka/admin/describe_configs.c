@@ -1,0 +1,192 @@
+/* DescribeConfigs and ListConfigResources. Brokers and groups have only fixed settings. */
+#include <inttypes.h>
+
+#include "server/kafka/admin/configs.h"
+#include "server/kafka/admin/handlers.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/topics/brokers.h"
+
+enum { MOST_CONFIGS = SETTINGS + 16 }; /* of one resource */
+
+struct describing {
+    struct request *r;
+    const struct settings *usual;
+    uint64_t listed; /* the set of the defaults that a topic reports unasked */
+    size_t n_members, n_partitions;
+    struct kafka_synonym *defaults; /* for each setting; all topics share them */
+    /* The unused rest of an array that several resources share. */
+    struct kafka_described_config *room;
+    size_t n_room;
+    const struct kafka_resource *in;
+    struct kafka_described_resource *out;
+};
+
+static bool is_wanted(const struct kafka_resource *in, const char *name) {
+    for (size_t i = 0; i < in->configuration_keys.n; i++)
+        if (slice_is(in->configuration_keys.items[i].name, name)) return true;
+    return in->configuration_keys.n == 0;
+}
+
+/* Adds a setting. `chain` has its value, and then the n - 1 values that it overrides. With n = 0,
+ * the setting has no synonyms. */
+static void add(struct describing *x, const char *name, enum setting_type type,
+                struct kafka_synonym *chain, size_t n) {
+    const struct kafka_describe_configs_request *in = x->r->in;
+    CHECK(x->out->configs.n < MOST_CONFIGS);
+    x->out->configs.items[x->out->configs.n++] =
+        (struct kafka_described_config){.name = slice_of_text(name),
+                                        .value = chain->value,
+                                        .read_only = x->in->resource_type != TYPE_TOPIC,
+                                        .is_default = chain->source == SOURCE_DEFAULT,
+                                        .config_source = chain->source,
+                                        .synonyms = {chain, in->include_synonyms ? n : 0},
+                                        .config_type = type};
+}
+
+static void describe_topic(struct describing *x, struct plan *plan) {
+    const struct topic_log *first =
+        configs_find(x->r, plan, x->in->resource_name, ROLE_READ, &x->n_partitions);
+    if (!first) return;
+    struct settings s = *x->usual;
+    configs_read(x->r, first, &s);
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        const struct setting_row *row = &setting_rows[i];
+        bool is_own = settings_has(s.own, i),
+             is_asked = x->in->configuration_keys.n && i < SETTINGS_USUAL;
+        if (!(is_own || is_asked || settings_has(x->listed, i)) || !is_wanted(x->in, row->name))
+            continue;
+        struct kafka_synonym *chain =
+            is_own ? kafka_allocate(&x->r->arena, 2, sizeof *chain) : &x->defaults[i];
+        if (!chain) return;
+        if (is_own) {
+            chain[0] = (struct kafka_synonym){slice_of_text(row->name),
+                                              configs_text(x->r, &s, x->usual, i), SOURCE_TOPIC};
+            chain[1] = x->defaults[i];
+        }
+        add(x, row->name, row->type, chain, (size_t)is_own + (row->broker_name != NULL));
+    }
+}
+
+static void add_fixed(struct describing *x, const char *name, enum setting_type type,
+                      const char *value) {
+    struct kafka_synonym *only =
+        value && is_wanted(x->in, name) ? REQUEST_NEW(x->r, struct kafka_synonym) : NULL;
+    if (!only) return;
+    *only = (struct kafka_synonym){slice_of_text(name), slice_of_text(value), SOURCE_DEFAULT};
+    add(x, name, type, only, 1);
+}
+
+static void add_number(struct describing *x, const char *name, int64_t value) {
+    add_fixed(x, name, AS_INT, (const char *)request_text(x->r, "%" PRId64, value).data);
+}
+
+/* All members have the same settings. The empty name asks for changed defaults: there are none. */
+static void describe_broker(struct describing *x) {
+    if (x->in->resource_name.size_bytes == 0) return;
+    for (enum setting i = 0; i < SETTINGS; i++)
+        if (setting_rows[i].broker_name)
+            add_fixed(x, setting_rows[i].broker_name, setting_rows[i].type,
+                      x->usual->texts[i].text);
+    add_fixed(x, "auto.create.topics.enable", AS_BOOLEAN, "true");
+    add_fixed(x, "delete.topic.enable", AS_BOOLEAN, "true");
+    add_fixed(x, "inter.broker.protocol.version", AS_STRING, "3.3-IV3"); /* see apis.c */
+    add_number(x, "default.replication.factor", (int64_t)x->n_members);
+    add_number(x, "offsets.topic.replication.factor", (int64_t)x->n_members);
+    add_number(x, "num.partitions", 1);
+    add_number(x, "log.retention.hours", x->usual->values[SETTING_RETAIN_MS] / 3600000);
+    add_number(x, "offsets.retention.minutes", INT64_C(60) * GROUPS_MAX_IDLE_HOURS);
+    add_number(x, "group.min.session.timeout.ms", GROUP_LEAST_SESSION_MS);
+    add_number(x, "group.max.session.timeout.ms", GROUP_MOST_SESSION_MS);
+}
+
+static void describe_group(struct describing *x, struct plan *plan) {
+    if ((plan->error = coordinator_permit(x->r, x->in->resource_name, ROLE_READ))) return;
+    add_number(x, "consumer.session.timeout.ms", GROUPS_GUARD_MS);
+}
+
+static void describe(struct describing *x) {
+    struct plan plan = {0};
+    x->out->resource_type = x->in->resource_type;
+    x->out->resource_name = x->in->resource_name;
+    x->out->configs.items = x->room;
+    if (x->in->resource_type == TYPE_TOPIC)
+        describe_topic(x, &plan);
+    else if (x->in->resource_type == TYPE_BROKER)
+        describe_broker(x);
+    else if (x->in->resource_type == TYPE_GROUP && x->in->resource_name.size_bytes)
+        describe_group(x, &plan);
+    else
+        (void)plan_refuse(x->r, &plan, KAFKA_INVALID_REQUEST,
+                          "only topics, brokers and named groups have settings");
+    x->out->error_code = plan.error;
+    x->out->error_message = plan.message;
+    x->room += x->out->configs.n;
+    x->n_room -= x->out->configs.n;
+}
+
+static enum step describe_all(struct request *r) {
+    const struct kafka_describe_configs_request *in = r->in;
+    struct kafka_describe_configs_reply *out = r->out;
+    const struct brokers *members = brokers_list(r);
+    struct describing x = {.r = r, .listed = configs_make_room(r, in->resources.n)};
+    x.usual = configs_default(r);
+    x.defaults = kafka_allocate(&r->arena, SETTINGS, sizeof *x.defaults);
+    if (!members || !x.usual || !x.defaults ||
+        !KAFKA_FILL(&r->arena, out->results, in->resources.n))
+        return STEP_DONE;
+    x.n_members = members->n_all;
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        const char *name = setting_rows[i].broker_name;
+        x.defaults[i] = (struct kafka_synonym){
+            slice_of_text(name ? name : ""), slice_of_text(x.usual->texts[i].text), SOURCE_DEFAULT};
+    }
+    for (size_t i = 0; i < in->resources.n && !r->arena.failed; i++) {
+        if (x.n_room < MOST_CONFIGS) {
+            x.n_room = MOST_CONFIGS * min_u64(in->resources.n - i, 64);
+            x.room = kafka_allocate(&r->arena, x.n_room, sizeof *x.room);
+        }
+        x.in = &in->resources.items[i];
+        x.out = &out->results.items[i];
+        if (x.room) describe(&x);
+    }
+    return STEP_DONE;
+}
+
+enum step describe_configs_begin(struct request *r) {
+    return partitions_index_topics(r, describe_all);
+}
+
+/* ---- ListConfigResources. Version 0 asks only for subscriptions to the metrics of clients. As in
+ * Kafka, a group without settings of its own is not listed. */
+
+static enum step list_resources(struct request *r) {
+    const struct kafka_list_config_resources_request *in = r->in;
+    struct kafka_list_config_resources_reply *out = r->out;
+    const struct brokers *m = brokers_list(r);
+    int64_t types = r->version > 0 && in->resource_types.n == 0 ? TYPE_TOPIC | TYPE_BROKER : 0;
+    for (size_t i = 0; i < in->resource_types.n; i++) {
+        int64_t type = in->resource_types.items[i].value;
+        if (type < TYPE_TOPIC || type > TYPE_GROUP || (type & (type - 1)))
+            out->error_code = KAFKA_UNSUPPORTED_VERSION;
+        types |= type;
+    }
+    if (!m || out->error_code ||
+        !KAFKA_FILL(&r->arena, out->config_resources, m->n_brokers + r->topics->n))
+        return STEP_DONE;
+    struct kafka_config_resource *next = out->config_resources.items;
+    for (size_t i = 0; i < m->n_brokers && (types & TYPE_BROKER); i++)
+        *next++ = (struct kafka_config_resource){request_text(r, "%" PRId64, m->brokers[i].node_id),
+                                                 TYPE_BROKER};
+    for (size_t i = 0; i < r->topics->n && (types & TYPE_TOPIC); i++) {
+        const struct slice name = slice_of_text(r->topics->logs[i].name);
+        if (topics_is_name(name) && access_client_role(&r->c->client, name) >= ROLE_READ)
+            *next++ = (struct kafka_config_resource){name, TYPE_TOPIC};
+    }
+    out->config_resources.n = (size_t)(next - out->config_resources.items);
+    return STEP_DONE;
+}
+
+enum step list_config_resources_begin(struct request *r) {
+    return partitions_index_topics(r, list_resources);
+}

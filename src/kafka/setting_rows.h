@@ -1,0 +1,38 @@
+/* setting_rows.h: the names, types and defaults of the settings of a topic. */
+#ifndef KAFKA_SETTING_ROWS_H
+#define KAFKA_SETTING_ROWS_H
+
+#include "record/log_record.h"
+
+/* The index of a row. These numbers are stored (record/given.h): add rows only at the end. */
+enum setting {
+    SETTING_POLICY,
+    SETTING_RETAIN_MS,
+    SETTING_RETAIN_BYTES,
+    SETTING_TIME_TYPE,
+    SETTING_MAX_BYTES,
+    SETTING_TOMBSTONE_MS,
+    SETTING_MIN_LAG_MS,
+    SETTING_MAX_LAG_MS,
+    SETTING_COMPRESSION,
+    SETTINGS_OF_LOGS, /* each partition has those above; the others have no effect */
+    SETTING_MIN_COPIES = SETTINGS_OF_LOGS,
+    SETTING_REMOTE,
+    SETTINGS_USUAL = 37, /* Kafka 4 has removed the rest, so only a given one is reported */
+    SETTINGS = 40
+};
+/* As in DescribeConfigs. */
+enum setting_type { AS_BOOLEAN = 1, AS_STRING, AS_INT, AS_LONG = 5, AS_DOUBLE, AS_LIST };
+
+struct setting_row {
+    const char *name, *broker_name; /* NULL: brokers have no such setting */
+    const char *usual;
+    enum setting_type type;
+    enum topic_setting stored; /* has the value plus 1; 0: no setting of a log has it that way */
+    int64_t lowest;            /* of a number */
+    const char *caveat;        /* what replog does in spite of any value but the usual one */
+    bool takes_any;            /* version 0.6 accepted every text and every operation */
+};
+extern const struct setting_row setting_rows[SETTINGS];
+
+#endif

@@ -1,0 +1,309 @@
+#include "kafka/settings.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "base/error.h"
+
+#define BIT(setting) (UINT64_C(1) << (setting))
+#define REFUSE(...)  error_set(err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
+
+enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* that compaction leaves alone */
+enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
+enum { KAFKA_BATCH_BYTES = REPLOG_MAX_VALUE_BYTES + 12 }; /* Kafka's default: every value fits */
+_Static_assert(+SETTINGS < +GIVEN_NUMBERS, "each setting has a number and a bit");
+
+/* ---- Texts. The value of a word is its index. */
+
+static const char *const booleans[] = {"false", "true", NULL};
+static const char *const words[SETTINGS][7] = {
+    [SETTING_POLICY] = {"", "delete", "compact", "compact,delete", "delete,compact"},
+    [SETTING_TIME_TYPE] = {"CreateTime", "LogAppendTime"},
+    [SETTING_COMPRESSION] = {[TOPIC_AS_SENT] = "producer",
+                             [TOPIC_UNCOMPRESSED] = "uncompressed",
+                             [TOPIC_LZ4] = "lz4",
+                             [TOPIC_ZSTD] = "zstd",
+                             "gzip",
+                             "snappy"}};
+
+struct setting_text settings_text(struct slice s) {
+    struct setting_text t = {""};
+    while (s.size_bytes && s.data[0] <= ' ') s = (struct slice){s.data + 1, s.size_bytes - 1};
+    while (s.size_bytes && s.data[s.size_bytes - 1] <= ' ') s.size_bytes--;
+    for (size_t i = 0; i < s.size_bytes && i < GIVEN_TEXT_BYTES; i++)
+        t.text[i] = (char)(s.data[i] >= ' ' && s.data[i] <= '~' ? s.data[i] : '?');
+    if (s.size_bytes > GIVEN_TEXT_BYTES) t.text[GIVEN_TEXT_BYTES - 1] = '?';
+    return t;
+}
+
+static struct setting_text format(enum setting i, int64_t value) {
+    struct setting_text t = {""};
+    if (words[i][0]) return settings_text(slice_of_text(words[i][value]));
+    (void)snprintf(t.text, sizeof t.text, "%" PRId64, value);
+    return t;
+}
+
+static bool has_item(const char *list, const char *item) {
+    for (size_t n; *list; list += n + (list[n] != '\0')) {
+        n = strcspn(list, ", ");
+        if (n == strlen(item) && strncmp(list, item, n) == 0) return true;
+    }
+    return false;
+}
+
+/* Returns the items of two lists in their order, each once, except for those of a third list. */
+static struct setting_text join(const char *first, const char *second, const char *removed) {
+    char all[2 * sizeof(struct setting_text)], list[sizeof all] = "", *end = list, *rest;
+    (void)snprintf(all, sizeof all, "%s,%s", first, second);
+    for (char *item = strtok_r(all, ", ", &rest); item; item = strtok_r(NULL, ", ", &rest))
+        if (!has_item(list, item) && !has_item(removed, item))
+            end = stpcpy(stpcpy(end, end == list ? "" : ","), item);
+    return settings_text(slice_of_text(list));
+}
+
+/* Returns true for a valid text, and then spells it as Kafka would report it. */
+static bool parse(enum setting i, struct setting_text *t, int64_t *value) {
+    const enum setting_type type = setting_rows[i].type;
+    const char *const *choices = type == AS_BOOLEAN ? booleans : words[i];
+    char *end;
+    for (*value = 0; choices[*value]; ++*value) {
+        if ((type == AS_BOOLEAN ? strcasecmp : strcmp)(t->text, choices[*value]) != 0) continue;
+        *t = settings_text(slice_of_text(choices[*value]));
+        if (i == SETTING_POLICY && *value > COMPACTS) *value = COMPACTS | DELETES;
+        if (i == SETTING_COMPRESSION && *value > TOPIC_ZSTD) *value = TOPIC_AS_SENT;
+        return true;
+    }
+    if (choices[0] || strchr(t->text, '?')) return false;
+    if (type == AS_STRING || type == AS_LIST) return true;
+    if (type == AS_DOUBLE) return strtod(t->text, &end) >= 0 && end != t->text && !*end;
+    errno = 0;
+    *value = strtoll(t->text, &end, 10);
+    if (errno || end == t->text || *end || *value < setting_rows[i].lowest) return false;
+    *t = format(i, *value);
+    return true;
+}
+
+/* ---- Edits */
+
+static int64_t majority(const struct settings *s) {
+    return s->n_voters / 2 + 1;
+}
+
+/* The default of each setting with words is its first word, except for the policy. */
+static int64_t usual_value(enum setting i) {
+    return i == SETTING_POLICY ? DELETES : strtoll(setting_rows[i].usual, NULL, 10);
+}
+
+static void reset(struct settings *s, enum setting i) {
+    bool is_copies = i == SETTING_MIN_COPIES;
+    s->values[i] = is_copies ? majority(s) : usual_value(i);
+    s->texts[i] =
+        is_copies ? format(i, majority(s)) : settings_text(slice_of_text(setting_rows[i].usual));
+    s->own &= ~BIT(i);
+}
+
+static void set(struct settings *s, enum setting i, struct setting_text text, int64_t value) {
+    s->values[i] = value;
+    s->texts[i] = text;
+    s->own |= BIT(i);
+}
+
+struct settings settings_default(unsigned n_voters) {
+    struct settings s = {.changed = BIT(SETTINGS) - 1, .n_voters = n_voters};
+    for (enum setting i = 0; i < SETTINGS; i++) reset(&s, i);
+    return s;
+}
+
+/* Parses a text, and rejects promises about the durability of records that replog does not keep. A
+ * single member accepts any number of copies, so that programs run unchanged in development. */
+static replog_status take(const struct settings *s, enum setting i, struct setting_text *t,
+                          int64_t *value, replog_error *err) {
+    if (!parse(i, t, value)) return REFUSE("%s cannot be \"%s\"", setting_rows[i].name, t->text);
+    if (i == SETTING_MIN_COPIES && *value > majority(s) && s->n_voters > 1)
+        return REFUSE(
+            "min.insync.replicas is \"%s\", and every write waits for a majority: use 1 to %" PRId64,
+            t->text, majority(s));
+    if (i == SETTING_REMOTE && *value)
+        return REFUSE(
+            "replog supports remote.storage.enable only with the value false: remove it, and see 'replog archive'");
+    return REPLOG_OK;
+}
+
+replog_status settings_edit(struct settings *s, struct slice name, enum edit edit,
+                            struct slice given, replog_error *err) {
+    struct setting_text t = settings_text(given);
+    enum setting i = 0;
+    int64_t value = 0;
+    while (i < SETTINGS && slice_compare(name, slice_of_text(setting_rows[i].name)) != 0) i++;
+    /* MirrorMaker resets each setting that has its default in the source. */
+    if (i == SETTINGS && edit == EDIT_RESET) return REPLOG_OK;
+    if (i == SETTINGS)
+        return REFUSE("replog has no setting \"%s\": remove it", settings_text(name).text);
+    const struct setting_row *row = &setting_rows[i];
+    if (row->type == AS_LIST)
+        t = join(edit == EDIT_SET ? "" : s->texts[i].text, t.text,
+                 edit == EDIT_REMOVE ? t.text : "");
+    replog_status status = edit == EDIT_RESET ? REPLOG_OK : take(s, i, &t, &value, err);
+    bool lacks_list = edit >= EDIT_ADD && row->type != AS_LIST;
+    if (status && !row->takes_any) return status;
+    if (lacks_list && i < SETTINGS_OF_LOGS && !row->takes_any)
+        return REFUSE("%s is no list: set its value", row->name);
+    if (status || lacks_list) s->ignored |= BIT(i);
+    if (lacks_list || (status && edit != EDIT_SET)) return REPLOG_OK;
+    s->changed |= BIT(i);
+    reset(s, i);
+    if (!status && edit != EDIT_RESET) set(s, i, t, value);
+    return REPLOG_OK;
+}
+
+replog_status settings_check(const struct settings *s, const struct settings *before,
+                             replog_error *err) {
+    int64_t policy = s->values[SETTING_POLICY], old = (before ? before : s)->values[SETTING_POLICY];
+    if (s->values[SETTING_MAX_LAG_MS] < s->values[SETTING_MIN_LAG_MS])
+        return REFUSE("max.compaction.lag.ms is below min.compaction.lag.ms");
+    if (policy == old || (policy & old & DELETES)) return REPLOG_OK;
+    if (policy == COMPACTS || old == COMPACTS)
+        return REFUSE("cleanup.policy cannot change to or from \"compact\": create another topic");
+    return REFUSE("cleanup.policy cannot change to or from an empty list: %s",
+                  old ? "set retention.ms=-1" : "create another topic");
+}
+
+const char *settings_caveat(const struct settings *s, enum setting i) {
+    const int64_t *v = s->values;
+    if (settings_has(s->ignored, i))
+        return "replog ignores this change: set a valid value of up to 79 bytes";
+    if (strcmp(s->texts[i].text, setting_rows[i].usual) == 0) return NULL;
+    if ((i == SETTING_POLICY || i == SETTING_MAX_LAG_MS) &&
+        v[SETTING_POLICY] == (COMPACTS | DELETES))
+        return "a topic with both policies only deletes, and is not compacted";
+    if (i == SETTING_MAX_BYTES && v[i] > KAFKA_BATCH_BYTES)
+        return "the limit of a record's value stays 1 MiB, and that of a batch 3 MiB";
+    if (i == SETTING_COMPRESSION && v[i] == TOPIC_AS_SENT)
+        return "batches keep the codec of their producer: use lz4 or zstd";
+    if (i == SETTING_MIN_COPIES && v[i] > majority(s)) return "a single member keeps one copy";
+    return setting_rows[i].caveat;
+}
+
+/* ---- From logs */
+
+/* A log has 0 for "no limit", and Kafka has -1. */
+static int64_t from_limit(uint64_t limit) {
+    return limit ? (int64_t)min_u64(limit, INT64_MAX) : -1;
+}
+
+static uint64_t to_limit(int64_t value) {
+    return value < 0 || value == INT64_MAX ? 0 : max_u64((uint64_t)value, 1);
+}
+
+/* As unsigned numbers, the limits sort with -1, which means none, after all others. */
+static int64_t combine(enum setting i, int64_t earlier, int64_t next) {
+    if (i == SETTING_POLICY) return earlier | next;
+    if (i == SETTING_TIME_TYPE) return earlier;
+    if (i == SETTING_COMPRESSION) return earlier == next ? next : TOPIC_AS_SENT;
+    return (int64_t)(i == SETTING_MAX_LAG_MS ? max_u64 : min_u64)((uint64_t)earlier,
+                                                                  (uint64_t)next);
+}
+
+void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
+                            const uint64_t topic[TOPIC_SETTINGS]) {
+    bool deletes = topic[TOPIC_POLICY] != TOPIC_COMPACTS;
+    int64_t v[SETTINGS_OF_LOGS] = {[SETTING_POLICY] =
+                                       (int64_t)min_u64(topic[TOPIC_POLICY], TOPIC_DOES_BOTH) + 1,
+                                   [SETTING_RETAIN_MS] = from_limit(deletes ? retain_ms : 0),
+                                   [SETTING_RETAIN_BYTES] = from_limit(deletes ? retain_bytes : 0),
+                                   [SETTING_TIME_TYPE] = topic[TOPIC_APPEND_TIME] != 0,
+                                   [SETTING_COMPRESSION] = (int64_t)topic[TOPIC_COMPRESSION]};
+    for (enum setting i = 0; i < SETTINGS_OF_LOGS; i++) {
+        enum topic_setting stored = setting_rows[i].stored;
+        if (stored) v[i] = topic[stored] ? (int64_t)(topic[stored] - 1) : usual_value(i);
+        if (i == SETTING_MAX_LAG_MS && !deletes) /* `replog log set` may delay the compaction */
+            v[i] = combine(i, v[i], retain_ms ? from_limit(retain_ms) : INT64_MAX);
+        s->values[i] = s->n_partitions ? combine(i, s->values[i], v[i]) : v[i];
+    }
+    s->history_ms = s->n_partitions == 0 || s->history_ms == retain_ms ? retain_ms : 0;
+    s->n_partitions++;
+}
+
+static bool is_retention(enum setting i) {
+    return i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES;
+}
+
+/* As in Kafka, retention.* applies only with the policy "delete". */
+static bool has_effect(const struct settings *s, enum setting i) {
+    return is_retention(i) ? s->values[SETTING_POLICY] & DELETES : i < SETTINGS_OF_LOGS;
+}
+
+/* Returns true if the logs do what a value states. An empty policy is stored as no limits. */
+static bool is_true(const struct settings *s, enum setting i, int64_t value) {
+    const int64_t *v = s->values;
+    if (!has_effect(s, i)) return true;
+    if (i == SETTING_POLICY && value == 0)
+        return v[i] == DELETES && v[SETTING_RETAIN_MS] < 0 && v[SETTING_RETAIN_BYTES] < 0;
+    return is_retention(i) ? to_limit(value) == to_limit(v[i]) : value == v[i];
+}
+
+void settings_add_given(struct settings *s, struct slice list) {
+    struct given given = {0};
+    (void)given_decode(list, &given);
+    s->changed = 0;
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        struct setting_text t = settings_text(given.texts[i]);
+        int64_t value;
+        if (given.texts[i].data && !take(s, i, &t, &value, NULL) && is_true(s, i, value))
+            set(s, i, t, value);
+        else if (has_effect(s, i) && s->values[i] != usual_value(i))
+            set(s, i, format(i, s->values[i]), s->values[i]);
+    }
+}
+
+/* ---- To logs */
+
+/* The retention of a compacted log decides when its compaction begins. A change of the lower lag
+ * sets that time only if necessary, and so does not undo a concurrent change of the upper lag. */
+static void put_history(const struct settings *s, struct log_record *record) {
+    const int64_t *v = s->values;
+    record->retain_ms = max_u64(min_u64(HISTORY_MS, (uint64_t)v[SETTING_MAX_LAG_MS]),
+                                (uint64_t)v[SETTING_MIN_LAG_MS]);
+    record->retain_bytes = v[SETTING_MIN_LAG_MS] ? 0 : HISTORY_BYTES;
+    record->flags |= LOG_SETS_BYTES;
+    if (settings_has(s->changed, SETTING_MAX_LAG_MS) || record->retain_ms != s->history_ms)
+        record->flags |= LOG_SETS_MS;
+}
+
+struct log_record settings_record(const struct settings *s) {
+    _Static_assert(TOPIC_COMPACTS + 1 == COMPACTS && TOPIC_DOES_BOTH + 1 == (COMPACTS | DELETES),
+                   "a policy is its set minus 1");
+    const int64_t *v = s->values;
+    bool compacts = v[SETTING_POLICY] == COMPACTS;
+    struct log_record record = {.flags = LOG_OF_TOPIC | (compacts ? 0u : LOG_NO_KV)};
+    if (v[SETTING_POLICY] & DELETES) {
+        record.flags |= (s->changed & BIT(SETTING_RETAIN_MS) ? LOG_SETS_MS : 0u) |
+                        (s->changed & BIT(SETTING_RETAIN_BYTES) ? LOG_SETS_BYTES : 0u);
+        record.retain_ms = to_limit(v[SETTING_RETAIN_MS]);
+        record.retain_bytes = to_limit(v[SETTING_RETAIN_BYTES]);
+    }
+    if (compacts && (s->changed & (BIT(SETTING_MIN_LAG_MS) | BIT(SETTING_MAX_LAG_MS))))
+        put_history(s, &record);
+    for (enum setting i = 0; i < SETTINGS_OF_LOGS; i++) {
+        uint64_t value = (uint64_t)v[i];
+        if (!settings_has(s->changed, i)) continue;
+        if (i == SETTING_POLICY) log_record_set_topic(&record, TOPIC_POLICY, max_u64(value, 1) - 1);
+        if (i == SETTING_TIME_TYPE) log_record_set_topic(&record, TOPIC_APPEND_TIME, value);
+        if (i == SETTING_COMPRESSION) log_record_set_topic(&record, TOPIC_COMPRESSION, value);
+        if (setting_rows[i].stored)
+            log_record_set_topic(&record, setting_rows[i].stored,
+                                 v[i] == usual_value(i) ? 0 : value + 1);
+    }
+    return record;
+}
+
+struct slice settings_given(const struct settings *s, enum log_change change,
+                            uint8_t out[GIVEN_MAX_BYTES]) {
+    struct given given = {0};
+    for (enum setting i = 0; i < SETTINGS; i++)
+        if (settings_has(s->changed & s->own, i)) given.texts[i] = slice_of_text(s->texts[i].text);
+    return given_encode(&given, change == LOG_CREATE ? 0 : s->changed, out);
+}

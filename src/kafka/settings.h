@@ -1,0 +1,56 @@
+/* settings.h: the settings of a topic, by Kafka's names and values. The logs of its partitions have
+ * the values in effect. A given text (record/given.h) counts only while it agrees with those logs,
+ * because `replog log set` changes a single log. All functions are pure. */
+#ifndef KAFKA_SETTINGS_H
+#define KAFKA_SETTINGS_H
+
+#include "kafka/setting_rows.h"
+#include "record/given.h"
+
+struct setting_text {
+    char text[GIVEN_TEXT_BYTES + 1];
+};
+/* Returns a client's text without the blanks around it, as it may appear in an error. A text that
+ * is cut or changed has a '?', which no valid value has. */
+struct setting_text settings_text(struct slice s);
+
+/* Each set has the bit 1 << setting. */
+struct settings {
+    uint64_t own;     /* the set of those that are given, or differ from their default */
+    uint64_t changed; /* the set for the next record */
+    uint64_t ignored; /* the set whose edit was only accepted because version 0.6 did so */
+    unsigned n_voters, n_partitions;
+    uint64_t history_ms; /* the retain_ms of all partitions; 0: they differ */
+    int64_t values[SETTINGS];
+    struct setting_text texts[SETTINGS];
+};
+static inline bool settings_has(uint64_t set, enum setting i) {
+    return set >> i & 1;
+}
+
+/* Returns those of a new topic, which all count as changed. */
+struct settings settings_default(unsigned n_voters);
+/* Turn the defaults into the settings of an existing topic: add each partition, beginning with
+ * partition 0, and then its given list. Every partition fulfils the result: it has the lowest of
+ * each limit, the latest compaction, all policies, and a common compression. */
+void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
+                            const uint64_t topic[TOPIC_SETTINGS]);
+void settings_add_given(struct settings *s, struct slice list);
+
+enum edit { EDIT_SET, EDIT_RESET, EDIT_ADD, EDIT_REMOVE }; /* as in IncrementalAlterConfigs */
+/* Changes a setting. Returns INVALID_ARGUMENT, and changes nothing, for a wrong name or value. */
+replog_status settings_edit(struct settings *s, struct slice name, enum edit edit,
+                            struct slice value, replog_error *err);
+/* Checks the settings together, after their edits. `before` is NULL for a new topic. */
+replog_status settings_check(const struct settings *s, const struct settings *before,
+                             replog_error *err);
+/* Returns what replog does instead, if a setting promises more; otherwise NULL. */
+const char *settings_caveat(const struct settings *s, enum setting i);
+
+/* Returns the record for each partition with the changed settings, without its `change`. */
+struct log_record settings_record(const struct settings *s);
+/* Returns the `given` for the record of partition 0, in `out`. */
+struct slice settings_given(const struct settings *s, enum log_change change,
+                            uint8_t out[GIVEN_MAX_BYTES]);
+
+#endif
