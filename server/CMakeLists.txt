@@ -19,7 +19,7 @@ target_link_libraries(replog_server
   PUBLIC replog_backup replog_kafka replog_replica replog_rpc replog_store replog_wal replog_base
          replog_proto
          PkgConfig::CURL PkgConfig::EXPAT PkgConfig::JANSSON PkgConfig::MICROHTTPD ZLIB::ZLIB
-         OpenSSL::Crypto Threads::Threads
+         PkgConfig::PCRE2 OpenSSL::Crypto Threads::Threads
   PRIVATE replog_options)
 
 add_executable(replogd main.c)

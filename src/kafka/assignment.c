@@ -3,7 +3,6 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "kafka/messages.h"
 #include "record/topic_names.h"
 
 static bool take_number(struct cursor *c, struct kafka_int32 *number) {
@@ -53,4 +52,36 @@ void assignments_sort(struct assignments *all) {
 const struct assigned_partition *assignments_find(const struct assignments *all,
                                                   struct assigned_partition wanted) {
     return all->n ? bsearch(&wanted, all->items, all->n, sizeof wanted, compare) : NULL;
+}
+
+/* ---- Members of KIP-848. Both forms have version 0, an array, and no data of an assignor. */
+
+static void put_number(struct buffer *out, size_t number) {
+    kafka_encode(&kafka_int32_type, 0, &(struct kafka_int32){(int64_t)number}, out);
+}
+
+void assignment_encode(const struct kafka_stored_consumer *m, struct buffer *out) {
+    buffer_append(out, (uint8_t[2]){0}, 2);
+    put_number(out, m->topics.n);
+    for (size_t i = 0; i < m->topics.n; i++) {
+        const struct kafka_stored_topic *t = &m->topics.items[i];
+        const struct kafka_stored_partition *p = t->partitions.items;
+        size_t n = 0;
+        for (size_t k = 0; k < t->partitions.n; k++) n += (p[k].roles & PARTITION_OWNED) != 0;
+        kafka_encode(&kafka_name_type, 0, &(struct kafka_name){t->name}, out);
+        put_number(out, n);
+        for (size_t k = 0; k < t->partitions.n; k++)
+            if (p[k].roles & PARTITION_OWNED) put_number(out, (size_t)p[k].index);
+    }
+    put_number(out, 0);
+}
+
+void subscription_encode(const struct kafka_stored_consumer *m, struct buffer *out) {
+    struct slice names = m->names, matches = m->matches;
+    struct kafka_name topic;
+    buffer_append(out, (uint8_t[2]){0}, 2);
+    put_number(out, group_count_names(names) + group_count_names(matches));
+    while (group_next_name(&names, &topic.name) || group_next_name(&matches, &topic.name))
+        kafka_encode(&kafka_name_type, 0, &topic, out);
+    put_number(out, 0);
 }

@@ -3,7 +3,7 @@
 #ifndef KAFKA_ASSIGNMENT_H
 #define KAFKA_ASSIGNMENT_H
 
-#include "base/bytes.h"
+#include "kafka/group_record.h"
 
 struct assigned_partition {
     struct slice topic; /* points into an assignment */
@@ -24,5 +24,9 @@ void assignments_sort(struct assignments *all);
 /* Returns a partition of a sorted list, or NULL. */
 const struct assigned_partition *assignments_find(const struct assignments *all,
                                                   struct assigned_partition wanted);
+
+/* Append the classic form of the partitions that a member of KIP-848 owns, or of its topics. */
+void assignment_encode(const struct kafka_stored_consumer *member, struct buffer *out);
+void subscription_encode(const struct kafka_stored_consumer *member, struct buffer *out);
 
 #endif

@@ -36,7 +36,7 @@ static struct slice find_protocol(struct slice protocols, struct slice name) {
 }
 
 struct slice kafka_group_metadata(const struct kafka_group *g, const struct group_member *m) {
-    return find_protocol(m->is.protocols, group_text_slice(&g->protocol));
+    return find_protocol(m->stored.protocols, group_text_slice(&g->protocol));
 }
 
 /* Lists those of the protocols that all members except one have, and returns their number. */
@@ -48,8 +48,8 @@ static size_t list_common(const struct kafka_group *g, struct slice protocols,
     for (struct cursor c = cursor_of(protocols);
          n < GROUP_MAX_PROTOCOLS && next_protocol(&c, &p);) {
         size_t i = 0;
-        while (i < g->n &&
-               (&g->members[i] == except || find_protocol(g->members[i].is.protocols, p.name).data))
+        while (i < g->n && (&g->members[i] == except ||
+                            find_protocol(g->members[i].stored.protocols, p.name).data))
             i++;
         if (i == g->n) names[n++] = p.name;
     }
@@ -59,7 +59,7 @@ static size_t list_common(const struct kafka_group *g, struct slice protocols,
 /* Returns the index of the name that a member prefers; n: it has none of them. */
 static size_t vote(const struct group_member *m, const struct slice *names, size_t n) {
     struct kafka_named_bytes p;
-    for (struct cursor c = cursor_of(m->is.protocols); next_protocol(&c, &p);)
+    for (struct cursor c = cursor_of(m->stored.protocols); next_protocol(&c, &p);)
         for (size_t i = 0; i < n; i++)
             if (is_equal(names[i], p.name)) return i;
     return n;
@@ -69,7 +69,7 @@ static size_t vote(const struct group_member *m, const struct slice *names, size
 static struct slice elect_protocol(const struct kafka_group *g) {
     struct slice names[GROUP_MAX_PROTOCOLS] = {0};
     size_t votes[GROUP_MAX_PROTOCOLS + 1] = {0}, best = 0;
-    size_t n = list_common(g, g->members[0].is.protocols, NULL, names);
+    size_t n = list_common(g, g->members[0].stored.protocols, NULL, names);
     for (size_t i = 0; i < g->n; i++) votes[vote(&g->members[i], names, n)]++;
     for (size_t i = 1; i < n; i++)
         if (votes[i] > votes[best]) best = i;
@@ -113,7 +113,7 @@ static bool misses_partition(const struct kafka_group *g, count_partitions_fn *c
     struct assignments all = {0};
     bool is_known = false, misses = false;
     for (size_t i = 0; i < g->n; i++)
-        is_known |= assignments_add(&all, g->members[i].is.assignment);
+        is_known |= assignments_add(&all, g->members[i].stored.assignment);
     assignments_sort(&all);
     for (size_t i = 0; i < g->n && is_known && !all.failed; i++) {
         struct subscription s = subscription_of(g, &g->members[i]);
@@ -137,29 +137,29 @@ static size_t size_of(const struct kafka_stored_member *m) {
 
 /* Copies the fields, which may point into the member itself. Returns false if out of memory. */
 static bool set_member(struct kafka_group *g, struct group_member *m,
-                       struct kafka_stored_member is) {
-    struct slice *slices[] = {&is.id,   &is.instance,  &is.client,
-                              &is.host, &is.protocols, &is.assignment};
-    uint8_t *bytes = malloc(size_of(&is) - sizeof *m + 1), *at = bytes;
+                       struct kafka_stored_member stored) {
+    struct slice *slices[] = {&stored.id,   &stored.instance,  &stored.client,
+                              &stored.host, &stored.protocols, &stored.assignment};
+    uint8_t *bytes = malloc(size_of(&stored) - sizeof *m + 1), *at = bytes;
     if (!bytes) return false;
     for (size_t i = 0; i < sizeof slices / sizeof slices[0]; i++) {
         if (slices[i]->data) slices[i]->data = memcpy(at, slices[i]->data, slices[i]->size_bytes);
         at += slices[i]->size_bytes;
     }
     free(m->bytes);
-    g->size_bytes += size_of(&is) - m->size_bytes;
-    m->is = is;
+    g->size_bytes += size_of(&stored) - m->size_bytes;
+    m->stored = stored;
     m->bytes = bytes;
-    m->size_bytes = size_of(&is);
+    m->size_bytes = size_of(&stored);
     return true;
 }
 
 /* Returns NULL if out of memory. */
 static struct group_member *add_member(struct kafka_group *g,
-                                       const struct kafka_stored_member *is) {
+                                       const struct kafka_stored_member *stored) {
     if (!ARRAY_GROW(g->members, g->n, g->capacity)) return NULL;
     g->members[g->n] = (struct group_member){0};
-    return set_member(g, &g->members[g->n], *is) ? &g->members[g->n++] : NULL;
+    return set_member(g, &g->members[g->n], *stored) ? &g->members[g->n++] : NULL;
 }
 
 static void wake(const struct group_member *m) {
@@ -167,7 +167,7 @@ static void wake(const struct group_member *m) {
 }
 
 static void renew(struct group_member *m, uint64_t now_ms) {
-    m->deadline_ms = now_ms + (uint64_t)m->is.session_ms;
+    m->deadline_ms = now_ms + (uint64_t)m->stored.session_ms;
 }
 
 void kafka_group_set_waiter(struct group_member *m, struct group_waiter *waiter, uint64_t now_ms) {
@@ -192,7 +192,7 @@ void kafka_group_free(struct kafka_group *g) {
 
 static struct group_member *find_by(struct kafka_group *g, struct slice text, bool is_instance) {
     for (size_t i = 0; i < g->n && text.size_bytes; i++)
-        if (is_equal(is_instance ? g->members[i].is.instance : g->members[i].is.id, text))
+        if (is_equal(is_instance ? g->members[i].stored.instance : g->members[i].stored.id, text))
             return &g->members[i];
     return NULL;
 }
@@ -201,7 +201,7 @@ enum kafka_error kafka_group_find(struct kafka_group *g, struct slice id, struct
                                   struct group_member **member) {
     *member = instance.size_bytes ? find_by(g, instance, true) : find_by(g, id, false);
     if (!*member) return KAFKA_UNKNOWN_MEMBER_ID;
-    return is_equal((*member)->is.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
+    return is_equal((*member)->stored.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
 }
 
 enum kafka_error kafka_group_hear(struct kafka_group *g, struct slice id, struct slice instance,
@@ -223,7 +223,8 @@ static void enter(struct kafka_group *g, enum group_state state, uint64_t now_ms
     if (state == GROUP_STABLE) return; /* the deadline for SyncGroup stays */
     g->deadline_ms = now_ms;
     for (size_t i = 0; i < g->n; i++) {
-        g->deadline_ms = max_u64(g->deadline_ms, now_ms + (uint64_t)g->members[i].is.rebalance_ms);
+        g->deadline_ms =
+            max_u64(g->deadline_ms, now_ms + (uint64_t)g->members[i].stored.rebalance_ms);
         g->members[i].owes_sync = state == GROUP_COMPLETING;
     }
 }
@@ -242,7 +243,7 @@ static void begin_generation(struct kafka_group *g, size_t leader, uint64_t now_
     set_text(&g->protocol, elect_protocol(g));
     for (struct group_member *m = g->members; m < g->members + g->n; m++) {
         m->is_joining = m->is_new = false;
-        m->is.assignment.size_bytes = 0;
+        m->stored.assignment.size_bytes = 0;
     }
     enter(g, GROUP_COMPLETING, now_ms);
 }
@@ -253,7 +254,7 @@ static void end_preparing_if_due(struct kafka_group *g, uint64_t now_ms) {
     bool is_late = now_ms >= g->deadline_ms;
     if (g->state != GROUP_PREPARING) return;
     for (size_t i = g->n; i-- > 0;)
-        if (is_late && !g->members[i].is_joining && !g->members[i].is.instance.size_bytes)
+        if (is_late && !g->members[i].is_joining && !g->members[i].stored.instance.size_bytes)
             remove_member(g, &g->members[i]);
     for (size_t i = g->n; i-- > 0;) {
         n_joining += g->members[i].is_joining;
@@ -275,18 +276,19 @@ static void rebalance(struct kafka_group *g, uint64_t now_ms) {
 /* Sets *member to the one that joins again, or is replaced; NULL: none. */
 static enum kafka_error check_join(struct kafka_group *g, const struct group_join *j,
                                    struct group_member **member) {
-    const struct kafka_stored_member *is = &j->member;
-    if (is->session_ms < GROUP_LEAST_SESSION_MS || is->session_ms > GROUP_MOST_SESSION_MS)
+    const struct kafka_stored_member *stored = &j->member;
+    if (stored->session_ms < GROUP_LEAST_SESSION_MS || stored->session_ms > GROUP_MOST_SESSION_MS)
         return KAFKA_INVALID_SESSION_TIMEOUT;
-    enum kafka_error error = kafka_group_find(g, is->id, is->instance, member);
+    enum kafka_error error = kafka_group_find(g, stored->id, stored->instance, member);
     if (error && !j->is_id_new) return error;
     bool has_others = g->n > (*member != NULL);
     if (j->type.size_bytes == 0 || j->type.size_bytes > GROUP_MAX_NAME_BYTES ||
         (has_others && !is_equal(j->type, group_text_slice(&g->type))) ||
-        list_common(g, is->protocols, *member, (struct slice[GROUP_MAX_PROTOCOLS]){0}) == 0)
+        list_common(g, stored->protocols, *member, (struct slice[GROUP_MAX_PROTOCOLS]){0}) == 0)
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-    size_t before_bytes = *member ? (*member)->size_bytes - (*member)->is.assignment.size_bytes : 0;
-    if (g->size_bytes - before_bytes + size_of(is) > GROUP_MAX_BYTES ||
+    size_t before_bytes =
+        *member ? (*member)->size_bytes - (*member)->stored.assignment.size_bytes : 0;
+    if (g->size_bytes - before_bytes + size_of(stored) > GROUP_MAX_BYTES ||
         (!*member && g->n == GROUP_MAX_MEMBERS))
         return KAFKA_GROUP_MAX_SIZE_REACHED;
     return KAFKA_OK;
@@ -304,18 +306,18 @@ static bool resume(struct kafka_group *g, struct group_member *m) {
 
 enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join *j,
                                   uint64_t now_ms) {
-    struct kafka_stored_member is = j->member;
+    struct kafka_stored_member stored = j->member;
     struct group_member *m;
     enum kafka_error error = check_join(g, j, &m);
     if (error) return error;
     /* The leader joins again to have the assignments changed. Another member has missed a reply. */
     bool goes_on = m && g->state != GROUP_PREPARING &&
                    (j->is_id_new ? g->state == GROUP_STABLE
-                                 : is_equal(m->is.protocols, is.protocols) &&
+                                 : is_equal(m->stored.protocols, stored.protocols) &&
                                        (m != g->members || g->state == GROUP_COMPLETING));
-    if (m) is.assignment = m->is.assignment;
-    if (m && !set_member(g, m, is)) return KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (!m && !(m = add_member(g, &is))) return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (m) stored.assignment = m->stored.assignment;
+    if (m && !set_member(g, m, stored)) return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (!m && !(m = add_member(g, &stored))) return KAFKA_COORDINATOR_NOT_AVAILABLE;
     set_text(&g->type, j->type);
     g->idle_hours = 0;
     if (goes_on && j->is_id_new) goes_on = resume(g, m);
@@ -333,13 +335,13 @@ enum kafka_error kafka_group_assign(struct kafka_group *g,
     enum kafka_error error = n > GROUP_MAX_MEMBERS ? KAFKA_GROUP_MAX_SIZE_REACHED : KAFKA_OK;
     size_t size_bytes = 0;
     for (size_t i = 0; i < n; i++) size_bytes += assignments[i].bytes.size_bytes;
-    for (size_t i = 0; i < g->n; i++) size_bytes += size_of(&g->members[i].is);
+    for (size_t i = 0; i < g->n; i++) size_bytes += size_of(&g->members[i].stored);
     if (size_bytes > GROUP_MAX_BYTES) error = KAFKA_GROUP_MAX_SIZE_REACHED;
     for (size_t i = 0; i < n && !error; i++) {
         struct group_member *m = find_by(g, assignments[i].name, false);
-        struct kafka_stored_member is = m ? m->is : (struct kafka_stored_member){0};
-        is.assignment = assignments[i].bytes;
-        if (m && !set_member(g, m, is)) error = KAFKA_COORDINATOR_NOT_AVAILABLE;
+        struct kafka_stored_member stored = m ? m->stored : (struct kafka_stored_member){0};
+        stored.assignment = assignments[i].bytes;
+        if (m && !set_member(g, m, stored)) error = KAFKA_COORDINATOR_NOT_AVAILABLE;
     }
     g->members[0].owes_sync = false;
     enter(g, error ? GROUP_PREPARING : GROUP_STABLE, now_ms);
@@ -395,7 +397,7 @@ void kafka_group_encode(struct kafka_group *g, struct buffer *out) {
     size_t count_at = out->size_bytes - 4;
     for (size_t i = 0; i < g->n; i++) {
         if (g->members[i].is_new) continue;
-        kafka_encode(&kafka_stored_member_type, 0, &g->members[i].is, out);
+        kafka_encode(&kafka_stored_member_type, 0, &g->members[i].stored, out);
         n++;
     }
     if (!out->failed) kafka_put(out->data + count_at, 4, n);
@@ -415,14 +417,15 @@ bool kafka_group_load(struct kafka_group *g, const struct kafka_stored_group *st
     }
     enter(g, g->n ? (enum group_state)stored->state : GROUP_EMPTY, now_ms);
     g->is_dirty = false;
-    g->is_unwatched = g->state == GROUP_STABLE && g->members[0].is.instance.size_bytes > 0;
+    g->is_unwatched = g->state == GROUP_STABLE && g->members[0].stored.instance.size_bytes > 0;
     return true;
 }
 
 bool kafka_group_drop_foreign(struct kafka_group *g, uint64_t cluster_id, uint64_t now_ms) {
     size_t n = g->n;
     for (size_t i = n; i-- > 0;)
-        if (member_id_is_foreign(g->members[i].is.id, cluster_id)) remove_member(g, &g->members[i]);
+        if (member_id_is_foreign(g->members[i].stored.id, cluster_id))
+            remove_member(g, &g->members[i]);
     if (g->n == n) return false;
     rebalance(g, now_ms);
     return true;

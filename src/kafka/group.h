@@ -21,7 +21,7 @@ struct group_waiter {
 };
 
 struct group_member {
-    struct kafka_stored_member is; /* its slices point into `bytes` */
+    struct kafka_stored_member stored; /* its slices point into `bytes` */
     uint8_t *bytes;
     size_t size_bytes;
     uint64_t deadline_ms;        /* of its session, which does not end while it has a waiter */
@@ -49,7 +49,7 @@ struct kafka_group {
     uint64_t earliest_ms, deadline_ms; /* for the end of PREPARING, or for each SyncGroup */
     uint16_t idle_hours;               /* for the owner; a member resets it */
     bool is_dirty;
-    /* A static leader that resumes does not learn that it leads, and so does not watch the topics.
+    /* A static leader that resumes may not learn that it leads, and then does not watch the topics.
      * This is not stored: after a load, it is assumed for each static leader. */
     bool is_unwatched;
     bool has_resumed; /* a static member has resumed since the last kafka_group_review */

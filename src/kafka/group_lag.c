@@ -2,16 +2,29 @@
 
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "base/error.h"
 #include "record/topic_names.h"
 
-void lag_walk_free(struct lag_walk *w) {
+struct lag_members {
+    struct group_lag group;
+    struct kafka_stored_consumer_group epochs;
+    struct buffer assignments; /* each follows its size, which has 4 bytes */
+};
+
+static void forget_group(struct lag_walk *w) {
     buffer_free(&w->bytes);
     free(w->assigned.items);
     free(w->is_counted);
     w->assigned = (struct assignments){0};
     w->is_counted = NULL;
     w->group = (struct group_lag){0};
+}
+
+void lag_walk_free(struct lag_walk *w) {
+    forget_group(w);
+    while (w->n_early > 0) buffer_free(&w->early[--w->n_early].assignments);
+    free(w->early);
 }
 
 static void count(struct lag_walk *w, struct slice name, const struct lag_log *log, int64_t offset,
@@ -37,25 +50,50 @@ replog_status lag_walk_finish(struct lag_walk *w, replog_error *err) {
         if (status == REPLOG_OK) count(w, slice_of_text(name.text), &log, -1, true);
     }
     if (w->group.name[0]) w->on_group(w->user, &w->group);
-    lag_walk_free(w);
+    forget_group(w);
     return REPLOG_OK;
+}
+
+/* Keeps an entry of KIP-848 until the stored_group follows. Returns false if out of memory. */
+static bool keep_early(struct lag_walk *w, const struct group_record *r) {
+    if (!w->n_early || slice_compare(r->name, slice_of_text(w->early[w->n_early - 1].group.name))) {
+        if (!ARRAY_GROW(w->early, w->n_early, w->capacity)) return false;
+        w->early[w->n_early] = (struct lag_members){.epochs = r->consumer_group};
+        memcpy(w->early[w->n_early++].group.name, r->name.data, r->name.size_bytes);
+    }
+    if (r->kind != RECORD_CONSUMER) return true;
+    struct lag_members *e = &w->early[w->n_early - 1];
+    struct buffer *out = &e->assignments;
+    size_t at = out->size_bytes;
+    e->group.n_members++;
+    e->group.state = group_state_with(e->group.state, &e->epochs, &r->consumer);
+    buffer_u32(out, 0);
+    assignment_encode(&r->consumer, out);
+    if (!out->failed) put_u32(out->data + at, (uint32_t)(out->size_bytes - at - 4));
+    return !out->failed;
 }
 
 /* Returns false if out of memory. */
 static bool take_members(struct lag_walk *w, const struct kafka_stored_group *g) {
+    const struct buffer *all = &w->bytes;
     w->group.n_members = g->members.n;
     w->group.state = g->members.n ? (enum group_state)g->state : GROUP_EMPTY;
     if (!group_has_consumers(g->type)) return true;
     for (size_t i = 0; i < g->members.n; i++) {
         const struct slice bytes = g->members.items[i].assignment;
+        buffer_u32(&w->bytes, (uint32_t)bytes.size_bytes);
         if (bytes.size_bytes) buffer_append(&w->bytes, bytes.data, bytes.size_bytes);
     }
     if (w->bytes.failed) return false;
-    for (size_t i = 0, at = 0; at < w->bytes.size_bytes; i++) {
-        const struct slice bytes = {w->bytes.data + at, g->members.items[i].assignment.size_bytes};
-        (void)assignments_add(&w->assigned, bytes);
-        at += bytes.size_bytes;
+    ARRAY_SKIP_WHILE(w->n_used, w->n_early,
+                     strcmp(w->early[w->n_used].group.name, w->group.name) < 0);
+    if (w->n_used < w->n_early && strcmp(w->early[w->n_used].group.name, w->group.name) == 0) {
+        w->group = w->early[w->n_used].group;
+        all = &w->early[w->n_used].assignments;
     }
+    for (size_t at = 0; at < all->size_bytes; at += 4 + get_u32(all->data + at))
+        (void)assignments_add(&w->assigned,
+                              (struct slice){all->data + at + 4, get_u32(all->data + at)});
     assignments_sort(&w->assigned);
     w->is_counted = calloc(w->assigned.n + 1, sizeof *w->is_counted);
     return w->is_counted && !w->assigned.failed;
@@ -78,6 +116,8 @@ static replog_status take_offset(struct lag_walk *w, const struct group_record *
 }
 
 replog_status lag_walk_take(struct lag_walk *w, const struct group_record *r, replog_error *err) {
+    if (r->kind >= RECORD_CONSUMER_GROUP)
+        return keep_early(w, r) ? REPLOG_OK : error_no_memory(err, "a group's assignments");
     if (!r->log.size_bytes || slice_compare(r->name, slice_of_text(w->group.name)) != 0) {
         replog_status status = lag_walk_finish(w, err);
         if (status != REPLOG_OK) return status;

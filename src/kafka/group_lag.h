@@ -37,6 +37,10 @@ struct lag_walk {
     struct buffer bytes;         /* of its assignments */
     struct assignments assigned; /* points into `bytes` */
     bool *is_counted;            /* for each assigned partition */
+
+    /* The groups of KIP-848, whose members precede all other entries. */
+    struct lag_members *early;
+    size_t n_early, n_used, capacity;
 };
 /* Takes the next entry. Fails like find_log, or if out of memory. */
 replog_status lag_walk_take(struct lag_walk *w, const struct group_record *record,

@@ -95,9 +95,10 @@ static enum kafka_error fetch_offset(struct consumer_of_group *c) {
     uint64_t floor = sim_oracle_log_end(sim);
     struct kafka_numbered_topic topic = {slice_of_text(sim_log_name(SIM_LASTING_TOPIC)),
                                          {&(struct kafka_index){0}, 1}};
-    const struct kafka_offset_fetch_reply *reply =
-        sim_kafka_call(&c->k, "OffsetFetch",
-                       &(struct kafka_offset_fetch_request){c->group, .topics = {&topic, 1}});
+    struct kafka_offset_fetch_group group = {c->group, {0}, -1, {&topic, 1}};
+    const struct kafka_offset_fetch_reply *all = sim_kafka_call(
+        &c->k, "OffsetFetch", &(struct kafka_offset_fetch_request){.groups = {&group, 1}});
+    const struct kafka_committed_group *reply = all ? all->groups.items : NULL;
     if (!reply || reply->error_code)
         return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
     sim_oracle_offset(sim, c->group, SIM_LASTING_TOPIC, floor,

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "server/kafka/groups/group_store.h"
-#include "server/kafka/groups/group_table.h"
+#include "server/kafka/groups/tables.h"
 #include "sim_watch_impl.h"
 #include "state/apply.h"
 #include "store_mem.h"
@@ -81,20 +81,32 @@ static replog_status check_group_record(void *table, const struct group_record *
                                         replog_error *err) {
     const struct named_group *g = group_table_find(table, r->name);
     const struct group_offset *o = r->log.size_bytes ? group_table_offset(g, r->log) : NULL;
-    if (g && g->group.n > 0)
+    if (g && !group_is_empty(g))
         return error_set(err, REPLOG_INTERNAL, "a member of the old cluster keeps its positions");
-    if (r->log.size_bytes && (!o || o->is.offset != r->offset.offset))
+    if (r->log.size_bytes && (!o || o->stored.offset != r->offset.offset))
         return error_set(err, REPLOG_INTERNAL, "a committed offset is lost");
     return REPLOG_OK;
 }
 
+static replog_status check_group_entry(void *table, struct slice key, struct slice value,
+                                       replog_error *err) {
+    struct kafka_arena arena = {0};
+    struct group_record r;
+    replog_status status = group_store_decode(key, value, &arena, &r, err);
+    if (status == REPLOG_OK) status = check_group_record(table, &r, err);
+    kafka_arena_free(&arena);
+    return status;
+}
+
 /* Loads Kafka's groups, as each leader of the new cluster does. */
 static void check_groups(struct sim *sim, struct store *store) {
-    struct group_table table = {.cluster_id = CLUSTER};
+    struct tables *all = tables_new(CLUSTER);
+    CHECK(all);
     replog_error err;
-    replog_status status = group_table_load(&table, store, 1, &err);
-    if (status == REPLOG_OK) status = group_store_each(store, check_group_record, &table, &err);
-    group_table_free(&table);
+    replog_status status = tables_load(all, store, 1, &err);
+    if (status == REPLOG_OK)
+        status = group_store_each(store, check_group_entry, &all->groups, &err);
+    tables_free(all);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND)
         sim_fail(sim, "[restore] in the restored groups, %s", err.text);
 }

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "server/kafka/groups/group_table.h"
+#include "server/kafka/groups/tables.h"
 
 enum { N = 6, SESSION_MS = 5000, REBALANCE_MS = 2000, HOUR_MS = 3600000 };
 
@@ -88,7 +88,7 @@ static void check(struct kafka_group *g) {
         if (g->state == GROUP_PREPARING) continue;
         assert_false(m->is_joining || m->is_new);
         assert_non_null(kafka_group_metadata(g, m).data);
-        assert_int_equal(m->is.assignment.size_bytes,
+        assert_int_equal(m->stored.assignment.size_bytes,
                          g->state == GROUP_STABLE && m == g->members ? 3 : 0);
     }
     assert_int_equal(g->size_bytes, size_bytes);
@@ -176,58 +176,60 @@ static void static_members_rebalance_when_most_prefer_another_protocol(void **st
 static void offsets_expire_after_seven_idle_days_of_running(void **state) {
     const struct slice name = slice_of_text("g"), log = slice_of_text("a");
     const struct kafka_stored_offset offset = {5, 7, {0}};
-    struct group_table t = {0};
+    struct tables *all = tables_new(0);
+    struct group_table *t = &all->groups;
     uint64_t now_ms = 1;
     (void)state;
     for (int round = 0; round < 2; round++) {
-        assert_true(
-            group_table_commit(&t, group_table_add(&t, name, now_ms), log, &offset, now_ms));
+        assert_true(group_table_commit(t, group_table_add(t, name, now_ms), log, &offset, now_ms));
         for (int i = 1; i < GROUPS_MAX_IDLE_HOURS; i++)
-            group_table_tick(&t, now_ms += i == 9 ? 1000 * (uint64_t)HOUR_MS : HOUR_MS);
-        assert_non_null(group_table_offset(group_table_find(&t, name), log));
+            tables_tick(all, now_ms += i == 9 ? 1000 * (uint64_t)HOUR_MS : HOUR_MS);
+        assert_non_null(group_table_offset(group_table_find(t, name), log));
     }
-    group_table_tick(&t, now_ms + HOUR_MS);
-    assert_int_equal(t.n + t.size_bytes, 0);
-    group_table_free(&t);
+    tables_tick(all, now_ms + HOUR_MS);
+    assert_int_equal(t->n + t->size_bytes, 0);
+    tables_free(all);
 }
 
 static void the_table_has_limits(void **state) {
     static const uint8_t note[GROUPS_MAX_METADATA_LENGTH];
     struct kafka_stored_offset offset = {5, 7, {note, sizeof note}};
-    struct group_table t = {0};
+    struct tables *all = tables_new(0);
+    struct group_table *t = &all->groups;
     size_t n_offsets = 0;
     char name[16];
     (void)state;
     for (unsigned i = 0; i <= GROUPS_MAX; i++) {
         (void)snprintf(name, sizeof name, "%06u", i);
-        struct named_group *g = group_table_add(&t, slice_of_text(name), 1);
+        struct named_group *g = group_table_add(t, slice_of_text(name), 1);
         assert_int_equal(g != NULL, i < GROUPS_MAX);
-        if (g) n_offsets += group_table_commit(&t, g, slice_of_text("a"), &offset, 1);
+        if (g) n_offsets += group_table_commit(t, g, slice_of_text("a"), &offset, 1);
     }
     assert_in_range(n_offsets, GROUPS_MAX * 7 / 10, GROUPS_MAX * 3 / 4);
-    assert_in_range(t.size_bytes, 1, GROUPS_OFFSETS_BYTES);
-    assert_true(group_table_is_behind(&t));
+    assert_in_range(t->size_bytes, 1, GROUPS_OFFSETS_BYTES);
+    assert_true(journal_is_behind(t->journal));
     offset.offset++;
-    assert_true(group_table_commit(&t, t.groups[0], slice_of_text("a"), &offset, 1));
-    group_table_free(&t);
+    assert_true(group_table_commit(t, t->groups[0], slice_of_text("a"), &offset, 1));
+    tables_free(all);
 }
 
 static void a_read_waits_only_for_the_records_of_its_group(void **state) {
     const struct slice a = slice_of_text("a"), b = slice_of_text("b");
     const struct kafka_stored_offset offset = {5, 7, {0}};
-    struct group_table t = {0};
+    struct tables *all = tables_new(0);
+    struct group_table *t = &all->groups;
     (void)state;
-    assert_true(group_table_commit(&t, group_table_add(&t, a, 1), a, &offset, 1));
-    group_table_committed(&t, t.queue.size_bytes);
-    assert_true(group_table_commit(&t, group_table_add(&t, b, 1), a, &offset, 1));
-    assert_true(group_table_marks(&t, a).offsets_bytes <= t.committed_bytes);
-    assert_true(group_table_marks(&t, b).offsets_bytes > t.committed_bytes);
-    group_table_committed(&t, t.queue.size_bytes);
-    group_table_delete(&t, group_table_find(&t, a));
-    assert_true(group_table_marks(&t, a).offsets_bytes > t.committed_bytes);
-    assert_true(group_table_add(&t, a, 1)->marks.offsets_bytes > t.committed_bytes);
-    assert_true(group_table_marks(&t, b).offsets_bytes <= t.committed_bytes);
-    group_table_free(&t);
+    assert_true(group_table_commit(t, group_table_add(t, a, 1), a, &offset, 1));
+    journal_committed(t->journal, t->journal->queue.size_bytes);
+    assert_true(group_table_commit(t, group_table_add(t, b, 1), a, &offset, 1));
+    assert_true(group_table_marks(t, a).offsets_bytes <= t->journal->committed_bytes);
+    assert_true(group_table_marks(t, b).offsets_bytes > t->journal->committed_bytes);
+    journal_committed(t->journal, t->journal->queue.size_bytes);
+    group_table_delete(t, group_table_find(t, a));
+    assert_true(group_table_marks(t, a).offsets_bytes > t->journal->committed_bytes);
+    assert_true(group_table_add(t, a, 1)->marks.offsets_bytes > t->journal->committed_bytes);
+    assert_true(group_table_marks(t, b).offsets_bytes <= t->journal->committed_bytes);
+    tables_free(all);
 }
 
 int main(void) {

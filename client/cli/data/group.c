@@ -26,7 +26,8 @@ const char help_group[] =
     "JSON:\n"
     "list prints one object for each group. A text that is not UTF-8 is in base64, in a\n"
     "field whose name ends with _b64.\n"
-    "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance\n"
+    "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance;\n"
+    "                with group.protocol=consumer, the last two are Assigning and Reconciling\n"
     "  members, lag  the number of its members, and its lag\n"
     "\n"
     "show prints one object for each member and each offset.\n"
@@ -84,14 +85,22 @@ static void print_group(void *user, const struct group_lag *g) {
     end_line(l);
 }
 
-static void print_members(struct listing *l, const struct kafka_stored_group *g) {
-    for (size_t i = 0; l->wanted && i < g->members.n; i++) {
-        begin_line(l, "member");
-        add_text(l, "member", g->members.items[i].id);
-        add_text(l, "client", g->members.items[i].client);
-        add_text(l, "host", g->members.items[i].host);
-        end_line(l);
-    }
+static void print_member(struct listing *l, struct slice id, struct slice client,
+                         struct slice host) {
+    if (!l->wanted) return;
+    begin_line(l, "member");
+    add_text(l, "member", id);
+    add_text(l, "client", client);
+    add_text(l, "host", host);
+    end_line(l);
+}
+
+static void print_members(struct listing *l, const struct group_record *r) {
+    const struct kafka_stored_member *m = r->group.members.items;
+    for (size_t i = 0; i < r->group.members.n; i++)
+        print_member(l, m[i].id, m[i].client, m[i].host);
+    if (r->kind == RECORD_CONSUMER)
+        print_member(l, r->consumer.id, r->consumer.client, r->consumer.host);
 }
 
 static int compare(const void *name, const void *log) {
@@ -124,34 +133,54 @@ static void print_partition(void *user, const struct partition_lag *p) {
     end_line(l);
 }
 
-static replog_status read_groups(struct listing *l, replog_client *log, replog_error *err) {
-    char to[GROUP_MAX_NAME_BYTES + 2];
+static replog_status read_range(struct lag_walk *walk, replog_client *log,
+                                const replog_scan_options *options, replog_error *err) {
     struct kafka_arena arena = {0};
     struct group_record record;
-    replog_scan_options options = {0};
     replog_scan *scan = NULL;
     replog_pair pair;
-    struct lag_walk walk = {
-        .find_log = find_log, .on_partition = print_partition, .on_group = print_group, .user = l};
-    if (l->wanted)
-        options = (replog_scan_options){.from_key = l->wanted,
-                                        .from_key_bytes = strlen(l->wanted),
-                                        .to_key = to,
-                                        .to_key_bytes =
-                                            (size_t)snprintf(to, sizeof to, "%s\1", l->wanted)};
-    replog_status status = replog_scan_open(log, &options, &scan, err);
+    replog_status status = replog_scan_open(log, options, &scan, err);
     while (!status && !(status = replog_scan_next(scan, &pair, err))) {
         if (group_record_decode((struct slice){pair.key, pair.key_bytes},
                                 (struct slice){pair.value, pair.value_bytes}, &arena, &record)) {
-            print_members(l, &record.group);
-            status = lag_walk_take(&walk, &record, err);
+            print_members(walk->user, &record);
+            status = lag_walk_take(walk, &record, err);
         }
         if (arena.failed) status = error_no_memory(err, "a group");
     }
     replog_scan_close(scan);
     kafka_arena_free(&arena);
-    if (status == REPLOG_NOT_FOUND || replog_error_cause(err) == REPLOG_CAUSE_NO_LOG)
-        status = lag_walk_finish(&walk, err);
+    return status == REPLOG_NOT_FOUND || replog_error_cause(err) == REPLOG_CAUSE_NO_LOG ? REPLOG_OK
+                                                                                        : status;
+}
+
+/* Reads the entries whose keys begin with the group's key of that kind, which ends with NUL. */
+static replog_status read_group(struct lag_walk *walk, replog_client *log, const char *name,
+                                enum group_record_kind kind, replog_error *err) {
+    uint8_t to[GROUP_MAX_NAME_BYTES + 3];
+    struct buffer from = {0};
+    group_record_put_key(&from, &(struct group_record){kind, .name = slice_of_text(name)});
+    const replog_scan_options options = {.from_key = from.data,
+                                         .from_key_bytes = from.size_bytes,
+                                         .to_key = to,
+                                         .to_key_bytes = from.size_bytes};
+    if (!from.failed) {
+        memcpy(to, from.data, from.size_bytes);
+        to[from.size_bytes - 1] = 1;
+    }
+    replog_status status =
+        from.failed ? error_no_memory(err, "a key") : read_range(walk, log, &options, err);
+    buffer_free(&from);
+    return status;
+}
+
+static replog_status read_groups(struct listing *l, replog_client *log, replog_error *err) {
+    struct lag_walk walk = {
+        .find_log = find_log, .on_partition = print_partition, .on_group = print_group, .user = l};
+    replog_status status = l->wanted ? read_group(&walk, log, l->wanted, RECORD_CONSUMER_GROUP, err)
+                                     : read_range(&walk, log, &(replog_scan_options){0}, err);
+    if (!status && l->wanted) status = read_group(&walk, log, l->wanted, RECORD_GROUP, err);
+    if (!status) status = lag_walk_finish(&walk, err);
     lag_walk_free(&walk);
     if (status || l->has_group || !l->wanted) return status;
     return error_set(err, REPLOG_NOT_FOUND, "there is no such group: see 'replog group list'");

@@ -30,11 +30,11 @@ struct coordinator;
 struct entrance;
 struct fetch_session;
 struct group_meter;
+struct group_request;
 struct indexing;
 struct planning;
 struct request;
 struct topics;
-struct visit;
 
 /* The result of one bounded piece of work for a request. */
 enum step {
@@ -81,14 +81,14 @@ struct request {
     bool needs_answers;        /* `step` is not called while any are awaited */
     bool is_submitted;         /* it only waits for its answers */
     bool has_no_reply;
-    struct indexing *indexing;        /* partitions.c */
-    struct planning *planning;        /* plans.c */
-    struct visit *visit;              /* coordinator.c */
-    uint64_t index_term;              /* of this member at its last read index */
-    uint64_t index_seq, logs_version; /* of that read index */
-    uint64_t epoch_term;              /* for epochs_at, as of that read index */
-    struct topics *topics;            /* as of its last read index; may be NULL */
-    replog_error refusal;             /* of its last question to the replica, by a callback */
+    struct indexing *indexing;           /* partitions.c */
+    struct planning *planning;           /* plans.c */
+    struct group_request *group_request; /* coordinator.c */
+    uint64_t index_term;                 /* of this member at its last read index */
+    uint64_t index_seq, logs_version;    /* of that read index */
+    uint64_t epoch_term;                 /* for epochs_at, as of that read index */
+    struct topics *topics;               /* as of its last read index; may be NULL */
+    replog_error refusal;                /* of its last question to the replica, by a callback */
 };
 
 /* The place of a connection in the queue of a gate. */

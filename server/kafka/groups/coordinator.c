@@ -1,6 +1,6 @@
 /* The coordinator is a task with at most one question to the replica. So its appends keep their
  * order, and a failed one can simply be repeated. They name their term, and the core refuses them
- * in any other: the table is always the result of the log and of the queue. */
+ * in any other: the tables are always the result of the log and of the journal. */
 #include "server/kafka/groups/coordinator.h"
 
 #include <stdio.h>
@@ -12,6 +12,7 @@
 #include "replica/peer/log_change.h"
 #include "server/kafka/connections/chore.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/topics/partitions.h"
 
 enum {
     TICK_MS = 100,
@@ -34,45 +35,48 @@ struct coordinator {
     atomic_bool is_answered;
     uint64_t retry_ms, ticked_ms, pruned_ms;
     struct core_batch batch;
-    bool is_aborted, needs_index;
+    bool is_aborted, needs_index, needs_review;
     size_t appended_bytes;
     struct topics *topics; /* of the last read index, until it is used */
     uint64_t index_seq, index_term, logs_version;
 
-    struct mutex lock; /* guards the rest; taken before that of a connection */
-    struct group_table table;
-    uint64_t term;             /* of the table; 0: it is not loaded */
-    uint64_t epoch;            /* rises when the table is dropped */
-    uint64_t log_id;           /* 0: there is no log yet */
-    LIST_HEAD(, visit) visits; /* those that wait for the table, or for a commit */
-    replog_error failure;      /* of the last question; logged when a visit gives up */
+    struct mutex lock;                   /* guards the rest; taken before that of a connection */
+    struct tables *tables;               /* NULL: they are not loaded */
+    uint64_t term;                       /* of the tables; 0: none */
+    uint64_t epoch;                      /* rises when the tables are dropped */
+    uint64_t log_id;                     /* 0: there is no log yet */
+    LIST_HEAD(, group_request) requests; /* those that wait for the table, or for a commit */
+    replog_error failure;                /* of the last question; logged when a request gives up */
 };
 
 /* The way of one request through the coordinator. */
-struct visit {
+struct group_request {
     struct group_waiter waiter; /* must be the first field */
-    LIST_ENTRY(visit) link;
+    LIST_ENTRY(group_request) link;
     bool is_listed, is_served;
     struct request *r;
     const struct group_handler *handler;
     uint64_t epoch;        /* of the table that it has seen; 0: none */
-    uint64_t needed_bytes; /* of the table's committed_bytes */
-    uint64_t until_ms;
+    uint64_t needed_bytes; /* of the journal's committed_bytes */
+    uint64_t until_ms;     /* 0: its wait has not begun */
+    uint32_t level;
 };
 
 /* ---- The table */
 
-static void wake_visits_locked(struct coordinator *k) {
-    for (struct visit *v = LIST_FIRST(&k->visits); v; v = LIST_NEXT(v, link))
-        if (v->epoch != k->epoch || v->needed_bytes <= k->table.committed_bytes)
-            connection_wake(v->r->c);
+static void wake_requests_locked(struct coordinator *k) {
+    for (struct group_request *q = LIST_FIRST(&k->requests); q; q = LIST_NEXT(q, link))
+        if (!k->tables || q->epoch != k->epoch ||
+            q->needed_bytes <= k->tables->journal.committed_bytes)
+            connection_wake(q->r->c);
 }
 
 static void drop_locked(struct coordinator *k) {
-    group_table_free(&k->table);
+    tables_free(k->tables);
+    k->tables = NULL;
     k->term = k->log_id = 0;
     k->epoch++;
-    wake_visits_locked(k);
+    wake_requests_locked(k);
 }
 
 static uint64_t leading_term(const struct coordinator *k) {
@@ -90,29 +94,29 @@ static uint64_t cluster_id_of(struct replica *replica) {
 static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_error *err) {
     struct replica *replica = k->port->s->replica;
     const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));
-    struct group_table table = {.cluster_id = cluster_id_of(replica)};
+    struct tables *loaded = k->term ? NULL : tables_new(cluster_id_of(replica));
     struct store *store;
-    replog_status status = REPLOG_OK;
+    replog_status status = k->term || loaded ? REPLOG_OK : error_no_memory(err, "the groups");
     if (log && log->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS)
         status = error_set(err, REPLOG_FAILED_PRECONDITION,
                            "groups need the name " GROUP_LOG ", which another log has: copy that "
                            "with 'replog log copy', and delete it");
     if (!status && log && !k->term && !(status = replica_find_store(replica, &store, err)))
-        status = group_table_load(&table, store, now_ms, err);
+        status = tables_load(loaded, store, now_ms, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(replica, err);
     mutex_lock(&k->lock);
     if (status != REPLOG_OK) {
-        group_table_free(&table);
+        tables_free(loaded);
         if (k->term) drop_locked(k);
     } else if (k->log_id && (!log || log->id != k->log_id)) {
         drop_locked(k);
     } else {
-        if (!k->term) k->table = table;
+        if (!k->term) k->tables = loaded;
         k->term = k->term ? k->term : k->index_term;
         k->log_id = log ? log->id : 0;
-        group_table_prune(&k->table, k->topics, k->index_seq);
-        group_table_review(&k->table, k->topics, now_ms);
-        wake_visits_locked(k);
+        tables_review(k->tables, k->topics, k->index_seq, now_ms);
+        k->needs_review = false;
+        wake_requests_locked(k);
     }
     mutex_unlock(&k->lock);
     return status;
@@ -171,7 +175,7 @@ static void append(struct coordinator *k) {
     struct block_builder b;
     block_begin(&b);
     mutex_lock(&k->lock);
-    k->appended_bytes = k->table.queue.failed ? 0 : group_table_fill(&k->table, &b);
+    k->appended_bytes = k->tables->journal.queue.failed ? 0 : journal_fill(&k->tables->journal, &b);
     mutex_unlock(&k->lock);
     if (b.n_records > 1) block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
     block_set_log(&b, slice_of_text(GROUP_LOG));
@@ -197,8 +201,8 @@ static void take_answer(struct coordinator *k, uint64_t now_ms) {
     mutex_lock(&k->lock);
     k->failure = *err;
     if (k->question == ASKS_APPEND && err->status == REPLOG_OK) {
-        group_table_committed(&k->table, k->appended_bytes);
-        wake_visits_locked(k);
+        journal_committed(&k->tables->journal, k->appended_bytes);
+        wake_requests_locked(k);
     }
     mutex_unlock(&k->lock);
     k->needs_index |=
@@ -216,19 +220,20 @@ static void run(struct chore *chore) {
     uint64_t now_ms = clock_mono_ms(), term = leading_term(k);
     if (atomic_load(&k->is_answered)) take_answer(k, now_ms);
     mutex_lock(&k->lock);
-    if (k->term && !k->question && (k->term != term || k->table.queue.failed)) drop_locked(k);
-    if (k->term == term && now_ms >= k->ticked_ms + TICK_MS / 2) {
-        group_table_tick(&k->table, now_ms);
+    if (k->term && !k->question && (k->term != term || k->tables->journal.queue.failed))
+        drop_locked(k);
+    if (k->tables && k->term == term && now_ms >= k->ticked_ms + TICK_MS / 2) {
+        k->needs_review = tables_tick(k->tables, now_ms);
         k->ticked_ms = now_ms;
     }
-    bool has_records = k->table.queue.size_bytes > 0, needs_review = k->table.needs_review;
+    bool has_records = k->tables && k->tables->journal.queue.size_bytes > 0;
     mutex_unlock(&k->lock);
     chore_plan(chore, k->term ? READ_KAFKA : READ_BULK,
                now_ms + (k->retry_ms > now_ms ? RETRY_MS : TICK_MS));
     if (k->question || !term || now_ms < k->retry_ms) return;
     k->needs_index |=
         k->log_id && now_ms >= k->pruned_ms + PRUNE_MS &&
-        (needs_review || replica_topics(k->port->s->replica).logs_version != k->logs_version);
+        (k->needs_review || replica_topics(k->port->s->replica).logs_version != k->logs_version);
     const struct core_event index = {.type = CORE_EV_READ_INDEX,
                                      .read_index = {.needs_names = true, .wait_applied = !k->term}};
     if (!k->term || k->needs_index)
@@ -251,7 +256,7 @@ struct coordinator *coordinator_new(struct kafka_port *port) {
 
 void coordinator_free(struct coordinator *k) {
     if (!k) return;
-    group_table_free(&k->table);
+    tables_free(k->tables);
     topics_release(k->topics);
     mutex_destroy(&k->lock);
     free(k);
@@ -262,6 +267,13 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms) {
 }
 
 /* ---- Requests */
+
+bool coordinator_bound(struct request *r, size_t n_groups, size_t n_partitions) {
+    if (n_groups > GROUPS_MAX) connection_drop(r->c, "a request names more than 16384 groups");
+    if (n_partitions > PORT_MAX_PARTITIONS)
+        connection_drop(r->c, "a request names more than 20000 partitions");
+    return !r->c->is_over;
+}
 
 struct slice coordinator_copy_name(struct request *r, struct slice name) {
     return kafka_text_copy(&r->arena, name, GROUP_MAX_NAME_BYTES);
@@ -283,90 +295,111 @@ enum kafka_error coordinator_permit(struct request *r, struct slice group, enum 
     return KAFKA_GROUP_AUTHORIZATION_FAILED;
 }
 
-static void wake_visit(struct group_waiter *waiter) {
-    connection_wake(((struct visit *)(void *)waiter)->r->c);
+static void wake_request(struct group_waiter *waiter) {
+    connection_wake(((struct group_request *)(void *)waiter)->r->c);
 }
 
 struct group_waiter *coordinator_waiter(struct request *r) {
-    return &r->visit->waiter;
+    return &r->group_request->waiter;
+}
+
+uint32_t coordinator_level(const struct request *r) {
+    return r->group_request->level;
 }
 
 void coordinator_await(struct request *r, uint64_t committed_bytes) {
-    r->visit->needed_bytes = max_u64(r->visit->needed_bytes, committed_bytes);
+    r->group_request->needed_bytes = max_u64(r->group_request->needed_bytes, committed_bytes);
 }
 
-static void unlist_locked(struct visit *v) {
-    if (v->is_listed) LIST_REMOVE(v, link);
-    v->is_listed = false;
+static void unlist_locked(struct group_request *q) {
+    if (q->is_listed) LIST_REMOVE(q, link);
+    q->is_listed = false;
 }
 
-static enum step refuse(struct visit *v, enum kafka_error error) {
-    v->handler->refuse(v->r, error);
+static enum step refuse(struct group_request *q, enum kafka_error error) {
+    q->handler->refuse(q->r, error);
     return STEP_DONE;
 }
 
 /* Waits for the table or for a commit, and then gives up with `error`. */
-static enum step wait_locked(struct coordinator *k, struct visit *v, enum kafka_error error) {
-    struct request *r = v->r;
-    if (r->c->now_ms >= v->until_ms) {
+static enum step wait_locked(struct coordinator *k, struct group_request *q,
+                             enum kafka_error error) {
+    struct request *r = q->r;
+    if (r->c->now_ms >= q->until_ms) {
         if (k->failure.status) request_log_refusal(r, GROUP_LOG, k->failure.text);
-        return refuse(v, error);
+        return refuse(q, error);
     }
-    LIST_INSERT_HEAD(&k->visits, v, link);
-    v->is_listed = true;
-    r->due_ms = v->epoch ? v->until_ms : r->c->now_ms + TICK_MS;
+    LIST_INSERT_HEAD(&k->requests, q, link);
+    q->is_listed = true;
+    r->due_ms = q->epoch ? q->until_ms : r->c->now_ms + TICK_MS;
     chore_wake(&k->chore);
     return STEP_WAIT;
 }
 
-static enum step visit_locked(struct coordinator *k, struct visit *v, uint64_t term) {
-    struct request *r = v->r;
-    struct group_table *t = &k->table;
-    if (!term || r->refusal.status || r->index_term > term || t->queue.failed ||
-        (v->epoch && (v->epoch != k->epoch || k->term != term)))
-        return refuse(v, KAFKA_NOT_COORDINATOR);
-    if (k->term != term) return wait_locked(k, v, KAFKA_COORDINATOR_LOADING);
-    bool writes = v->handler->wait == WAITS_FOR_ALL;
-    if (!v->epoch && writes && group_table_is_behind(t))
-        return refuse(v, KAFKA_COORDINATOR_LOADING);
-    v->epoch = k->epoch;
-    if (!v->is_served) {
-        enum step step = v->handler->serve(r, t);
-        if (t->queue.size_bytes > 0 && writes) chore_wake(&k->chore);
-        if (t->queue.failed || (step == STEP_WAIT && (r->c->closing_ms || r->c->has_ended)))
-            return refuse(v, KAFKA_NOT_COORDINATOR);
-        if (step == STEP_WAIT) return step;
-        v->is_served = true;
-        if (writes) v->needed_bytes = t->committed_bytes + t->queue.size_bytes;
-        v->until_ms = r->c->now_ms + QUESTION_MS;
+static enum step advance_locked(struct coordinator *k, struct group_request *q, uint64_t term) {
+    struct request *r = q->r;
+    const struct journal *journal = k->tables ? &k->tables->journal : NULL;
+    if (!term || r->refusal.status || r->index_term > term || (journal && journal->queue.failed) ||
+        (q->epoch && (q->epoch != k->epoch || k->term != term)))
+        return refuse(q, KAFKA_NOT_COORDINATOR);
+    if (!journal || k->term != term) return wait_locked(k, q, KAFKA_COORDINATOR_LOADING);
+    bool writes = q->handler->wait == WAITS_FOR_ALL;
+    if (!q->epoch && writes && journal_is_behind(journal))
+        return refuse(q, KAFKA_COORDINATOR_LOADING);
+    q->epoch = k->epoch;
+    if (!q->is_served) {
+        enum step step = q->handler->serve(r, k->tables);
+        if (journal->queue.size_bytes > 0 && writes) chore_wake(&k->chore);
+        if (journal->queue.failed || (step == STEP_WAIT && (r->c->closing_ms || r->c->has_ended)))
+            return refuse(q, KAFKA_NOT_COORDINATOR);
+        if (step != STEP_DONE) return step;
+        q->is_served = true;
+        if (writes) q->needed_bytes = journal_mark(journal);
+        q->until_ms = r->c->now_ms + QUESTION_MS;
     }
-    if (t->committed_bytes >= v->needed_bytes) return STEP_DONE;
-    return wait_locked(k, v, KAFKA_COORDINATOR_NOT_AVAILABLE);
+    if (journal->committed_bytes >= q->needed_bytes) return STEP_DONE;
+    return wait_locked(k, q, KAFKA_COORDINATOR_NOT_AVAILABLE);
 }
 
-static enum step visit(struct request *r) {
+static enum step advance(struct request *r) {
     struct coordinator *k = r->c->port->coordinator;
-    uint64_t term = leading_term(k);
+    const struct topics_view view = replica_topics(r->s->replica);
+    r->group_request->level = view.level;
+    if (!r->group_request->until_ms) r->group_request->until_ms = r->c->now_ms + QUESTION_MS;
     mutex_lock(&k->lock);
-    unlist_locked(r->visit);
-    enum step step = visit_locked(k, r->visit, term);
+    unlist_locked(r->group_request);
+    enum step step = advance_locked(k, r->group_request, view.leads ? view.term : 0);
     mutex_unlock(&k->lock);
     return step;
 }
 
 static void leave(struct request *r) {
     struct coordinator *k = r->c->port->coordinator;
-    struct visit *v = r->visit;
+    struct group_request *q = r->group_request;
     mutex_lock(&k->lock);
-    unlist_locked(v);
-    if (v->epoch == k->epoch && v->handler->leave) v->handler->leave(r, &k->table);
+    unlist_locked(q);
+    if (q->epoch == k->epoch && q->handler->leave) q->handler->leave(r, k->tables);
     mutex_unlock(&k->lock);
 }
 
 enum step coordinator_serve(struct request *r, const struct group_handler *handler) {
-    if (!(r->visit = REQUEST_NEW(r, struct visit))) return STEP_DONE;
-    *r->visit = (struct visit){
-        .waiter = {wake_visit}, .r = r, .handler = handler, .until_ms = r->c->now_ms + QUESTION_MS};
+    if (!(r->group_request = REQUEST_NEW(r, struct group_request))) return STEP_DONE;
+    *r->group_request =
+        (struct group_request){.waiter = {wake_request}, .r = r, .handler = handler};
     r->leave = leave;
-    return request_continue(r, visit);
+    if (handler->needs_index)
+        return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, advance);
+    return coordinator_resume(r);
+}
+
+enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
+                                  const struct group_handler *handler) {
+    enum kafka_error error = coordinator_permit(r, group, role);
+    if (!error) return coordinator_serve(r, handler);
+    handler->refuse(r, error);
+    return STEP_DONE;
+}
+
+enum step coordinator_resume(struct request *r) {
+    return request_continue(r, advance);
 }

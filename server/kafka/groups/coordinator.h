@@ -1,9 +1,9 @@
-/* coordinator.h: the leader's groups. It loads them once in each term, appends their changes in one
+/* coordinator.h: the leader's tables. It loads them once in each term, appends their changes in one
  * ordered stream, and holds each reply back until all that it may depend on is committed. */
 #ifndef SERVER_KAFKA_GROUPS_COORDINATOR_H
 #define SERVER_KAFKA_GROUPS_COORDINATOR_H
 
-#include "server/kafka/groups/group_table.h"
+#include "server/kafka/groups/tables.h"
 
 /* Returns NULL if out of memory. */
 struct coordinator *coordinator_new(struct kafka_port *port);
@@ -14,28 +14,38 @@ void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
 /* The queued records whose commit a reply waits for. */
 enum group_wait {
-    WAITS_FOR_ALL,  /* the handler may change the table */
-    WAITS_FOR_READ, /* the handler only reads, and names these records with coordinator_await */
+    WAITS_FOR_ALL,   /* the handler may change the table */
+    WAITS_FOR_MARKS, /* it calls coordinator_await, and checks journal_is_behind before a change */
 };
 
 /* The work of one API. `serve` and `leave` run under the coordinator's lock, so a reply must have
  * copies of all that it takes from the table. */
 struct group_handler {
-    /* Fills the reply. After STEP_WAIT, it is called again when the request's waiter is woken. */
-    enum step (*serve)(struct request *r, struct group_table *t);
+    /* Fills the reply. After STEP_WAIT, it is called again when the request's waiter is woken.
+ * For work outside the lock, it returns request_continue; coordinator_resume leads back. */
+    enum step (*serve)(struct request *r, struct tables *all);
     /* Replaces the reply by an error. */
     void (*refuse)(struct request *r, enum kafka_error error);
     /* Forgets the waiter at the end of the request. May be NULL. */
-    void (*leave)(struct request *r, struct group_table *t);
+    void (*leave)(struct request *r, struct tables *all);
     enum group_wait wait;
+    bool needs_index; /* a read index comes first, and sets `topics` of the request */
 };
 /* Lets the handler answer the request. If that has had a read index, the table is at least as new.
  * A failed index, or a change of the leader, causes NOT_COORDINATOR. */
 enum step coordinator_serve(struct request *r, const struct group_handler *handler);
+/* Does the same after coordinator_permit. */
+enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
+                                  const struct group_handler *handler);
+enum step coordinator_resume(struct request *r);
+/* Returns the committed feature level. For `serve`. */
+uint32_t coordinator_level(const struct request *r);
 struct group_waiter *coordinator_waiter(struct request *r);
-/* Holds the reply back until the table's committed_bytes have reached this value. For `serve`. */
+/* Holds the reply back until the journal's committed_bytes have reached this value. For `serve`. */
 void coordinator_await(struct request *r, uint64_t committed_bytes);
 
+/* Returns false, and closes the connection, if a request names too many groups or partitions. */
+bool coordinator_bound(struct request *r, size_t n_groups, size_t n_partitions);
 /* Returns a copy of a stored name that every client can decode, and can send in a request. */
 struct slice coordinator_copy_name(struct request *r, struct slice name);
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */

@@ -13,11 +13,9 @@
 enum { MEASURE_MS = 2000, ENTRIES_PER_MS = 8 /* many entries lengthen the pause */ };
 
 replog_status group_store_each(struct store *store,
-                               replog_status (*fn)(void *user, const struct group_record *record,
+                               replog_status (*fn)(void *user, struct slice key, struct slice value,
                                                    replog_error *err),
                                void *user, replog_error *err) {
-    struct kafka_arena arena = {0};
-    struct group_record record;
     struct store_scan *scan;
     struct store_op e;
     replog_status status = keys_scan(store, slice_of_text(GROUP_LOG), &(struct key_filter){0},
@@ -26,17 +24,17 @@ replog_status group_store_each(struct store *store,
     while (status == REPLOG_OK && (status = store->ops->scan_next(scan, &e, err)) == REPLOG_OK) {
         const struct slice key = {e.key.data + HISTORY_PREFIX_BYTES,
                                   e.key.size_bytes - HISTORY_PREFIX_BYTES};
-        if (group_record_decode(key, e.value, &arena, &record))
-            status = fn(user, &record, err);
-        else if (arena.failed)
-            status = error_no_memory(err, "a group");
-        else
-            status = error_set(err, REPLOG_FAILED_PRECONDITION,
-                               "log " GROUP_LOG " has a key that this version cannot read");
+        status = fn(user, key, e.value, err);
     }
     store->ops->scan_close(scan);
-    kafka_arena_free(&arena);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+replog_status group_store_decode(struct slice key, struct slice value, struct kafka_arena *arena,
+                                 struct group_record *record, replog_error *err) {
+    if (group_record_decode(key, value, arena, record)) return REPLOG_OK;
+    return arena->failed ? error_no_memory(err, "a group")
+                         : error_set(err, REPLOG_FAILED_PRECONDITION, GROUP_STORE_UNREADABLE);
 }
 
 /* ---- Figures */
@@ -76,10 +74,16 @@ static replog_status find_log(void *user, struct slice name, struct lag_log *fou
     return status;
 }
 
-static replog_status measure(void *user, const struct group_record *r, replog_error *err) {
+static replog_status measure(void *user, struct slice key, struct slice value, replog_error *err) {
     struct measuring *m = user;
-    m->n_entries += r->log.size_bytes == 0;
-    return lag_walk_take(&m->walk, r, err);
+    struct kafka_arena arena = {0};
+    struct group_record r;
+    if (!group_record_has_key(key)) return REPLOG_OK;
+    replog_status status = group_store_decode(key, value, &arena, &r, err);
+    m->n_entries += r.kind != RECORD_OFFSET;
+    if (!status) status = lag_walk_take(&m->walk, &r, err);
+    kafka_arena_free(&arena);
+    return status;
 }
 
 struct group_meter {

@@ -9,9 +9,14 @@
 /* Calls fn for each entry of GROUP_LOG, in the order of the keys, until it fails. Waits for the
  * disk. NOT_FOUND: there is no such log. */
 replog_status group_store_each(struct store *store,
-                               replog_status (*fn)(void *user, const struct group_record *record,
+                               replog_status (*fn)(void *user, struct slice key, struct slice value,
                                                    replog_error *err),
                                void *user, replog_error *err);
+
+#define GROUP_STORE_UNREADABLE "log " GROUP_LOG " has a key that this version cannot read"
+/* Calls group_record_decode, and explains a failure. */
+replog_status group_store_decode(struct slice key, struct slice value, struct kafka_arena *arena,
+                                 struct group_record *record, replog_error *err);
 
 /* Renews the server's group_board every few seconds. Returns NULL if out of memory. */
 struct group_meter *group_meter_new(struct kafka_port *port);

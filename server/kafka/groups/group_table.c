@@ -3,63 +3,64 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/check.h"
 #include "base/error.h"
 #include "kafka/member_id.h"
 #include "server/kafka/groups/group_store.h"
 
 enum {
-    QUEUE_BYTES = 8 << 20,
-    BLOCK_BYTES = 256 << 10,
     HOUR_MS = 3600000,
     BARE_MS = 600000 /* the life of an empty group without offsets */
 };
 
-/* ---- The queue. A record has the sizes of its key and its value (4 each; 0: DELETE), and both. */
+/* ---- Records */
 
-/* Begins a record, and returns its place. The caller appends the value. */
-static size_t begin_record(struct group_table *t, struct named_group *g, struct slice log) {
-    size_t at = t->queue.size_bytes;
-    *(log.size_bytes ? &g->marks.offsets_bytes : &g->marks.members_bytes) =
-        t->committed_bytes + at + 1;
-    buffer_u32(&t->queue, (uint32_t)(g->name.size_bytes + 1 + log.size_bytes));
-    buffer_u32(&t->queue, 0);
-    group_record_put_key(&t->queue, g->name, log);
-    return at;
+/* Queues a record of a group, or the deletion of its key. */
+static void write_record(struct group_table *t, struct named_group *g, struct group_record r,
+                         bool exists) {
+    r.name = g->name;
+    group_record_put_key(journal_key(t->journal), &r);
+    struct buffer *value = journal_value(t->journal);
+    if (exists && r.kind == RECORD_GROUP) kafka_group_encode(&g->group, value);
+    if (exists && r.kind != RECORD_GROUP) group_record_put_value(value, &r);
+    *(r.kind == RECORD_OFFSET ? &g->marks.offsets_bytes : &g->marks.members_bytes) =
+        journal_end(t->journal);
 }
 
-static void end_record(struct group_table *t, size_t at) {
-    if (t->queue.failed) return;
-    uint8_t *head = t->queue.data + at;
-    put_u32(head + 4, (uint32_t)(t->queue.size_bytes - at - 8 - get_u32(head)));
+static void write_consumers(struct group_table *t, struct named_group *g) {
+    struct consumer_group *c = &g->consumers;
+    for (size_t i = 0; i < c->n_seats && !c->failed; i++) {
+        struct group_consumer *m = &c->seats[i];
+        if (!m->is_dirty) continue;
+        struct kafka_arena arena = {.limit_bytes = CONSUMER_GROUP_MAX_BYTES};
+        const struct group_record r = {RECORD_CONSUMER, .seat = i + 1,
+                                       .consumer = consumer_group_describe(c, m, &arena)};
+        write_record(t, g, r, m->bytes != NULL);
+        m->is_dirty = false;
+        c->failed |= arena.failed;
+        kafka_arena_free(&arena);
+    }
+    const struct kafka_stored_consumer_group epochs = c->stored;
+    if (c->is_dirty)
+        write_record(t, g, (struct group_record){RECORD_CONSUMER_GROUP, .consumer_group = epochs},
+                     true);
+    c->is_dirty = false;
+    t->journal->queue.failed |= c->failed;
+    if (c->n_members == 0) consumer_group_free(c);
+    c->stored = epochs;
+}
+
+/* Makes an empty group a classic one. */
+static void forget_consumers(struct group_table *t, struct named_group *g) {
+    CHECK(g->consumers.n_members == 0);
+    if (group_is_classic(g)) return;
+    write_record(t, g, (struct group_record){.kind = RECORD_CONSUMER_GROUP}, false);
+    consumer_group_free(&g->consumers);
 }
 
 struct group_marks group_table_marks(const struct group_table *t, struct slice name) {
     const struct named_group *found = group_table_find(t, name);
     return found ? found->marks : t->deleted;
-}
-
-bool group_table_is_behind(const struct group_table *t) {
-    return t->queue.size_bytes > QUEUE_BYTES;
-}
-
-size_t group_table_fill(const struct group_table *t, struct block_builder *b) {
-    size_t at = 0;
-    while (at < min_u64(t->queue.size_bytes, BLOCK_BYTES)) {
-        const uint8_t *head = t->queue.data + at;
-        struct slice key = {head + 8, get_u32(head)};
-        struct slice value = {key.data + key.size_bytes, get_u32(head + 4)};
-        if (block_add(b, value.size_bytes ? REPLOG_OP_PUT : REPLOG_OP_DELETE, key, value, NULL))
-            break;
-        at += 8 + key.size_bytes + value.size_bytes;
-    }
-    return at;
-}
-
-void group_table_committed(struct group_table *t, size_t size_bytes) {
-    t->committed_bytes += size_bytes;
-    t->queue.size_bytes -= size_bytes;
-    memmove(t->queue.data, t->queue.data + size_bytes, t->queue.size_bytes);
-    if (t->queue.size_bytes == 0 && !t->queue.failed) buffer_free(&t->queue);
 }
 
 /* ---- Sorted arrays of pointers to items that begin with their names */
@@ -87,8 +88,8 @@ static void take_out(void *array, size_t *n, size_t at) {
 
 /* ---- Offsets */
 
-static size_t offset_bytes(struct slice log, const struct kafka_stored_offset *is) {
-    return sizeof(struct group_offset) + log.size_bytes + 1 + is->metadata.size_bytes;
+static size_t offset_bytes(struct slice log, const struct kafka_stored_offset *stored) {
+    return sizeof(struct group_offset) + log.size_bytes + 1 + stored->metadata.size_bytes;
 }
 
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log) {
@@ -96,52 +97,52 @@ const struct group_offset *group_table_offset(const struct named_group *g, struc
 }
 
 static void remove_offset(struct group_table *t, struct named_group *g, size_t at) {
-    t->size_bytes -= offset_bytes(g->offsets[at]->log, &g->offsets[at]->is);
+    t->size_bytes -= offset_bytes(g->offsets[at]->log, &g->offsets[at]->stored);
     take_out(g->offsets, &g->n_offsets, at);
 }
 
 /* Returns false if out of memory. */
 static bool set_offset(struct group_table *t, struct named_group *g, struct slice log,
-                       const struct kafka_stored_offset *is) {
+                       const struct kafka_stored_offset *stored) {
     size_t at;
-    struct group_offset *o =
-        ARRAY_GROW(g->offsets, g->n_offsets, g->capacity) ? calloc(1, offset_bytes(log, is)) : NULL;
+    struct group_offset *o = ARRAY_GROW(g->offsets, g->n_offsets, g->capacity)
+                                 ? calloc(1, offset_bytes(log, stored))
+                                 : NULL;
     if (!o) return false;
     uint8_t *bytes = (uint8_t *)(o + 1);
-    *o = (struct group_offset){{memcpy(bytes, log.data, log.size_bytes), log.size_bytes}, *is};
-    o->is.metadata.data = bytes += log.size_bytes + 1;
-    if (is->metadata.size_bytes) memcpy(bytes, is->metadata.data, is->metadata.size_bytes);
+    *o = (struct group_offset){{memcpy(bytes, log.data, log.size_bytes), log.size_bytes}, *stored};
+    o->stored.metadata.data = bytes += log.size_bytes + 1;
+    if (stored->metadata.size_bytes)
+        memcpy(bytes, stored->metadata.data, stored->metadata.size_bytes);
     if (search(g->offsets, g->n_offsets, log, &at)) remove_offset(t, g, at);
     insert(g->offsets, &g->n_offsets, at, o);
-    t->size_bytes += offset_bytes(log, is);
+    t->size_bytes += offset_bytes(log, stored);
     return true;
 }
 
 /* An idle consumer commits the same offsets again and again. */
 bool group_table_commit(struct group_table *t, struct named_group *g, struct slice log,
-                        const struct kafka_stored_offset *is, uint64_t now_ms) {
+                        const struct kafka_stored_offset *stored, uint64_t now_ms) {
     const struct group_offset *old = group_table_offset(g, log);
     g->used_ms = now_ms;
     g->group.is_dirty |= g->group.idle_hours > 0;
     g->group.idle_hours = 0;
-    group_table_note(t, g);
-    if (old && old->is.log_id == is->log_id && old->is.offset == is->offset &&
-        slice_compare(old->is.metadata, is->metadata) == 0)
+    if (g->group.is_dirty) group_table_note(t, g);
+    if (old && old->stored.log_id == stored->log_id && old->stored.offset == stored->offset &&
+        slice_compare(old->stored.metadata, stored->metadata) == 0)
         return true;
-    bool grows = !old || is->metadata.size_bytes > old->is.metadata.size_bytes;
-    if ((grows && t->size_bytes + offset_bytes(log, is) > GROUPS_OFFSETS_BYTES) ||
-        !set_offset(t, g, log, is))
+    bool grows = !old || stored->metadata.size_bytes > old->stored.metadata.size_bytes;
+    if ((grows && t->size_bytes + offset_bytes(log, stored) > GROUPS_OFFSETS_BYTES) ||
+        !set_offset(t, g, log, stored))
         return false;
-    size_t at = begin_record(t, g, log);
-    kafka_encode(&kafka_stored_offset_type, 0, is, &t->queue);
-    end_record(t, at);
+    write_record(t, g, (struct group_record){RECORD_OFFSET, .log = log, .offset = *stored}, true);
     return true;
 }
 
 void group_table_forget(struct group_table *t, struct named_group *g, struct slice log) {
     size_t at;
     if (!search(g->offsets, g->n_offsets, log, &at)) return;
-    (void)begin_record(t, g, log);
+    write_record(t, g, (struct group_record){RECORD_OFFSET, .log = log}, false);
     remove_offset(t, g, at);
 }
 
@@ -176,14 +177,26 @@ bool group_table_guard(struct group_table *t, struct slice name, struct slice me
 }
 
 void group_table_note(struct group_table *t, struct named_group *g) {
-    size_t size_bytes = g->group.size_bytes;
+    const struct consumer_group *c = &g->consumers;
+    if (g->group.is_dirty) write_record(t, g, (struct group_record){.kind = RECORD_GROUP}, true);
+    if (!group_is_classic(g)) write_consumers(t, g);
+    size_t size_bytes =
+        g->group.size_bytes + c->members_bytes + c->topics_bytes + c->n_seats * sizeof *c->seats;
     t->size_bytes += size_bytes - g->counted_bytes;
     g->counted_bytes = size_bytes;
     t->needs_review |= g->group.has_resumed;
-    if (!g->group.is_dirty) return;
-    size_t at = begin_record(t, g, (struct slice){0});
-    kafka_group_encode(&g->group, &t->queue);
-    end_record(t, at);
+}
+
+void group_table_note_join(struct group_table *t, struct named_group *g, uint64_t now_ms) {
+    g->guarded_ms = 0;
+    g->used_ms = now_ms;
+    if (g->group.n > 0) {
+        forget_consumers(t, g);
+    } else if (g->group.idle_hours || !group_has_consumers(group_text_slice(&g->group.type))) {
+        g->group.type = (struct group_text){sizeof "consumer" - 1, "consumer"};
+        g->group.idle_hours = 0;
+        g->group.is_dirty = true;
+    }
 }
 
 static void remove_group(struct group_table *t, size_t at) {
@@ -191,33 +204,43 @@ static void remove_group(struct group_table *t, size_t at) {
     while (g->n_offsets > 0) remove_offset(t, g, g->n_offsets - 1);
     free(g->offsets);
     kafka_group_free(&g->group);
+    consumer_group_free(&g->consumers);
     t->size_bytes -= g->counted_bytes;
     take_out(t->groups, &t->n, at);
 }
 
 void group_table_delete(struct group_table *t, struct named_group *g) {
     size_t at;
-    for (size_t i = 0; i < g->n_offsets; i++) (void)begin_record(t, g, g->offsets[i]->log);
-    (void)begin_record(t, g, (struct slice){0});
+    for (size_t i = 0; i < g->n_offsets; i++)
+        write_record(t, g, (struct group_record){RECORD_OFFSET, .log = g->offsets[i]->log}, false);
+    forget_consumers(t, g);
+    write_record(t, g, (struct group_record){.kind = RECORD_GROUP}, false);
     t->deleted.members_bytes = g->marks.members_bytes;
     t->deleted.offsets_bytes = max_u64(t->deleted.offsets_bytes, g->marks.offsets_bytes);
     if (search(t->groups, t->n, g->name, &at)) remove_group(t, at);
 }
 
-void group_table_free(struct group_table *t) {
+/* ---- The table's type */
+
+static void init(void *table, struct journal *journal, uint64_t cluster_id) {
+    *(struct group_table *)table = (struct group_table){journal, .cluster_id = cluster_id};
+}
+
+static void free_groups(void *table) {
+    struct group_table *t = table;
     while (t->n > 0) remove_group(t, t->n - 1);
     free(t->groups);
-    buffer_free(&t->queue);
-    *t = (struct group_table){0};
 }
 
 /* Idle hours are counted and stored one by one. So neither a wrong clock nor a time in which the
  * cluster was down deletes offsets. */
-void group_table_tick(struct group_table *t, uint64_t now_ms) {
-    for (size_t i = t->n; i-- > 0 && !group_table_is_behind(t);) {
+static bool tick(void *table, uint64_t now_ms) {
+    struct group_table *t = table;
+    for (size_t i = t->n; i-- > 0 && !journal_is_behind(t->journal);) {
         struct named_group *g = t->groups[i];
-        if (g->group.state != GROUP_EMPTY) g->used_ms = now_ms;
+        if (!group_is_empty(g)) g->used_ms = now_ms;
         kafka_group_tick(&g->group, now_ms);
+        consumer_group_tick(&g->consumers, now_ms);
         bool has_idled = now_ms >= g->used_ms + (g->n_offsets ? HOUR_MS : BARE_MS);
         if (has_idled && (g->n_offsets == 0 || ++g->group.idle_hours >= GROUPS_MAX_IDLE_HOURS)) {
             group_table_delete(t, g);
@@ -227,14 +250,16 @@ void group_table_tick(struct group_table *t, uint64_t now_ms) {
         g->group.is_dirty |= has_idled;
         group_table_note(t, g);
     }
+    return t->needs_review;
 }
 
-void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq) {
+/* Deletes the offsets of deleted logs. The offsets of logs that were created after `seq` stay. */
+static void prune(struct group_table *t, const struct topics *topics, uint64_t seq) {
     for (size_t i = 0; i < t->n; i++)
         for (size_t k = t->groups[i]->n_offsets; k-- > 0;) {
             const struct group_offset *o = t->groups[i]->offsets[k];
             const struct topic_log *log = topics_find(topics, o->log);
-            uint64_t id = (uint64_t)o->is.log_id;
+            uint64_t id = (uint64_t)o->stored.log_id;
             if (id <= seq && (!log || log->id != id)) group_table_forget(t, t->groups[i], o->log);
         }
 }
@@ -244,7 +269,9 @@ static size_t count_partitions(const void *topics, struct slice name) {
     return first ? topics_count_partitions(first) : 0;
 }
 
-void group_table_review(struct group_table *t, const struct topics *topics, uint64_t now_ms) {
+static void review(void *table, const struct topics *topics, uint64_t seq, uint64_t now_ms) {
+    struct group_table *t = table;
+    prune(t, topics, seq);
     t->needs_review = false;
     for (size_t i = 0; i < t->n; i++) {
         kafka_group_review(&t->groups[i]->group, count_partitions, topics, now_ms);
@@ -252,26 +279,28 @@ void group_table_review(struct group_table *t, const struct topics *topics, uint
     }
 }
 
-/* ---- Loading */
-
-struct loading {
-    struct group_table *table;
-    uint64_t now_ms;
-};
-
-static replog_status load_record(void *user, const struct group_record *r, replog_error *err) {
-    const struct loading *l = user;
-    struct named_group *g = find_or_add(l->table, r->name, l->now_ms);
-    if (!g || !(r->log.size_bytes ? set_offset(l->table, g, r->log, &r->offset)
-                                  : kafka_group_load(&g->group, &r->group, l->now_ms)))
-        return error_no_memory(err, "the groups");
-    if (!r->log.size_bytes && kafka_group_drop_foreign(&g->group, l->table->cluster_id, l->now_ms))
-        g->guarded_ms = l->now_ms + GROUPS_GUARD_MS;
-    group_table_note(l->table, g);
-    return REPLOG_OK;
+/* Drops the members that have joined in another cluster. The first review stores that. Returns
+ * false if out of memory. */
+static bool load_record(struct group_table *t, const struct group_record *r, uint64_t now_ms) {
+    struct named_group *g = find_or_add(t, r->name, now_ms);
+    if (!g) return false;
+    if (r->kind == RECORD_OFFSET) return set_offset(t, g, r->log, &r->offset);
+    if (r->kind == RECORD_GROUP && !kafka_group_load(&g->group, &r->group, now_ms)) return false;
+    if (r->kind == RECORD_GROUP ? kafka_group_drop_foreign(&g->group, t->cluster_id, now_ms)
+                                : !consumer_group_load(&g->consumers, r, t->cluster_id, now_ms))
+        g->guarded_ms = now_ms + GROUPS_GUARD_MS;
+    return !g->consumers.failed;
 }
 
-replog_status group_table_load(struct group_table *t, struct store *store, uint64_t now_ms,
-                               replog_error *err) {
-    return group_store_each(store, load_record, &(struct loading){t, now_ms}, err);
+static replog_status load(void *table, struct slice key, struct slice value, uint64_t now_ms,
+                          replog_error *err) {
+    struct kafka_arena arena = {0};
+    struct group_record r;
+    replog_status status = group_store_decode(key, value, &arena, &r, err);
+    if (!status && !load_record(table, &r, now_ms)) status = error_no_memory(err, "the groups");
+    kafka_arena_free(&arena);
+    return status;
 }
+
+const struct table_type group_table_type = {group_record_has_key, init, load, review, tick,
+                                            free_groups};

@@ -1,10 +1,10 @@
-/* group_table.h: all groups and their offsets, as of the end of a leader's log. Each change is also
- * queued as a record for GROUP_LOG. Not thread-safe. */
+/* group_table.h: the coordinator's table of all groups and their offsets. Not thread-safe. */
 #ifndef SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 #define SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 
+#include "kafka/consumer_group.h"
 #include "kafka/group.h"
-#include "server/kafka/topics/topics.h"
+#include "server/kafka/groups/table_type.h"
 
 enum {
     GROUPS_MAX = 16384,
@@ -19,16 +19,17 @@ enum {
 
 struct group_offset {
     struct slice log; /* followed by a NUL */
-    struct kafka_stored_offset is;
+    struct kafka_stored_offset stored;
 };
-/* The values of the table's committed_bytes from which the records of a group are committed. */
+/* The values of the journal's committed_bytes from which the records of a group are committed. */
 struct group_marks {
     uint64_t members_bytes, offsets_bytes;
 };
 struct named_group {
     struct slice name; /* must be the first field, like `log` of an offset */
     struct kafka_group group;
-    struct group_offset **offsets; /* sorted by their logs */
+    struct consumer_group consumers; /* at most one of the two has members */
+    struct group_offset **offsets;   /* sorted by their logs */
     size_t n_offsets, capacity;
     size_t counted_bytes; /* of its members */
     uint64_t used_ms;     /* or the end of its last idle hour */
@@ -38,22 +39,25 @@ struct named_group {
     struct group_marks marks;
 };
 
-/* Begins as zeros, except for cluster_id. */
+static inline bool group_is_classic(const struct named_group *g) {
+    return g->consumers.stored.epoch == 0;
+}
+static inline bool group_is_empty(const struct named_group *g) {
+    return g->group.state == GROUP_EMPTY && g->consumers.n_members == 0;
+}
+static inline enum group_state group_state_of(const struct named_group *g) {
+    return group_is_classic(g) ? g->group.state : consumer_group_state(&g->consumers);
+}
+
 struct group_table {
+    struct journal *journal;
     uint64_t cluster_id;
     struct named_group **groups; /* sorted by their names */
     size_t n, capacity, size_bytes;
-    struct buffer queue;      /* of the records that are not committed; `failed`: drop the table */
-    uint64_t committed_bytes; /* of all records that have left the queue */
     struct group_marks deleted; /* the highest marks of all deleted groups */
     bool needs_review;          /* a static member has resumed */
 };
-/* Frees the groups, and wakes their waiters. */
-void group_table_free(struct group_table *t);
-/* Fills an empty table from the store, without the members that have joined in another cluster.
- * Waits for the disk. */
-replog_status group_table_load(struct group_table *t, struct store *store, uint64_t now_ms,
-                               replog_error *err);
+extern const struct table_type group_table_type;
 
 /* Both return NULL if there is none. */
 struct named_group *group_table_find(const struct group_table *t, struct slice name);
@@ -65,6 +69,8 @@ bool group_table_guard(struct group_table *t, struct slice name, struct slice me
                        uint64_t now_ms);
 /* Follows each change of a group's members. */
 void group_table_note(struct group_table *t, struct named_group *g);
+/* Precedes that after a join, and gives the group the protocol of its members. */
+void group_table_note_join(struct group_table *t, struct named_group *g, uint64_t now_ms);
 /* Commits an offset. Returns false at the limit, or if out of memory. */
 bool group_table_commit(struct group_table *t, struct named_group *g, struct slice log,
                         const struct kafka_stored_offset *offset, uint64_t now_ms);
@@ -72,22 +78,7 @@ bool group_table_commit(struct group_table *t, struct named_group *g, struct sli
 void group_table_forget(struct group_table *t, struct named_group *g, struct slice log);
 void group_table_delete(struct group_table *t, struct named_group *g);
 
-/* Checks the timers of all groups, and deletes those that have been empty for too long. */
-void group_table_tick(struct group_table *t, uint64_t now_ms);
-/* Deletes the offsets of deleted logs. `topics` has the logs as of `seq`, so the offsets of logs
- * that were created after `seq` stay. */
-void group_table_prune(struct group_table *t, const struct topics *topics, uint64_t seq);
-
-/* Calls kafka_group_review for all groups, and clears needs_review. */
-void group_table_review(struct group_table *t, const struct topics *topics, uint64_t now_ms);
-
 /* Returns the marks of a group, which need not exist. */
 struct group_marks group_table_marks(const struct group_table *t, struct slice name);
-/* Returns true if the queue is full, so that requests have to wait. */
-bool group_table_is_behind(const struct group_table *t);
-/* Adds the first queued records to a block, and returns their size in the queue. */
-size_t group_table_fill(const struct group_table *t, struct block_builder *b);
-/* Removes them after their commit. */
-void group_table_committed(struct group_table *t, size_t size_bytes);
 
 #endif

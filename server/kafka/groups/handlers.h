@@ -5,6 +5,7 @@
 #include "server/kafka/connections/state.h"
 
 step_fn join_group_begin, sync_group_begin, heartbeat_begin, leave_group_begin;
+step_fn consumer_group_heartbeat_begin, consumer_group_describe_begin;
 step_fn offset_commit_begin, offset_fetch_begin, offset_delete_begin;
 step_fn describe_groups_begin, list_groups_begin, delete_groups_begin;
 

@@ -1,0 +1,341 @@
+/* ConsumerGroupHeartbeat. Its read index keeps a deposed leader from fencing a member, and has the
+ * topics. The request leaves the coordinator's lock to match a pattern, or to raise the level. */
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "kafka/member_id.h"
+#include "kafka/text.h"
+#include "record/levels.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/groups/members.h"
+#include "server/kafka/groups/pattern.h"
+#include "server/kafka/topics/partitions.h"
+
+enum {
+    INTERVAL_MS = 1000,
+    WAITING_INTERVAL_MS = 100, /* of a member that waits for partitions; longer in a large group */
+    LEVEL_MS = 5000,
+    RETRY_MS = 30,
+    MATCH_STEPS = 1 << 16, /* in one step of the request */
+    MATCH_STEP_BYTES = 16  /* the work_bytes of each */
+};
+
+struct beating {
+    struct replica_request question; /* must be the first field */
+    struct request *r;
+    struct consumer_heartbeat heartbeat;
+    replog_error level_error;
+    uint64_t retry_ms;
+    struct slice pattern_text; /* from which `matches` is */
+    struct pattern *pattern;
+    struct buffer matches;
+    size_t n_matched_logs;
+    uint64_t matched_version;
+};
+
+static void release(struct request *r) {
+    struct beating *x = r->state;
+    pattern_free(x->pattern);
+    x->pattern = NULL;
+    buffer_free(&x->matches);
+}
+
+static void refuse(struct request *r, enum kafka_error error) {
+    *(struct kafka_consumer_group_heartbeat_reply *)r->out =
+        (struct kafka_consumer_group_heartbeat_reply){.error_code = error};
+}
+
+/* Refuses the request. Logs and sends the reason, unless it is NULL. */
+static enum step explain(struct request *r, enum kafka_error error, const char *reason) {
+    struct kafka_consumer_group_heartbeat_reply *out = r->out;
+    refuse(r, error);
+    if (reason) out->error_message = request_text(r, "%s", reason);
+    if (reason) request_log_refusal(r, NULL, reason);
+    return STEP_DONE;
+}
+
+/* ---- The feature level */
+
+static void prepared(struct replica_request *question, const struct replica_reply *reply) {
+    struct beating *x = (struct beating *)(void *)question;
+    replica_reply_copy_error(reply, &x->level_error);
+    request_answered(x->r);
+}
+
+static enum step raise_level(struct request *r) {
+    struct beating *x = r->state;
+    const struct core_event event = {
+        .type = CORE_EV_PREPARE_BATCHES,
+        .prepare = {.level = LEVEL_EPOCHS, .feature = "group.protocol=consumer"}};
+    if (replica_topics(r->s->replica).level >= LEVEL_EPOCHS) return coordinator_resume(r);
+    if (x->level_error.status == REPLOG_FAILED_PRECONDITION)
+        return explain(r, KAFKA_UNSUPPORTED_VERSION, x->level_error.text);
+    if (r->c->now_ms >= r->began_ms + LEVEL_MS || r->c->closing_ms || r->c->has_ended)
+        return explain(r, KAFKA_COORDINATOR_NOT_AVAILABLE,
+                       x->level_error.status ? x->level_error.text : NULL);
+    if (r->c->now_ms < x->retry_ms) {
+        r->due_ms = x->retry_ms;
+        return STEP_WAIT;
+    }
+    x->retry_ms = r->c->now_ms + RETRY_MS;
+    x->question = (struct replica_request){.done = prepared};
+    (void)request_ask(r, &x->question, &event, r->began_ms + LEVEL_MS);
+    return request_await(r, raise_level);
+}
+
+/* ---- Patterns */
+
+static enum step match(struct request *r) {
+    struct beating *x = r->state;
+    size_t n_steps = 0;
+    replog_error err;
+    replog_status status = x->pattern ? REPLOG_OK : pattern_new(x->pattern_text, &x->pattern, &err);
+    while (!status && n_steps++ < MATCH_STEPS && x->n_matched_logs < r->topics->n) {
+        const struct slice name = slice_of_text(r->topics->logs[x->n_matched_logs++].name);
+        if (x->matches.size_bytes > CONSUMER_MAX_NAMES_BYTES || !topics_is_name(name) ||
+            access_client_role(&r->c->client, name) < ROLE_READ)
+            continue;
+        status = pattern_match(x->pattern, name, &n_steps, &err);
+        if (status == REPLOG_OK) buffer_append(&x->matches, name.data, name.size_bytes + 1);
+        if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
+    }
+    r->c->work_bytes += n_steps * MATCH_STEP_BYTES;
+    if (status == REPLOG_INVALID_ARGUMENT)
+        return explain(r, KAFKA_INVALID_REGULAR_EXPRESSION, err.text);
+    if (status || x->matches.failed) return explain(r, KAFKA_COORDINATOR_NOT_AVAILABLE, NULL);
+    if (x->n_matched_logs < r->topics->n) return STEP_AGAIN;
+    x->heartbeat.member.matches =
+        x->matches.data ? request_copy(r, (struct slice){x->matches.data, x->matches.size_bytes})
+                        : slice_of_text("");
+    release(r);
+    return r->arena.failed ? STEP_DONE : coordinator_resume(r);
+}
+
+/* Returns true if the member's pattern, the topics or the access rules have changed since its last
+ * match, and then prepares `match`. */
+static bool needs_match(struct request *r, const struct group_consumer *m) {
+    struct beating *x = r->state;
+    struct kafka_stored_consumer *sent = &x->heartbeat.member;
+    bool goes_on = m && sent->epoch > EPOCH_JOINS;
+    const struct slice text = !sent->pattern.data && goes_on ? m->stored.pattern : sent->pattern;
+    uint64_t version = 1 + r->topics->version + r->c->client.version;
+    if (!text.size_bytes) sent->matches = slice_of_text("");
+    if (!text.size_bytes || sent->epoch < EPOCH_JOINS || slice_compare(text, x->pattern_text) == 0)
+        return false;
+    if (goes_on && !x->matched_version && m->matched_version >= version &&
+        slice_compare(text, m->stored.pattern) == 0)
+        return false;
+    x->pattern_text = request_copy(r, text);
+    x->matched_version = version;
+    x->n_matched_logs = 0;
+    return true;
+}
+
+/* ---- Under the coordinator's lock */
+
+static size_t find_topic(const void *topics, struct slice name, uint64_t *log_id) {
+    const struct topic_log *first = topics_find(topics, name);
+    if (first) *log_id = first->id;
+    return first ? min_u64(topics_count_partitions(first), REPLOG_MAX_LOGS) : 0;
+}
+
+/* After a lost reply, a client sends all fields again, and so gets its assignment again. */
+static void answer(struct request *r, const struct consumer_group *g, struct group_consumer *m) {
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    struct kafka_consumer_group_heartbeat_reply *out = r->out;
+    bool waits =
+        !m->revocation_end_ms && (!m->stored.is_settled || m->stored.epoch != g->stored.epoch);
+    bool is_full = in->rebalance_timeout_ms >= 0 && in->topic_partitions.items &&
+                   (in->subscribed_topic_names.items || in->subscribed_topic_regex.data);
+    out->member_epoch = m->stored.epoch;
+    out->heartbeat_interval_ms =
+        waits ? WAITING_INTERVAL_MS + (int64_t)g->n_members / 4 : INTERVAL_MS;
+    if ((m->is_informed && !is_full) || !KAFKA_FILL(&r->arena, out->assignment, 1)) return;
+    const struct kafka_stored_consumer stored = consumer_group_describe(g, m, &r->arena);
+    const struct kafka_described_assignment all =
+        members_partitions(r, &stored, PARTITION_ASSIGNED);
+    struct kafka_assignment *to = out->assignment.items;
+    if (!KAFKA_FILL(&r->arena, to->topic_partitions, all.topic_partitions.n)) return;
+    for (size_t i = 0; i < all.topic_partitions.n; i++) {
+        const struct kafka_described_partitions *t = &all.topic_partitions.items[i];
+        to->topic_partitions.items[i] =
+            (struct kafka_topic_partitions){t->topic_id, {t->partitions.items, t->partitions.n}};
+    }
+    m->is_informed = true;
+}
+
+static const char *reason_of(enum kafka_error error) {
+    if (error == KAFKA_GROUP_MAX_SIZE_REACHED)
+        return "a group has at most 2048 members and 8 MiB of subscriptions, and a subscription "
+               "4096 topics and 200 kB of their names: divide the group";
+    if (error == KAFKA_UNRELEASED_INSTANCE_ID)
+        return "another member has this group.instance.id: close that member, or wait 45 s after "
+               "its crash";
+    return NULL;
+}
+
+static enum step beat(struct request *r, struct group_table *t, struct named_group *g) {
+    struct kafka_consumer_group_heartbeat_reply *out = r->out;
+    struct beating *x = r->state;
+    struct kafka_stored_consumer *sent = &x->heartbeat.member;
+    struct group_consumer *m;
+    const struct topic_catalog catalog = {find_topic, r->topics, r->topics->version,
+                                          t->size_bytes > GROUPS_MAX_BYTES};
+    if (catalog.is_full) request_log_refusal(r, NULL, GROUPS_ARE_FULL);
+    sent->cluster_id = (int64_t)t->cluster_id;
+    if (!sent->id.size_bytes)
+        sent->id =
+            request_text(r, "%s", member_id_make(sent->client, random_u64(), t->cluster_id).text);
+    if (r->arena.failed) return STEP_DONE;
+    enum kafka_error error =
+        consumer_group_heartbeat(&g->consumers, &x->heartbeat, &catalog, r->c->now_ms, &m);
+    if (m && sent->epoch == EPOCH_JOINS) group_table_note_join(t, g, r->c->now_ms);
+    group_table_note(t, g);
+    coordinator_await(r, g->marks.members_bytes);
+    if (error) return explain(r, error, reason_of(error));
+    out->member_id = sent->id;
+    out->member_epoch = sent->epoch;
+    if (m && x->matched_version) m->matched_version = x->matched_version;
+    if (m) answer(r, &g->consumers, m);
+    return STEP_DONE;
+}
+
+/* Returns true if the heartbeat adds a member, or lengthens a subscription. */
+static bool grows(const struct kafka_stored_consumer *sent, const struct group_consumer *m) {
+    return !m || sent->names.size_bytes > m->stored.names.size_bytes ||
+           sent->pattern.size_bytes > m->stored.pattern.size_bytes ||
+           sent->matches.size_bytes > m->stored.matches.size_bytes;
+}
+
+/* Kafka reports a missing group as such, and clients give up. After a restore they must join. */
+static enum step serve(struct request *r, struct tables *all) {
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    const struct kafka_stored_consumer *sent = &((struct beating *)r->state)->heartbeat.member;
+    struct group_table *t = &all->groups;
+    struct named_group *g = group_table_find(t, in->group_id);
+    struct group_consumer *m = NULL;
+    bool is_new = !g;
+    coordinator_await(r, group_table_marks(t, in->group_id).members_bytes);
+    if (g) (void)consumer_group_find(&g->consumers, sent->id, sent->instance, &m);
+    if (!m && sent->epoch != EPOCH_JOINS) return explain(r, KAFKA_UNKNOWN_MEMBER_ID, NULL);
+    if (g && g->group.n > 0)
+        return explain(r, KAFKA_GROUP_ID_NOT_FOUND,
+                       "the group has members with group.protocol=classic: stop them all, and then "
+                       "start those with group.protocol=consumer");
+    if (journal_is_behind(&all->journal)) {
+        if (m) m->session_end_ms = r->c->now_ms + CONSUMER_SESSION_MS;
+        return explain(r, KAFKA_COORDINATOR_LOADING, NULL);
+    }
+    if (needs_match(r, m)) return r->arena.failed ? STEP_DONE : request_continue(r, match);
+    if (!m && coordinator_level(r) < LEVEL_EPOCHS) return request_continue(r, raise_level);
+    if ((sent->epoch >= EPOCH_JOINS && grows(sent, m) && !members_have_room(r, t)) ||
+        (!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))))
+        return explain(r, KAFKA_GROUP_MAX_SIZE_REACHED, GROUPS_ARE_FULL);
+    enum step step = beat(r, t, g);
+    if (is_new && group_is_empty(g)) group_table_delete(t, g); /* the member was refused */
+    return step;
+}
+
+/* ---- The request */
+
+static bool is_bad_name(struct slice name) {
+    return name.data && (name.size_bytes == 0 || name.size_bytes > GROUP_MAX_NAME_BYTES);
+}
+
+/* Returns why the request is invalid, or NULL. */
+static const char *find_fault(const struct request *r) {
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    bool joins = in->member_epoch == EPOCH_JOINS;
+    bool needs_id = joins && r->version == 0 && in->member_id.size_bytes == 0;
+    if (!in->group_id.size_bytes || (!needs_id && is_bad_name(in->member_id)) ||
+        is_bad_name(in->instance_id) || is_bad_name(in->rack_id))
+        return "the ids of a group, a member, an instance and a rack have 1 to 255 bytes";
+    if (in->member_epoch < (in->instance_id.data ? EPOCH_PAUSES : EPOCH_LEAVES))
+        return "the lowest epoch of a member is -1, or -2 with group.instance.id";
+    if (joins && (in->rebalance_timeout_ms < 0 || !in->topic_partitions.items ||
+                  in->topic_partitions.n > 0 ||
+                  (!in->subscribed_topic_names.items && !in->subscribed_topic_regex.data)))
+        return "a member joins with a rebalance timeout, a subscription, and an empty list of "
+               "partitions";
+    return NULL;
+}
+
+static int compare_names(const void *a, const void *b) {
+    return slice_compare(((const struct kafka_name *)a)->name,
+                         ((const struct kafka_name *)b)->name);
+}
+
+/* Lists the subscribed names, except those that no topic can have. */
+static enum kafka_error take_names(struct request *r, struct slice *names) {
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    struct kafka_name *items = in->subscribed_topic_names.items;
+    size_t n = in->subscribed_topic_names.n, size_bytes = n;
+    if (!items) return KAFKA_OK;
+    if (n > CONSUMER_MAX_TOPICS) return KAFKA_GROUP_MAX_SIZE_REACHED;
+    qsort(items, n, sizeof *items, compare_names);
+    for (size_t i = 0; i < n; i++)
+        size_bytes += min_u64(items[i].name.size_bytes, TOPICS_MAX_NAME_BYTES);
+    uint8_t *bytes = kafka_allocate(&r->arena, size_bytes, 1);
+    names->data = bytes;
+    for (size_t i = 0; bytes && i < n; i++) {
+        const struct slice name = items[i].name;
+        if (!topics_is_name(name)) request_log_topic(r, name, TOPICS_NAME_RULES);
+        if (!topics_is_name(name) || (i > 0 && !compare_names(&items[i - 1], &items[i]))) continue;
+        if (!partitions_permit(r, memcpy(bytes + names->size_bytes, name.data, name.size_bytes),
+                               ROLE_READ))
+            return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        names->size_bytes += name.size_bytes + 1;
+    }
+    return KAFKA_OK;
+}
+
+/* Returns false if the request has failed. */
+static bool take_owned(struct request *r, struct consumer_heartbeat *h) {
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    const struct kafka_topic_partitions *topics = in->topic_partitions.items;
+    size_t n = 0;
+    if (!topics) return true;
+    for (size_t i = 0; i < in->topic_partitions.n; i++) n += topics[i].partitions.n;
+    uint64_t *keys = coordinator_bound(r, 1, n) ? kafka_allocate(&r->arena, n, sizeof *keys) : NULL;
+    if (!keys) return false;
+    for (const struct kafka_topic_partitions *t = topics; h->n_owned < n; t++)
+        for (size_t i = 0; i < t->partitions.n; i++)
+            keys[h->n_owned++] = consumer_partition_key(
+                (uint64_t)t->topic_id.low, (uint64_t)t->partitions.items[i].partition_index);
+    qsort(keys, n, sizeof *keys, array_compare_u64);
+    h->owned = keys;
+    return true;
+}
+
+enum step consumer_group_heartbeat_begin(struct request *r) {
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    const struct kafka_consumer_group_heartbeat_request *in = r->in;
+    const char *fault = find_fault(r);
+    if (fault) return explain(r, KAFKA_INVALID_REQUEST, fault);
+    struct beating *x = r->state = REQUEST_NEW(r, struct beating);
+    if (!x) return STEP_DONE;
+    x->r = r;
+    r->release = release;
+    x->heartbeat.member = (struct kafka_stored_consumer){
+        .id = in->member_id,
+        .instance = in->instance_id,
+        .rack = in->rack_id,
+        .client = kafka_text_cut(r->header.client_id, GROUP_MAX_NAME_BYTES),
+        .host = members_host(r),
+        .epoch = in->member_epoch,
+        .rebalance_ms = in->rebalance_timeout_ms,
+        .assignor = assignor_find(in->server_assignor),
+        .pattern = in->subscribed_topic_regex};
+    enum kafka_error error = coordinator_permit(r, in->group_id, ROLE_READ);
+    if (!error) error = take_names(r, &x->heartbeat.member.names);
+    if (error) return explain(r, error, reason_of(error));
+    if (in->server_assignor.data && !x->heartbeat.member.assignor)
+        return explain(r, KAFKA_UNSUPPORTED_ASSIGNOR,
+                       "group.remote.assignor must be uniform or range");
+    if (!take_owned(r, &x->heartbeat) || r->arena.failed) return STEP_DONE;
+    return coordinator_serve(r, &handler);
+}

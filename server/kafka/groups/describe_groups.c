@@ -1,0 +1,90 @@
+/* DescribeGroups. */
+#include "kafka/assignment.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/groups/handlers.h"
+
+static void refuse(struct request *r, enum kafka_error error) {
+    const struct kafka_describe_groups_request *in = r->in;
+    struct kafka_describe_groups_reply *out = r->out;
+    if (!KAFKA_FILL(&r->arena, out->groups, in->groups.n)) return;
+    for (size_t i = 0; i < in->groups.n; i++)
+        out->groups.items[i] =
+            (struct kafka_described_group){.error_code = error,
+                                           .group_id = in->groups.items[i].name,
+                                           .authorized_operations = RIGHTS_OMITTED};
+}
+
+/* As in Kafka, only a stable group shows its protocol, subscriptions and assignments. */
+static void describe(struct request *r, const struct kafka_group *g,
+                     struct kafka_described_group *out) {
+    bool is_stable = g->state == GROUP_STABLE;
+    out->protocol_type = coordinator_copy_name(r, group_text_slice(&g->type));
+    if (is_stable) out->protocol_data = coordinator_copy_name(r, group_text_slice(&g->protocol));
+    if (!KAFKA_FILL(&r->arena, out->members, g->n)) return;
+    for (size_t i = 0; i < g->n; i++) {
+        const struct kafka_stored_member *m = &g->members[i].stored;
+        struct kafka_described_member *to = &out->members.items[i];
+        to->member_id = request_copy(r, m->id);
+        to->group_instance_id = coordinator_copy_name(r, m->instance);
+        to->client_id = coordinator_copy_name(r, m->client);
+        to->client_host = request_copy(r, m->host);
+        if (is_stable)
+            to->member_metadata = request_copy(r, kafka_group_metadata(g, &g->members[i]));
+        if (is_stable) to->member_assignment = request_copy(r, m->assignment);
+    }
+}
+
+/* Returns a copy of the buffer, and frees the buffer. */
+static struct slice take_bytes(struct request *r, struct buffer *b) {
+    const struct slice copy = request_copy(r, (struct slice){b->data, b->size_bytes});
+    r->arena.failed |= b->failed;
+    buffer_free(b);
+    return copy;
+}
+
+/* Shows a group of KIP-848 like a classic one, for older monitors. Kafka reports it as dead. */
+static void describe_consumers(struct request *r, const struct consumer_group *g,
+                               struct kafka_described_group *out) {
+    bool is_stable = consumer_group_state(g) == GROUP_STABLE;
+    out->group_state = slice_of_text(group_state_name(is_stable ? GROUP_STABLE : GROUP_COMPLETING));
+    out->protocol_data = slice_of_text(assignor_name(consumer_group_assignor(g)));
+    if (!KAFKA_FILL(&r->arena, out->members, g->n_members)) return;
+    struct kafka_described_member *to = out->members.items;
+    for (const struct group_consumer *m = NULL; (m = consumer_group_next(g, m));) {
+        const struct kafka_stored_consumer s = consumer_group_describe(g, m, &r->arena);
+        struct buffer subscription = {0}, assignment = {0};
+        subscription_encode(&s, &subscription);
+        assignment_encode(&s, &assignment);
+        *to++ = (struct kafka_described_member){
+            coordinator_copy_name(r, s.id),     coordinator_copy_name(r, s.instance),
+            coordinator_copy_name(r, s.client), request_copy(r, s.host),
+            take_bytes(r, &subscription),       take_bytes(r, &assignment)};
+    }
+}
+
+static enum step serve(struct request *r, struct tables *all) {
+    struct group_table *t = &all->groups;
+    const struct kafka_describe_groups_request *in = r->in;
+    struct kafka_describe_groups_reply *out = r->out;
+    refuse(r, KAFKA_OK);
+    for (size_t i = 0; i < out->groups.n && !r->arena.failed; i++) {
+        struct kafka_described_group *item = &out->groups.items[i];
+        const struct named_group *g = group_table_find(t, item->group_id);
+        if ((item->error_code = coordinator_permit(r, item->group_id, ROLE_READ))) continue;
+        coordinator_await(r, group_table_marks(t, item->group_id).members_bytes);
+        item->group_state = slice_of_text(g ? group_state_name(g->group.state) : "Dead");
+        item->authorized_operations =
+            rights_operations(r, in->include_authorized_operations, RESOURCE_GROUP, item->group_id);
+        if (g) describe(r, &g->group, item);
+        if (g && g->consumers.n_members > 0) describe_consumers(r, &g->consumers, item);
+    }
+    return STEP_DONE;
+}
+
+enum step describe_groups_begin(struct request *r) {
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    const struct kafka_describe_groups_request *in = r->in;
+    return coordinator_bound(r, in->groups.n, 0) ? coordinator_serve(r, &handler) : STEP_DONE;
+}

@@ -1,0 +1,32 @@
+/* journal.h: the changes of the coordinator's tables that are not committed yet, as records for
+ * GROUP_LOG. They are appended in their order. Not thread-safe. */
+#ifndef SERVER_KAFKA_GROUPS_JOURNAL_H
+#define SERVER_KAFKA_GROUPS_JOURNAL_H
+
+#include "record/block.h"
+
+/* Begins as zeros. The owner frees `queue`. */
+struct journal {
+    struct buffer queue;      /* `failed`: a change is missing, so the tables must be dropped */
+    uint64_t committed_bytes; /* of all records that have left the queue */
+    size_t record_at;         /* of the record that is being written */
+};
+
+/* Write one record with these three, in this order. The first two return the buffer to which the
+ * caller appends. An empty value deletes the key. journal_end returns journal_mark. */
+struct buffer *journal_key(struct journal *j);
+struct buffer *journal_value(struct journal *j);
+uint64_t journal_end(struct journal *j);
+
+/* Returns the value of committed_bytes from which all present records are committed. */
+static inline uint64_t journal_mark(const struct journal *j) {
+    return j->committed_bytes + j->queue.size_bytes;
+}
+/* Returns true if the queue is full, so that changes have to wait. */
+bool journal_is_behind(const struct journal *j);
+/* Adds the first records to a block, and returns their size in the queue. */
+size_t journal_fill(const struct journal *j, struct block_builder *b);
+/* Removes those records after their commit. */
+void journal_committed(struct journal *j, size_t size_bytes);
+
+#endif

@@ -1,0 +1,158 @@
+/* OffsetCommit, and OffsetDelete, which undoes it. A read index proves that this member still
+ * leads, and gives the ids of the logs: an offset never applies to a later topic of the same name. */
+#include "kafka/text.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/topics/partitions.h"
+
+enum { MOST_CHECKED_TOPICS = 64 }; /* each one needs a search in all subscriptions */
+
+/* Returns true if the partition's log exists, and sets log_id. Otherwise sets the error. */
+static bool find_log(const struct request *r, struct partition *p) {
+    const struct topic_log *log = p->error ? NULL : topics_find(r->topics, slice_of_text(p->log));
+    if (log) p->log_id = log->id;
+    if (!log && p->error != KAFKA_TOPIC_AUTHORIZATION_FAILED) p->error = KAFKA_UNKNOWN_TOPIC;
+    return log != NULL;
+}
+
+/* Gives every partition this error, or its own if that is OK. */
+static void put_results(struct request *r, enum kafka_error error) {
+    const struct partitions *list = r->state;
+    for (const struct partition *p = list->items; p < list->items + list->n; p++)
+        ((struct kafka_partition_result *)p->out)->error_code = error ? error : p->error;
+}
+
+/* ---- OffsetCommit */
+
+static enum kafka_error check_consumer(struct request *r, const struct consumer_group *g) {
+    const struct kafka_offset_commit_request *in = r->in;
+    const struct partitions *list = r->state;
+    struct group_consumer *m;
+    if (consumer_group_find(g, in->member_id, (struct slice){0}, &m))
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    if (r->version < 9) return KAFKA_UNSUPPORTED_VERSION;
+    for (struct partition *p = list->items; p < list->items + list->n; p++)
+        if (find_log(r, p) &&
+            !consumer_group_may_commit(g, m, in->generation_id_or_member_epoch, p->topic, p->index))
+            return KAFKA_STALE_MEMBER_EPOCH;
+    return KAFKA_OK;
+}
+
+/* A client that is no member may commit while the group is empty. */
+static enum kafka_error check_committer(struct request *r, struct named_group *g) {
+    const struct kafka_offset_commit_request *in = r->in;
+    struct group_member *m;
+    bool is_outsider = r->version == 0 || in->generation_id_or_member_epoch < 0;
+    if (is_outsider && g && r->c->now_ms < g->guarded_ms) {
+        request_log_refusal(
+            r, NULL,
+            "the group has had a member from before a restore or a recovery, whose positions are void: join the group, or stop its members and retry after 45 s");
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    }
+    if (!g || group_is_empty(g)) return is_outsider ? KAFKA_OK : KAFKA_UNKNOWN_MEMBER_ID;
+    if (!group_is_classic(g)) return check_consumer(r, &g->consumers);
+    enum kafka_error error = kafka_group_hear(&g->group, in->member_id, in->group_instance_id,
+                                              in->generation_id_or_member_epoch, r->c->now_ms, &m);
+    return !error && g->group.state == GROUP_COMPLETING ? KAFKA_REBALANCE_IN_PROGRESS : error;
+}
+
+/* Returns the offset to commit. A position from before a break may lie in records that are undone,
+ * and whose offsets are used again. */
+static int64_t valid_offset(const struct request *r, const struct partition *p) {
+    const struct kafka_commit_partition *given = p->in;
+    const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
+    uint64_t end = epochs_valid_end(&log->epochs, given->committed_leader_epoch);
+    if (given->committed_offset < 0 || (uint64_t)given->committed_offset <= end)
+        return given->committed_offset;
+    request_log_refusal(
+        r, p->log,
+        "the leader epoch of an offset precedes a restore, or the topic's creation: the offset of that time is committed instead");
+    return (int64_t)end;
+}
+
+static enum step serve_commit(struct request *r, struct tables *all) {
+    struct group_table *t = &all->groups;
+    const struct kafka_offset_commit_request *in = r->in;
+    const struct partitions *list = r->state;
+    struct named_group *g = group_table_find(t, in->group_id);
+    /* The members of KIP-848 choose their own ids, which name no cluster. */
+    if ((!g || group_is_classic(g)) &&
+        group_table_guard(t, in->group_id, in->member_id, r->c->now_ms))
+        g = group_table_find(t, in->group_id);
+    enum kafka_error error = check_committer(r, g);
+    bool is_full = false;
+    for (struct partition *p = list->items; p < list->items + list->n && !error; p++) {
+        const struct kafka_commit_partition *given = p->in;
+        if (!find_log(r, p)) continue;
+        const struct kafka_stored_offset offset = {(int64_t)p->log_id, valid_offset(r, p),
+                                                   given->committed_metadata};
+        if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
+            p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
+            request_log_refusal(
+                r, p->log, "the metadata of an offset has more than 4096 characters: shorten it");
+        } else if ((!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))) ||
+                   !group_table_commit(t, g, slice_of_text(p->log), &offset, r->c->now_ms)) {
+            p->error = KAFKA_INVALID_COMMIT_OFFSET_SIZE;
+            is_full = true;
+        }
+    }
+    if (is_full) request_log_refusal(r, NULL, GROUPS_ARE_FULL);
+    put_results(r, error);
+    return STEP_DONE;
+}
+
+enum step offset_commit_begin(struct request *r) {
+    static const struct group_handler handler = {serve_commit, put_results, NULL, WAITS_FOR_ALL,
+                                                 true};
+    const struct kafka_offset_commit_request *in = r->in;
+    struct kafka_offset_commit_reply *out = r->out;
+    struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
+    return coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
+}
+
+/* ---- OffsetDelete */
+
+static void refuse_delete(struct request *r, enum kafka_error error) {
+    *(struct kafka_offset_delete_reply *)r->out =
+        (struct kafka_offset_delete_reply){.error_code = error};
+}
+
+static enum step serve_delete(struct request *r, struct tables *all) {
+    struct group_table *t = &all->groups;
+    const struct kafka_offset_delete_request *in = r->in;
+    const struct partitions *list = r->state;
+    struct named_group *g = group_table_find(t, in->group_id);
+    if (g && !group_is_empty(g) && in->topics.n > MOST_CHECKED_TOPICS) {
+        request_log_refusal(r, NULL, "name at most 64 topics while the group has members");
+        refuse_delete(r, KAFKA_INVALID_REQUEST);
+        return STEP_DONE;
+    }
+    const uint8_t *topic = NULL;
+    bool is_read = false;
+    for (struct partition *p = list->items; g && p < list->items + list->n; p++) {
+        if (!find_log(r, p) || !group_table_offset(g, slice_of_text(p->log))) continue;
+        if (p->topic.data != topic)
+            is_read = kafka_group_may_read(&g->group, p->topic) ||
+                      consumer_group_subscribes(&g->consumers, p->topic);
+        topic = p->topic.data;
+        if (is_read)
+            p->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
+        else
+            group_table_forget(t, g, slice_of_text(p->log));
+    }
+    put_results(r, KAFKA_OK);
+    if (!g) refuse_delete(r, KAFKA_GROUP_ID_NOT_FOUND);
+    return STEP_DONE;
+}
+
+enum step offset_delete_begin(struct request *r) {
+    static const struct group_handler handler = {serve_delete, refuse_delete, NULL, WAITS_FOR_ALL,
+                                                 true};
+    const struct kafka_offset_delete_request *in = r->in;
+    struct kafka_offset_delete_reply *out = r->out;
+    struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
+    return coordinator_serve_group(r, in->group_id, ROLE_ADMIN, &handler);
+}

@@ -1,0 +1,135 @@
+/* OffsetFetch. A request before version 8 is served like a later one with a single group. */
+#include <stdlib.h>
+
+#include "kafka/text.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/topics/partitions.h"
+
+/* The request's `state` has one for each group. */
+struct asked_group {
+    struct partitions list;
+    enum kafka_error refusal; /* for its name, or for the client's rights */
+};
+
+/* Sets the error of a group. Before version 8, some clients look only at the partitions. */
+static void finish(struct request *r, size_t i, enum kafka_error error) {
+    struct kafka_offset_fetch_reply *out = r->out;
+    struct kafka_committed_group *group = &out->groups.items[i];
+    const struct asked_group *asked = (const struct asked_group *)r->state + i;
+    if (asked->refusal) error = asked->refusal;
+    if (error && (r->version >= 8 || asked->list.n == 0)) group->topics.n = 0;
+    for (const struct partition *p = asked->list.items;
+         error && p < asked->list.items + asked->list.n; p++)
+        *(struct kafka_committed_partition *)p->out =
+            (struct kafka_committed_partition){(int64_t)p->index, -1, -1, {0}, error};
+    out->error_code = group->error_code = error;
+    out->topics.items = group->topics.items;
+    out->topics.n = group->topics.n;
+}
+
+static void refuse(struct request *r, enum kafka_error error) {
+    const struct kafka_offset_fetch_reply *out = r->out;
+    for (size_t i = 0; i < out->groups.n; i++) finish(r, i, error);
+}
+
+/* Returns true if the offset is one of an existing log. */
+static bool is_current(const struct request *r, const struct group_offset *o) {
+    const struct topic_log *log = o ? topics_find(r->topics, o->log) : NULL;
+    return log && log->id == (uint64_t)o->stored.log_id;
+}
+
+static struct kafka_committed_partition describe(struct request *r, uint64_t index,
+                                                 const struct group_offset *o) {
+    return (struct kafka_committed_partition){
+        (int64_t)index, o ? o->stored.offset : -1,
+        o && o->stored.offset >= 0
+            ? epochs_at(&topics_find(r->topics, o->log)->epochs, r->epoch_term)
+            : -1,
+        o ? kafka_text_copy(&r->arena, o->stored.metadata, INT16_MAX) : (struct slice){0},
+        KAFKA_OK};
+}
+
+/* The logs of a topic are neighbours, because '#' sorts before all characters of its name. */
+static void list_all(struct request *r, const struct named_group *g,
+                     struct kafka_committed_group *out) {
+    struct kafka_committed_topic *topic = NULL;
+    struct kafka_committed_partition *at = kafka_allocate(&r->arena, g->n_offsets, sizeof *at);
+    if (!at || !KAFKA_FILL(&r->arena, out->topics, g->n_offsets)) return;
+    out->topics.n = 0;
+    for (size_t i = 0; i < g->n_offsets; i++) {
+        const struct group_offset *o = g->offsets[i];
+        const char *log = (const char *)o->log.data, *end = strchrnul(log, '#');
+        const struct slice name = {o->log.data, (size_t)(end - log)};
+        if (!is_current(r, o) || access_client_role(&r->c->client, o->log) < ROLE_READ) continue;
+        if (!topic || slice_compare(topic->name, name) != 0) {
+            topic = &out->topics.items[out->topics.n++];
+            *topic = (struct kafka_committed_topic){request_copy(r, name), {at, 0}};
+        }
+        *at++ = describe(r, *end ? strtoull(end + 1, NULL, 10) : 0, o);
+        topic->partitions.n++;
+    }
+}
+
+static void list_named(struct request *r, const struct named_group *g,
+                       const struct partitions *list) {
+    for (const struct partition *p = list->items; p < list->items + list->n; p++) {
+        struct kafka_committed_partition *out = p->out;
+        const struct group_offset *o =
+            p->error ? NULL : group_table_offset(g, slice_of_text(p->log));
+        *out = describe(r, p->index, is_current(r, o) ? o : NULL);
+        if (p->error == KAFKA_TOPIC_AUTHORIZATION_FAILED) out->error_code = p->error;
+    }
+}
+
+static enum kafka_error check_member(const struct named_group *g,
+                                     const struct kafka_offset_fetch_group *in) {
+    struct group_consumer *m;
+    if (!g || group_is_classic(g) || (!in->member_id.size_bytes && in->member_epoch < 0))
+        return KAFKA_OK;
+    if (consumer_group_find(&g->consumers, in->member_id, (struct slice){0}, &m))
+        return KAFKA_UNKNOWN_MEMBER_ID;
+    return in->member_epoch == m->stored.epoch ? KAFKA_OK : KAFKA_STALE_MEMBER_EPOCH;
+}
+
+static enum step serve(struct request *r, struct tables *all) {
+    const struct kafka_offset_fetch_request *in = r->in;
+    const struct kafka_offset_fetch_reply *out = r->out;
+    const struct asked_group *asked = r->state;
+    for (size_t i = 0; i < in->groups.n && !r->arena.failed; i++) {
+        const struct kafka_offset_fetch_group *group = &in->groups.items[i];
+        const struct named_group *g = group_table_find(&all->groups, group->group_id);
+        const struct group_marks marks = group_table_marks(&all->groups, group->group_id);
+        enum kafka_error error = asked[i].refusal ? asked[i].refusal : check_member(g, group);
+        if (!asked[i].refusal)
+            coordinator_await(r, error ? marks.members_bytes : marks.offsets_bytes);
+        if (!error && g && !group->topics.items) list_all(r, g, &out->groups.items[i]);
+        if (!error) list_named(r, g, &asked[i].list);
+        finish(r, i, error);
+    }
+    return STEP_DONE;
+}
+
+enum step offset_fetch_begin(struct request *r) {
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    struct kafka_offset_fetch_request *in = r->in;
+    struct kafka_offset_fetch_reply *out = r->out;
+    if (r->version < 8 && KAFKA_FILL(&r->arena, in->groups, 1))
+        *in->groups.items = (struct kafka_offset_fetch_group){
+            in->group_id, {0}, -1, {in->topics.items, in->topics.n}};
+    if (!coordinator_bound(r, in->groups.n, 0)) return STEP_DONE;
+    struct asked_group *asked = r->state = kafka_allocate(&r->arena, in->groups.n, sizeof *asked);
+    if (!asked || !KAFKA_FILL(&r->arena, out->groups, in->groups.n)) return STEP_DONE;
+    for (size_t i = 0, n_partitions = 0; i < in->groups.n; i++) {
+        const struct kafka_offset_fetch_group *group = &in->groups.items[i];
+        out->groups.items[i].group_id = group->group_id;
+        asked[i].refusal = coordinator_permit(r, group->group_id, ROLE_READ);
+        if (!PARTITIONS_LIST(r, group->topics, out->groups.items[i].topics, ROLE_READ,
+                             &asked[i].list))
+            return STEP_DONE;
+        n_partitions += asked[i].list.n;
+        if (!coordinator_bound(r, 0, n_partitions)) return STEP_DONE;
+    }
+    return coordinator_serve(r, &handler);
+}

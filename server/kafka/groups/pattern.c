@@ -1,0 +1,77 @@
+#include "server/kafka/groups/pattern.h"
+
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+
+enum {
+    MAX_BYTES = 16384,
+    GROUPS_PER_STEP = 16, /* each step copies the positions of all named groups */
+    HEAP_KIB = 4096,
+    FIRST_STEPS = 64,
+    NAME_STEPS = 1 << 18,
+    ALL_STEPS = 1 << 25
+};
+
+struct pattern {
+    pcre2_code *code;
+    pcre2_match_data *data;
+    pcre2_match_context *context;
+    size_t n_steps, weight; /* a step counts `weight` times */
+};
+
+replog_status pattern_new(struct slice text, struct pattern **pattern, replog_error *err) {
+    const uint32_t options = PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_NO_AUTO_CAPTURE |
+                             PCRE2_NEVER_UTF | PCRE2_NEVER_UCP;
+    struct pattern *p = *pattern = calloc(1, sizeof *p);
+    PCRE2_UCHAR reason[128];
+    uint32_t n_groups = 0;
+    size_t at;
+    int code;
+    if (text.size_bytes > MAX_BYTES)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the pattern has more than %d bytes: shorten it", MAX_BYTES);
+    if (!p || !(p->data = pcre2_match_data_create(1, NULL)) ||
+        !(p->context = pcre2_match_context_create(NULL)))
+        return error_no_memory(err, "a pattern");
+    (void)pcre2_set_heap_limit(p->context, HEAP_KIB);
+    if ((p->code = pcre2_compile(text.data, text.size_bytes, options, &code, &at, NULL))) {
+        (void)pcre2_pattern_info(p->code, PCRE2_INFO_CAPTURECOUNT, &n_groups);
+        p->weight = 1 + n_groups / GROUPS_PER_STEP;
+        return REPLOG_OK;
+    }
+    if (code == PCRE2_ERROR_HEAP_FAILED) return error_no_memory(err, "a pattern");
+    (void)pcre2_get_error_message(code, reason, sizeof reason);
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "the pattern is invalid at byte %zu: %s", at,
+                     (const char *)reason);
+}
+
+void pattern_free(struct pattern *p) {
+    if (!p) return;
+    pcre2_code_free(p->code);
+    pcre2_match_data_free(p->data);
+    pcre2_match_context_free(p->context);
+    free(p);
+}
+
+/* PCRE2 does not report its steps. So the limit rises until it suffices, and counts as the work. */
+replog_status pattern_match(struct pattern *p, struct slice name, size_t *n_steps,
+                            replog_error *err) {
+    int result = PCRE2_ERROR_MATCHLIMIT;
+    for (size_t limit = FIRST_STEPS * p->weight;
+         result == PCRE2_ERROR_MATCHLIMIT && limit <= NAME_STEPS && p->n_steps < ALL_STEPS;
+         limit *= 4) {
+        (void)pcre2_set_match_limit(p->context, (uint32_t)(limit / p->weight));
+        result = pcre2_match(p->code, name.data, name.size_bytes, 0, 0, p->data, p->context);
+        p->n_steps += limit;
+        *n_steps += limit;
+    }
+    if (result >= PCRE2_ERROR_NOMATCH) return result >= 0 ? REPLOG_OK : REPLOG_NOT_FOUND;
+    if (result == PCRE2_ERROR_NOMEMORY) return error_no_memory(err, "a pattern");
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "the pattern needs more than %d steps for a topic, or %d for all: avoid "
+                     "nested repetitions",
+                     NAME_STEPS, ALL_STEPS);
+}

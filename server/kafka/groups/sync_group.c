@@ -1,0 +1,79 @@
+/* SyncGroup. */
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/coordinator.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/groups/members.h"
+
+/* Returns true if it has answered the SyncGroup with an empty assignment. */
+static bool sync_interim(struct request *r, struct group_table *t) {
+    static const uint8_t empty[2 + 4 + 4]; /* a version, no topics, no data of the assignor */
+    const struct kafka_sync_group_request *in = r->in;
+    (void)group_table_guard(t, in->group_id, in->member_id, r->c->now_ms);
+    if (!slice_is(in->member_id, INTERIM_ID)) return false;
+    *(struct kafka_sync_group_reply *)r->out =
+        (struct kafka_sync_group_reply){.protocol_type = in->protocol_type,
+                                        .protocol_name = in->protocol_name,
+                                        .assignment = {empty, sizeof empty}};
+    return true;
+}
+
+static void refuse(struct request *r, enum kafka_error error) {
+    error = members_without_loading(error);
+    *(struct kafka_sync_group_reply *)r->out = (struct kafka_sync_group_reply){.error_code = error};
+}
+
+static enum kafka_error assign(struct request *r, struct group_table *t, struct named_group *g) {
+    const struct kafka_sync_group_request *in = r->in;
+    if (!members_have_room(r, t)) return members_refuse_as_full(r);
+    enum kafka_error error =
+        kafka_group_assign(&g->group, in->assignments.items, in->assignments.n, r->c->now_ms);
+    group_table_note(t, g);
+    return members_explain(r, error);
+}
+
+static bool differs(struct slice sent, const struct group_text *own) {
+    return sent.data && slice_compare(sent, group_text_slice(own)) != 0;
+}
+
+static enum step serve(struct request *r, struct tables *all) {
+    struct group_table *t = &all->groups;
+    const struct kafka_sync_group_request *in = r->in;
+    struct named_group *g = group_table_find(t, in->group_id);
+    struct group_member *m = NULL;
+    bool has_waited = r->state != NULL;
+    if (sync_interim(r, t)) return STEP_DONE;
+    if (!has_waited && !(r->state = REQUEST_NEW(r, struct waiting))) return STEP_DONE;
+    *(struct waiting *)r->state =
+        (struct waiting){in->group_id, in->member_id, in->group_instance_id, false};
+    enum kafka_error error = has_waited ? members_review_rights(r, t) : KAFKA_OK;
+    if (!error)
+        error = g ? kafka_group_hear(&g->group, in->member_id, in->group_instance_id,
+                                     in->generation_id, r->c->now_ms, &m)
+                  : KAFKA_UNKNOWN_MEMBER_ID;
+    if (!error && (differs(in->protocol_type, &g->group.type) ||
+                   differs(in->protocol_name, &g->group.protocol)))
+        error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    if (!error &&
+        (g->group.state == GROUP_PREPARING || (has_waited && m->waiter != coordinator_waiter(r))))
+        error = KAFKA_REBALANCE_IN_PROGRESS;
+    if (!error && m != g->group.members) m->owes_sync = false;
+    if (!error && g->group.state == GROUP_COMPLETING && m != g->group.members) {
+        kafka_group_set_waiter(m, coordinator_waiter(r), r->c->now_ms);
+        return members_wait(r);
+    }
+    if (!error && g->group.state == GROUP_COMPLETING) error = assign(r, t, g);
+    refuse(r, error);
+    if (!error)
+        *(struct kafka_sync_group_reply *)r->out = (struct kafka_sync_group_reply){
+            .protocol_type = request_copy(r, group_text_slice(&g->group.type)),
+            .protocol_name = request_copy(r, group_text_slice(&g->group.protocol)),
+            .assignment = request_copy(r, m->stored.assignment)};
+    return STEP_DONE;
+}
+
+enum step sync_group_begin(struct request *r) {
+    static const struct group_handler handler = {serve, refuse, members_abandon, WAITS_FOR_ALL,
+                                                 false};
+    return coordinator_serve_group(r, ((const struct kafka_sync_group_request *)r->in)->group_id,
+                                   ROLE_READ, &handler);
+}
