@@ -225,6 +225,8 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, intrude, 1000000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_consume, 300000);
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);
+    for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_beat, 400000);
+    sim_tenant_start(c, sim_kafka_beat_alone, 600000);
     if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
     sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
     while (c->n_tasks > 0) {

@@ -3,10 +3,11 @@
 #include <stdlib.h>
 
 #include "kafka/group_record.h"
+#include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "sim_oracle_kafka.h"
 
-enum { MAX_KEYS = 8 };
+enum { MAX_KEYS = 32, MAX_OWNED = 2 };
 
 /* One committed assignment or offset. */
 struct fact {
@@ -20,6 +21,7 @@ struct oracle_groups {
         uint64_t hash, content;
         int64_t assigned_generation; /* for the key of a group: the last one that was stable */
         uint64_t assignments_hash;   /* of that generation */
+        uint64_t owned[MAX_OWNED]; /* for a consumer: hashes of its group and each topic; 0: none */
     } keys[MAX_KEYS];
     struct fact *facts;
     size_t n, capacity;
@@ -76,6 +78,33 @@ static void note_offset(struct oracle *o, uint64_t seq, const struct group_recor
              (struct fact){seq, key_hash(r->name, r->log), generation, r->offset.offset, 0});
 }
 
+static struct fact grant_of(uint64_t seq, struct slice group, int64_t epoch, struct slice member,
+                            int64_t log_id) {
+    return (struct fact){seq, key_hash(group, member), epoch, log_id, 1};
+}
+
+/* Follows a key of KIP-848. A deleted one has no topics, and each topic has one partition. */
+static void note_consumer(struct oracle *o, struct group_key *k, uint64_t seq,
+                          const struct group_record *r) {
+    const struct kafka_stored_consumer *m = &r->consumer;
+    if (o->level < LEVEL_EPOCHS)
+        sim_fail(o->sim, "[version] seq %" PRIu64 " has a consumer group, at level %" PRIu32, seq,
+                 o->level);
+    CHECK(m->topics.n <= MAX_OWNED);
+    memset(k->owned, 0, sizeof k->owned);
+    for (size_t i = 0; i < m->topics.n; i++) {
+        const struct kafka_stored_topic *t = &m->topics.items[i];
+        if (!(t->partitions.items->roles & PARTITION_OWNED)) continue;
+        uint64_t partition = key_hash(r->name, t->name);
+        for (size_t at = 0; at < (size_t)MAX_KEYS * MAX_OWNED; at++)
+            if (o->groups->keys[at / MAX_OWNED].owned[at % MAX_OWNED] == partition)
+                sim_fail(o->sim, "[group] seq %" PRIu64 " gives a partition a second owner", seq);
+        k->owned[i] = partition;
+        if (t->partitions.items->roles & PARTITION_ASSIGNED)
+            add_fact(o->groups, grant_of(seq, r->name, m->epoch, m->id, t->log_id));
+    }
+}
+
 static void note_record(struct oracle *o, struct oracle_log *log, const replog_record *record) {
     const struct slice key = {record->key, record->key_bytes};
     const struct slice value = {record->value, record->value_bytes};
@@ -83,11 +112,14 @@ static void note_record(struct oracle *o, struct oracle_log *log, const replog_r
     struct group_record r;
     bool is_put = group_record_decode(key, value, &arena, &r);
     CHECK(is_put == (record->op == REPLOG_OP_PUT));
-    struct group_key *k = find_key(o->groups, key_hash(r.name, r.log));
+    bool has_type = r.kind >= RECORD_CONSUMER_GROUP;
+    struct group_key *k = find_key(o->groups, key_hash(r.name, has_type ? key : r.log));
     log->content -= k->content;
     k->content = is_put ? oracle_entry_hash('k', log->id, key, record->seq, value) : 0;
     log->content += k->content;
-    if (!is_put) {
+    if (has_type) {
+        note_consumer(o, k, record->seq, &r);
+    } else if (!is_put) {
         k->assigned_generation = 0;
         add_fact(o->groups, (struct fact){record->seq, k->hash, 0, -1, 0});
     } else if (r.log.size_bytes) {
@@ -141,6 +173,12 @@ void sim_oracle_assigned(struct sim *sim, struct slice group, int64_t generation
           (struct fact){0, key_hash(group, (struct slice){0}), generation, 0,
                         sim_entry_hash(member, 0, assignment) | 1},
           "a member gets an assignment that is not committed");
+}
+
+void sim_oracle_granted(struct sim *sim, struct slice group, int64_t epoch, struct slice member,
+                        int64_t log_id) {
+    check(sim, grant_of(0, group, epoch, member, log_id),
+          "a consumer gets a partition before that is committed");
 }
 
 void sim_oracle_offset(struct sim *sim, struct slice group, unsigned log, uint64_t floor,
