@@ -9,11 +9,12 @@ import pytest
 
 import clients
 from drivers import background
-from flows import Consumer, Flow, flowing
+from flows import PATIENCE_S, Consumer, Flow, flowing
 from harness import Loss, becomes, equal, spawn, wait
 from http_port import scrape
 from kafka_clusters import bootstrap, connect, kafka_cluster, restore_in_place
 from kafka_groups import Group, subscription
+from kafka_messages import call
 from kafka_wire import Record, batch
 from operations import change
 
@@ -119,7 +120,8 @@ def test_members_return_to_their_restored_offsets(t, kind, state):
 def start_consumers(c, kind):
     """The first one has no group. A mere reset of its position would skip records."""
     consumers = [Consumer(c, kind, "alone", "a", 2, auto_offset_reset="latest"),
-                 Consumer(c, kind, "classic", "a", group_id="classic")]
+                 Consumer(c, kind, "classic", "a", group_id="classic"),
+                 Consumer(c, kind, "new", "a", group_id="new", group_protocol="consumer")]
     for consumer in consumers:
         consumer.may_go_back = True
     return consumers
@@ -166,9 +168,93 @@ def test_consumers_skip_nothing_of_a_topic_that_was_created_again(t, kind):
     equal(sorted(consumers[0].keys), sorted(keys), "the records of the consumer without a group")
 
 
+def hand_over(c):
+    change(c, "lead", str(c.others(c.leader())[0].id))
+
+
 def test_java_writes_and_reads_through_a_change_of_leader(t):
     """Is the part `java` of the runner."""
     c = kafka_cluster(t, 3, calm=True)
-    with flowing([Flow(c, "Java", has_loner=False)]) as await_progress:
+    with flowing([Flow(c, "Java", has_loner=False, group_protocol="consumer")]) as await_progress:
         await_progress()
-        change(c, "lead", str(c.others(c.leader())[0].id))
+        hand_over(c)
+
+
+# ---- The three clients in one group of KIP-848
+
+
+def join(c, kind, name="member", topic="a", **settings):
+    return Consumer(c, kind, name, topic, group_id="g", group_protocol="consumer", **settings)
+
+
+def settle(c, members, share):
+    """Waits until each member has its share. Returns the epoch of the group."""
+    def epoch():
+        shares = [len(m.update().owns) for m in members]
+        g = call(connect(c), "ConsumerGroupDescribe", 1, group_ids=["g"]).groups[0]
+        return shares == [share] * len(g.members) and g.group_state == "Stable" and g.group_epoch
+
+    return wait(epoch, PATIENCE_S, f"each member has {share} partitions", 0.2)
+
+
+def read_once(c, members, keys):
+    """Waits until the members together have read and committed exactly these records."""
+    def read():
+        return sorted(key for m in members for key in m.update().keys)
+
+    wait(lambda: keys <= {*read()}, PATIENCE_S, "the group reads all records", 0.1, Loss)
+    becomes(lambda: sum(p[0] for p in Group(connect(c), "g").fetch()[1].values()), len(keys),
+            PATIENCE_S, "the committed offsets")
+    equal(read(), sorted(keys), "the records of the group")
+
+
+def revocations(members):
+    return [len(m.update().revoked) for m in members]
+
+
+def test_a_new_group_moves_few_partitions_and_none_for_a_new_leader(t):
+    k = connect(c := kafka_cluster(t, 3, calm=True)).create("a", 6)
+    members = [join(c, "Java"), join(c, "librdkafka")]
+    settle(c, members, 3)
+    read_once(c, members, keys := write(k, "first", *[5] * 6))
+    revoked = [n + 1 for n in revocations(members)] + [0]
+    members.append(join(c, "franz-go"))
+    epoch = settle(c, members, 2)
+    for word, depose in ("handed", hand_over), ("killed", lambda c: c.leader().kill()):
+        depose(c)
+        keys |= write(connect(c), word, *[5] * 6)
+        read_once(c, members, keys)
+        equal((settle(c, members, 2), revocations(members)), (epoch, revoked),
+              "the epoch and the revocations")
+    members[0].close()
+    settle(c, members[1:], 3)
+    read_once(c, members, keys | write(connect(c), "last", *[5] * 6))
+    equal(revocations(members)[1:], revoked[1:], "the revocations after a member has left")
+
+
+def test_static_members_of_a_new_group_restart_without_a_rebalance(t):
+    """franz-go only stays. It would leave without its instance id, which Kafka refuses too."""
+    k = connect(c := kafka_cluster(t)).create("a", 6)
+    members = [join(c, kind, group_instance_id=kind) for kind in clients.LOADS]
+    epoch = settle(c, members, 2)
+    read_once(c, members, keys := write(k, "first", *[5] * 6))
+    for kind in "Java", "librdkafka":
+        old, *others = members[-3:]
+        before = epoch, sorted(old.owns), revocations(others)
+        old.close()
+        keys |= write(k, kind, *[5] * 6)
+        members.append(new := join(c, kind, "again", group_instance_id=kind))
+        equal((settle(c, members[-3:], 2), sorted(new.owns), revocations(others)), before,
+              f"the epoch, the partitions and the revocations after the restart of {kind}")
+        read_once(c, members, keys)
+
+
+def test_patterns_of_a_new_group_find_their_topics(t):
+    k = connect(c := kafka_cluster(t)).create("a1", 3).create("ax")
+    write(k, "foreign", 5, topic="ax")
+    members = [join(c, kind, topic=r"^a\d+") for kind in clients.LOADS]
+    settle(c, members, 1)
+    read_once(c, members, keys := write(k, "first", 5, 5, 5, topic="a1"))
+    k.create("a22", 3)
+    settle(c, members, 2)
+    read_once(c, members, keys | write(k, "later", 5, 5, 5, topic="a22"))

@@ -22,8 +22,9 @@ def kafka_python_producer(servers, topic):
 
 
 def kafka_python_consumer(servers, topic):
+    """KafkaPython.read in tests/kafka/drivers.py explains the age of the metadata."""
     consumer = kafka.KafkaConsumer(topic, bootstrap_servers=servers, group_id=topic,
-                                   auto_offset_reset="earliest")
+                                   auto_offset_reset="earliest", metadata_max_age_ms=10_000)
     while not is_stopping.is_set():
         for messages in consumer.poll(1000).values():
             print(*(message.value.decode() for message in messages), sep="\n", flush=True)
