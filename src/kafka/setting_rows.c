@@ -1,4 +1,5 @@
-/* A default states what replog does. A setting that only tunes Kafka's files has Kafka's default. */
+/* A default states what replog does. A setting that only tunes Kafka's files has Kafka's
+ * default. */
 #include "kafka/setting_rows.h"
 
 #define NEVER         "9223372036854775807"

@@ -30,11 +30,12 @@ static inline bool settings_has(uint64_t set, enum setting i) {
 
 /* Returns those of a new topic, which all count as changed. */
 struct settings settings_default(unsigned n_voters);
-/* Turn the defaults into the settings of an existing topic: add each partition, beginning with
- * partition 0, and then its given list. Every partition fulfils the result: it has the lowest of
- * each limit, the latest compaction, all policies, and a common compression. */
+/* Adds a partition of an existing topic to the defaults, beginning with partition 0. Every
+ * partition fulfils the result: it has the lowest of each limit, the latest compaction, all
+ * policies, and a common compression. */
 void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
                             const uint64_t topic[TOPIC_SETTINGS]);
+/* Completes those settings with the given list of partition 0, which may be empty. */
 void settings_add_given(struct settings *s, struct slice list);
 
 enum edit { EDIT_SET, EDIT_RESET, EDIT_ADD, EDIT_REMOVE }; /* as in IncrementalAlterConfigs */

@@ -27,7 +27,7 @@ static inline bool given_is_valid(struct slice list) {
 struct slice given_encode(const struct given *given, uint64_t removed,
                           uint8_t out[GIVEN_MAX_BYTES]);
 
-/* A stored list is a blob without removals, or NULL if it is empty. */
+/* Returns a stored list, which has no removals. Its blob is NULL if it is empty. */
 static inline struct slice given_list(const struct blob *stored) {
     return stored ? (struct slice){stored->data, stored->size_bytes} : (struct slice){0};
 }

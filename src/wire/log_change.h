@@ -11,7 +11,7 @@ struct log_change_request {
     struct log_record record;
 };
 void log_change_encode_request(struct buffer *out, const struct log_change_request *request);
-/* record.given points into the message. */
+/* Leaves record.given in the message. */
 bool log_change_decode_request(const uint8_t *bytes, size_t size_bytes,
                                struct log_change_request *request);
 

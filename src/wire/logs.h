@@ -26,7 +26,7 @@ const char *log_compression_name(uint64_t compression);
  * method. `force` is that of DeleteLog. */
 
 void change_log_encode_request(struct buffer *out, const struct log_record *record, bool force);
-/* record->given points into the message. */
+/* Leaves record->given in the message. */
 bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log_change change,
                                struct log_record *record, bool *force);
 /* Returns INVALID_ARGUMENT if the first offset of a CREATE, its mark.records, is too high, its

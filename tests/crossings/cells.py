@@ -219,6 +219,7 @@ def copied_into_existing_and_new_topic(row, twins):
     copied(row, twins)
     twins[row].check()
     equal(twins[row].stage.kafka().delete(row.topic), 0, "deleting the first copy")
+    twins[row].seen.clear()  # equal records of a new topic count as changed
     copied(row, twins)
 
 

@@ -181,13 +181,14 @@ class Topic(Row):
     LOGS = [Log("orders", p, retain_ms=2 * DAY_MS) for p in range(3)]
     SETTINGS = {"max.message.bytes": "2000000"}
     HISTORY_CODEC = 0
-    GIVEN = {"segment.ms": "3600000", "message.timestamp.type": "CreateTime"}  # without effect
+    given = {"segment.ms": "3600000", "message.timestamp.type": "CreateTime"}  # without effect
 
     def create(self):
         retention = {} if self.log.is_compacted else {"retention_ms": self.log.retain_ms}
-        self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **self.GIVEN,
+        self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **self.given,
                                   **retention)
-        self.given = self.GIVEN if self.stage.packs else {}
+        if not self.stage.packs:
+            self.given = {}
 
     def check_settings(self, k):
         super().check_settings(k)

@@ -2,7 +2,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
-#include <stdlib.h>
 
 #include <cmocka.h>
 
@@ -121,6 +120,5 @@ int main(void) {
         cmocka_unit_test(lists_merge_like_arrays), cmocka_unit_test(malformed_lists_are_rejected),
         cmocka_unit_test(concurrent_changes_all_return),
         cmocka_unit_test(the_retention_in_effect_replaces_a_given_one)};
-    cmocka_set_test_filter(getenv("REPLOG_SCENARIO"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -98,11 +98,12 @@ static void describe_broker(struct describing *x) {
     add_number(x, "offsets.retention.minutes", INT64_C(60) * GROUPS_MAX_IDLE_HOURS);
     add_number(x, "group.min.session.timeout.ms", GROUP_LEAST_SESSION_MS);
     add_number(x, "group.max.session.timeout.ms", GROUP_MOST_SESSION_MS);
+    add_number(x, "group.consumer.session.timeout.ms", CONSUMER_SESSION_MS);
 }
 
 static void describe_group(struct describing *x, struct plan *plan) {
     if ((plan->error = coordinator_permit(x->r, x->in->resource_name, ROLE_READ))) return;
-    add_number(x, "consumer.session.timeout.ms", GROUPS_GUARD_MS);
+    add_number(x, "consumer.session.timeout.ms", CONSUMER_SESSION_MS);
 }
 
 static void describe(struct describing *x) {
