@@ -25,7 +25,7 @@ void assignments_sort(struct assignments *all);
 const struct assigned_partition *assignments_find(const struct assignments *all,
                                                   struct assigned_partition wanted);
 
-/* Append the classic form of the partitions that a member of KIP-848 owns, or of its topics. */
+/* Appends the classic form of the partitions that a member of KIP-848 owns, or of its topics. */
 void assignment_encode(const struct kafka_stored_consumer *member, struct buffer *out);
 void subscription_encode(const struct kafka_stored_consumer *member, struct buffer *out);
 

@@ -126,6 +126,7 @@ def pending_job_holds_records(row):
 
 
 def truncate_keeps_groups(row):
+    row.check_consumer(row.stage.kafka())  # the end of its session would add records
     row.stage.cli("truncate", "--upto", row.stage.c.status()["commit_seq"], log=GROUP_LOG).ok()
     await_no_group_records(row)
 

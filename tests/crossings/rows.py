@@ -3,13 +3,16 @@
 import copy
 import functools
 import itertools
+import time
 import operator
 
 from harness import becomes, checkpoint_of, equal, sound, wait
 from kafka_clusters import ODD
 from kafka_codecs import LZ4
+from kafka_consumers import Consumer, settle
 from kafka_epochs import epoch_end, leader_epoch
-from kafka_groups import Group
+from kafka_groups import UNKNOWN_MEMBER, Group
+from kafka_messages import call
 from kafka_wire import PAST, Record
 from model import DAY_MS, SOON_S, Log
 from running import Follower, Member, Producer, Worker, append
@@ -328,13 +331,15 @@ class Timers(Row):
 
 
 class Groups(Topic):
-    """Has a group with a static member, and one that has only offsets. The commands of this row's
-    cells are for the log of all groups."""
+    """Has a group with a static member, one of KIP-848, and one that has only offsets. The commands
+    of this row's cells are for the log of all groups."""
 
     name = "groups"
     LOGS = [Log("visits", p, retain_ms=2 * DAY_MS) for p in range(2)]
     MEMBER = {"group_instance_id": "first"}
-    IDLE, NOTE = "idle", "a note"
+    IDLE, NEW, NOTE = "idle", "new", "a note"
+    SESSION_S = 40  # a little less than that of KIP-848
+    consumer, cluster_id, beaten = None, None, 0
 
     def write_history(self):
         k = self.stage.kafka()
@@ -345,8 +350,27 @@ class Groups(Topic):
         becomes(lambda: Group(k, self.IDLE).commit(self.topic, offsets, self.NOTE), [0, 0], SOON_S,
                 "the commit")
 
+    def check_consumer(self, k):
+        """The member keeps its epoch and its partitions, except in a new cluster."""
+        cluster_id, began = call(k, "Metadata", 12, topics=[]).cluster_id, time.monotonic()
+        self.check_group(k, self.NEW)
+        if goes_on := self.NEW in self.log.commits and began < self.beaten + self.SESSION_S:
+            m, goes_on = self.consumer, cluster_id == self.cluster_id
+            m.k, before = k, (m.epoch, m.owned())
+            equal((m.beat(), m.epoch, m.owned()), (0 if goes_on else UNKNOWN_MEMBER, *before),
+                  "the member of KIP-848")
+        if not goes_on:
+            self.consumer = Consumer(k, self.NEW, "x", [self.topic])
+            equal(settle(self.consumer), [len(self.logs)], "the partitions of a new member")
+        self.cluster_id, self.beaten = cluster_id, began
+        for log in self.logs:
+            equal(self.consumer.commit(self.topic, log.partition, log.end), 0, "its commit")
+            log.commits[self.NEW] = log.end
+
     def check(self):
         super().check()
+        if self.member and self.stage.packs:  # an earlier member would end the upgrade
+            self.check_consumer(self.stage.kafka())
         self.check_group(self.stage.kafka(), self.IDLE, self.NOTE)
         lags = [log.end - log.commits[self.IDLE] for log in self.logs if self.IDLE in log.commits]
         equal([(g["state"], g["lag"]) for g in self.stage.cli("group", "list").ok().json

@@ -4,11 +4,13 @@
 #include "fuzz.h"
 #include "base/json.h"
 #include "kafka/batch.h"
+#include "kafka/consumer_group.h"
 #include "kafka/group.h"
 #include "kafka/group_lag.h"
 #include "kafka/member_id.h"
 #include "kafka/settings.h"
 #include "kafka/text.h"
+#include "record/topic_names.h"
 #include "state/compaction.h"
 #include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
@@ -94,6 +96,36 @@ static void try_consumer(struct slice bytes) {
     buffer_free(&protocols);
 }
 
+static size_t find_topic(const void *user, struct slice name, uint64_t *log_id) {
+    *log_id = 1;
+    return topics_is_name(name) ? count_partitions(user, name) : 0;
+}
+
+/* A stored member of KIP-848 sends a heartbeat. Its next record must be valid, too. */
+static void try_stored_consumer(struct slice value) {
+    const struct slice key = {(const uint8_t *)"\0gg\0\0\2", 6};
+    struct kafka_arena arena = {0};
+    struct consumer_group g = {0};
+    struct buffer out = {0};
+    struct group_consumer *m = NULL;
+    struct group_record r;
+    if (group_record_decode(key, value, &arena, &r) && consumer_group_load(&g, &r, 0, 1)) {
+        assignment_encode(&r.consumer, &out);
+        subscription_encode(&r.consumer, &out);
+        (void)consumer_group_heartbeat(&g, &(struct consumer_heartbeat){.member = r.consumer},
+                                       &(struct topic_catalog){.find = find_topic}, 1, &m);
+    }
+    if (m) {
+        buffer_clear(&out);
+        r.consumer = consumer_group_describe(&g, m, &arena);
+        group_record_put_value(&out, &r);
+        CHECK(group_record_decode(key, kafka_stage_slice(&out), &arena, &r) || arena.failed);
+    }
+    consumer_group_free(&g);
+    kafka_arena_free(&arena);
+    buffer_free(&out);
+}
+
 /* The stored forms of a group, and of the records that compaction keeps. */
 static void try_stored(struct slice value) {
     struct kafka_arena arena = {0};
@@ -151,6 +183,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});
     try_settings((struct slice){exact, f.left});
+    try_stored_consumer((struct slice){exact, f.left});
     try_consumer((struct slice){exact, f.left});
     try_text((struct slice){exact, f.left}, (size_t)version);
     free(exact);

@@ -59,6 +59,16 @@ static void continue_session(struct kafka_fetch_request *fetch) {
             fetch->session_id = kafka_get(out->data + at + client.session_at, 4);
 }
 
+/* Makes a heartbeat valid. Few inputs would meet all conditions of a join by themselves. */
+static void mend_heartbeat(struct kafka_consumer_group_heartbeat_request *h) {
+    static struct kafka_topic_partitions none;
+    h->group_id = slice_of_text("a");
+    if (h->server_assignor.data) h->server_assignor = slice_of_text("range");
+    if (h->member_epoch != 0) return;
+    h->topic_partitions.items = &none;
+    h->topic_partitions.n = 0;
+}
+
 static void add_request(struct fuzz *f, int64_t number) {
     size_t n_apis = 1;
     while (apis_at(n_apis)) n_apis++;
@@ -78,6 +88,8 @@ static void add_request(struct fuzz *f, int64_t number) {
         client.last_fetch = number;
         client.session_at = apis_reply_has_tags(api, (int)header.version) ? 15 : 14;
     }
+    if (api->request == &kafka_consumer_group_heartbeat_request_type && !(how & 2))
+        mend_heartbeat(message);
     kafka_encode(api->request, (int)header.version, message, &client.in);
     kafka_arena_free(&arena);
     (void)fuzz_bytes(f, choices.offset);

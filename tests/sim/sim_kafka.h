@@ -42,7 +42,7 @@ void sim_kafka_start_administrators(struct sim_client *c);
 void sim_kafka_consume(struct sim_tenant *t);
 /* Runs the only member of another group, which must never have to join again. */
 void sim_kafka_consume_alone(struct sim_tenant *t);
-/* Do the same with the protocol of KIP-848 (sim_kafka_consumers.c). */
+/* Runs those two with the protocol of KIP-848 (sim_kafka_consumers.c). */
 void sim_kafka_beat(struct sim_tenant *t);
 void sim_kafka_beat_alone(struct sim_tenant *t);
 /* Checks that a new member gets an assignment, and can commit. */

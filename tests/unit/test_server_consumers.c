@@ -164,7 +164,7 @@ static void check_shares(size_t n) {
     assert_int_equal(count_owned(), n_wanted);
 }
 
-/* Lets the first n clients reach their targets. Returns the number of partitions that have moved. */
+/* Lets the first n clients reach their targets. Returns the number of moved partitions. */
 static size_t settle(size_t n) {
     size_t n_moved = 0;
     for (size_t i = 0; i < 7 * n; i++) n_moved += beat(&w.clients[i % n]);

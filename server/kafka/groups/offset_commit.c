@@ -1,5 +1,5 @@
 /* OffsetCommit, and OffsetDelete, which undoes it. A read index proves that this member still
- * leads, and gives the ids of the logs: an offset never applies to a later topic of the same name. */
+ * leads, and gives the ids of the logs: an offset never applies to a later topic of that name. */
 #include "kafka/text.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
