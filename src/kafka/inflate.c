@@ -23,7 +23,7 @@ enum {
     ZSTD_USUAL_WINDOW = 17 << 3 /* 128 MiB, the default limit of decoders */
 };
 
-/* Like Kafka, this and inflate_lz4 ignore padding: bytes after a frame that begin no further one. */
+/* As in Kafka, gzip and LZ4 may have padding: bytes after a frame that begin no further one. */
 static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out) {
     z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = LIMIT};
     z.next_out = out->data;

@@ -192,7 +192,7 @@ enum step describe_log_dirs_begin(struct request *r) {
     return partitions_index_topics(r, list_sizes);
 }
 
-/* ---- ElectLeaders. The leader is always the first replica, which Kafka calls the preferred one. */
+/* ---- ElectLeaders. The leader is always the first replica, Kafka's preferred one. */
 
 static enum step answer_elections(struct request *r) {
     const struct partitions *list = r->state;

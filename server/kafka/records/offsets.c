@@ -170,8 +170,8 @@ enum step list_offsets_begin(struct request *r) {
     return ask_index(r, flags, list_next);
 }
 
-/* ---- OffsetForLeaderEpoch. Only a break changes records, so an epoch without a later break reaches
- * to the end of the partition. */
+/* ---- OffsetForLeaderEpoch. Only a break changes records, so an epoch without a later break
+ * reaches to the end of the partition. */
 
 static enum step find_epoch_ends(struct request *r) {
     const struct search *x = r->state;
