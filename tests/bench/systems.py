@@ -9,6 +9,7 @@ import tempfile
 from collections.abc import Callable
 
 import install
+import kafka_broker
 import queues
 from cluster import NODES, Cluster, Members
 from figures import Report, checked
@@ -180,20 +181,18 @@ class Kafka(Peer):
     def server(self, i: int) -> list[str]:
         m = self.members
         path = self.configure(
-            i, "process.roles=broker,controller", f"node.id={i}", f"log.dirs={m.data(i)}",
-            "controller.quorum.voters=" + ",".join(f"{k}@{m.second_address(k)}" for k in NODES),
-            f"listeners=PLAINTEXT://{m.address(i)},CONTROLLER://{m.second_address(i)}",
-            "controller.listener.names=CONTROLLER", "min.insync.replicas=2",
+            i, *kafka_broker.properties(i, m.data(i), m.address(i),
+                                        {k: m.second_address(k) for k in NODES}),
+            "min.insync.replicas=2",
             "socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1",
             "replica.socket.receive.buffer.bytes=-1", "log.segment.delete.delay.ms=100",
-            "log.initial.task.delay.ms=0", "offsets.topic.num.partitions=1",
+            "log.initial.task.delay.ms=0",
             "share.coordinator.state.topic.num.partitions=1", "log.cleaner.backoff.ms=3000",
             *((f"broker.rack={i}", f"replica.selector.class={BY_RACK}") if self.network else ()),
             *self.more)
         if not os.path.exists(m.data(i)):
-            m.group.output("format", self.java("kafka.tools.StorageTool", "format", "-t",
-                                               "cmVwbG9nLXBlZXJzLTAwMQ", "-c", path), 120)
-        return self.java("kafka.Kafka", path)
+            m.group.output("format", self.java(*kafka_broker.FORMAT, path), 120)
+        return self.java(*kafka_broker.SERVE, path)
 
     def begin(self) -> None:
         """Keeps the brokers, whose code Java has compiled. A new name deletes the old topics."""

@@ -1,0 +1,36 @@
+"""Kafka itself decides what is right on its port. tests/kafka/comparison/differences.txt lists the
+exceptions. A failed comparison of replies leaves all requests in oracle.out."""
+
+import pytest
+
+from comparison import accepted, admin, broker, groups, layouts, records, schemas
+from comparison.pair import Pair
+from harness import equal
+from kafka_clusters import kafka_cluster
+from kafka_messages import served_apis
+
+SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, admin.Tools: 2,
+             admin.Topics: 16, admin.Settings: 24, groups.Offsets: 6, groups.Classic: 20,
+             groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Patterns: 1}
+
+
+def expect_none(differences):
+    lines = list(dict.fromkeys(differences))
+    equal(len(lines), 0, "\n".join([*lines[:40], "the number of differences"]))
+
+
+def test_layouts_and_errors_are_those_of_the_java_client(t):
+    found = [*layouts.of_messages(), *layouts.of_errors(schemas.error_names(t))]
+    expect_none(line for line in found if not accepted.is_accepted(line))
+
+
+@pytest.mark.timeout(1200)
+def test_random_requests_get_the_replies_of_a_real_broker(t):
+    with open(f"{t.dir}/oracle.out", "w", buffering=1) as trace:
+        pair = Pair(broker.start(t), kafka_cluster(t, calm=True)[1].kafka_port, trace)
+        equal(set(pair.offered), set(served_apis()), "the offered APIs")
+        for sequence, count in SEQUENCES.items():
+            for _ in range(count):
+                sequence(pair).run()
+    expect_none(pair.unaccepted)
+    equal(pair.never_compared(), [], "the offered versions without a comparison")

@@ -1,0 +1,8 @@
+"""Compares the port with Kafka, for tests/cluster/test_kafka_oracle.py.
+
+    schemas, broker         Kafka's layouts, and a real broker
+    layouts                 compares the port's table with these layouts
+    pair, replies           send one request to both servers, and compare their replies
+    sequence                the base of the random sequences in records, admin and groups
+    accepted                reads differences.txt
+"""

@@ -1,0 +1,39 @@
+"""Starts one real broker, whose replies depend only on the requests."""
+
+import pathlib
+import subprocess
+
+import clients
+import kafka_broker
+from harness import check, free_port, spawn, wait
+from kafka_wire import Connection
+
+DAY_MS = 86_400_000
+PROPERTIES = [
+    "offsets.topic.replication.factor=1", "log.cleaner.dedupe.buffer.size=2000000",
+    "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
+    "transaction.state.log.num.partitions=1",
+    # Requests take effect in the order of their arrival, and at once.
+    "num.network.threads=1", "num.io.threads=1", "group.coordinator.threads=1",
+    "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0",
+    "group.initial.rebalance.delay.ms=0", "group.consumer.assignment.interval.ms=0",
+    "group.consumer.assignor.offload.enable=false",
+    # Neither retention, nor compaction, nor a stall of the machine changes a partition.
+    f"log.initial.task.delay.ms={DAY_MS}", f"log.cleaner.backoff.ms={DAY_MS}",
+    f"broker.session.timeout.ms={DAY_MS}"]
+
+
+def start(t):
+    """Returns the port of a broker that ends with the test."""
+    java, port, top = clients.java(), free_port(), pathlib.Path(t.dir)
+    path = top / "kafka.properties"
+    path.write_text("\n".join(PROPERTIES + kafka_broker.properties(
+        1, top / "kafka", f"127.0.0.1:{port}", {1: f"127.0.0.1:{free_port()}"})))
+    t.run(*java, *kafka_broker.FORMAT, path, timeout=120).ok()
+    with open(top / "kafka.out", "wb") as log:
+        process = spawn([*java, *kafka_broker.SERVE, str(path)], stdout=log,
+                        stderr=subprocess.STDOUT)
+    wait(lambda: process.poll() is not None or Connection(port).metadata()[0], 180,
+         "the start of Kafka", interval=0.3)
+    check(process.poll() is None, "Kafka has ended: see kafka.out")
+    return port
