@@ -428,8 +428,9 @@ replog_status server_start(struct server *s, replog_error *err) {
 /* ---- Stopping */
 
 void server_stop(struct server *s) {
-    kafka_dismiss(s);
-    replica_drain(s->replica, TRANSFER_MS);
+    uint64_t until_ms = clock_mono_ms() + TRANSFER_MS;
+    kafka_dismiss(s, TRANSFER_MS);
+    replica_drain(s->replica, until_ms - min_u64(until_ms, clock_mono_ms()));
     appends_drain(s);
     forward_drain(s);
     reads_drain(s);

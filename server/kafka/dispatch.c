@@ -231,7 +231,7 @@ static uint64_t check_end(struct connection *c) {
 
 /* Returns true if work is left. */
 static bool serve(struct connection *c) {
-    bool has_moved = true;
+    bool has_moved = !atomic_load(&c->port->is_handing_over);
     if (atomic_load(&c->eviction)) connection_drop(c, atomic_load(&c->eviction));
     if (atomic_load(&c->port->is_closed)) connection_reset(c, NULL);
     if (atomic_load(&c->port->is_draining)) connection_close_soon(c);

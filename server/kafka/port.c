@@ -24,6 +24,7 @@ enum {
     /* A connection that holds scarce memory for this time is closed. With twice that memory, the
      * time does not matter. */
     HOLDING_MS = 1000,
+    FAREWELL_MS = 500, /* outlasts the first backoff of Java, librdkafka and franz-go */
     FEW_BYTES = 4096,
     EVICTIONS_AT_ONCE = 64
 };
@@ -119,9 +120,30 @@ void kafka_set_limit(struct server *s) {
     if (port) crowd_set_limit(port, (uint32_t)s->options.max_connections);
 }
 
-void kafka_dismiss(struct server *s) {
-    struct kafka_port *port = s->kafka;
-    if (port) steering_dismiss(port);
+static void wake_all_locked(struct kafka_port *port) {
+    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
+        connection_wake(c);
+}
+
+/* Refused clients ask this member for Metadata, so it stays for a moment as a follower. */
+static void hand_over(struct kafka_port *port, uint32_t timeout_ms) {
+    atomic_store(&port->is_handing_over, true);
+    replica_hand_over(port->s->replica, timeout_ms);
+    bool has_left = !replica_topics(port->s->replica).leads;
+    if (has_left) port->steering.farewell = FAREWELL_SENDS_BACK;
+    atomic_store(&port->is_handing_over, false);
+    mutex_lock(&port->lock);
+    wake_all_locked(port);
+    mutex_unlock(&port->lock);
+    if (has_left) thread_sleep_ms(FAREWELL_MS);
+}
+
+void kafka_dismiss(struct server *s, uint32_t transfer_ms) {
+    if (kafka_figures(s).connections == 0) return;
+    if (replica_topics(s->replica).leads)
+        hand_over(s->kafka, transfer_ms);
+    else
+        steering_dismiss(s->kafka);
 }
 
 void kafka_drain(struct server *s, uint32_t timeout_ms) {
@@ -131,8 +153,7 @@ void kafka_drain(struct server *s, uint32_t timeout_ms) {
     entrance_stop(port->entrance);
     atomic_store(&port->is_draining, true);
     mutex_lock(&port->lock);
-    for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
-        connection_wake(c);
+    wake_all_locked(port);
     while (port->n_connections > 0 && cond_wait_until(&port->is_empty, &port->lock, until_ms))
         continue;
     mutex_unlock(&port->lock);

@@ -17,9 +17,9 @@ void kafka_tick(struct server *s);
 void kafka_review(struct server *s);
 /* Wakes the fetches that wait for a log. Called by the applier. */
 void kafka_log_changed(struct server *s, uint64_t id);
-/* Sends the consumers of a follower back to the leader, which takes up to two seconds. Precedes
- * replica_drain, after which their fetches would get no read index. */
-void kafka_dismiss(struct server *s);
+/* Sends the clients to the leader, which takes up to two seconds. A leader first hands over, within
+ * transfer_ms. Precedes replica_drain, after which requests would get no read index. */
+void kafka_dismiss(struct server *s, uint32_t transfer_ms);
 /* Stops listening, and waits until the connections have sent their replies and have closed. Follows
  * replica_drain. */
 void kafka_drain(struct server *s, uint32_t timeout_ms);

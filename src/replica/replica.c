@@ -577,9 +577,10 @@ replog_status replica_run(struct replica *r, replog_error *err) {
 
 /* ---- Stopping */
 
-/* Also waits until the new leader is known, because calls of clients are forwarded to it. */
-static void hand_over(struct replica *r, uint64_t timeout_ms) {
+void replica_hand_over(struct replica *r, uint64_t timeout_ms) {
     struct replica_view view;
+    atomic_fetch_or(&r->ailments, 1u << AILMENT_STOPPING);
+    watchdog_wake(r->watchdog);
     replica_view(r, &view);
     if (view.role != RAFT_LEADER || view.config.n_members < 2) return;
     replica_transfer(r, 0);
@@ -591,9 +592,7 @@ static void hand_over(struct replica *r, uint64_t timeout_ms) {
 }
 
 void replica_drain(struct replica *r, uint64_t timeout_ms) {
-    atomic_fetch_or(&r->ailments, 1u << AILMENT_STOPPING);
-    watchdog_wake(r->watchdog);
-    hand_over(r, timeout_ms);
+    replica_hand_over(r, timeout_ms);
     atomic_store(&r->draining, true);
     streams_drain(r->streams);
 }

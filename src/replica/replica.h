@@ -90,8 +90,10 @@ replog_status replica_open(const struct replica_options *options, const struct r
 replog_status replica_load(struct replica *r, replog_error *err);
 /* Starts the workers, and connects to the other members. */
 replog_status replica_run(struct replica *r, replog_error *err);
-/* Transfers leadership if this member leads, which takes up to timeout_ms. Afterwards, rejects new
- * requests and ends the streams of other members. */
+/* Marks this member as stopping. If it leads, transfers leadership, and waits up to timeout_ms
+ * until the new leader is known: clients are forwarded or sent there. */
+void replica_hand_over(struct replica *r, uint64_t timeout_ms);
+/* Calls replica_hand_over. Then rejects new requests, and ends the streams of other members. */
 void replica_drain(struct replica *r, uint64_t timeout_ms);
 /* Ends the workers after the queued work, syncs the log, flushes the store and closes it. Returns
  * false if a part did not end in time. The next start then has to apply more records. */

@@ -37,7 +37,7 @@ void epochs_break(struct epochs *e, uint64_t base, uint64_t term, uint64_t end_o
 /* Returns the offset up to which the records of an epoch are unchanged; UINT64_MAX: all are. */
 uint64_t epochs_valid_end(const struct epochs *e, int64_t epoch);
 
-/* The stored form has the base, and the epoch and the offset of each break, in 8 bytes each. */
+/* Appends the base, and the epoch and the offset of each break, in 8 bytes each. */
 void epochs_encode(const struct epochs *e, struct buffer *out);
 /* Returns false if the value is malformed. */
 bool epochs_decode(struct slice value, struct epochs *e);

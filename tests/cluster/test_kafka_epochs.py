@@ -6,7 +6,7 @@ import kafka_wire as wire
 from harness import check, equal, wait
 from kafka_clusters import connect, kafka_cluster, restore_in_place
 from kafka_epochs import FENCED_EPOCH, UNKNOWN_EPOCH, epoch_end, leader_epoch, one
-from kafka_messages import call
+from kafka_messages import call, send
 from kafka_wire import Connection, batch, numbered
 from operations import change
 
@@ -86,6 +86,16 @@ def test_an_old_leader_names_its_successor(t):
     equal([(b.node_id, b.port) for b in reply.node_endpoints],
           [(successor.id, successor.kafka_port)], "the address")
     equal(epoch_end(connect(c), "a", old), (0, 2), "an election changes no record")
+
+
+def test_a_stopping_leader_sends_a_waiting_consumer_to_its_successor(t):
+    c = kafka_cluster(t, 3)
+    k, old = connect(c).create("a"), c.leader()
+    receive = send(k, "Fetch", 12, max_wait_ms=60_000, min_bytes=1, topics=one("a"))
+    equal(old.stop(), 0, "the exit status")
+    (answer,) = receive().responses[0].partitions
+    equal((answer.error_code, answer.current_leader and answer.current_leader.leader_id),
+          (wire.NOT_LEADER, c.leader().id), "the answer")
 
 
 def test_new_versions_wait_for_the_last_member(t):

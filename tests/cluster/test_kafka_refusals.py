@@ -47,9 +47,9 @@ def test_transactions_old_versions_and_other_apis(t):
         equal(k.send(key, version, body).receive(layout)[0][1][0][1], wire.NO_VERSION, f"API {key}")
     equal([k.handshake(name) for name in ("PLAIN", "GSSAPI")], [(wire.NO_MECHANISM, [])] * 2,
           "SASL without TLS")
-    error, offered = k.send(wire.API_VERSIONS, 3, b"\0\2a\2b\0").receive("h[hhh]")
-    equal((error, {lowest for _, lowest, _ in offered}), (wire.NO_VERSION, {0}), "the versions")
-    others = [24, 29, 45, 48, 68, 76]  # transactions, ACLs, reassignment, quotas, newer groups
+    error, offered = k.send(wire.API_VERSIONS, 0).receive("h[hhh]")
+    equal((error, {lowest for _, lowest, _ in offered}), (0, {0}), "the versions")
+    others = [24, 30, 45, 49, 76]  # transactions; new ACLs, reassignments and quotas; share groups
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
     for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
@@ -138,7 +138,7 @@ def ask_in_version_0(k, key, body, layout):
 # The words of each line, the answer, and the request. b"" is a closed connection.
 EXPLAINED = [
     ("InitProducerId .*no transactions", wire.NO_TRANSACTIONS, lambda k: k.producer_id("t")[0]),
-    ("API key 68 are not offered", b"", lambda k: k.send(68, 0).rest()),
+    ("API key 76 are not offered", b"", lambda k: k.send(76, 0).rest()),
     ("Metadata of version 99", b"", lambda k: k.send(wire.METADATA, 99).rest()),
     ("Fetch .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(
         k, wire.FETCH, pack("iii[s[iqi]]", -1, 0, 0, [("a", [(0, 0, 1)])]), "[s[ihqy]]")),
@@ -172,7 +172,7 @@ def test_each_refusal_has_one_line_in_the_log(t):
     def lines():
         return re.findall("kafka_(?:request_refused|connection_dropped) .*", c[1].log())
 
-    k.send(wire.API_VERSIONS, 3, b"\0\2a\2b\0").receive("h[hhh]")
+    k.send(wire.API_VERSIONS, 99, b"\0\2a\2b\0").receive("h[hhh]")
     equal([k.try_create("a")[0], k.fetch("a", 9).error, k.delete("b"), k.settings("b")[0],
            k.topics(["b"])["b"][0]], [wire.EXISTS, wire.OUT_OF_RANGE, *[wire.UNKNOWN_TOPIC] * 3],
           "routine answers, which have no line")

@@ -64,7 +64,7 @@ size_t invariants_compactor(const struct core *c) {
 size_t invariants_epochs(const struct core *c) {
     const struct log_table *table = c->catalog.table;
     uint64_t base = log_table_default(table)->epochs.base;
-    ALWAYS("no epoch precedes its level", !base || c->upgrade.stored >= LEVEL_EPOCHS);
+    ALWAYS("no epoch precedes its level", !base || c->members.current.config.level >= LEVEL_EPOCHS);
     for (size_t i = 0; i < log_table_count(table); i++) {
         const struct named_log *log = log_table_at(table, i);
         const struct epochs *e = &log->epochs;

@@ -203,7 +203,8 @@ struct kafka_port {
     struct group_meter *meter;
     struct steering steering;
     atomic_bool is_draining, is_stopped;
-    atomic_bool is_closed; /* while the member cannot serve (entrance.h) */
+    atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */
+    atomic_bool is_closed;       /* while the member cannot serve (entrance.h) */
 
     /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
      * of the loop looks up, and the LOG records in flight. */

@@ -164,6 +164,7 @@ static enum step read_next(struct request *r) {
     struct fetch *x = r->state;
     /* Under overload, a whole pass could outlast the client, whose next fetch would begin again. */
     if (x->next > 0 && x->size_bytes > 0 && r->c->now_ms >= x->pass_ms + LATE_MS) return finish(r);
+    if (r->c->port->steering.farewell == FAREWELL_SENDS_BACK) x->is_at_follower = true;
     if (x->next == 0 && x->is_at_follower && !steering_admits(r))
         return refuse(r, KAFKA_NOT_LEADER);
     if (x->next == 0) x->pass_ms = r->c->now_ms;

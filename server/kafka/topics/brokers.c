@@ -57,6 +57,9 @@ struct kafka_current_leader *brokers_hint(struct request *r, const struct partit
     if (!*brokers) *brokers = brokers_list(r);
     if (!r->topics) r->topics = topics_acquire(r->c->port, 0);
     if (!*brokers || (*brokers)->leader < 0 || !r->topics || !p->log) return NULL;
+    /* A leader that hands over must not name itself: librdkafka would not ask for Metadata. */
+    if (p->error != KAFKA_FENCED_LEADER_EPOCH && (*brokers)->leader == (int64_t)r->s->options.id)
+        return NULL;
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
     struct kafka_current_leader *hint =
         log && log->epochs.base ? REQUEST_NEW(r, struct kafka_current_leader) : NULL;

@@ -17,8 +17,8 @@ struct brokers {
 /* Returns the members as of now; NULL if the arena has failed. */
 struct brokers *brokers_list(struct request *r);
 
-/* Returns the leader of a partition and its epoch, for a reply with NOT_LEADER or FENCED_LEADER_EPOCH
- * (KIP-951); NULL if either is unknown. *brokers is NULL at first, and serves the whole request. */
+/* Returns the leader of a partition and its epoch, for NOT_LEADER or FENCED_LEADER_EPOCH (KIP-951);
+ * NULL if either is unknown. *brokers is NULL at first, and serves the whole request. */
 struct kafka_current_leader *brokers_hint(struct request *r, const struct partition *p,
                                           struct brokers **brokers);
 

@@ -15,9 +15,9 @@ void local_log_free(struct core *c);
 void local_log_begin(struct core *c, struct wal_pos base, uint64_t data_seq);
 /* Returns false while last_data_seq is only an upper limit, because the log cannot be read. */
 bool local_log_knows_last_data(const struct core *c);
-/* Writes the header of a block with data, appends the block to this leader's log, and moves the ends
- * of its named logs. `log` is the named log of a block without BLOCK_PARTS, or NULL. Returns the
- * last seq of the block, 0 if out of memory. */
+/* Writes the header of a block with data, appends the block to this leader's log, and moves the
+ * ends of its named logs. `log` is the named log of a block without BLOCK_PARTS, or NULL. Returns
+ * the last seq of the block, 0 if out of memory. */
 uint64_t local_log_append(struct core *c, const struct core_append *a, struct named_log *log,
                           struct core_effects *fx);
 /* Appends a block with a single control record. Returns its seq, 0 if out of memory. */
