@@ -41,7 +41,7 @@ static bool describe_member(struct request *r, const struct kafka_stored_consume
     if (!both || !KAFKA_FILL(&r->arena, out->subscribed_topic_names, n)) return false;
     for (size_t i = 0; i < n; i++)
         (void)group_next_name(&names, &out->subscribed_topic_names.items[i].name);
-    both[0] = members_partitions(r, m, PARTITION_ASSIGNED);
+    both[0] = members_partitions(r, m, PARTITION_OWNED);
     both[1] = members_partitions(r, m, PARTITION_TARGET);
     for (size_t i = 0; i < m->topics.n; i++)
         if (!partitions_permit(r, topics_log_name(m->topics.items[i].name, 0).text, ROLE_READ))

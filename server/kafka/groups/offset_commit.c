@@ -132,14 +132,14 @@ static enum step serve_delete(struct request *r, struct tables *all) {
     const uint8_t *topic = NULL;
     bool is_read = false;
     for (struct partition *p = list->items; g && p < list->items + list->n; p++) {
-        if (!find_log(r, p) || !group_table_offset(g, slice_of_text(p->log))) continue;
+        if (!find_log(r, p)) continue;
         if (p->topic.data != topic)
             is_read = kafka_group_may_read(&g->group, p->topic) ||
                       consumer_group_subscribes(&g->consumers, p->topic);
         topic = p->topic.data;
         if (is_read)
             p->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
-        else
+        else if (group_table_offset(g, slice_of_text(p->log)))
             group_table_forget(t, g, slice_of_text(p->log));
     }
     put_results(r, KAFKA_OK);
