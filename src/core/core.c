@@ -630,15 +630,15 @@ void core_view(const struct core *c, struct replica_view *out) {
     out->full[0] = '\0';
     if (c->space.full[0]) snprintf(out->full, sizeof out->full, "%s", c->space.full);
     out->is_seeding = c->seeding.is_needed;
-    out->topics = (struct topics_view){c->catalog.version,
-                                       producers_are_loaded(c),
-                                       c->role == RAFT_LEADER,
-                                       out->term,
-                                       core_packs(c),
-                                       core_pledge(c) >= LEVEL_PACKS,
-                                       out->leader,
-                                       members_committed(c)->config.level,
-                                       upgrade_is_supported(c, LEVEL_EPOCHS)};
+    out->topics = (struct topics_view){.logs_version = c->catalog.version,
+                                       .takes_batches = producers_are_loaded(c),
+                                       .leads = c->role == RAFT_LEADER,
+                                       .term = out->term,
+                                       .packs = core_packs(c),
+                                       .may_pack = core_pledge(c) >= LEVEL_PACKS,
+                                       .leader = out->leader,
+                                       .level = members_committed(c)->config.level,
+                                       .supports_epochs = upgrade_is_supported(c, LEVEL_EPOCHS)};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);
     view_vitals(c, out);

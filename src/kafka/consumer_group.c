@@ -4,6 +4,7 @@
 
 #include "base/array.h"
 #include "base/check.h"
+#include "replog/limits.h"
 
 enum {
     LAST_EPOCH = INT32_MAX - (1 << 24), /* the next tick begins again with an empty group */
@@ -11,6 +12,8 @@ enum {
     LOOKUPS_PER_MS = 500,
     COMPARISONS_PER_MS = 100000,
     PARTITIONS_PER_MS = 2000,
+    /* A member's record has room for these. Only topics that lack logs can have more. */
+    MAX_PARTITIONS = 2 * REPLOG_MAX_LOGS,
     PARTITION_BYTES = sizeof(struct group_partition) + 2 * sizeof(struct claim)
 };
 
@@ -58,6 +61,7 @@ static struct group_topic *provide_topic(struct consumer_group *g, struct slice 
     if (!all) return NULL;
     memset(all + t->n, 0, (n - t->n) * sizeof *all);
     g->topics_bytes += (n - t->n) * PARTITION_BYTES;
+    g->n_partitions += n - t->n;
     t->partitions = all;
     t->n = n;
     return t;
@@ -65,6 +69,7 @@ static struct group_topic *provide_topic(struct consumer_group *g, struct slice 
 
 static void free_topic(struct consumer_group *g, struct group_topic *t) {
     g->topics_bytes -= sizeof *t + t->name.size_bytes + t->n * PARTITION_BYTES;
+    g->n_partitions -= t->n;
     free(t->partitions);
     free(t);
 }
@@ -212,7 +217,8 @@ static bool review_topic(struct consumer_group *g, struct group_topic *t,
     size_t n = t->n_subscribers ? catalog->find(catalog->user, t->name, &log_id) : 0;
     if (log_id != t->log_id && has_owner(t)) n = 0;
     if (n > 0) t->log_id = log_id;
-    if (n > t->n && !catalog->is_full) (void)provide_topic(g, t->name, n);
+    if (n > t->n && !catalog->is_full && g->n_partitions + n - t->n <= MAX_PARTITIONS)
+        (void)provide_topic(g, t->name, n);
     t->n_live = min_u64(n, t->n);
     for (size_t i = 0; i < t->n_subscribers; i++) subscribes[t->subscribers[i]] = true;
     bool has_changed = false;
@@ -439,6 +445,12 @@ bool consumer_group_may_commit(const struct consumer_group *g, const struct grou
     const struct group_topic *t = find_topic(g, topic, &(size_t){0});
     return t && index < t->n && t->partitions[index].owner == seat_of(g, m) &&
            t->partitions[index].epoch <= epoch;
+}
+
+bool consumer_group_has_predecessor(const struct consumer_group *g, struct slice topic,
+                                    uint64_t log_id) {
+    const struct group_topic *t = find_topic(g, topic, &(size_t){0});
+    return t && t->log_id < log_id;
 }
 
 static bool has_name(struct slice names, struct slice wanted) {

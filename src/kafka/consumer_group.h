@@ -44,7 +44,7 @@ struct consumer_group {
     struct group_consumer *seats;              /* seat 1 is the first */
     size_t n_seats, seats_capacity, n_members;
     struct group_topic **topics; /* sorted by their names */
-    size_t n_topics, topics_capacity;
+    size_t n_topics, topics_capacity, n_partitions;
     size_t members_bytes, topics_bytes;
     uint64_t catalog_version, next_assignment_ms;
     bool is_reviewed; /* `topics` agrees with that version */
@@ -90,6 +90,9 @@ struct group_consumer *consumer_group_next(const struct consumer_group *g,
 /* Returns true if `epoch` is the member's, or if it has owned the partition since then. */
 bool consumer_group_may_commit(const struct consumer_group *g, const struct group_consumer *m,
                                int64_t epoch, struct slice topic, uint64_t index);
+/* Returns true if the members still have a deleted topic with this name, instead of log_id. */
+bool consumer_group_has_predecessor(const struct consumer_group *g, struct slice topic,
+                                    uint64_t log_id);
 bool consumer_group_subscribes(const struct consumer_group *g, struct slice topic);
 enum group_state consumer_group_state(const struct consumer_group *g);
 /* Returns the assignor that most members ask for. */

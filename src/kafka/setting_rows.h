@@ -31,7 +31,7 @@ struct setting_row {
     enum topic_setting stored; /* has the value plus 1; 0: no setting of a log has it that way */
     int64_t lowest;            /* of a number */
     const char *caveat;        /* what replog does in spite of any value but the usual one */
-    bool takes_any;            /* version 0.6 accepted every text and every operation */
+    bool takes_any;            /* a new topic ignores an invalid value, as in version 0.6 */
 };
 extern const struct setting_row setting_rows[SETTINGS];
 

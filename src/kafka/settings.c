@@ -117,11 +117,26 @@ struct settings settings_default(unsigned n_voters) {
     return s;
 }
 
+/* Returns a description of the valid values. */
+static struct setting_text choices_of(enum setting i) {
+    const struct setting_row *row = &setting_rows[i];
+    const char *const *choices = row->type == AS_BOOLEAN ? booleans : words[i];
+    struct setting_text t = {""};
+    if (row->type == AS_STRING || row->type == AS_LIST)
+        (void)snprintf(t.text, sizeof t.text, "up to %d characters of ASCII", GIVEN_TEXT_BYTES);
+    else
+        (void)snprintf(t.text, sizeof t.text, "a number from %" PRId64, row->lowest);
+    for (size_t k = 0; choices[k]; k++) t = join(k ? t.text : "", choices[k], "");
+    return t;
+}
+
 /* Parses a text, and rejects promises about the durability of records that replog does not keep. A
  * single member accepts any number of copies, so that programs run unchanged in development. */
 static replog_status take(const struct settings *s, enum setting i, struct setting_text *t,
                           int64_t *value, replog_error *err) {
-    if (!parse(i, t, value)) return REFUSE("%s cannot be \"%s\"", setting_rows[i].name, t->text);
+    if (!parse(i, t, value))
+        return REFUSE("%s cannot be \"%s\": it takes %s", setting_rows[i].name, t->text,
+                      choices_of(i).text);
     if (i == SETTING_MIN_COPIES && *value > majority(s) && s->n_voters > 1)
         return REFUSE(
             "min.insync.replicas is \"%s\", and every write waits for a majority: use 1 to %" PRId64,
@@ -152,16 +167,20 @@ replog_status settings_edit(struct settings *s, struct slice name, enum edit edi
     if (lacks_list && i < SETTINGS_OF_LOGS && !row->takes_any)
         return REFUSE("%s is no list: set its value", row->name);
     if (status || lacks_list) s->ignored |= BIT(i);
-    if (lacks_list || (status && edit != EDIT_SET)) return REPLOG_OK;
+    if (status || lacks_list) return REPLOG_OK;
     s->changed |= BIT(i);
     reset(s, i);
-    if (!status && edit != EDIT_RESET) set(s, i, t, value);
+    if (edit != EDIT_RESET) set(s, i, t, value);
     return REPLOG_OK;
 }
 
 replog_status settings_check(const struct settings *s, const struct settings *before,
                              replog_error *err) {
     int64_t policy = s->values[SETTING_POLICY], old = (before ? before : s)->values[SETTING_POLICY];
+    for (enum setting i = 0; before && i < SETTINGS; i++)
+        if (settings_has(s->ignored, i))
+            return REFUSE("this change of %s is invalid: it takes %s", setting_rows[i].name,
+                          choices_of(i).text);
     if (s->values[SETTING_MAX_LAG_MS] < s->values[SETTING_MIN_LAG_MS])
         return REFUSE("max.compaction.lag.ms is below min.compaction.lag.ms");
     if (policy == old || (policy & old & DELETES)) return REPLOG_OK;
@@ -174,7 +193,7 @@ replog_status settings_check(const struct settings *s, const struct settings *be
 const char *settings_caveat(const struct settings *s, enum setting i) {
     const int64_t *v = s->values;
     if (settings_has(s->ignored, i))
-        return "replog ignores this change: set a valid value of up to 79 bytes";
+        return "replog ignores this value: set a valid value of up to 79 bytes";
     if (strcmp(s->texts[i].text, setting_rows[i].usual) == 0) return NULL;
     if ((i == SETTING_POLICY || i == SETTING_MAX_LAG_MS) &&
         v[SETTING_POLICY] == (COMPACTS | DELETES))

@@ -4,13 +4,14 @@ enum {
     ORIGIN_S = 1767225600, /* 2026-01-01 */
     MOST_S = 2000000000,   /* a later clock is wrong, and would use up the 31 bits of an epoch */
     ADOPTION_STEP = 256,   /* for the elections of a cluster that is only seconds old */
-    BLIND_STEP = EPOCHS_LOWEST /* if the clock is behind the base, or wrong */
+    LEAST_STEP = 32,       /* for adoptions within seconds; the clock soon passes such a base */
+    BLIND_STEP = EPOCHS_LOWEST /* if the clock is far behind the base, or wrong */
 };
 
 uint64_t epochs_next_base(uint64_t base, uint64_t time_us) {
     uint64_t next = time_us / 1000000 - ORIGIN_S + (base ? ADOPTION_STEP : 0);
-    bool is_usable = next <= MOST_S && next >= max_u64(EPOCHS_LOWEST, base + ADOPTION_STEP / 2);
-    return is_usable ? next : base + BLIND_STEP;
+    bool is_usable = next <= MOST_S && next >= EPOCHS_LOWEST && next + ADOPTION_STEP >= base;
+    return is_usable ? max_u64(next, base + LEAST_STEP) : base + BLIND_STEP;
 }
 
 void epochs_break(struct epochs *e, uint64_t base, uint64_t term, uint64_t end_offset) {

@@ -5,12 +5,13 @@ import io
 import kafka_wire as wire
 from harness import check, equal, wait
 from kafka_clusters import connect, kafka_cluster, restore_in_place
+from kafka_consumers import Consumer, settle
 from kafka_epochs import FENCED_EPOCH, UNKNOWN_EPOCH, epoch_end, leader_epoch, one
 from kafka_messages import call, send
 from kafka_wire import Connection, batch, numbered
 from operations import change
 
-UNKNOWN_TOPIC_ID = 100
+UNKNOWN_MEMBER, UNKNOWN_TOPIC_ID = 25, 100
 
 
 def fetch(k, epoch):
@@ -24,12 +25,18 @@ def stamps(data):
         yield int.from_bytes(wire.unpack("qy", stream)[1][:4], "big", signed=True)
 
 
-def commit(k, offset, epoch):
-    """Returns the offset and the epoch that the group has afterwards."""
-    call(k, "OffsetCommit", 8, group_id="g",
-         topics=one("a", committed_offset=offset, committed_leader_epoch=epoch))
-    (found,) = call(k, "OffsetFetch", 7, group_id="g").topics[0].partitions
-    return found.committed_offset, found.committed_leader_epoch
+def commit(k, offset, epoch, **member):
+    """Returns the error, or else the offset and the epoch that the group has afterwards."""
+    reply = call(k, "OffsetCommit", 9, group_id="g", **member,
+                 topics=one("a", committed_offset=offset, committed_leader_epoch=epoch))
+    (found,) = call(k, "OffsetFetch", 7, group_id="g",
+                    topics=[{"name": "a", "partitions": [0]}]).topics[0].partitions
+    return reply.topics[0].partitions[0].error_code or (found.committed_offset,
+                                                        found.committed_leader_epoch)
+
+
+def identity(member):
+    return {"member_id": member.id, "generation_id_or_member_epoch": member.epoch}
 
 
 def describe(k, **topic):
@@ -50,10 +57,20 @@ def test_a_new_creation_fences_the_old_epoch_and_id(t):
           [FENCED_EPOCH, UNKNOWN_EPOCH, 0, 0], "fetches with other epochs, and with none")
     equal([epoch_end(k, "a", epoch) for epoch in (old, new, new + 1)], [(0, 0), (0, 5), (0, -1)],
           "the ends of the epochs")
-    equal([commit(k, 4, epoch) for epoch in (old, new, -1, 0)], [(0, new)] + [(4, new)] * 3,
+    equal([commit(k, 4, epoch) for epoch in (old, new, -1, 0)], [FENCED_EPOCH] + [(4, new)] * 3,
           "the committed offsets")
     equal(describe(k, topic_id=old_id).error_code, UNKNOWN_TOPIC_ID, "the old id")
     equal(describe(k, name="other"), other, "another topic")
+
+
+def test_a_commit_for_a_deleted_topic_does_not_reach_its_successor(t):
+    k = connect(kafka_cluster(t)).create("a")
+    settle(member := Consumer(k, "g", "m", ["a"]))
+    equal((k.delete("a"), k.try_create("a")[0]), (0, 0), "replacing the topic")
+    for when in ("before", "during"):
+        equal((commit(k, 9, -1, **identity(member)), member.beat()), ((-1, -1), 0),
+              f"a commit {when} the revocation")
+    equal((settle(member), commit(k, 1, -1, **identity(member))[0]), ([1], 1), "the new topic")
 
 
 def test_a_restore_ends_the_epoch_at_its_offset(t):
@@ -64,11 +81,16 @@ def test_a_restore_ends_the_epoch_at_its_offset(t):
     c[1].kill()
     k = connect(c.start())  # in a term that the backup lacks
     old, old_id = leader_epoch(k, "a"), describe(k, name="a").topic_id
+    settle(member := Consumer(k, "g", "m", ["a"]))
     restore_in_place(c, backup).write("a", numbered(9, 3))
     c.stop()
     k = connect(c.start())
     equal((fetch(k, old).error_code, epoch_end(k, "a", old)), (FENCED_EPOCH, (0, 3)), "the epoch")
-    equal([commit(k, offset, old)[0] for offset in (2, 7)], [2, 3], "commits with that epoch")
+    member.k = k
+    equal([member.beat(), commit(k, 7, -1), member.join()], [UNKNOWN_MEMBER, UNKNOWN_MEMBER, 0],
+          "a member that the backup lacks")
+    equal([commit(k, offset, old, **identity(member))[0] for offset in (2, 7)], [2, 3],
+          "its commits with that epoch")
     equal(describe(k, name="a").topic_id, old_id, "the id")
 
 

@@ -134,6 +134,7 @@ def test_a_promise_that_is_not_kept_is_logged(t):
                 "cleanup.policy": "compact,delete", "max.compaction.lag.ms": "1"}
     invalid = {"segment.ms": "so\non", "leader.replication.throttled.replicas": "0:1," * 999}
     k = connect(c).create("bold", **promises, **invalid).create("modest")
+    equal(k.set("bold", compression_type="zsdt"), INVALID_CONFIG, "an invalid change")
     equal(k.settings("bold")[1], promises, "the settings")
     equal(k.set("modest", **values(describe(k, "modest")[0])), 0, "giving all defaults")
     create(k, "modest2", copies=3, validate_only=1)

@@ -25,7 +25,7 @@ static void no_earlier_epoch_passes_a_restore(void **state) {
         for (unsigned i = 0; i < N_RESTORES; i++) {
             const uint64_t clocks[] = {now_us, now_us, now_us, 0, 9 * now_us};
             struct buffer stored = {0};
-            lost[i] = epochs_at(&e, term + rng_between(&rng, 0, 100));
+            lost[i] = epochs_at(&e, term + rng_between(&rng, 0, 30));
             ends[i] = end += rng_between(&rng, 0, 5);
             epochs_break(&e, epochs_next_base(e.base, clocks[rng_between(&rng, 0, 4)]), ++term,
                          end);
@@ -47,6 +47,8 @@ static void a_second_restore_of_a_backup_has_higher_epochs(void **state) {
     (void)state;
     assert_int_equal(epochs_next_base(base, TODAY_US + 60 * SECOND_US),
                      epochs_next_base(base, TODAY_US) + 60);
+    uint64_t hasty = epochs_next_base(epochs_next_base(base, TODAY_US), TODAY_US + SECOND_US);
+    assert_true(epochs_next_base(base, TODAY_US + 60 * SECOND_US) > hasty);
 }
 
 int main(void) {

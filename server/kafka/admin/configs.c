@@ -50,8 +50,8 @@ struct slice configs_text(struct request *r, const struct settings *s, const str
 void configs_warn(const struct request *r, const struct plan *plan, const char *name,
                   const char *caveat) {
     log_problem(&r->s->log, LOG_WARN, "kafka_setting_not_enforced",
-                log_text("log", topics_log_name(plan->topic, 0).text), log_text("setting", name),
-                log_text("reason", caveat));
+                log_object(log_text("log", topics_log_name(plan->topic, 0).text)),
+                log_text("setting", name), log_text("reason", caveat));
 }
 
 /* Returns true if the cluster has no place for a setting, and will not rise to it unasked. */

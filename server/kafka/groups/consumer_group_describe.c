@@ -89,7 +89,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step consumer_group_describe_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
+                                                 .needs_index = true};
     const struct kafka_consumer_group_describe_request *in = r->in;
     return coordinator_bound(r, in->group_ids.n, 0) ? coordinator_serve(r, &handler) : STEP_DONE;
 }

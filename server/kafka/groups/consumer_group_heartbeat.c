@@ -149,12 +149,12 @@ static void answer(struct request *r, const struct consumer_group *g, struct gro
     struct kafka_consumer_group_heartbeat_reply *out = r->out;
     bool waits =
         !m->revocation_end_ms && (!m->stored.is_settled || m->stored.epoch != g->stored.epoch);
-    bool is_full = in->rebalance_timeout_ms >= 0 && in->topic_partitions.items &&
-                   (in->subscribed_topic_names.items || in->subscribed_topic_regex.data);
+    bool has_all_fields = in->rebalance_timeout_ms >= 0 && in->topic_partitions.items &&
+                          (in->subscribed_topic_names.items || in->subscribed_topic_regex.data);
     out->member_epoch = m->stored.epoch;
     out->heartbeat_interval_ms =
         waits ? WAITING_INTERVAL_MS + (int64_t)g->n_members / 4 : INTERVAL_MS;
-    if ((m->is_informed && !is_full) || !KAFKA_FILL(&r->arena, out->assignment, 1)) return;
+    if ((m->is_informed && !has_all_fields) || !KAFKA_FILL(&r->arena, out->assignment, 1)) return;
     const struct kafka_stored_consumer stored = consumer_group_describe(g, m, &r->arena);
     const struct kafka_described_assignment all =
         members_partitions(r, &stored, PARTITION_ASSIGNED);
@@ -221,6 +221,9 @@ static enum step serve(struct request *r, struct tables *all) {
     bool is_new = !g;
     coordinator_await(r, group_table_marks(t, in->group_id).members_bytes);
     if (g) (void)consumer_group_find(&g->consumers, sent->id, sent->instance, &m);
+    if (!m && sent->epoch > EPOCH_JOINS && config_has_adopted(t->cluster_id))
+        group_table_begin_guard(t, in->group_id,
+                                r->c->now_ms); /* it may be from before a restore */
     if (!m && sent->epoch != EPOCH_JOINS) return explain(r, KAFKA_UNKNOWN_MEMBER_ID, NULL);
     if (g && g->group.n > 0)
         return explain(r, KAFKA_GROUP_ID_NOT_FOUND,
@@ -312,7 +315,8 @@ static bool take_owned(struct request *r, struct consumer_heartbeat *h) {
 }
 
 enum step consumer_group_heartbeat_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
+                                                 .needs_index = true};
     const struct kafka_consumer_group_heartbeat_request *in = r->in;
     const char *fault = find_fault(r);
     if (fault) return explain(r, KAFKA_INVALID_REQUEST, fault);

@@ -22,7 +22,7 @@ enum group_wait {
  * copies of all that it takes from the table. */
 struct group_handler {
     /* Fills the reply. After STEP_WAIT, it is called again when the request's waiter is woken.
- * For work outside the lock, it returns request_continue; coordinator_resume leads back. */
+     * For work outside the lock, it returns request_continue; coordinator_resume leads back. */
     enum step (*serve)(struct request *r, struct tables *all);
     /* Replaces the reply by an error. */
     void (*refuse)(struct request *r, enum kafka_error error);

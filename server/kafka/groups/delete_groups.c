@@ -28,7 +28,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step delete_groups_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_ALL, true};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_ALL,
+                                                 .needs_index = true};
     const struct kafka_delete_groups_request *in = r->in;
     return coordinator_bound(r, in->groups_names.n, 0) ? coordinator_serve(r, &handler) : STEP_DONE;
 }

@@ -84,7 +84,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step describe_groups_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
+                                                 .needs_index = true};
     const struct kafka_describe_groups_request *in = r->in;
     return coordinator_bound(r, in->groups.n, 0) ? coordinator_serve(r, &handler) : STEP_DONE;
 }

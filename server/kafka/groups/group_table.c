@@ -168,11 +168,15 @@ struct named_group *group_table_add(struct group_table *t, struct slice name, ui
     return t->n < GROUPS_MAX ? find_or_add(t, name, now_ms) : group_table_find(t, name);
 }
 
+void group_table_begin_guard(struct group_table *t, struct slice name, uint64_t now_ms) {
+    struct named_group *g = group_table_add(t, name, now_ms);
+    if (g) g->guarded_ms = now_ms + GROUPS_GUARD_MS;
+}
+
 bool group_table_guard(struct group_table *t, struct slice name, struct slice member,
                        uint64_t now_ms) {
     if (!member_id_is_foreign(member, t->cluster_id)) return false;
-    struct named_group *g = group_table_add(t, name, now_ms);
-    if (g) g->guarded_ms = now_ms + GROUPS_GUARD_MS;
+    group_table_begin_guard(t, name, now_ms);
     return true;
 }
 

@@ -64,6 +64,8 @@ struct named_group *group_table_find(const struct group_table *t, struct slice n
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log);
 /* Finds or adds a group with a valid name. Returns NULL at a limit, or if out of memory. */
 struct named_group *group_table_add(struct group_table *t, struct slice name, uint64_t now_ms);
+/* Sets guarded_ms of a group, which it adds if necessary. */
+void group_table_begin_guard(struct group_table *t, struct slice name, uint64_t now_ms);
 /* Returns true if a request names a member from another cluster, and then guards its group. */
 bool group_table_guard(struct group_table *t, struct slice name, struct slice member,
                        uint64_t now_ms);

@@ -144,7 +144,7 @@ static enum step serve(struct request *r, struct tables *all) {
 
 enum step join_group_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, members_abandon, WAITS_FOR_ALL,
-                                                 false};
+                                                 .needs_index = false};
     return coordinator_serve_group(r, ((const struct kafka_join_group_request *)r->in)->group_id,
                                    ROLE_READ, &handler);
 }

@@ -43,7 +43,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step leave_group_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_ALL, false};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_ALL,
+                                                 .needs_index = false};
     return coordinator_serve_group(r, ((const struct kafka_leave_group_request *)r->in)->group_id,
                                    ROLE_READ, &handler);
 }

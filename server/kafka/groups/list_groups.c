@@ -39,7 +39,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 static enum step list_groups(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, false};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
+                                                 .needs_index = false};
     if (!r->refusal.status && !replica_topics(r->s->replica).leads) return STEP_DONE;
     return coordinator_serve(r, &handler);
 }

@@ -58,17 +58,29 @@ static enum kafka_error check_committer(struct request *r, struct named_group *g
 }
 
 /* Returns the offset to commit. A position from before a break may lie in records that are undone,
- * and whose offsets are used again. */
-static int64_t valid_offset(const struct request *r, const struct partition *p) {
+ * and whose offsets are used again. A member goes back to the break anyway. Any other client gets
+ * an error, because it may have copied the epoch from another cluster. */
+static int64_t valid_offset(const struct request *r, struct partition *p) {
+    const struct kafka_offset_commit_request *in = r->in;
     const struct kafka_commit_partition *given = p->in;
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
     uint64_t end = epochs_valid_end(&log->epochs, given->committed_leader_epoch);
     if (given->committed_offset < 0 || (uint64_t)given->committed_offset <= end)
         return given->committed_offset;
+    if (in->generation_id_or_member_epoch >= 0) return (int64_t)end;
+    p->error = KAFKA_FENCED_LEADER_EPOCH;
     request_log_refusal(
         r, p->log,
-        "the leader epoch of an offset precedes a restore, or the topic's creation: the offset of that time is committed instead");
-    return (int64_t)end;
+        "the leader epoch of an offset precedes a restore, or the topic's creation: if the offset is right, commit it without an epoch");
+    return -1;
+}
+
+/* Returns true if a member of KIP-848 means a deleted topic, whose offsets are not kept. */
+static bool is_of_deleted_topic(const struct request *r, const struct named_group *g,
+                                const struct partition *p) {
+    const struct topic_log *first = topics_find(r->topics, p->topic);
+    return g &&
+           consumer_group_has_predecessor(&g->consumers, p->topic, first ? first->id : UINT64_MAX);
 }
 
 static enum step serve_commit(struct request *r, struct tables *all) {
@@ -84,9 +96,10 @@ static enum step serve_commit(struct request *r, struct tables *all) {
     bool is_full = false;
     for (struct partition *p = list->items; p < list->items + list->n && !error; p++) {
         const struct kafka_commit_partition *given = p->in;
-        if (!find_log(r, p)) continue;
+        if (!find_log(r, p) || is_of_deleted_topic(r, g, p)) continue;
         const struct kafka_stored_offset offset = {(int64_t)p->log_id, valid_offset(r, p),
                                                    given->committed_metadata};
+        if (p->error) continue;
         if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
             request_log_refusal(
@@ -104,7 +117,7 @@ static enum step serve_commit(struct request *r, struct tables *all) {
 
 enum step offset_commit_begin(struct request *r) {
     static const struct group_handler handler = {serve_commit, put_results, NULL, WAITS_FOR_ALL,
-                                                 true};
+                                                 .needs_index = true};
     const struct kafka_offset_commit_request *in = r->in;
     struct kafka_offset_commit_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
@@ -149,7 +162,7 @@ static enum step serve_delete(struct request *r, struct tables *all) {
 
 enum step offset_delete_begin(struct request *r) {
     static const struct group_handler handler = {serve_delete, refuse_delete, NULL, WAITS_FOR_ALL,
-                                                 true};
+                                                 .needs_index = true};
     const struct kafka_offset_delete_request *in = r->in;
     struct kafka_offset_delete_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);

@@ -112,7 +112,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step offset_fetch_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS, true};
+    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
+                                                 .needs_index = true};
     struct kafka_offset_fetch_request *in = r->in;
     struct kafka_offset_fetch_reply *out = r->out;
     if (r->version < 8 && KAFKA_FILL(&r->arena, in->groups, 1))

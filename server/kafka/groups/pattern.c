@@ -7,10 +7,9 @@
 #include "base/error.h"
 
 enum {
-    MAX_BYTES = 16384,
+    MAX_BYTES = 8000,     /* with its callouts, a longer text would exceed the code size of PCRE2 */
     GROUPS_PER_STEP = 16, /* each step copies the positions of all named groups */
     HEAP_KIB = 4096,
-    FIRST_STEPS = 64,
     NAME_STEPS = 1 << 18,
     ALL_STEPS = 1 << 25
 };
@@ -19,12 +18,19 @@ struct pattern {
     pcre2_code *code;
     pcre2_match_data *data;
     pcre2_match_context *context;
-    size_t n_steps, weight; /* a step counts `weight` times */
+    size_t n_steps, most_steps, weight; /* a step counts `weight` times */
 };
+
+/* Counts each item that PCRE2 tries. Its match limit counts only the points of backtracking. */
+static int count_step(pcre2_callout_block *block, void *user) {
+    struct pattern *p = user;
+    p->n_steps += p->weight + block->next_item_length / 4; /* a class may be long */
+    return p->n_steps > p->most_steps ? PCRE2_ERROR_CALLOUT : 0;
+}
 
 replog_status pattern_new(struct slice text, struct pattern **pattern, replog_error *err) {
     const uint32_t options = PCRE2_ANCHORED | PCRE2_ENDANCHORED | PCRE2_NO_AUTO_CAPTURE |
-                             PCRE2_NEVER_UTF | PCRE2_NEVER_UCP;
+                             PCRE2_NEVER_UTF | PCRE2_NEVER_UCP | PCRE2_AUTO_CALLOUT;
     struct pattern *p = *pattern = calloc(1, sizeof *p);
     PCRE2_UCHAR reason[128];
     uint32_t n_groups = 0;
@@ -37,6 +43,8 @@ replog_status pattern_new(struct slice text, struct pattern **pattern, replog_er
         !(p->context = pcre2_match_context_create(NULL)))
         return error_no_memory(err, "a pattern");
     (void)pcre2_set_heap_limit(p->context, HEAP_KIB);
+    (void)pcre2_set_match_limit(p->context, NAME_STEPS);
+    (void)pcre2_set_callout(p->context, count_step, p);
     if ((p->code = pcre2_compile(text.data, text.size_bytes, options, &code, &at, NULL))) {
         (void)pcre2_pattern_info(p->code, PCRE2_INFO_CAPTURECOUNT, &n_groups);
         p->weight = 1 + n_groups / GROUPS_PER_STEP;
@@ -56,22 +64,16 @@ void pattern_free(struct pattern *p) {
     free(p);
 }
 
-/* PCRE2 does not report its steps. So the limit rises until it suffices, and counts as the work. */
 replog_status pattern_match(struct pattern *p, struct slice name, size_t *n_steps,
                             replog_error *err) {
-    int result = PCRE2_ERROR_MATCHLIMIT;
-    for (size_t limit = FIRST_STEPS * p->weight;
-         result == PCRE2_ERROR_MATCHLIMIT && limit <= NAME_STEPS && p->n_steps < ALL_STEPS;
-         limit *= 4) {
-        (void)pcre2_set_match_limit(p->context, (uint32_t)(limit / p->weight));
-        result = pcre2_match(p->code, name.data, name.size_bytes, 0, 0, p->data, p->context);
-        p->n_steps += limit;
-        *n_steps += limit;
-    }
+    size_t n_before = p->n_steps;
+    p->most_steps = min_u64(n_before + NAME_STEPS, ALL_STEPS);
+    int result = pcre2_match(p->code, name.data, name.size_bytes, 0, 0, p->data, p->context);
+    *n_steps += p->n_steps - n_before;
     if (result >= PCRE2_ERROR_NOMATCH) return result >= 0 ? REPLOG_OK : REPLOG_NOT_FOUND;
     if (result == PCRE2_ERROR_NOMEMORY) return error_no_memory(err, "a pattern");
     return error_set(err, REPLOG_INVALID_ARGUMENT,
-                     "the pattern needs more than %d steps for a topic, or %d for all: avoid "
-                     "nested repetitions",
+                     "the pattern needs more than %d steps for a topic, or %d for all: use fewer "
+                     "repetitions such as .*, and nest none",
                      NAME_STEPS, ALL_STEPS);
 }

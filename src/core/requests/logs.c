@@ -216,8 +216,8 @@ static uint32_t needed_level(const struct wait *w) {
 
 /* Returns true while the cluster rises to LEVEL_EPOCHS for the record of a topic. */
 static bool awaits_epochs(struct core *c, const struct wait *w) {
-    return needed_level(w) == LEVEL_TOPICS && c->now_ms < w->started_ms + EPOCHS_MS &&
-           upgrade_invite(c, LEVEL_EPOCHS);
+    bool is_patient = w->log.record.given.size_bytes > 0 || c->now_ms < w->started_ms + EPOCHS_MS;
+    return needed_level(w) == LEVEL_TOPICS && is_patient && upgrade_invite(c, LEVEL_EPOCHS);
 }
 
 void logs_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
