@@ -99,3 +99,5 @@ class Tasks:
         with contextlib.closing(self._loop):
             self._loop.run_forever()
             self._loop.run_until_complete(self._drain())
+            while self._tasks:  # the last turn of the loop has started another one
+                self._loop.run_until_complete(self._drain())
