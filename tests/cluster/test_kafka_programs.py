@@ -148,8 +148,9 @@ def real_kafka(t):
 def test_mirror_maker_copies_topics_and_translates_positions(t):
     (c, new), old = start(t), real_kafka(t)
     place = old.module.TopicPartition
+    # Kafka may refuse the first batch of a new topic, which only idempotence keeps in order.
     plain = old.write(old.create("plain", 2, retention_ms=10**13),
-                      numbered(2000, partitions=2) + ODD)
+                      numbered(2000, partitions=2) + ODD, enable_idempotence=True)
     for cut in old.admin.delete_records([place("plain", 0, 100)]).values():
         cut.result()
     plain = [r._replace(offset=r.offset - 100 * (r.partition == 0)) for r in plain

@@ -4,10 +4,12 @@ package main
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -33,6 +35,9 @@ func main() {
 		client.PollFetches(ctx).EachRecord(func(r *kgo.Record) { fmt.Println(string(r.Value)) })
 	}
 	for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
-		client.Produce(ctx, kgo.StringRecord(lines.Text()), nil)
+		// franz-go fails a topic whose id has changed, until the program purges it.
+		for errors.Is(client.ProduceSync(ctx, kgo.StringRecord(lines.Text())).FirstErr(), kerr.UnknownTopicID) {
+			client.PurgeTopicsFromClient(args[1])
+		}
 	}
 }
