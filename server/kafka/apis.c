@@ -35,7 +35,7 @@ static const struct api apis[] = {
     API("DeleteTopics", 20, 6, 3, 0, delete_topics),
     API("DeleteRecords", 21, 2, 1, API_READS_STORE, delete_records),
     API("InitProducerId", 22, 5, 1, 0, init_producer_id),
-    API("OffsetForLeaderEpoch", 23, 4, -1, 0, offset_for_leader_epoch),
+    API("OffsetForLeaderEpoch", 23, 4, 4, 0, offset_for_leader_epoch),
     API("DescribeAcls", 29, 3, -1, 0, describe_acls),
     API("DescribeConfigs", 32, 4, 2, 0, describe_configs),
     API("AlterConfigs", 33, 2, 1, 0, alter_configs),
@@ -95,6 +95,7 @@ static void list_features(struct request *r, uint32_t level) {
 }
 
 /* While a member may run version 0.6, all offer its versions: some clients ask only one broker.
+ * OffsetForLeaderEpoch is added, because franz-go sends it to all brokers once any offers it.
  *
  * A client that has asked in a later version reads this reply in version 0, and asks again. If that
  * reply listed other APIs, franz-go would take it as final, and miss the features. */

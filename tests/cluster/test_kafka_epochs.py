@@ -128,7 +128,7 @@ def test_new_versions_wait_for_the_last_member(t):
     c = kafka_cluster(t, 3, ["--feature-level", "10"])
     connect(c).create("a")
     for node in c.nodes:
-        equal({offered(other) for other in c.nodes}, {(26, 8)}, "the offer of version 0.6")
+        equal({offered(other) for other in c.nodes}, {(27, 8)}, "the offer beside 0.6")
         node.stop()
         node.extra = node.extra[2:]
         node.start()

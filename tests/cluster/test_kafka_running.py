@@ -258,3 +258,16 @@ def test_patterns_of_a_new_group_find_their_topics(t):
     k.create("a22", 3)
     settle(c, members, 2)
     read_once(c, members, keys | write(k, "later", 5, 5, 5, topic="a22"))
+
+
+@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+def test_librdkafka_reads_if_the_leader_changes_during_its_assignment(t, protocol):
+    c = kafka_cluster(t, 3, calm=True)
+    write(connect(c).create("a"), "v", 1)
+    consumer = clients.module("confluent_kafka").Consumer({
+        "bootstrap.servers": bootstrap(c), "group.id": "g", "group.protocol": protocol,
+        "auto.offset.reset": "earliest"})
+    consumer.subscribe(["a"], on_assign=lambda *_: change(c, "lead", c.others(c.leader())[0].id))
+    message = consumer.poll(30)
+    consumer.close()
+    equal(message is not None and message.value(), b"v0.0", "the record, or the text of an error")

@@ -52,7 +52,7 @@ enum api_flag {
 struct api {
     const char *name;
     int16_t key, highest_version;
-    int16_t old_version; /* the highest one of version 0.6; -1: none */
+    int16_t old_version; /* the highest one beside members of version 0.6; -1: none */
     unsigned flags;
     const struct kafka_type *request, *reply;
     step_fn *begin;
@@ -182,6 +182,7 @@ struct connection {
     bool follows_logs;             /* see replica_follow_logs */
     struct fetch_session *session; /* NULL: none */
     struct seat seat;
+    uint64_t assigned_ms; /* of the last request that could give a member partitions; 0: none */
 };
 
 /* A partition of a fetch or a fetch session that waits for records (watches.h). */

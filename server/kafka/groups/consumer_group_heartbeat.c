@@ -166,6 +166,7 @@ static void answer(struct request *r, const struct consumer_group *g, struct gro
             (struct kafka_topic_partitions){t->topic_id, {t->partitions.items, t->partitions.n}};
     }
     m->is_informed = true;
+    r->c->assigned_ms = r->c->now_ms;
 }
 
 static const char *reason_of(enum kafka_error error) {

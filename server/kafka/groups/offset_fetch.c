@@ -7,6 +7,8 @@
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
 
+enum { MEMBER_VERSION = 9, REDIRECT_MS = 10000 };
+
 /* The request's `state` has one for each group. */
 struct asked_group {
     struct partitions list;
@@ -29,8 +31,14 @@ static void finish(struct request *r, size_t i, enum kafka_error error) {
     out->topics.n = group->topics.n;
 }
 
+/* If its coordinator has moved, librdkafka does not ask again, and leaves its new partitions
+ * unread. So a member is told to wait, until its next heartbeat leads it to the leader. */
 static void refuse(struct request *r, enum kafka_error error) {
     const struct kafka_offset_fetch_reply *out = r->out;
+    bool has_moved = error == KAFKA_NOT_COORDINATOR || error == KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (has_moved && r->version >= MEMBER_VERSION && r->c->assigned_ms &&
+        r->c->now_ms < r->c->assigned_ms + REDIRECT_MS)
+        error = KAFKA_COORDINATOR_LOADING;
     for (size_t i = 0; i < out->groups.n; i++) finish(r, i, error);
 }
 

@@ -74,6 +74,7 @@ static enum step serve(struct request *r, struct tables *all) {
 enum step sync_group_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, members_abandon, WAITS_FOR_ALL,
                                                  .needs_index = false};
+    r->c->assigned_ms = r->c->now_ms;
     return coordinator_serve_group(r, ((const struct kafka_sync_group_request *)r->in)->group_id,
                                    ROLE_READ, &handler);
 }
