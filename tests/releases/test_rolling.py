@@ -3,6 +3,7 @@
 import contextlib
 import json
 import os
+import time
 
 import clients
 from content import Content, goes_on, options_of
@@ -98,6 +99,7 @@ def kafkas_clients_keep_running_on_the_way_from_and_to(t, old):
         roll(c, old, await_progress)
         roll(c, current(t), await_progress)
         await_progress()
+        time.sleep(60)  # as in the manual: franz-go keeps the old offer of an idle, dead connection
         c.cli("upgrade").ok()
         for leader in "123":
             await_progress()
