@@ -52,7 +52,7 @@ enum api_flag {
 struct api {
     const char *name;
     int16_t key, highest_version;
-    int16_t old_version; /* the highest one beside members of version 0.6; -1: none */
+    int16_t old_version; /* the highest one while a member runs version 0.6; -1: none */
     unsigned flags;
     const struct kafka_type *request, *reply;
     step_fn *begin;

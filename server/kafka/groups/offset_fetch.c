@@ -32,7 +32,7 @@ static void finish(struct request *r, size_t i, enum kafka_error error) {
 }
 
 /* If its coordinator has moved, librdkafka does not ask again, and leaves its new partitions
- * unread. So a member is told to wait, until its next heartbeat leads it to the leader. */
+ * unread. So a member has to wait, until its next heartbeat leads it to the leader. */
 static void refuse(struct request *r, enum kafka_error error) {
     const struct kafka_offset_fetch_reply *out = r->out;
     bool has_moved = error == KAFKA_NOT_COORDINATOR || error == KAFKA_COORDINATOR_NOT_AVAILABLE;
