@@ -64,6 +64,7 @@ size_t invariants_compactor(const struct core *c) {
 size_t invariants_epochs(const struct core *c) {
     const struct log_table *table = c->catalog.table;
     uint64_t base = log_table_default(table)->epochs.base;
+    if (c->seeding.is_needed) return 0; /* the table is incomplete, and serves no request */
     ALWAYS("no epoch precedes its level", !base || c->members.current.config.level >= LEVEL_EPOCHS);
     for (size_t i = 0; i < log_table_count(table); i++) {
         const struct named_log *log = log_table_at(table, i);
