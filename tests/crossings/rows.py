@@ -3,8 +3,8 @@
 import copy
 import functools
 import itertools
-import time
 import operator
+import time
 
 from harness import becomes, checkpoint_of, equal, sound, wait
 from kafka_clusters import ODD
