@@ -5,6 +5,7 @@
 
 #include "base/address.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 
 enum { OUTPUT_BYTES = 256 * 1024 };
@@ -132,6 +133,8 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
     if (!cli->log && !cli->refuses_log) cli->log = getenv("REPLOG_LOG");
     optind = 0; /* makes getopt start with a new argv */
     int status = command->run(cli, argc, argv);
+    table_flush();
+    if (status == CLI_DONE) table_end();
     if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
     if (status == CLI_DONE) status = cli_finish_output();
     if (status == CLI_DONE) cli_check_topic(cli); /* the cluster may have a leader by now */

@@ -56,6 +56,7 @@ replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/co
             ${CMAKE_SOURCE_DIR}/client/cli/common/partition.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/table.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/terminal.c)
 replog_fuzz(h2_server replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})
 replog_fuzz(service replog_server SOURCES server_stage.c ${CMAKE_SOURCE_DIR}/tests/sim/one_member.c ${one_thread})

@@ -5,6 +5,7 @@
 
 #include "base/visible.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 
 enum { TEXT_BYTES = 2 * CLI_PATH_BYTES };
@@ -57,6 +58,7 @@ int cli_failed(replog_status status, const char *text) {
     const char *hint = status == REPLOG_UNAUTHENTICATED      ? hint_unauthenticated
                        : strstr(text, cli_default_endpoints) ? hint_unreachable
                                                              : "";
+    table_flush();
     fflush(stdout);
     print_error(status, text, hint);
     return CLI_FAILED;
@@ -87,12 +89,14 @@ bool cli_write(const void *data, size_t size_bytes) {
 
 bool cli_print(struct buffer *line) {
     buffer_u8(line, '\n');
-    if (!line->failed) return cli_write(line->data, line->size_bytes);
+    if (!line->failed && !table_is_open()) return cli_write(line->data, line->size_bytes);
+    if (!line->failed && table_add(line)) return !ferror(stdout);
     output_errno = ENOMEM;
     return false;
 }
 
 bool cli_flush(void) {
+    table_flush();
     if (fflush(stdout) != 0) output_errno = errno;
     return !output_errno && !ferror(stdout);
 }

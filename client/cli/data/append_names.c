@@ -2,6 +2,8 @@
 
 #include <ctype.h>
 
+#include "client/cli/common/typo.h"
+
 const char *const field_names[N_FIELDS] = {
     "op",        "key",       "key_b64",    "value",   "value_b64",     "ends_batch", "seq",
     "as_of_seq", "log",       "if",         "headers", "event_time_ms", "ttl_ms",     "delay_ms",
@@ -36,14 +38,6 @@ static bool to_word(struct slice name, char word[WORD_BYTES]) {
     }
     *word = '\0';
     return true;
-}
-
-/* Returns true if at most one letter is added, missing, replaced, or swapped with the next one. */
-static bool is_typo(const char *a, const char *b) {
-    for (; *a && *a == *b; a++) b++;
-    if (!*a || !*b) return strlen(a) + strlen(b) <= 1;
-    return !strcmp(a + 1, b) || !strcmp(a, b + 1) || !strcmp(a + 1, b + 1) ||
-           (a[0] == b[1] && a[1] == b[0] && !strcmp(a + 2, b + 2));
 }
 
 static bool is_unit(const char *ending) {

@@ -1,0 +1,20 @@
+/* verbs.h: finds the verb of a command, and suggests the right word for a wrong one. A list of
+ * words has single spaces between them: "create set list delete". */
+#ifndef CLIENT_CLI_COMMON_VERBS_H
+#define CLIENT_CLI_COMMON_VERBS_H
+
+#include <stdbool.h>
+
+enum { VERB_BYTES = 32 };
+
+/* Returns the index of `word` in the list `verbs`; "ls" stands for "list". Otherwise returns -1
+ * after an error message with the verbs and a suggestion, and the caller returns CLI_USAGE. `word`
+ * is NULL if the verb is missing, as argv[argc] is. */
+int verb_find(const char *word, const char *verbs);
+/* Does the same, but prints nothing. */
+int verb_index(const char *word, const char *verbs);
+/* Writes the word of a list that `word` resembles most: in other capitals, with a typo, or as its
+ * only abbreviation. Returns false if there is none. */
+bool verb_resembling(const char *word, const char *words, char found[VERB_BYTES]);
+
+#endif
