@@ -36,6 +36,10 @@ static const struct api apis[] = {
     API("DeleteRecords", 21, 2, 1, API_READS_STORE, delete_records),
     API("InitProducerId", 22, 5, 1, 0, init_producer_id),
     API("OffsetForLeaderEpoch", 23, 4, 4, 0, offset_for_leader_epoch),
+    API("AddPartitionsToTxn", 24, 3, -1, 0, add_partitions_to_txn),
+    API("AddOffsetsToTxn", 25, 3, -1, 0, add_offsets_to_txn),
+    API("EndTxn", 26, 5, -1, 0, end_txn),
+    API("TxnOffsetCommit", 28, 5, -1, 0, txn_offset_commit),
     API("DescribeAcls", 29, 3, -1, 0, describe_acls),
     API("DescribeConfigs", 32, 4, 2, 0, describe_configs),
     API("AlterConfigs", 33, 2, 1, 0, alter_configs),
@@ -71,7 +75,7 @@ const struct api *apis_find(int64_t key, size_t *i) {
 /* ---- ApiVersions */
 
 /* Tools derive the version of a broker from metadata.version, whose level 7 is Kafka 3.3: the
- * lowest that they know. group.version 1 means KIP-848. */
+ * lowest that they know. group.version 1 means KIP-848, and transaction.version 2 KIP-890. */
 static void list_features(struct request *r, uint32_t level) {
     struct kafka_api_versions_reply *out = r->out;
     const struct {
@@ -79,7 +83,8 @@ static void list_features(struct request *r, uint32_t level) {
         int64_t lowest, highest, level;
     } features[] = {{"group.version", 1, 1, 1},
                     {"metadata.version", 7, 7, 7},
-                    {"replog.feature.level", 1, level_newest(), level}};
+                    {"replog.feature.level", 1, level_newest(), level},
+                    {"transaction.version", 1, 2, 2}};
     const size_t n = sizeof features / sizeof *features;
     if (!KAFKA_FILL(&r->arena, out->supported_features, n) ||
         !KAFKA_FILL(&r->arena, out->finalized_features, n))

@@ -312,6 +312,7 @@ struct connection *connection_new(struct kafka_port *port, struct byte_stream *s
     c->task.run = run;
     c->port = port;
     c->stream = stream;
+    c->number = ++port->opened_connections;
     c->pool = READ_KAFKA;
     c->moved_ms = c->opened_ms = clock_mono_ms();
     c->due_ms = UINT64_MAX;

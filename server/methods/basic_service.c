@@ -86,8 +86,7 @@ static void get_message(struct rpc_call *call, const uint8_t *bytes, size_t size
         u->time_us = replica_time_us(u->s->replica);
         unary_read_store(u, get_run);
     } else {
-        unary_ask(
-            u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
+        unary_ask(u, KEYS_INDEX(u->log));
     }
 }
 

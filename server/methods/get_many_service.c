@@ -58,7 +58,10 @@ static void read_values(struct task *task) {
     }
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(u->s->replica, &err);
     buffer_free(&p.reply);
-    unary_fail(u, &err);
+    if (status == REPLOG_ABORTED && rpc_call_is_open(u->call))
+        read_workers_push(replica_read_workers(u->s->replica, READ_BULK), task);
+    else
+        unary_fail(u, &err);
 }
 
 static void store_is_current(struct replica_request *request, const struct replica_reply *reply) {
@@ -91,8 +94,7 @@ static void get_many_message(struct rpc_call *call, const uint8_t *bytes, size_t
         u->time_us = replica_time_us(u->s->replica);
         unary_read_store(u, read_values);
     } else {
-        unary_ask(
-            u, &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true});
+        unary_ask(u, KEYS_INDEX(u->log));
     }
 }
 

@@ -202,7 +202,8 @@ replog_status live_join(struct live_logs *all, struct live_reader *r, const stru
     bool is_first = l->n_readers == 0;
     if (is_first) {
         l->source = (struct read_source){.replica = all->s->replica, .log = *log};
-        l->next_seq = min_u64(r->out.next_seq, read_source_last_seq(&l->source) + 1);
+        l->next_seq =
+            min_u64(r->out.next_seq, log_state_cap_seq(log, read_source_last_seq(&l->source)) + 1);
         l->least_to = UINT64_MAX;
         l->dropped_seq = 0;
         l->has_news = true;

@@ -242,7 +242,7 @@ static replog_status find_begin(struct read *r, uint64_t index, replog_error *er
         o->next_seq = o->ask.markers && !r->consumer[0] ? seq : log_bounds_skip(bounds, seq);
     if (r->consumer[0] || seq) return REPLOG_OK;
     o->next_seq = bounds.first_seq;
-    if (o->ask.from_end) o->next_seq = (index > log->id ? index : log->id) + 1;
+    if (o->ask.from_end) o->next_seq = log_state_cap_seq(log, max_u64(index, log->id)) + 1;
     if (!o->ask.since_us) return REPLOG_OK;
     replog_status status = read_source_find_time(&r->source, o->ask.since_us, &o->next_seq, err);
     r->may_lack_time = o->next_seq == bounds.first_seq && bounds.lost_seq > log->id;
@@ -294,6 +294,14 @@ static enum run_result below_log(struct read *r, const char *what) {
 /* Returns the last seq that this member could read at its last look. */
 static uint64_t own_index(const struct read *r) {
     return r->source.log.id ? r->source.stored_seq : replica_readable_seq(r->s->replica);
+}
+
+/* Returns the end of a read without `follow` and to_seq. It passes the stable place only for the
+ * records that are acknowledged as plain or committed, and never in a local read. */
+static uint64_t end_at(const struct read *r, uint64_t index) {
+    const struct log_state *log = &r->source.log;
+    uint64_t owed_seq = r->live.out.ask.local ? 0 : min_u64(log->txns.owed_seq, index);
+    return max_u64(log_state_cap_seq(log, index), owed_seq);
 }
 
 /* Finds the log and the first seq. Returns false if the stream was ended. */
@@ -362,7 +370,7 @@ static bool start(struct read *r) {
                            "above what is committed, up to", index);
         return false;
     }
-    if (!o->ask.to_seq) o->to_seq = index;
+    if (!o->ask.to_seq) o->to_seq = end_at(r, index);
     return true;
 }
 
@@ -476,7 +484,7 @@ static enum run_result failed(struct read *r, replog_status st, replog_error *er
     /* Until its first reply, a read from the beginning may as well have come after the trim. */
     if (is_overtaken && !r->has_place && !o->sent_seq) {
         st = find_begin(r, 0, err);
-        if (!o->ask.to_seq) o->to_seq = max_u64(o->to_seq, own_index(r));
+        if (!o->ask.to_seq) o->to_seq = max_u64(o->to_seq, end_at(r, own_index(r)));
     }
     if (st == REPLOG_OK || st == REPLOG_ABORTED) return RUN_AGAIN;
     return st == REPLOG_OUT_OF_RANGE ? below_log(r, "seq")
@@ -508,6 +516,11 @@ static enum run_result caught_up(struct read *r) {
                                                                   o->ask.since_us ? 0 : o->next_seq)
                                                    : needs_require(r->s, o->call, need));
     if (!may_stay) return give_up(r);
+    if (!o->ask.follow && !o->ask.local &&
+        log_state_cap_seq(&r->source.log, o->to_seq) < o->to_seq) {
+        ask_index(r);
+        return RUN_PARK;
+    }
     replog_status st = live_join(r->s->reads->live, &r->live, &r->source.log);
     if (st == REPLOG_ABORTED) return RUN_AGAIN;
     if (st != REPLOG_OK) return finish(r, st, CAUSE(NONE), "out of memory");
@@ -559,7 +572,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (!indexed) return RUN_PARK;
     if (r->index_error.status != REPLOG_OK) {
-        if (r->index_error.status != REPLOG_UNAVAILABLE || o->ask.local ||
+        if (r->index_error.status != REPLOG_UNAVAILABLE || o->ask.local || r->started ||
             !forward_instead(o->call, &r->index_error))
             server_refuse(s, o->call, &r->index_error, r->index_leader);
         return give_up(r);
@@ -646,6 +659,10 @@ static void ask_index(struct read *r) {
     struct core_event ev = {.type = CORE_EV_READ_INDEX,
                             .read_index = {.needs_names = r->consumer[0],
                                            .wait_applied = read_source_is_named(&r->source)}};
+    if (r->started) { /* an open transaction lies before the end of the read */
+        ev.read_index.log_hash = log_name_hash(r->live.out.ask.log);
+        ev.read_index.decided_seq = r->live.out.to_seq;
+    }
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
     free(q);

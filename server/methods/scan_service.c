@@ -161,9 +161,7 @@ static void held(struct replica_request *request, const struct replica_reply *re
     if (reply->status != REPLOG_OK || scan->is_stale)
         settle_reply(scan, reply);
     else
-        ask(scan, &scan->index,
-            &(struct core_event){.type = CORE_EV_READ_INDEX, .read_index.wait_applied = true},
-            indexed);
+        ask(scan, &scan->index, KEYS_INDEX(scan->log), indexed);
 }
 
 /* ---- The transfer */
@@ -250,6 +248,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
         if (awaits_timers(scan)) return TRANSFER_WAITS;
         status = take_snapshot(scan, err);
         if (status == REPLOG_NOT_FOUND) return TRANSFER_FAILED; /* the log, not the next key */
+        if (status == REPLOG_ABORTED) return TRANSFER_WAITS;
     }
     if (status == REPLOG_OK) status = add_pairs(scan, message, err);
     atomic_fetch_add(&scan->patience_ms, (int64_t)(message->size_bytes / LEAST_BYTES_A_MS));

@@ -129,4 +129,10 @@ extern const struct rpc_handlers verify_handlers;
 
 extern const struct rpc_handlers status_handlers;
 
+/* The question before a read of keys. The view of the log then has all acknowledged writes. */
+#define KEYS_INDEX(log)                                                                            \
+    (&(struct core_event){                                                                         \
+        .type = CORE_EV_READ_INDEX,                                                                \
+        .read_index = {.wait_applied = true, .log_hash = log_name_hash(slice_of_text(log))}})
+
 #endif

@@ -30,6 +30,9 @@
 #define CAUSE_PRODUCER_GAP     ((replog_cause)113)
 #define CAUSE_PRODUCER_FENCED  ((replog_cause)114)
 #define CAUSE_PRODUCER_UNKNOWN ((replog_cause)115)
+/* Likewise: its transaction has ended, or its log takes no transactions. */
+#define CAUSE_TXN_ENDED   ((replog_cause)116)
+#define CAUSE_TXN_REFUSED ((replog_cause)117)
 
 struct cause {
     replog_cause code;

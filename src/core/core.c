@@ -50,6 +50,7 @@
 #include "core/retention/trimmer.h"
 #include "core/retention/reseed.h"
 #include "core/retention/space.h"
+#include "core/retention/settler.h"
 
 /* ---- Opening */
 
@@ -138,6 +139,7 @@ void core_close(struct core *c) {
     timers_free(c);
     producers_free(c);
     carry_free(c);
+    settler_free(c);
     trimmer_free(c);
     reads_free(c);
     free(c);
@@ -173,6 +175,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     archive_advance(c, fx);
     trimmer_tick(c, fx);
     carry_tick(c, fx);
+    settler_tick(c, fx);
     default_log_tick(c, fx);
     checkpoint_advance(c, fx);
     upgrade_tick(c, fx); /* precedes ADMIT, which changes_tick sends */
@@ -295,6 +298,7 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_SEARCHED:
         if (event->searched == SEARCH_TRIM_POINTS) trimmer_points_found(c, fx);
         if (event->searched == SEARCH_CARRY) carry_gathered(c, fx);
+        if (event->searched == SEARCH_SETTLING) settler_gathered(c, fx);
         if (event->searched == SEARCH_TIMERS) timers_found(c, fx);
         if (event->searched == SEARCH_PRODUCERS) producers_loaded(c);
         break;
@@ -638,6 +642,7 @@ void core_view(const struct core *c, struct replica_view *out) {
                                        .may_pack = core_pledge(c) >= LEVEL_PACKS,
                                        .leader = out->leader,
                                        .level = members_committed(c)->config.level,
+                                       .lacks_space = c->space.blocks_appends,
                                        .supports_epochs = upgrade_is_supported(c, LEVEL_EPOCHS)};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);

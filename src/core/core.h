@@ -67,6 +67,7 @@ struct topics_view {
     uint64_t leader;      /* its id; 0: unknown */
     uint32_t level;       /* as in the committed CONFIG */
     bool supports_epochs; /* all members support LEVEL_EPOCHS */
+    bool lacks_space;     /* appends are refused for full disks */
 };
 
 /* A copy of the core's state, for other threads. */

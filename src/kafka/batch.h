@@ -48,6 +48,7 @@ struct kafka_intake {
     bool packs; /* the block may be packed, according to these settings of its log: */
     bool no_kv;
     enum topic_compression compression;
+    uint64_t txn; /* for a transactional batch; 0: such a batch is refused */
     /* Results. The caller releases the block, which is NULL after an error. */
     struct blob *block;
     uint32_t n_records;
@@ -59,6 +60,8 @@ struct kafka_intake {
 /* Returns true if an unchecked batch is compressed or large, so that a cluster should begin to pack
  * blocks. Other batches gain too little to end the backups of version 0.6. */
 bool kafka_batch_wants_packs(struct slice batch);
+/* Returns true if an unchecked batch is transactional, and then sets its producer. */
+bool kafka_batch_find_txn(struct slice batch, int64_t *producer_id, int64_t *epoch);
 /* Checks one batch, and builds its block. */
 enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *intake);
 
@@ -85,6 +88,9 @@ bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uin
  * gets the timestamp of its block. */
 void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64_t offset,
                              uint64_t timestamp_us);
+/* Adds a *filler*: the marker of a commit without records. It moves a consumer past `offset`, and so
+ * past omitted records. An empty batch would stop KafkaJS and kafka-go. */
+void kafka_batches_add_filler(struct kafka_batches *b, uint64_t offset, uint64_t timestamp_us);
 /* Completes the last batch. */
 void kafka_batches_finish(struct kafka_batches *b);
 /* Gives all batches that leader epoch, which their CRC does not cover. They must be complete. */

@@ -43,6 +43,14 @@ bool kafka_batch_wants_packs(struct slice batch) {
            (batch.size_bytes > KAFKA_BATCH_HEADER_BYTES && kafka_batch_codec(batch));
 }
 
+bool kafka_batch_find_txn(struct slice batch, int64_t *producer_id, int64_t *epoch) {
+    if (batch.size_bytes < KAFKA_BATCH_HEADER_BYTES || batch.data[KAFKA_AT_MAGIC] != 2)
+        return false;
+    *producer_id = kafka_get(batch.data + KAFKA_AT_PRODUCER, 8);
+    *epoch = kafka_get(batch.data + KAFKA_AT_EPOCH, 2);
+    return kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_TRANSACTIONAL;
+}
+
 struct decoder {
     struct kafka_intake *in;
     struct slice batch;
@@ -127,7 +135,7 @@ static enum kafka_error finish_block(struct decoder *d) {
     if (d->block.flags & BLOCK_PACKED)
         d->block.flags = block_packed_flags(d->block.flags, in->no_kv);
     if (kafka_get(d->batch.data + KAFKA_AT_PRODUCER, 8) >= 0) {
-        in->block = parts_finish_produced(&d->block, in->log, &in->n_records, &in->flags);
+        in->block = parts_finish_produced(&d->block, in->log, in->txn, &in->n_records, &in->flags);
     } else {
         block_set_log(&d->block, in->log);
         in->block = block_finish(&d->block, &in->n_records, &in->flags);
@@ -156,8 +164,10 @@ static enum kafka_error check_header(struct slice batch, struct kafka_intake *in
     int64_t attributes = kafka_get(h + KAFKA_AT_ATTRIBUTES, 2);
     if (attributes & KAFKA_CONTROL)
         return refuse(in, KAFKA_INVALID_RECORD, "clients cannot write control batches");
-    if (attributes & KAFKA_TRANSACTIONAL)
-        return refuse(in, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, KAFKA_NO_TRANSACTIONS);
+    if ((attributes & KAFKA_TRANSACTIONAL) && !in->txn)
+        return refuse(
+            in, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+            "a transactional batch needs the transactional id of its producer in the request");
     int64_t n = kafka_get(h + KAFKA_AT_COUNT, 4);
     if (n < 1 || kafka_get(h + KAFKA_AT_LAST_DELTA, 4) != n - 1)
         return refuse(in, KAFKA_INVALID_RECORD, KAFKA_MALFORMED_RECORDS);

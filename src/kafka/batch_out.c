@@ -141,6 +141,22 @@ void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64
     kafka_batch_seal(h, batch.size_bytes);
 }
 
+void kafka_batches_add_filler(struct kafka_batches *b, uint64_t offset, uint64_t timestamp_us) {
+    static const uint8_t key[] = {0, 0, 0, 1}, value[6]; /* version and type; version and epoch */
+    uint8_t h[KAFKA_BATCH_HEADER_BYTES + 7 + sizeof key + sizeof value] = {[KAFKA_AT_MAGIC] = 2};
+    uint8_t *record =
+        put_varint(h + KAFKA_BATCH_HEADER_BYTES, sizeof h - KAFKA_BATCH_HEADER_BYTES - 1);
+    (void)put_slice(put_slice(record + 3, (struct slice){key, sizeof key}),
+                    (struct slice){value, sizeof value});
+    kafka_put(h + KAFKA_AT_ATTRIBUTES, 2, KAFKA_TRANSACTIONAL | KAFKA_CONTROL);
+    kafka_put(h + KAFKA_AT_FIRST_TIME, 8, (int64_t)(timestamp_us / 1000));
+    kafka_put(h + KAFKA_AT_LATEST_TIME, 8, (int64_t)(timestamp_us / 1000));
+    kafka_put(h + KAFKA_AT_SEQUENCE, 4, -1);
+    kafka_put(h + KAFKA_AT_COUNT, 4, 1);
+    kafka_batch_seal(h, sizeof h);
+    kafka_batches_add_whole(b, (struct slice){h, sizeof h}, offset, timestamp_us);
+}
+
 void kafka_batch_compress(struct slice batch, enum kafka_codec codec, struct buffer *out) {
     const struct slice records = {batch.data + KAFKA_BATCH_HEADER_BYTES,
                                   batch.size_bytes - KAFKA_BATCH_HEADER_BYTES};

@@ -24,7 +24,7 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = 2 * BLOCK_PACKED - 1,
+    ALL_FLAGS = 2 * BLOCK_TXN - 1,
     KEY_BITS = 17,
     KEY_MASK = (1 << KEY_BITS) - 1,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
@@ -452,8 +452,7 @@ static replog_status take_parts(struct cursor *c, const struct block_header *h, 
     for (unsigned n = 0; ok && part_decode(&table, &p); n++) {
         ok = n < REPLOG_MAX_PARTS && name_is_valid(p.log) && take_part(c, &p);
         n_records += p.n_records;
-        *implied |= p.flags;
-        if (p.kind == PART_PRODUCED) *implied |= BLOCK_PRODUCER;
+        *implied |= p.flags | block_flags_of_row(&p);
     }
     if (!ok || table.failed || n_records != h->n_records || table.data != c->data + c->offset)
         return error_set(err, REPLOG_DATA_LOSS, "the parts of the block are malformed");
@@ -474,13 +473,13 @@ static replog_status take_packed(struct cursor *c, const struct block_header *h,
     *implied = own | BLOCK_PACKED | BLOCK_LOG;
     if (ok && (h->flags & BLOCK_PARTS)) {
         struct cursor table = block_table_of(c->data, h);
-        struct part part;
+        struct part part = {0};
         ok = c->data[h->length - 1] == 0 && table.data == c->data + c->offset &&
              part_decode(&table, &part) && table.offset == table.size_bytes && part.producer &&
              name_is_valid(part.log) && part.flags == own && part.n_records == h->n_records &&
              part.records.size_bytes == c->offset - BLOCK_HEADER_BYTES;
         c->offset += table.size_bytes + 2;
-        *implied |= BLOCK_PARTS | BLOCK_PRODUCER;
+        *implied |= BLOCK_PARTS | block_flags_of_row(&part);
     }
     return ok ? REPLOG_OK : error_set(err, REPLOG_DATA_LOSS, "the packed block is malformed");
 }
@@ -494,7 +493,8 @@ static replog_status check_records(const uint8_t *bytes, const struct block_head
                            : h->flags & BLOCK_PARTS ? take_parts(&c, h, &flags, err)
                                                     : take_records(&c, h->n_records, &flags, err);
     if (status) return status;
-    if (flags & BLOCK_EXTRAS) flags |= BLOCK_LOG;
+    if (block_txn(h) && !h->session && !(flags & (BLOCK_PARTS | BLOCK_CONTROL))) flags |= BLOCK_TXN;
+    if (flags & (BLOCK_EXTRAS | BLOCK_TXN)) flags |= BLOCK_LOG;
     if (h->flags & BLOCK_JOB) {
         if ((flags & BLOCK_CONTROL) || !take_job(&c, h->flags))
             return error_set(err, REPLOG_DATA_LOSS, "the job of the block is malformed");

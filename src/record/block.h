@@ -14,7 +14,7 @@
  *    32     8  term
  *    40     8  timestamp: microseconds since 1970, from the leader that sealed the block
  *    48     8  session id, 0: none
- *    56     8  number of the append within its session
+ *    56     8  number of the append within its session; in the store also a transaction
  *    64     8  acked_below: the session's client has received the answers to all appends with a
  *              lower number. In a log without a cluster (replog/wal.h): seq of the last CHECKPOINT
  *              up to and including this block, 0: none
@@ -63,7 +63,7 @@ enum {
     BLOCK_MAX_APPEND_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES +
                              BLOCK_RECORD_HEADER_BYTES + BLOCK_JOB_BYTES +
                              3 * (int)REPLOG_MAX_NAME_BYTES + 1,
-    BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 256 /* has room for a CARRY of such a block */
+    BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 512 /* for a CARRY or SETTLE of such a block */
 };
 
 enum block_flag {
@@ -75,11 +75,18 @@ enum block_flag {
     BLOCK_EXTRAS = 32,    /* has a record with extras; only with BLOCK_LOG */
     BLOCK_PARTS = 64,     /* see block_parts.h; has BLOCK_LOG with an empty name */
     BLOCK_TTL = 128,      /* has a record with EXTRA_TTL */
-    BLOCK_PRODUCER = 256, /* has a PART_PRODUCED */
+    BLOCK_PRODUCER = 256, /* has a part with a producer */
     /* Only with BLOCK_LOG, without timers, and with at most one part. The other flags are those of
      * the plain block, but a log without a key-value view gets no BLOCK_KEYED. */
-    BLOCK_PACKED = 512
+    BLOCK_PACKED = 512,
+    /* Has a part of a transaction. In the store, where blocks have no parts: see block_txn. */
+    BLOCK_TXN = 1024
 };
+
+/* Returns the flags that a part sets in its block, apart from those of its records. */
+static inline uint16_t block_flags_of_row(const struct part *p) {
+    return (p->producer ? BLOCK_PRODUCER : 0) | (p->txn ? BLOCK_TXN : 0);
+}
 
 /* Returns the flags of a block after its packing, in a log with or without a key-value view. */
 static inline uint16_t block_packed_flags(uint16_t flags, bool no_kv) {
@@ -113,6 +120,11 @@ static inline uint64_t block_data_seq(const struct block_header *h) {
 /* Returns the number of its PUT and DELETE records. */
 static inline uint32_t block_data_count(const struct block_header *h) {
     return h->flags & BLOCK_CONTROL ? 0 : h->n_records - ((h->flags & BLOCK_BATCH) != 0);
+}
+
+/* Returns the transaction on which the records of a stored block depend, or 0. */
+static inline uint64_t block_txn(const struct block_header *h) {
+    return h->flags & BLOCK_TXN ? h->session_seq : 0;
 }
 
 /* ---- Writing: begin a builder, add records, finish it, and seal the bytes once the block's place

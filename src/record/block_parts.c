@@ -31,7 +31,8 @@ replog_status parts_check_room(const struct parts_builder *b, const struct part 
 
 void parts_add(struct parts_builder *b, const struct part *part) {
     if (b->n++ == 0 && !b->block.blob) block_begin(&b->block);
-    block_add_bytes(&b->block, part->records, part->n_records, part->flags);
+    block_add_bytes(&b->block, part->records, part->n_records,
+                    part->flags | block_flags_of_row(part));
     b->block.payload_bytes += cost_bytes(part);
     part_encode(part, &b->table);
 }
@@ -50,12 +51,13 @@ struct blob *parts_finish(struct parts_builder *b, const struct block_job *job, 
     return block;
 }
 
-struct blob *parts_finish_produced(struct block_builder *records, struct slice log,
+struct blob *parts_finish_produced(struct block_builder *records, struct slice log, uint64_t txn,
                                    uint32_t *n_records, uint16_t *flags) {
     static const uint8_t zeros[PRODUCER_BYTES];
     struct parts_builder b = {.block = *records};
     const struct part part = {
-        .kind = PART_PRODUCED,
+        .kind = txn ? PART_TXN_PRODUCED : PART_PRODUCED,
+        .txn = txn,
         .flags = records->flags,
         .n_records = records->n_records,
         .records.size_bytes = records->failed ? 0 : records->blob->size_bytes - BLOCK_HEADER_BYTES,
@@ -63,7 +65,7 @@ struct blob *parts_finish_produced(struct block_builder *records, struct slice l
         .producer = zeros};
     *records = (struct block_builder){0};
     part_encode(&part, &b.table);
-    b.block.flags |= BLOCK_PRODUCER;
+    b.block.flags |= block_flags_of_row(&part);
     return parts_finish(&b, NULL, n_records, flags);
 }
 
@@ -109,7 +111,9 @@ struct block_header part_header(const struct block_header *h, const struct part 
     size_t length = BLOCK_HEADER_BYTES + part->records.size_bytes + part->log.size_bytes + 1;
     return (struct block_header){.length = (uint32_t)length,
                                  .n_records = part->n_records,
-                                 .flags = part->flags | BLOCK_LOG,
+                                 .flags = part->flags | BLOCK_LOG |
+                                          (part_data_txn(part) ? BLOCK_TXN : 0),
+                                 .session_seq = part_data_txn(part),
                                  .first_seq = part->first_seq,
                                  .term = h->term,
                                  .timestamp_us = h->timestamp_us,

@@ -24,8 +24,8 @@ void parts_add(struct parts_builder *b, const struct part *part);
 struct blob *parts_finish(struct parts_builder *b, const struct block_job *job, uint32_t *n_records,
                           uint16_t *flags);
 /* Completes a block whose one part has the records of `records` and a producer of zeros, like
- * block_finish. */
-struct blob *parts_finish_produced(struct block_builder *records, struct slice log,
+ * block_finish. txn 0: it belongs to no transaction. */
+struct blob *parts_finish_produced(struct block_builder *records, struct slice log, uint64_t txn,
                                    uint32_t *n_records, uint16_t *flags);
 void parts_builder_free(struct parts_builder *b);
 

@@ -12,7 +12,8 @@ enum {
     LOGS_FLAGS = FIRST_FLAGS | BLOCK_LOG,
     WORK_FLAGS = LOGS_FLAGS | BLOCK_JOB,
     EXTRAS_FLAGS = WORK_FLAGS | BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_TTL,
-    TOPICS_FLAGS = EXTRAS_FLAGS | BLOCK_PRODUCER
+    TOPICS_FLAGS = EXTRAS_FLAGS | BLOCK_PRODUCER,
+    TXNS_FLAGS = TOPICS_FLAGS | BLOCK_TXN
 };
 
 static const struct level levels[] = {
@@ -44,8 +45,10 @@ static const struct level levels[] = {
                      "compressed batches stay compressed, and event times have an index"},
     [LEVEL_EPOCHS] = {"0.7.0", REPLOG_OP_ARCHIVE, TOPICS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
                       "leader epochs, settings of topics as given, and groups of KIP-848"},
+    [LEVEL_TXNS] = {"0.7.0", REPLOG_OP_ARCHIVE, TXNS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
+                    "transactions of the Kafka port"},
 #ifdef REPLOG_TEST_LEVEL
-    [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TOPICS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
+    [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TXNS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false, "test records"},
 #endif
 };

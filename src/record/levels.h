@@ -53,7 +53,8 @@ enum {
                             implies that flag, so the backups of version 0.6 go on without it */
     LEVEL_EPOCHS = 14,   /* leader epochs, given settings, and groups of KIP-848; at the first such
                             group, or if pledged, at the first write through the Kafka port */
-    LEVEL_LAST = LEVEL_EPOCHS,
+    LEVEL_TXNS = 15,     /* transactions; at the first transactional id, or the first PART_VOID */
+    LEVEL_LAST = LEVEL_TXNS,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 

@@ -15,7 +15,7 @@ size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_
     out[0] = (uint8_t)r->change;
     out[1] = (uint8_t)r->flags;
     for (size_t i = 0; i < sizeof numbers / 8; i++) put_u64(out + 2 + 8 * i, numbers[i]);
-    if (r->change == LOG_IMPORT) {
+    if (r->change == LOG_IMPORT || (r->change == LOG_TRIM && r->kept.size_bytes)) {
         put_u64(out + LOG_RECORD_BYTES, r->from_offset);
         return LOG_RECORD_BYTES + 8;
     }
@@ -125,10 +125,41 @@ static bool take_kept(const struct cursor *c, struct log_record *r) {
     return rest.size_bytes == 0 && r->flags == 0;
 }
 
+static bool take_forgotten(struct cursor *c, struct log_record *r) {
+    r->from_offset = cursor_u64(c);
+    r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    r->n_forgotten = r->kept.size_bytes / 8;
+    return !c->failed && r->n_forgotten > 0 && r->kept.size_bytes % 8 == 0 && r->flags == 0;
+}
+
+/* Returns true if the blocks are valid, and ascend from after_seq up to upto_seq. Of the flags in
+ * `mask`, each must have exactly `flags`. Adds the blocks to *sum. */
+static bool add_up_blocks(struct slice blocks, uint64_t after_seq, uint64_t upto_seq, uint16_t mask,
+                          uint16_t flags, struct log_mark *sum) {
+    struct block_header h;
+    for (size_t at = 0; at < blocks.size_bytes; at += h.length) {
+        if (block_check(blocks.data + at, blocks.size_bytes - at, &h, NULL) != REPLOG_OK ||
+            (h.flags & mask) != flags || h.first_seq <= after_seq)
+            return false;
+        after_seq = block_last_seq(&h);
+        log_mark_add(sum, log_mark_of(&h));
+    }
+    return after_seq <= upto_seq;
+}
+
+static bool take_settled(const struct cursor *c, struct log_record *r) {
+    r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    return r->flags == 0 &&
+           add_up_blocks(r->kept, r->mark.data_seq, r->seq, BLOCK_LOG | BLOCK_PARTS | BLOCK_CONTROL,
+                         BLOCK_LOG, &(struct log_mark){0});
+}
+
 /* Returns true if the rest of the value is valid. */
 static bool take_rest(struct cursor *c, struct log_record *r) {
     if (r->change == LOG_KEEP) return take_kept(c, r);
     if (r->change == LOG_IMPORT) return take_import(c, r);
+    if (r->change == LOG_SETTLE) return take_settled(c, r);
+    if (r->change == LOG_TRIM && c->offset < c->size_bytes) return take_forgotten(c, r);
     if (!(r->flags & LOG_OF_TOPIC)) return c->offset == c->size_bytes;
     const uint8_t *mask = cursor_bytes(c, 2);
     r->topic_mask = mask ? get_u16(mask) : 0;
@@ -147,7 +178,7 @@ static replog_status malformed_change(struct slice value, replog_error *err) {
 
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_IMPORT ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_SETTLE ||
         (at[1] & ~ALL_FLAGS))
         return malformed_change(value, err);
     *r = (struct log_record){.change = (enum log_change)at[0],
@@ -167,19 +198,6 @@ void carry_record_encode(const struct carry_record *r, uint8_t out[CARRY_HEADER_
     put_u64(out + 16, r->data_seq);
 }
 
-static bool add_up_blocks(struct carry_record *r) {
-    uint64_t last_seq = r->after_seq;
-    struct block_header h;
-    for (size_t at = 0; at < r->blocks.size_bytes; at += h.length) {
-        if (block_check(r->blocks.data + at, r->blocks.size_bytes - at, &h, NULL) != REPLOG_OK ||
-            (h.flags & BLOCK_LOG) || h.first_seq <= last_seq)
-            return false;
-        last_seq = block_last_seq(&h);
-        log_mark_add(&r->part, log_mark_of(&h));
-    }
-    return last_seq <= r->upto_seq;
-}
-
 void carry_record_peek(struct slice value, struct carry_record *r) {
     *r = (struct carry_record){
         .after_seq = get_u64(value.data),
@@ -191,7 +209,8 @@ void carry_record_peek(struct slice value, struct carry_record *r) {
 replog_status carry_record_decode(struct slice value, struct carry_record *r, replog_error *err) {
     if (value.size_bytes >= CARRY_HEADER_BYTES) {
         carry_record_peek(value, r);
-        if (r->data_seq <= r->after_seq && r->after_seq < r->upto_seq && add_up_blocks(r))
+        if (r->data_seq <= r->after_seq && r->after_seq < r->upto_seq &&
+            add_up_blocks(r->blocks, r->after_seq, r->upto_seq, BLOCK_LOG, 0, &r->part))
             return REPLOG_OK;
     }
     return error_set(err, REPLOG_DATA_LOSS, "CARRY is malformed: it has %zu bytes",

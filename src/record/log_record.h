@@ -10,6 +10,9 @@
  *            for a group, only with config.packs: all ones (8), first_offset (8), latest_ms (8),
  *            codec (1), size of the rows (4), rows, batches (state/kept_group.h)
  *          with LOG_IMPORT: from_offset (8), and single records as with LOG_KEEP
+ *          with LOG_TRIM, optionally: from_offset (8), and the aborted transactions (8 each) that
+ *          lose their last blocks if the log begins at that offset before the TRIM
+ *          with LOG_SETTLE: blocks, as in the store
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -45,7 +48,10 @@ enum log_change {
     LOG_KEEP = 6,     /* by the leader: changes the kept records of the log with `id` */
     /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it
      * had compacted them already. `kept` has their records, whose seqs are not used. */
-    LOG_IMPORT = 7
+    LOG_IMPORT = 7,
+    /* By the leader: the view of the log with `id` moves from mark.data_seq to `seq`. `kept` has the
+     * blocks in between, without the aborted ones. */
+    LOG_SETTLE = 8
 };
 enum log_flag {
     LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
@@ -96,9 +102,10 @@ struct log_record {
     bool marks_replaced; /* only in a request of ExportKept */
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t from_offset;
-    uint64_t term;      /* of its block, for log_table_apply; not encoded */
-    struct slice kept;  /* points into the decoded value. The encoder's caller adds it */
-    struct slice given; /* likewise: changes of the given settings (given.h) */
+    uint64_t n_forgotten; /* the number of transactions in a TRIM; set by the decoder */
+    uint64_t term;        /* of its block, for log_table_apply; not encoded */
+    struct slice kept;    /* points into the decoded value. The encoder's caller adds it */
+    struct slice given;   /* likewise: changes of the given settings (given.h) */
 };
 enum { LOG_RECORD_BYTES = 58, LOG_RECORD_MAX_BYTES = LOG_RECORD_BYTES + 2 + 8 * TOPIC_SETTINGS };
 static inline void log_record_set_topic(struct log_record *record, enum topic_setting setting,

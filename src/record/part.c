@@ -14,7 +14,8 @@ void part_encode(const struct part *part, struct buffer *table) {
         buffer_u32(table, part->timer_bytes);
     }
     if (part->kind == PART_CANCELLED) buffer_u64(table, part->floor_us);
-    if (part->kind == PART_PRODUCED) buffer_append(table, part->producer, PRODUCER_BYTES);
+    if (part->producer) buffer_append(table, part->producer, PRODUCER_BYTES);
+    if (part->txn) buffer_u64(table, part->txn);
     buffer_u8(table, (uint8_t)part->log.size_bytes);
     buffer_append(table, part->log.data, part->log.size_bytes);
 }
@@ -37,10 +38,15 @@ bool part_decode(struct cursor *c, struct part *part) {
         part->timer_bytes = cursor_u32(c);
     }
     if (part->kind == PART_CANCELLED) part->floor_us = cursor_u64(c);
-    if (part->kind == PART_PRODUCED) part->producer = cursor_bytes(c, PRODUCER_BYTES);
+    if (part->kind == PART_PRODUCED || part->kind == PART_TXN_PRODUCED)
+        part->producer = cursor_bytes(c, PRODUCER_BYTES);
+    if (part->kind >= PART_TXN_PRODUCED) {
+        part->txn = cursor_u64(c);
+        c->failed |= !part->txn || (part->txn == TXN_VOID) != (part->kind == PART_VOID);
+    }
     part->log.size_bytes = cursor_u8(c);
     part->log.data = cursor_bytes(c, part->log.size_bytes);
-    if (head[9] > PART_PRODUCED || part->n_records == 0 ||
+    if (head[9] > PART_ABORT || part->n_records == 0 ||
         (part->producer && producer_slot(part->producer) >= PRODUCER_SLOTS) ||
         (part_sets_timer(part) && part->time_us > REPLOG_MAX_DUE_MS * 1000))
         c->failed = true;

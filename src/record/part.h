@@ -5,7 +5,8 @@
  *   if it sets or ends a timer: time_us (8)
  *   if it ends one: timer_seq (8), timer_bytes (4)
  *   if it cancels one: floor_us (8)
- *   PART_PRODUCED: its producer (producer.h)
+ *   if it has a producer: that (producer.h)
+ *   if it belongs to a transaction: txn (8)
  *   length of the log's name (1), name
  *
  * All integers are little-endian. */
@@ -24,8 +25,18 @@ enum part_kind {
     PART_EXPIRED = 4,   /* has the DELETE at the end of a TTL */
     PART_CANCELLED = 5, /* has only a COMMIT */
     PART_OUTDATED = 6,  /* likewise: the key of a TTL was written again */
-    PART_PRODUCED = 7   /* enters its log at once, and replaces the state of its producer */
+    PART_PRODUCED = 7,  /* enters its log at once, and replaces the state of its producer */
+    /* These belong to a transaction (state/transactions.h). */
+    PART_TXN_PRODUCED = 8, /* like PART_PRODUCED, but its records count only after a commit */
+    PART_VOID = 9, /* its empty records only take offsets, as aborted ones do. It has TXN_VOID */
+    /* These have ordinary records of the coordinator. */
+    PART_BEGIN = 10, /* its first key has the transaction's name, after TXN_NAME_AT bytes */
+    PART_COMMIT = 11,
+    PART_ABORT = 12
 };
+
+#define TXN_VOID UINT64_MAX /* a transaction that never begins, and counts as aborted */
+enum { TXN_NAME_AT = 2 };
 
 enum { PART_MAX_ROW_BYTES = 32 }; /* of a part with records, without the name and the producer */
 
@@ -34,7 +45,8 @@ struct part {
     uint16_t flags;     /* that its records imply (enum block_flag) */
     uint32_t n_records; /* with the COMMIT, which it needs for more than one */
     struct slice records, log;
-    const uint8_t *producer; /* PRODUCER_BYTES; only in a PART_PRODUCED */
+    const uint8_t *producer; /* PRODUCER_BYTES; NULL: none */
+    uint64_t txn;            /* the number of its transaction; 0: none */
     uint64_t time_us;
     uint64_t timer_seq; /* this and the next one: see state/timer.h */
     uint32_t timer_bytes;
@@ -53,6 +65,11 @@ static inline bool part_has_timer(const struct part *p) {
 }
 static inline bool part_enters_log(const struct part *p) {
     return !part_has_timer(p) || p->kind == PART_FIRED || p->kind == PART_EXPIRED;
+}
+
+/* Returns the transaction on which the records of a part depend, or 0. */
+static inline uint64_t part_data_txn(const struct part *p) {
+    return p->kind < PART_BEGIN ? p->txn : 0;
 }
 
 void part_encode(const struct part *part, struct buffer *table);

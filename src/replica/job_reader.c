@@ -86,7 +86,8 @@ static replog_status read_returned(struct walk *w) {
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : checked(w->source.replica, status, &f->error);
 }
 
-/* Reads the next block. Its `bytes` are NULL unless it has PUT or DELETE records of the log. */
+/* Reads the next block. Its `bytes` are NULL unless it has PUT or DELETE records of the log.
+ * The source omits aborted and undecided blocks, so these never become jobs. */
 static replog_status next_block(struct walk *w, uint64_t seq, struct source_block *b) {
     struct job_fetch *f = w->fetch;
     replog_status status = read_source_next(&w->source, seq, f->upto_seq, b, &f->error);
@@ -94,6 +95,7 @@ static replog_status next_block(struct walk *w, uint64_t seq, struct source_bloc
         return error_set(&f->error, status, "seq %" PRIu64 " was dropped", seq);
     if (b->bytes && !block_data_seq(&b->header)) b->bytes = NULL;
     w->is_pending = b->is_pending;
+    f->has_aborted |= b->is_aborted;
     w->passed_bytes += BLOCK_HEADER_BYTES + b->header.length;
     return status == REPLOG_ABORTED ? REPLOG_OK : status;
 }

@@ -87,7 +87,8 @@ static replog_status walk_to_offset(struct read_source *s, uint64_t from_seq, ui
     for (struct source_block b = {0}; !b.is_end; from_seq = max_u64(from_seq, b.last_seq + 1)) {
         replog_status status = read_source_next(s, from_seq, UINT64_MAX, &b, err);
         if (status != REPLOG_OK || b.is_pending) return status;
-        if (!b.bytes || b.offset + block_data_count(&b.header) <= offset) continue;
+        if (!(b.bytes || b.is_aborted) || b.offset + block_data_count(&b.header) <= offset)
+            continue;
         if (b.offset > offset) break;
         *seq = b.header.first_seq + (offset - b.offset);
         return REPLOG_OK;
@@ -109,10 +110,11 @@ replog_status read_source_find_offset(struct read_source *s, uint64_t offset, ui
     status = replica_find_store(s->replica, &store, err);
     if (status != REPLOG_OK) return status;
     status = checked(s, history_find(store, &s->log, HISTORY_BY_COUNT, offset, &place, err), err);
-    bool takes_packed = s->takes_packed;
-    s->takes_packed = true; /* the walk needs only headers */
+    bool takes_packed = s->takes_packed, takes_uncommitted = s->takes_uncommitted;
+    s->takes_packed = s->takes_uncommitted = true; /* the walk needs only headers */
     if (status == REPLOG_OK) status = walk_to_offset(s, place.seq, offset, seq, err);
     s->takes_packed = takes_packed;
+    s->takes_uncommitted = takes_uncommitted;
     read_source_pause(s);
     bool was_trimmed = s->log.dropped.records > first_offset;
     return status != REPLOG_OK && was_trimmed ? REPLOG_ABORTED : status;
@@ -213,6 +215,26 @@ replog_status read_source_unpack(struct read_source *s, struct source_block *blo
     return kafka_unpack(&block->bytes, &block->header, &s->unpacked, err);
 }
 
+/* Turns a block at or after the stable place into the end, and an aborted block into a gap. The last
+ * look has followed the snapshot, so it knows the transactions of all blocks in that. */
+static replog_status hide_uncommitted(struct read_source *s, struct source_block *block,
+                                      replog_error *err) {
+    uint64_t decided_seq = log_state_cap_seq(&s->log, UINT64_MAX);
+    struct store *store;
+    if (s->takes_uncommitted && block_txn(&block->header) != TXN_VOID) return REPLOG_OK;
+    if (!s->takes_uncommitted && block->last_seq > decided_seq) {
+        *block = (struct source_block){.last_seq = decided_seq, .is_end = true};
+        read_source_pause(s);
+    }
+    if (!block_txn(&block->header)) return REPLOG_OK;
+    replog_status status = replica_find_store(s->replica, &store, err);
+    if (!status) status = txn_store_judge(store, &s->log, &block->header, &s->outcome, err);
+    block->is_aborted = s->outcome.is_aborted;
+    if (block->is_aborted) block->bytes = NULL;
+    if (status) *block = (struct source_block){0};
+    return checked(s, status, err);
+}
+
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err) {
     struct wal *wal = replica_log(s->replica);
@@ -235,6 +257,7 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
     } else {
         block->is_pending = status == REPLOG_OK;
     }
+    if (status == REPLOG_OK && block->bytes && s->log.id) status = hide_uncommitted(s, block, err);
     if (status == REPLOG_OK && (block->header.flags & BLOCK_PACKED) && block->bytes &&
         !s->takes_packed)
         status = read_source_unpack(s, block, err);

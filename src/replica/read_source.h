@@ -1,15 +1,18 @@
 /* read_source.h: the blocks of one log, for readers. A named log is in the store. The default log
  * is in the WAL, except for its carried part. The oldest blocks of each may be in the archive. Used
- * by one thread at a time. The functions wait for the disk, and report its damage to the
- * replica. */
+ * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
+ *
+ * All readers, consumers and jobs get their records here. So this is the one place that hides the
+ * records of aborted and open transactions (state/transactions.h). */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 
 #include "replica/cold_cache.h"
 #include "replica/replica.h"
+#include "state/txn_store.h"
 
-/* Set `replica`, the name in `log`, and optionally `waiter` and `takes_packed`, and leave the rest
- * zero. */
+/* Set `replica`, the name in `log`, and optionally `waiter` and the two `takes` flags, and leave
+ * the rest zero. */
 struct read_source {
     struct replica *replica;
     struct log_state log;     /* its part in the store, at the last look */
@@ -22,9 +25,11 @@ struct read_source {
     struct cold_span *cold; /* has a piece from the archive: its remaining blocks, and its end */
     struct slice cold_blocks;
     uint64_t cold_end_seq;
-    uint64_t cold_offset; /* of the first record in cold_blocks */
-    bool takes_packed;    /* the caller gets packed blocks as they are stored */
+    uint64_t cold_offset;   /* of the first record in cold_blocks */
+    bool takes_packed;      /* the caller gets packed blocks as they are stored */
+    bool takes_uncommitted; /* it also gets the blocks of aborted and open transactions */
     struct blob *unpacked;
+    struct txn_outcome outcome;
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {
@@ -58,7 +63,8 @@ struct source_block {
     const uint8_t
         *bytes;        /* valid until the next call. NULL: it belongs to another log, or is a gap */
     uint64_t last_seq; /* its end */
-    bool is_end;       /* the source has no more for now, and is closed if it is a named log */
+    bool is_end;       /* no more for now, also at the stable place. A named log is closed then */
+    bool is_aborted;   /* the gap is an aborted block, with its header and its offset */
     bool is_pending;   /* the block is on its way from the archive: call again later */
     uint64_t offset;   /* of its first record, in a named log */
 };

@@ -10,18 +10,19 @@ enum { FIRST_SLOTS = 16 };
 /* The number of slots in the blob is a power of two. The blob's size_bytes is the size of the slots
  * that have a key. */
 struct end_slot {
-    uint8_t key_bytes, value_bytes, seq[8];
+    uint16_t value_bytes;
+    uint8_t key_bytes, seq[8];
     uint8_t bytes[1 + REPLOG_MAX_NAME_BYTES + HISTORY_MAX_STATE_BYTES];
 };
 
-_Static_assert(HISTORY_MAX_STATE_BYTES <= UINT8_MAX, "for value_bytes");
+_Static_assert(HISTORY_MAX_STATE_BYTES <= UINT16_MAX, "for value_bytes");
 
 static size_t count_slots(const struct blob *ends) {
     return ends ? ends->capacity / sizeof(struct end_slot) : 0;
 }
 
 static struct end_slot *slot_at(const struct blob *ends, size_t i) {
-    return (struct end_slot *)ends->data + (i & (count_slots(ends) - 1));
+    return (struct end_slot *)(void *)ends->data + (i & (count_slots(ends) - 1));
 }
 
 static struct slice key_of(const struct end_slot *slot) {
@@ -45,7 +46,7 @@ static void put(struct blob *ends, struct slice key, uint64_t seq, struct slice 
     CHECK(key.size_bytes + value.size_bytes <= sizeof slot->bytes);
     if (slot->key_bytes == 0) ends->size_bytes += sizeof *slot;
     slot->key_bytes = (uint8_t)key.size_bytes;
-    slot->value_bytes = (uint8_t)value.size_bytes;
+    slot->value_bytes = (uint16_t)value.size_bytes;
     put_u64(slot->seq, seq);
     memcpy(slot->bytes, key.data, key.size_bytes);
     if (value.size_bytes) memcpy(slot->bytes + key.size_bytes, value.data, value.size_bytes);

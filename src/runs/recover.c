@@ -109,7 +109,7 @@ static replog_status advance(struct refill *f, struct log_state *s, const struct
                              const uint8_t *bytes, replog_error *err) {
     struct buffer *b = &f->value;
     time_index_advance(s, h, kafka_latest_ms(bytes, h));
-    log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h));
+    log_state_add(s, h->first_seq, block_last_seq(h), log_mark_of(h), block_txn(h));
     buffer_clear(b);
     history_put_name(b, slice_of_text(s->name), NULL);
     size_t n = b->size_bytes;

@@ -22,6 +22,7 @@
 #include "state/job_store.h"
 #include "state/keys.h"
 #include "state/time_index.h"
+#include "state/txn_store.h"
 
 #define SESSION_PREFIX   "session/"
 #define CHECKPOINT_ENTRY "checkpoint"
@@ -157,6 +158,8 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         status = history_load_epochs(a->store, a->logs.table, err);
     if (status == REPLOG_OK && a->config.config.level >= LEVEL_EPOCHS)
         status = history_load_given(a->store, a->logs.table, err);
+    if (status == REPLOG_OK && a->config.config.level >= LEVEL_TXNS)
+        status = txn_store_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) status = time_index_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {

@@ -62,7 +62,7 @@ static inline uint64_t apply_cost_of(const uint8_t *bytes, uint16_t flags, uint3
                                      uint64_t size_bytes) {
     uint64_t for_keys = flags & BLOCK_KEYED ? 256 * (uint64_t)n_records + size_bytes : 0;
     if ((flags & BLOCK_PACKED) && for_keys) for_keys += block_packing(bytes).plain_bytes;
-    if ((flags & (BLOCK_PARTS | BLOCK_TTL)) && !(flags & BLOCK_PRODUCER))
+    if ((flags & (BLOCK_PARTS | BLOCK_TTL)) && !(flags & (BLOCK_PRODUCER | BLOCK_TXN)))
         for_keys += 256 * (uint64_t)n_records; /* for timers */
     return flags & BLOCK_LOG ? for_keys + 256 + size_bytes : for_keys;
 }

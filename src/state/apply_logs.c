@@ -15,6 +15,8 @@
 #include "state/time_leads.h"
 #include "state/timer_store.h"
 #include "kafka/packed.h"
+#include "state/txn_store.h"
+#include "state/transactions.h"
 
 /* Remembers that apply_logs_finish has to store the state of the log. */
 static void note(struct log_applier *a, struct named_log *log) {
@@ -93,6 +95,22 @@ static void add_packed_keys(struct log_applier *a, const struct log_state *s, st
         a->batch->bytes.failed = true;
 }
 
+static inline void update_view(struct log_applier *a, const struct log_state *s,
+                               const struct block_header *h, const uint8_t *bytes) {
+    if (h->flags & BLOCK_PACKED)
+        add_packed_keys(a, s, *h, bytes);
+    else
+        add_keys(a, s, h, bytes);
+}
+
+static void settle(struct log_applier *a, const struct log_state *s, struct slice blocks) {
+    struct block_header h;
+    for (size_t at = 0; at < blocks.size_bytes; at += h.length) {
+        CHECK(block_peek(blocks.data + at, blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
+        update_view(a, s, &h, blocks.data + at);
+    }
+}
+
 /* Moves the end of the log past a block with that latest time. */
 static void advance(struct log_applier *a, struct named_log *log, const struct block_header *h,
                     int64_t latest_ms) {
@@ -101,7 +119,7 @@ static void advance(struct log_applier *a, struct named_log *log, const struct b
         touch(a, log); /* runs/recover.c only continues an index */
     }
     (a->indexes_times ? time_index_add : time_leads_note)(a->batch, log, h, latest_ms);
-    log_state_add(&log->state, h->first_seq, block_last_seq(h), log_mark_of(h));
+    log_state_add(&log->state, h->first_seq, block_last_seq(h), log_mark_of(h), block_txn(h));
     note(a, log);
 }
 
@@ -109,10 +127,7 @@ static void add_data(struct log_applier *a, struct named_log *log, const struct 
                      const uint8_t *bytes) {
     struct log_state *s = &log->state;
     put_block(a->batch, s->id, s->end, h, bytes);
-    if (h->flags & BLOCK_PACKED)
-        add_packed_keys(a, s, *h, bytes);
-    else
-        add_keys(a, s, h, bytes);
+    if (!s->txns.settled_seq) update_view(a, s, h, bytes);
     advance(a, log, h, kafka_latest_ms(bytes, h));
 }
 
@@ -127,6 +142,37 @@ static void add_keyless_part(struct log_applier *a, struct named_log *log,
     advance(a, log, &own, kafka_latest_ms(out->data + out->size_bytes - own.length, &own));
 }
 
+static void end_share(const struct txn_end *end, struct named_log *log, struct txn_share share) {
+    struct log_applier *a = end->user;
+    txn_store_end_share(a->batch, log->state.id, &share, end->commits);
+    touch(a, log);
+}
+
+/* Applies a part to its transaction. Returns false if out of memory. */
+static bool change_txn(struct log_applier *a, struct named_log *log, const struct block_header *h,
+                       const struct part *part) {
+    uint64_t last_seq = part->first_seq + part->n_records - 1;
+    if (part->kind == PART_BEGIN) {
+        const struct open_txn begun = txn_describe_begin(h, part);
+        bool ok = begun.name && open_txns_begin(log_table_txns(a->table), &begun);
+        if (ok) txn_store_begin(a->batch, &begun);
+        blob_unref(begun.name);
+        return ok;
+    }
+    if (part->kind == PART_TXN_PRODUCED) {
+        const struct txn_share *share =
+            txn_add_batch(a->table, log, part->txn, part->first_seq, last_seq);
+        if (!share) return false;
+        txn_store_put_share(a->batch, log->state.id, share);
+        if (share->first_seq == part->first_seq) touch(a, log);
+    } else if (part->kind != PART_VOID) {
+        txn_apply_end(a->table, &(struct txn_end){part->txn, last_seq, part->kind == PART_COMMIT,
+                                                  end_share, a});
+        txn_store_end(a->batch, part->txn);
+    }
+    return true;
+}
+
 static void add_part(struct log_applier *a, struct named_log *log, const struct block_header *h,
                      const struct part *part) {
     if (timer_is_changed_by(part)) {
@@ -135,8 +181,9 @@ static void add_part(struct log_applier *a, struct named_log *log, const struct 
         timer_store_apply(a->batch, log->state.id, h, part);
         touch(a, log); /* not `note`: runs/recover.c would not restore the count of the timers */
     }
+    if (part->txn && !change_txn(a, log, h, part)) a->batch->bytes.failed = true;
     if (!part_enters_log(part)) return;
-    if (log->state.no_kv && !log_state_compacts(&log->state)) {
+    if (part_data_txn(part) || (log->state.no_kv && !log_state_compacts(&log->state))) {
         add_keyless_part(a, log, h, part);
         return;
     }
@@ -221,6 +268,7 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
     if (s->timers.n > 0) timer_store_forget(a->batch, s->id);
     if (s->end.records > 0) time_leads_forget(a->batch, s->id);
     time_index_forget(a->batch, s);
+    txn_store_forget(a->batch, log);
     if (log->given) put_given(a->batch, s->id, NULL);
     if (log->epochs.base)
         history_put_prefix(store_batch_key(a->batch, STORE_LOG_DELETE, 0), HISTORY_EPOCHS, s->id);
@@ -256,6 +304,8 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
     if (r.change == LOG_TRIM) time_index_trim(a->batch, &before, r.mark.bytes);
+    if (r.change == LOG_TRIM && log_state_forgets(&before, &r)) txn_store_trim(a->batch, &r);
+    if (r.change == LOG_SETTLE) settle(a, &log->state, r.kept);
     touch(a, log);
     return REPLOG_OK;
 }

@@ -5,6 +5,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "state/txn_store.h"
 
 enum {
     KIND = 'i',
@@ -330,6 +331,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     struct history_place done = {log->first_seq, log->dropped};
     struct history_cursor cursor;
     struct history_block block;
+    struct txn_outcome outcome = {0};
     replog_status status = history_open(&cursor, store, log, log->first_seq, err);
     if (status == REPLOG_OK && may_read(&s)) status = remove_invalid(&s, err);
     while (status == REPLOG_OK && done.before.records < place->before.records && may_read(&s)) {
@@ -337,9 +339,12 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
         if (status == REPLOG_OK && block.before.records != done.before.records)
             status = error_set(err, REPLOG_ABORTED, "the log was trimmed meanwhile");
         if (status == REPLOG_OK)
+            status = txn_store_judge(store, &cursor.log, &block.header, &outcome, err);
+        if (status == REPLOG_OK && !outcome.is_aborted)
             status =
                 kept_list_add_block(&s.read, block.bytes, block.header, done.before.records, err);
         if (status != REPLOG_OK) break;
+        if (outcome.is_aborted) spend(&budget->read_bytes, block.header.length);
         done.seq = block_last_seq(&block.header) + 1;
         log_mark_add(&done.before, log_mark_of(&block.header));
         if (!may_read(&s)) status = keep_read(&s, cleanable_seq, tally, err);
@@ -347,6 +352,10 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     history_close(&cursor);
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;
+    if (outcome.is_aborted && budget->group_bytes) { /* the last group covers these offsets */
+        s.end_offset = done.before.records;
+        s.is_changed = true;
+    }
     return finish_step(&s, status, err);
 }
 

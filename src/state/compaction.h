@@ -3,7 +3,7 @@
  * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record
  * of each key. Later the leader passes over the kept records, and removes the records whose key was
  * written again, and old DELETEs. The last record of a log always stays, so that a reader arrives
- * at the end.
+ * at the end. Aborted records are never kept, and replace none.
  *
  * Only a *cleanable* record replaces an earlier one: a record that is older than the log's
  * TOPIC_MIN_LAG_MS. So a read up to any younger offset has every key that existed there.

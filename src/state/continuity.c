@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "state/archived.h"
 #include "state/timer_store.h"
+#include "state/txn_store.h"
 
 enum { LOG_COST_BYTES = 16 << 10 }; /* what the seeks for one log or piece count in a walk */
 
@@ -15,7 +16,7 @@ struct continuity_log {
     uint64_t id; /* must be the first field */
     uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
     uint64_t next_offset, end_offset;
-    uint64_t n_timers; /* timers of the log's state that the scan has not reached yet */
+    uint64_t n_timers, n_txns; /* entries in the log's state that the scan has not reached yet */
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
 
@@ -38,7 +39,8 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
                                    .archived_bytes = s.archived.bytes,
                                    .next_offset = s.dropped.records,
                                    .end_offset = s.end.records,
-                                   .n_timers = s.timers.n};
+                                   .n_timers = s.timers.n,
+                                   .n_txns = s.txns.n_open + s.txns.n_aborted};
     memcpy(log->name, s.name, sizeof log->name);
     return REPLOG_OK;
 }
@@ -110,10 +112,10 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
                    block_last_seq(&b.header), err);
 }
 
-static void add_timer(struct continuity *c, const struct store_op *entry) {
+static void count_entry(struct continuity *c, const struct store_op *entry) {
     if (entry->key.size_bytes < HISTORY_PREFIX_BYTES) return;
     struct continuity_log *log = find_log(c, __builtin_bswap64(get_u64(entry->key.data + 1)));
-    if (log) log->n_timers--;
+    if (log) --*(entry->key.data[0] == TIMER_STORE_TIMERS ? &log->n_timers : &log->n_txns);
 }
 
 replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
@@ -124,7 +126,8 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
     if (kind == HISTORY_CATALOG) status = add_log(c, entry, err);
     if (kind == ARCHIVED_PIECES) status = add_piece(c, entry, err);
     if (kind == HISTORY_BLOCKS) status = add_block(c, entry, err);
-    if (kind == TIMER_STORE_TIMERS) add_timer(c, entry);
+    if (kind == TIMER_STORE_TIMERS || kind == TXN_STORE_ABORTED || kind == TXN_STORE_SHARES)
+        count_entry(c, entry);
     if (status == REPLOG_OK) c->n_entries = number;
     return status;
 }
@@ -132,6 +135,10 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
 replog_status continuity_end(struct continuity *c, replog_error *err) {
     for (size_t i = 0; i < c->n; i++) {
         const struct continuity_log *log = &c->logs[i];
+        if (log->n_txns != 0) {
+            note_gap(c, log, 0);
+            return txn_store_miscount(log->name, err);
+        }
         if (log->n_timers != 0) {
             note_gap(c, log, 0);
             return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
@@ -191,6 +198,7 @@ replog_status continuity_walk_on(struct continuity_walk *w, struct store *store,
         if (w->seq == 0 || w->seq > w->log.last_seq) {
             status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
             w->seq = max_u64(w->log.first_seq, 1);
+            if (status == REPLOG_OK) status = txn_store_check(store, &w->log, err);
         }
         if (status != REPLOG_OK) break;
         status = log_state_is_archived(&w->log, w->seq)

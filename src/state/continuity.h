@@ -1,7 +1,8 @@
 /* continuity.h: proves that a store, or a copy of it, has all blocks of each log. Seqs cannot show
  * that, because other logs use the seqs in between. The marks can (struct log_mark): each block,
  * and each piece in the archive, begins at the byte count at which the previous block ends. The
- * same is true of the offsets of a named log. A scan of everything also counts the timers.
+ * same is true of the offsets of a named log. A scan of everything also counts the timers and the
+ * transactions, and a walk the aborted ones.
  *
  * The functions return DATA_LOSS for a gap (history_gap), or for a malformed entry. Not
  * thread-safe. */

@@ -78,11 +78,14 @@ void history_put_name(struct buffer *out, struct slice name, const char *consume
 #define ARCHIVED_NUMBERS(X) X(archived_seq) X(archived.data_seq) X(archived.bytes) \
     X(archived.records)
 #define TIMER_NUMBERS(X) X(timers.n) X(timers.bytes) X(timers.bound.due_us) X(timers.bound.seq)
+#define TXN_NUMBERS(X) X(txns.stable_seq) X(txns.stable_offset) X(txns.owed_seq) \
+    X(txns.settled_seq) X(txns.n_open) X(txns.n_aborted)
 // clang-format on
 
 void history_put_state(struct buffer *out, const struct log_state *state) {
     size_t n_settings = TOPIC_SETTINGS;
-    while (n_settings > 0 && state->topic[n_settings - 1] == 0) n_settings--;
+    while (!state->txns.owed_seq && n_settings > 0 && state->topic[n_settings - 1] == 0)
+        n_settings--;
     buffer_u8(out, state->no_kv);
 #define PUT(field) buffer_u64(out, state->field);
     STATE_NUMBERS(PUT)
@@ -93,6 +96,9 @@ void history_put_state(struct buffer *out, const struct log_state *state) {
         TIMER_NUMBERS(PUT)
     }
     for (size_t i = 0; i < n_settings; i++) PUT(topic[i])
+    if (state->txns.owed_seq) {
+        TXN_NUMBERS(PUT)
+    }
 #undef PUT
 }
 
@@ -111,6 +117,9 @@ static replog_status decode_state(struct slice name, struct slice value, uint64_
         TIMER_NUMBERS(GET)
     }
     for (size_t i = 0; i < TOPIC_SETTINGS && c.offset < c.size_bytes; i++) GET(topic[i])
+    if (c.offset < c.size_bytes) {
+        TXN_NUMBERS(GET)
+    }
 #undef GET
     return c.failed || c.offset != c.size_bytes ? malformed(err) : REPLOG_OK;
 }

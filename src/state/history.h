@@ -4,7 +4,7 @@
  *
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
  *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
- *                        archived, timers, and the settings in `topic`, up to the last of these
+ *                        archived, timers, the settings in `topic`, and txns, up to the last one
  *                        that is not zero. time_bound is the entry's seq, because `replog backup`
  *                        of 0.6 rejects a longer value
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
@@ -42,7 +42,7 @@ enum history_kind {
 enum {
     HISTORY_PREFIX_BYTES = 9,
     HISTORY_MARK_BYTES = 16,
-    HISTORY_MAX_STATE_BYTES = 169 + 8 * TOPIC_SETTINGS
+    HISTORY_MAX_STATE_BYTES = 217 + 8 * TOPIC_SETTINGS
 };
 #define HISTORY_EXPIRES (UINT64_C(1) << 63)
 /* Appends what precedes a key of a log, or the seq of a block. */

@@ -51,6 +51,7 @@ struct job_fetch {
     size_t max_new;
     /* Results. A fetch reads a limited amount, and may therefore have only the first records. The
      * owner of the struct frees `jobs` and `records`, also after an error. */
+    bool has_aborted; /* the fetch has passed records of an aborted transaction */
     replog_error error;
     struct job_tally tally;
     struct buffer jobs;         /* for job_state_next */

@@ -220,6 +220,18 @@ static replog_status prepare(struct store *store, struct slice log, struct log_s
     return list_expired(store, scope, dated_seq, filter, err);
 }
 
+/* Checks after a snapshot that its log still exists, and lowers *as_of_seq to the end of the view.
+ * ABORTED: that end is unknown, because it has moved since `before`. */
+static replog_status date_snapshot(struct store *store, const struct log_state *before,
+                                   uint64_t *as_of_seq, replog_error *err) {
+    struct log_state after = *before;
+    replog_status status = history_refresh(store, &after, err);
+    if (status || !after.txns.settled_seq) return status;
+    *as_of_seq = min_u64(*as_of_seq, after.txns.settled_seq);
+    if (after.txns.settled_seq == before->txns.settled_seq) return REPLOG_OK;
+    return error_set(err, REPLOG_ABORTED, "the keys have changed at that moment: retry");
+}
+
 replog_status keys_get_many(struct store *store, struct slice log, struct key_filter *filter,
                             struct store_lookup lookup, uint64_t *applied_seq, replog_error *err) {
     struct buffer prefix = {0};
@@ -231,7 +243,7 @@ replog_status keys_get_many(struct store *store, struct slice log, struct key_fi
     status = prefix.failed ? error_no_memory(err, "a key")
                            : store->ops->get_logs(store, &lookup, applied_seq, err);
     buffer_free(&prefix);
-    return status ? status : history_refresh(store, &state, err);
+    return status ? status : date_snapshot(store, &state, applied_seq, err);
 }
 
 replog_status keys_scan(struct store *store, struct slice log, struct key_filter *filter,
@@ -247,7 +259,7 @@ replog_status keys_scan(struct store *store, struct slice log, struct key_filter
     buffer_append(&bounds[1], range.to.data, range.to.size_bytes);
     status = history_open_scan(store, bounds, range, scan, applied_seq, err);
     if (status != REPLOG_OK) return status;
-    status = history_refresh(store, &state, err);
+    status = date_snapshot(store, &state, applied_seq, err);
     if (status == REPLOG_OK) return status;
     store->ops->scan_close(*scan);
     *scan = NULL;

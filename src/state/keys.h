@@ -55,10 +55,11 @@ struct key_version key_filter_apply(const struct key_filter *f, uint64_t entry_s
                                     struct slice *value);
 
 /* Prepares the filter, and reads entries like `get_logs` of store.h, with the log's prefix instead
- * of lookup.prefix. Has the errors of keys_get, except that a key may be missing. */
+ * of lookup.prefix. Has the errors of keys_get, except that a key may be missing. In a log with
+ * transactions, *applied_seq is the end of the view, and ABORTED means: begin again. */
 replog_status keys_get_many(struct store *store, struct slice log, struct key_filter *filter,
                             struct store_lookup lookup, uint64_t *applied_seq, replog_error *err);
-/* Prepares the filter, and opens a scan like `scan_open` of store.h, with the errors of keys_get.
+/* Prepares the filter, and opens a scan like `scan_open` of store.h, with those results and errors.
  * The key of each entry begins with HISTORY_PREFIX_BYTES that are not part of it. */
 replog_status keys_scan(struct store *store, struct slice log, struct key_filter *filter,
                         struct store_range range, struct store_scan **scan, uint64_t *applied_seq,

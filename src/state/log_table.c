@@ -24,6 +24,7 @@ struct log_table {
     size_t n, names_capacity, hashes_capacity;
     size_t n_consumers; /* of all named logs */
     struct archive_state archive;
+    struct open_txns txns;
 };
 
 _Static_assert(offsetof(struct log_table, default_log) == 0, "for log_table_default");
@@ -45,6 +46,7 @@ struct log_table *log_table_new(void) {
 static void free_log(struct named_log *log) {
     consumer_table_free(log->consumers);
     blob_unref(log->given);
+    free(log->shares.items);
     free(log);
 }
 
@@ -52,6 +54,7 @@ void log_table_free(struct log_table *t) {
     if (!t) return;
     for (size_t i = 0; i < t->n; i++) free_log(t->by_name[i].log);
     consumer_table_free(t->default_log.consumers);
+    open_txns_free(&t->txns);
     free(t->by_name);
     free(t->by_hash);
     free(t);
@@ -129,6 +132,10 @@ struct named_log *log_table_find_id(const struct log_table *t, uint64_t id) {
 
 struct archive_state *log_table_archive(const struct log_table *t) {
     return (struct archive_state *)&t->archive;
+}
+
+struct open_txns *log_table_txns(const struct log_table *t) {
+    return (struct open_txns *)&t->txns;
 }
 
 size_t log_table_count(const struct log_table *t) {
@@ -238,6 +245,18 @@ void log_table_loaded(struct log_table *t) {
         t->n_consumers += consumer_table_count(t->by_name[i].log->consumers);
 }
 
+/* Returns false if out of memory. */
+static bool copy_txns(const struct log_table *t, struct log_table *copy) {
+    for (size_t i = 0; i < t->txns.n; i++)
+        if (!open_txns_begin(&copy->txns, &t->txns.items[i])) return false;
+    for (size_t i = 0; i < t->n; i++)
+        for (size_t k = 0; k < t->by_name[i].log->shares.n; k++)
+            if (!open_txns_share(&copy->txns, t->by_name[i].hash, &copy->by_name[i].log->shares,
+                                 t->by_name[i].log->shares.items[k]))
+                return false;
+    return true;
+}
+
 struct log_table *log_table_copy(const struct log_table *t) {
     struct log_table *copy = new_table(consumer_table_copy(t->default_log.consumers));
     if (!copy) return NULL;
@@ -256,7 +275,9 @@ struct log_table *log_table_copy(const struct log_table *t) {
         twin->given = blob_ref(log->given);
     }
     log_table_loaded(copy);
-    return copy;
+    if (copy_txns(t, copy)) return copy;
+    log_table_free(copy);
+    return NULL;
 }
 
 static enum log_verdict create(struct log_table *t, struct slice name, uint64_t seq,
@@ -299,8 +320,9 @@ static void remove_log(struct log_table *t, struct named_log *log, struct slice 
 
 /* ---- Changes */
 
-void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
-                   struct log_mark part) {
+void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq, struct log_mark part,
+                   uint64_t txn) {
+    if (s->txns.owed_seq && !txn) s->txns.owed_seq = last_seq;
     if (s->end.bytes == s->dropped.bytes) s->first_seq = first_seq;
     s->last_seq = last_seq;
     log_mark_add(&s->end, part);
@@ -340,6 +362,7 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
     struct log_state *s = &log->state;
     bool is_held = s->id && consumer_table_limit(log->consumers) < r->mark.data_seq;
     if (is_held || r->seq <= s->first_seq || r->seq > s->last_seq + 1) return LOG_UNCHANGED;
+    if (log_state_forgets(s, r)) s->txns.n_aborted -= r->n_forgotten;
     s->first_seq = r->seq;
     s->dropped = r->mark;
     if (s->id) bound_consumers(log);
@@ -361,6 +384,14 @@ static enum log_verdict import_offsets(struct named_log *log, uint64_t seq,
     s->dropped = s->end = (struct log_mark){.data_seq = seq, .records = r->mark.records};
     log->samples[0].records = log->samples[1].records = s->end.records;
     bound_consumers(log);
+    return LOG_DONE;
+}
+
+static enum log_verdict settle(struct named_log *log, uint64_t seq, const struct log_record *r) {
+    uint64_t *settled_seq = &log->state.txns.settled_seq;
+    if (!*settled_seq || r->mark.data_seq != *settled_seq) return LOG_UNCHANGED;
+    *settled_seq = r->seq;
+    log->released_seq = seq;
     return LOG_DONE;
 }
 
@@ -414,6 +445,8 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
         return trim(log, r);
     case LOG_IMPORT:
         return import_offsets(log, seq, r);
+    case LOG_SETTLE:
+        return settle(log, seq, r);
     case LOG_KEEP:
         break;
     }
@@ -497,7 +530,7 @@ static bool rewrite_object(struct named_log *log, uint64_t seq, const struct arc
     if (r->add.upto_seq < s->first_seq || r->add.upto_seq > s->archived_seq) return false;
     if (r->add.before.bytes > s->dropped.bytes) return false;
     *before = r->add.before;
-    log->rewritten_seq = seq;
+    log->released_seq = seq;
     return true;
 }
 

@@ -22,6 +22,7 @@
 #include "state/consumer_table.h"
 #include "state/epochs.h"
 #include "state/timer.h"
+#include "state/open_txns.h"
 
 /* The text of errors about a log that does not exist. Takes the length of its name, and the
  * name. */
@@ -45,6 +46,7 @@ struct log_state {
     uint64_t archived_seq; /* the blocks up to here have moved to the archive; 0: no block has */
     struct log_mark archived; /* the mark after archived_seq */
     struct log_timers timers;
+    struct log_txns txns;
     uint64_t topic[TOPIC_SETTINGS];
     /* Of the lowest open span (time_index.h); 0: no index yet. The core does not update it. */
     uint64_t time_bound;
@@ -83,6 +85,22 @@ static inline uint64_t log_state_start_offset(const struct log_state *s) {
 
 static inline bool log_state_may_have_keys(const struct log_state *s) {
     return !s->no_kv && s->end.records > 0;
+}
+
+/* Returns the last seq before the stable place, or else the end of the log. */
+static inline uint64_t log_state_decided_seq(const struct log_state *s) {
+    return s->txns.stable_seq ? s->txns.stable_seq - 1 : s->last_seq;
+}
+static inline uint64_t log_state_stable_offset(const struct log_state *s) {
+    return s->txns.stable_seq ? s->txns.stable_offset : s->end.records;
+}
+/* Returns `seq`, or the last seq before the stable place if that is lower. */
+static inline uint64_t log_state_cap_seq(const struct log_state *s, uint64_t seq) {
+    return s->txns.stable_seq ? min_u64(seq, s->txns.stable_seq - 1) : seq;
+}
+/* Returns the seq up to which all blocks are decided and in the view. Only these may be trimmed. */
+static inline uint64_t log_state_final_seq(const struct log_state *s) {
+    return s->txns.settled_seq ? s->txns.settled_seq : log_state_decided_seq(s);
 }
 
 enum { ARCHIVE_MAX_INHERITED = 15 };
@@ -130,13 +148,17 @@ struct named_log {
     struct consumer_table *consumers;
     struct epochs epochs; /* the default log has only the base for new logs */
     struct blob *given;   /* see record/given.h */
+    struct txn_shares shares;
     /* The other fields are not replicated, and are zero in a new log and in a copy of the table,
      * except samples[].records. Each comment names the only file that changes the field later. */
     /* apply_logs.c: the batch must store the state. runs/recover.c, in its own table: end.data_seq
      * is not valid yet. */
     bool is_touched;
-    uint16_t stored_leads;  /* time_leads.c: a bit for each rank that this process has stored */
-    uint64_t rewritten_seq; /* log_table.c: of the last REWRITE, which may permit a trim */
+    uint16_t stored_leads; /* time_leads.c: a bit for each rank that this process has stored */
+    /* log_table.c, transactions.c: of the last REWRITE, SETTLE, or end of a transaction. Each may
+     * permit a trim. */
+    uint64_t released_seq;
+    bool lags_in_settling; /* settler.c: the last round has left decided blocks */
     /* time_index.c: the bounds of the open spans, up to the lowest span with that number. */
     struct open_spans {
         uint64_t number, bounds[TIME_HEIGHTS];
@@ -147,7 +169,7 @@ struct named_log {
         uint64_t changed_seq; /* of that leader's last SET for the log */
         uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
         uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
-        bool is_deleted;
+        bool is_deleted, has_txns;
     } proposed;
     struct log_sample {
         uint64_t ms, bytes, records;
@@ -213,6 +235,7 @@ struct named_log *log_table_find_any(const struct log_table *t, struct slice nam
 /* Searches all logs. The id 0 means the default log. */
 struct named_log *log_table_find_id(const struct log_table *t, uint64_t id);
 struct archive_state *log_table_archive(const struct log_table *t);
+struct open_txns *log_table_txns(const struct log_table *t);
 size_t log_table_count(const struct log_table *t);
 /* Returns the named log with that index in the order of the names; NULL beyond the last log. */
 struct named_log *log_table_at(const struct log_table *t, size_t i);
@@ -238,13 +261,17 @@ replog_status log_table_find_shared(const struct log_table *t, const char *log, 
 
 /* ---- Changes */
 
-/* Adds a block with PUT or DELETE records to a named log. */
-void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq,
-                   struct log_mark part);
+/* Adds a block with PUT or DELETE records to a named log. `txn` is its block_txn. */
+void log_state_add(struct log_state *s, uint64_t first_seq, uint64_t last_seq, struct log_mark part,
+                   uint64_t txn);
 /* Returns true if a log has the settings of a CREATE. */
 bool log_state_has_settings(const struct log_state *s, const struct log_record *record);
 /* Returns true if an IMPORT continues a compacted log that has never had a block. */
 bool log_state_takes_import(const struct log_state *s, const struct log_record *record);
+/* Returns true if the transactions in a TRIM were listed for the present beginning of the log. */
+static inline bool log_state_forgets(const struct log_state *s, const struct log_record *trim) {
+    return trim->from_offset == s->dropped.records;
+}
 /* Takes over the settings of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
@@ -262,7 +289,7 @@ bool log_table_configure(struct log_table *t, struct epoch_config config);
 
 enum log_verdict {
     LOG_DONE,
-    LOG_UNCHANGED, /* CREATE: it exists with these settings. TRIM, IMPORT: it has no effect */
+    LOG_UNCHANGED, /* CREATE: it exists with these settings. Others: it has no effect */
     LOG_UNKNOWN,   /* there is no log with this name and id */
     LOG_DIFFERS,   /* CREATE: it exists with other settings */
     LOG_COLLIDES,  /* CREATE: another name has the same hash */

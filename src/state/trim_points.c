@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "state/archived.h"
+#include "state/txn_store.h"
 
 uint64_t trim_excess_bytes(const struct log_state *log) {
     uint64_t bytes = log->end.bytes - log->dropped.bytes;
@@ -24,7 +25,7 @@ void trim_point_prepare(const struct log_state *log, const struct consumer_table
                                  .size.limit = log->retain_bytes,
                                  .age = {log->retain_ms, min_u64(old_seq, log->last_seq)},
                                  .hold_seq = min_u64(hold_seq, log->last_seq),
-                                 .limit_seq = log->last_seq};
+                                 .limit_seq = log_state_final_seq(log)};
     point->upto_bytes = trim_excess_bytes(log) ? log->end.bytes - log->retain_bytes : 0;
 }
 
@@ -82,6 +83,8 @@ void trim_point_find(struct store *store, struct trim_point *point) {
     struct log_state stored = point->log;
     replog_status status = history_refresh(store, &stored, &point->error);
     if (status == REPLOG_OK) status = find_size_seq(store, &stored, point);
+    if (stored.txns.owed_seq)
+        point->facts.limit_seq = min_u64(point->facts.limit_seq, log_state_final_seq(&stored));
     point->verdict = retention_decide(point->settings, point->facts);
     if (status == REPLOG_OK) status = find_places(store, &stored, point);
     /* The store lacks some of the blocks that exceed the size limit, so the verdict is too low.
@@ -105,9 +108,13 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     }
     trim_point_find(store, point);
     uint64_t end_offset = point->place.before.records;
-    if (err->status || !log_state_compacts(&point->log) || end_offset <= point->log.dropped.records)
-        return;
-    err->status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place, budget,
-                                  &point->tally, &point->kept, err);
+    if (err->status || end_offset <= point->log.dropped.records) return;
+    if (log_state_compacts(&point->log))
+        err->status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place,
+                                      budget, &point->tally, &point->kept, err);
     point->is_partial = !err->status && point->place.before.records < end_offset;
+    if (!err->status && point->log.txns.n_aborted &&
+        point->place.before.records > point->log.dropped.records)
+        err->status =
+            txn_store_list_trimmed(store, point->log.id, point->place.seq, &point->forgotten, err);
 }

@@ -32,7 +32,8 @@ struct trim_point {
     uint64_t cleanable_seq;
     struct compaction_tally tally; /* of a trim */
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
-    bool is_partial;    /* the budget has ended, so `place` lies before the permitted block */
+    struct buffer forgotten; /* the transactions for the TRIM of any log; likewise */
+    bool is_partial;         /* the budget has ended, so `place` lies before the permitted block */
 };
 /* Returns the bytes by which a named log exceeds its retain_bytes. */
 uint64_t trim_excess_bytes(const struct log_state *log);

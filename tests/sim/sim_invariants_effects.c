@@ -109,6 +109,7 @@ static void check_awaited(const struct core *c, const struct outstanding *open) 
     EQUAL(rule, open->seed, c->seeding.is_running);
     EQUAL(rule, open->search[SEARCH_TRIM_POINTS], c->trimmer.n_points > 0);
     EQUAL(rule, open->search[SEARCH_CARRY], c->carry.is_running);
+    EQUAL(rule, open->search[SEARCH_SETTLING], c->settler.round != NULL);
     EQUAL(rule, open->search[SEARCH_TIMERS], c->timers.is_searching);
     EQUAL(rule, open->search[SEARCH_PRODUCERS], c->producers.is_loading);
     for (unsigned i = 0; i < JOB_FETCHES; i++)

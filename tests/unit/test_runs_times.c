@@ -69,7 +69,7 @@ static void grow(struct store_batch *b, struct named_log *log) {
                                    .length = 4096 * (uint32_t)draw(1, most_bytes / 4096)};
     m.blocks[m.n] = (struct listed_block){h.first_seq, log->state.end.bytes, draw_time()};
     time_index_add(b, log, &h, m.blocks[m.n++].time_ms);
-    log_state_add(&log->state, h.first_seq, h.first_seq, log_mark_of(&h));
+    log_state_add(&log->state, h.first_seq, h.first_seq, log_mark_of(&h), 0);
 }
 
 static void drop(struct store_batch *b, struct log_state *log, uint64_t offset) {

@@ -6,6 +6,7 @@
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/topics/brokers.h"
 #include "server/kafka/connections/rights.h"
+#include "server/kafka/groups/transactions.h"
 
 enum { GROUP_KEY = 0, TRANSACTION_KEY = 1 };
 
@@ -169,15 +170,13 @@ enum step find_coordinator_begin(struct request *r) {
     const struct kafka_find_coordinator_request *in = r->in;
     struct kafka_find_coordinator_reply *out = r->out;
     out->node_id = out->port = -1;
-    if (in->key_type == GROUP_KEY) {
-        out->error_code = coordinator_permit(r, in->key, ROLE_READ);
+    if (in->key_type == GROUP_KEY || in->key_type == TRANSACTION_KEY) {
+        out->error_code =
+            (in->key_type == GROUP_KEY ? coordinator_permit : txn_permit)(r, in->key, ROLE_READ);
         return out->error_code ? STEP_DONE : partitions_await_topics(r, name_coordinator);
     }
-    bool is_transaction = in->key_type == TRANSACTION_KEY;
-    const char *text =
-        is_transaction ? KAFKA_NO_TRANSACTIONS : "replog coordinates only groups: use key type 0";
-    out->error_code =
-        is_transaction ? KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED : KAFKA_INVALID_REQUEST;
+    const char *text = "replog coordinates groups and transactions: use key type 0 or 1";
+    out->error_code = KAFKA_INVALID_REQUEST;
     out->error_message = slice_of_text(text);
     request_log_refusal(r, NULL, text);
     return STEP_DONE;

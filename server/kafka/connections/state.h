@@ -29,6 +29,7 @@ struct connection;
 struct coordinator;
 struct entrance;
 struct fetch_session;
+struct first_use;
 struct group_meter;
 struct group_request;
 struct indexing;
@@ -84,6 +85,7 @@ struct request {
     struct indexing *indexing;           /* partitions.c */
     struct planning *planning;           /* plans.c */
     struct group_request *group_request; /* coordinator.c */
+    struct first_use *first_use;         /* first_use.c */
     uint64_t index_term;                 /* of this member at its last read index */
     uint64_t index_seq, logs_version;    /* of that read index */
     uint64_t epoch_term;                 /* for epochs_at, as of that read index */
@@ -134,6 +136,7 @@ struct connection {
     struct byte_stream *stream; /* NULL: the connection is closed */
     char peer[64];
     uint64_t opened_ms;
+    uint64_t number;                  /* from 1; no other connection of the port has it */
     TAILQ_ENTRY(connection) of_port;  /* under the port's lock */
     struct admission_entry admission; /* likewise */
     bool is_busy;                     /* see crowd_begin */
@@ -230,6 +233,7 @@ struct kafka_port {
 
     atomic_size_t held_bytes, parked_bytes, session_bytes; /* of all connections */
     _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
+    _Atomic uint64_t opened_connections;
     _Atomic uint64_t fetched_bytes, redirects, n_sessions, opened_sessions, declined_sessions;
 };
 

@@ -14,22 +14,17 @@
 #include "server/kafka/groups/members.h"
 #include "server/kafka/groups/pattern.h"
 #include "server/kafka/topics/partitions.h"
+#include "server/kafka/groups/first_use.h"
 
 enum {
     INTERVAL_MS = 1000,
     WAITING_INTERVAL_MS = 100, /* of a member that waits for partitions; longer in a large group */
-    LEVEL_MS = 5000,
-    RETRY_MS = 30,
-    MATCH_STEPS = 1 << 16, /* in one step of the request */
-    MATCH_STEP_BYTES = 16  /* the work_bytes of each */
+    MATCH_STEPS = 1 << 16,     /* in one step of the request */
+    MATCH_STEP_BYTES = 16      /* the work_bytes of each */
 };
 
 struct beating {
-    struct replica_request question; /* must be the first field */
-    struct request *r;
     struct consumer_heartbeat heartbeat;
-    replog_error level_error;
-    uint64_t retry_ms;
     struct slice pattern_text; /* from which `matches` is */
     struct pattern *pattern;
     struct buffer matches;
@@ -56,35 +51,6 @@ static enum step explain(struct request *r, enum kafka_error error, const char *
     if (reason) out->error_message = request_text(r, "%s", reason);
     if (reason) request_log_refusal(r, NULL, reason);
     return STEP_DONE;
-}
-
-/* ---- The feature level */
-
-static void prepared(struct replica_request *question, const struct replica_reply *reply) {
-    struct beating *x = (struct beating *)(void *)question;
-    replica_reply_copy_error(reply, &x->level_error);
-    request_answered(x->r);
-}
-
-static enum step raise_level(struct request *r) {
-    struct beating *x = r->state;
-    const struct core_event event = {
-        .type = CORE_EV_PREPARE_BATCHES,
-        .prepare = {.level = LEVEL_EPOCHS, .feature = "group.protocol=consumer"}};
-    if (replica_topics(r->s->replica).level >= LEVEL_EPOCHS) return coordinator_resume(r);
-    if (x->level_error.status == REPLOG_FAILED_PRECONDITION)
-        return explain(r, KAFKA_UNSUPPORTED_VERSION, x->level_error.text);
-    if (r->c->now_ms >= r->began_ms + LEVEL_MS || r->c->closing_ms || r->c->has_ended)
-        return explain(r, KAFKA_COORDINATOR_NOT_AVAILABLE,
-                       x->level_error.status ? x->level_error.text : NULL);
-    if (r->c->now_ms < x->retry_ms) {
-        r->due_ms = x->retry_ms;
-        return STEP_WAIT;
-    }
-    x->retry_ms = r->c->now_ms + RETRY_MS;
-    x->question = (struct replica_request){.done = prepared};
-    (void)request_ask(r, &x->question, &event, r->began_ms + LEVEL_MS);
-    return request_await(r, raise_level);
 }
 
 /* ---- Patterns */
@@ -235,7 +201,8 @@ static enum step serve(struct request *r, struct tables *all) {
         return explain(r, KAFKA_COORDINATOR_LOADING, NULL);
     }
     if (needs_match(r, m)) return r->arena.failed ? STEP_DONE : request_continue(r, match);
-    if (!m && coordinator_level(r) < LEVEL_EPOCHS) return request_continue(r, raise_level);
+    if (!m && coordinator_view(r)->level < LEVEL_EPOCHS)
+        return first_use_raise(r, LEVEL_EPOCHS, "group.protocol=consumer", explain);
     if ((sent->epoch >= EPOCH_JOINS && grows(sent, m) && !members_have_room(r, t)) ||
         (!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))))
         return explain(r, KAFKA_GROUP_MAX_SIZE_REACHED, GROUPS_ARE_FULL);
@@ -323,7 +290,7 @@ enum step consumer_group_heartbeat_begin(struct request *r) {
     if (fault) return explain(r, KAFKA_INVALID_REQUEST, fault);
     struct beating *x = r->state = REQUEST_NEW(r, struct beating);
     if (!x) return STEP_DONE;
-    x->r = r;
+
     r->release = release;
     x->heartbeat.member = (struct kafka_stored_consumer){
         .id = in->member_id,

@@ -59,7 +59,7 @@ struct group_request {
     uint64_t epoch;        /* of the table that it has seen; 0: none */
     uint64_t needed_bytes; /* of the journal's committed_bytes */
     uint64_t until_ms;     /* 0: its wait has not begun */
-    uint32_t level;
+    struct topics_view view;
 };
 
 /* ---- The table */
@@ -172,17 +172,15 @@ static void create_log(struct coordinator *k, uint64_t now_ms) {
 static void append(struct coordinator *k) {
     struct core_event event = {.type = CORE_EV_APPEND,
                                .append = {.is_aborted = &k->is_aborted, .batch = &k->batch}};
-    struct block_builder b;
-    block_begin(&b);
     mutex_lock(&k->lock);
-    k->appended_bytes = k->tables->journal.queue.failed ? 0 : journal_fill(&k->tables->journal, &b);
+    const struct journal *j = &k->tables->journal;
+    event.append.block =
+        journal_fill(j, &k->appended_bytes, &event.append.n_records, &event.append.flags);
+    k->batch = (struct core_batch){.log_id = k->log_id,
+                                   .term = k->term,
+                                   .uses_reserve = true,
+                                   .ends_txn = j->ends_bytes > j->committed_bytes};
     mutex_unlock(&k->lock);
-    if (b.n_records > 1) block_add_control(&b, REPLOG_OP_COMMIT, (struct slice){0});
-    block_set_log(&b, slice_of_text(GROUP_LOG));
-    if (k->appended_bytes)
-        event.append.block = block_finish(&b, &event.append.n_records, &event.append.flags);
-    block_builder_free(&b);
-    k->batch = (struct core_batch){.log_id = k->log_id, .term = k->term, .uses_reserve = true};
     k->is_aborted = false;
     if (event.append.block) ask(k, ASKS_APPEND, &event, 0);
     blob_unref(event.append.block);
@@ -223,6 +221,7 @@ static void run(struct chore *chore) {
     if (k->term && !k->question && (k->term != term || k->tables->journal.queue.failed))
         drop_locked(k);
     if (k->tables && k->term == term && now_ms >= k->ticked_ms + TICK_MS / 2) {
+        k->tables->txns.expiry_ms = k->port->s->options.transactional_id_ms;
         k->needs_review = tables_tick(k->tables, now_ms);
         k->ticked_ms = now_ms;
     }
@@ -279,20 +278,25 @@ struct slice coordinator_copy_name(struct request *r, struct slice name) {
     return kafka_text_copy(&r->arena, name, GROUP_MAX_NAME_BYTES);
 }
 
-enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
+bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind) {
     const struct access_client *client = &r->c->client;
     char text[700];
+    if (access_client_role(client, name) >= role) return true;
+    (void)snprintf(
+        text, sizeof text,
+        "\"%s\" needs the grant \"%s %.*s\" for that %s: see section [logs] of the access file",
+        client->name, role_name(role), (int)name.size_bytes, (const char *)name.data, kind);
+    request_log_refusal(r, NULL, text);
+    return false;
+}
+
+enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
     if (!group_is_name(group)) {
         request_log_refusal(r, NULL, "the name of a group has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_GROUP_ID;
     }
-    if (access_client_role(client, group) >= role) return KAFKA_OK;
-    (void)snprintf(text, sizeof text,
-                   "\"%s\" needs the grant \"%s %.*s\" for that group: see section [logs] of the "
-                   "access file",
-                   client->name, role_name(role), (int)group.size_bytes, (const char *)group.data);
-    request_log_refusal(r, NULL, text);
-    return KAFKA_GROUP_AUTHORIZATION_FAILED;
+    return coordinator_has_role(r, group, role, "group") ? KAFKA_OK
+                                                         : KAFKA_GROUP_AUTHORIZATION_FAILED;
 }
 
 static void wake_request(struct group_waiter *waiter) {
@@ -303,8 +307,8 @@ struct group_waiter *coordinator_waiter(struct request *r) {
     return &r->group_request->waiter;
 }
 
-uint32_t coordinator_level(const struct request *r) {
-    return r->group_request->level;
+const struct topics_view *coordinator_view(const struct request *r) {
+    return &r->group_request->view;
 }
 
 void coordinator_await(struct request *r, uint64_t committed_bytes) {
@@ -364,13 +368,14 @@ static enum step advance_locked(struct coordinator *k, struct group_request *q, 
 static enum step advance(struct request *r) {
     struct coordinator *k = r->c->port->coordinator;
     const struct topics_view view = replica_topics(r->s->replica);
-    r->group_request->level = view.level;
+    r->group_request->view = view;
     if (!r->group_request->until_ms) r->group_request->until_ms = r->c->now_ms + QUESTION_MS;
     mutex_lock(&k->lock);
     unlist_locked(r->group_request);
     enum step step = advance_locked(k, r->group_request, view.leads ? view.term : 0);
     mutex_unlock(&k->lock);
-    return step;
+    step_fn *then = r->group_request->handler->then;
+    return step == STEP_DONE && then ? request_continue(r, then) : step;
 }
 
 static void leave(struct request *r) {
@@ -387,9 +392,11 @@ enum step coordinator_serve(struct request *r, const struct group_handler *handl
     *r->group_request =
         (struct group_request){.waiter = {wake_request}, .r = r, .handler = handler};
     r->leave = leave;
-    if (handler->needs_index)
-        return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, advance);
-    return coordinator_resume(r);
+    return handler->needs_index ? coordinator_confirm(r) : coordinator_resume(r);
+}
+
+enum step coordinator_confirm(struct request *r) {
+    return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, advance);
 }
 
 enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,

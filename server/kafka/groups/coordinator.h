@@ -30,6 +30,7 @@ struct group_handler {
     void (*leave)(struct request *r, struct tables *all);
     enum group_wait wait;
     bool needs_index; /* a read index comes first, and sets `topics` of the request */
+    step_fn *then;    /* continues the request after `serve` or `refuse`; NULL: it is done */
 };
 /* Lets the handler answer the request. If that has had a read index, the table is at least as new.
  * A failed index, or a change of the leader, causes NOT_COORDINATOR. */
@@ -38,8 +39,10 @@ enum step coordinator_serve(struct request *r, const struct group_handler *handl
 enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
                                   const struct group_handler *handler);
 enum step coordinator_resume(struct request *r);
-/* Returns the committed feature level. For `serve`. */
-uint32_t coordinator_level(const struct request *r);
+/* Takes a read index, and then resumes. For `serve`, before an answer that no commit confirms. */
+enum step coordinator_confirm(struct request *r);
+/* Returns the state of the replica. For `serve`. */
+const struct topics_view *coordinator_view(const struct request *r);
 struct group_waiter *coordinator_waiter(struct request *r);
 /* Holds the reply back until the journal's committed_bytes have reached this value. For `serve`. */
 void coordinator_await(struct request *r, uint64_t committed_bytes);
@@ -50,5 +53,8 @@ bool coordinator_bound(struct request *r, size_t n_groups, size_t n_partitions);
 struct slice coordinator_copy_name(struct request *r, struct slice name);
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);
+
+/* Returns true if the client has that role for a name of that kind. Logs it otherwise. */
+bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind);
 
 #endif

@@ -19,7 +19,7 @@ static enum step serve(struct request *r, struct tables *all) {
         struct kafka_deleted_group *item = &out->results.items[i];
         struct named_group *g = group_table_find(t, item->group_id);
         if ((item->error_code = coordinator_permit(r, item->group_id, ROLE_ADMIN))) continue;
-        if (!g || !group_is_empty(g))
+        if (!g || !group_is_empty(g) || g->n_holds)
             item->error_code = g ? KAFKA_NON_EMPTY_GROUP : KAFKA_GROUP_ID_NOT_FOUND;
         else
             group_table_delete(t, g);

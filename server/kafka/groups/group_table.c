@@ -120,13 +120,17 @@ static bool set_offset(struct group_table *t, struct named_group *g, struct slic
     return true;
 }
 
+static void note_use(struct named_group *g, uint64_t now_ms) {
+    g->used_ms = now_ms;
+    g->group.is_dirty |= g->group.idle_hours > 0;
+    g->group.idle_hours = 0;
+}
+
 /* An idle consumer commits the same offsets again and again. */
 bool group_table_commit(struct group_table *t, struct named_group *g, struct slice log,
                         const struct kafka_stored_offset *stored, uint64_t now_ms) {
     const struct group_offset *old = group_table_offset(g, log);
-    g->used_ms = now_ms;
-    g->group.is_dirty |= g->group.idle_hours > 0;
-    g->group.idle_hours = 0;
+    note_use(g, now_ms);
     if (g->group.is_dirty) group_table_note(t, g);
     if (old && old->stored.log_id == stored->log_id && old->stored.offset == stored->offset &&
         slice_compare(old->stored.metadata, stored->metadata) == 0)
@@ -207,6 +211,8 @@ static void remove_group(struct group_table *t, size_t at) {
     struct named_group *g = t->groups[at];
     while (g->n_offsets > 0) remove_offset(t, g, g->n_offsets - 1);
     free(g->offsets);
+    while (g->n_holds > 0) take_out(g->holds, &g->n_holds, g->n_holds - 1);
+    free(g->holds);
     kafka_group_free(&g->group);
     consumer_group_free(&g->consumers);
     t->size_bytes -= g->counted_bytes;
@@ -222,6 +228,55 @@ void group_table_delete(struct group_table *t, struct named_group *g) {
     t->deleted.members_bytes = g->marks.members_bytes;
     t->deleted.offsets_bytes = max_u64(t->deleted.offsets_bytes, g->marks.offsets_bytes);
     if (search(t->groups, t->n, g->name, &at)) remove_group(t, at);
+}
+
+/* ---- Offsets in open transactions */
+
+struct group_hold {
+    struct slice log; /* must be the first field */
+    size_t n;
+};
+
+size_t group_table_pending_bytes(const struct kafka_pending_offset *o) {
+    return sizeof *o + o->group.size_bytes + o->log.size_bytes + o->metadata.size_bytes;
+}
+
+bool group_table_is_held(const struct named_group *g, struct slice log) {
+    return g && search(g->holds, g->n_holds, log, &(size_t){0});
+}
+
+bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o,
+                      uint64_t now_ms) {
+    struct named_group *g = group_table_add(t, o->group, now_ms);
+    size_t at;
+    if (!g || !ARRAY_GROW(g->holds, g->n_holds, g->holds_capacity)) return false;
+    struct group_hold *hold = search(g->holds, g->n_holds, o->log, &at);
+    if (!hold) {
+        if (!(hold = calloc(1, sizeof *hold + o->log.size_bytes))) return false;
+        hold->log =
+            (struct slice){memcpy(hold + 1, o->log.data, o->log.size_bytes), o->log.size_bytes};
+        insert(g->holds, &g->n_holds, at, hold);
+    }
+    hold->n++;
+    t->size_bytes += group_table_pending_bytes(o);
+    note_use(g, now_ms);
+    return true;
+}
+
+void group_table_release(struct group_table *t, const struct kafka_pending_offset *o,
+                         bool commits) {
+    const struct kafka_stored_offset stored = {o->log_id, o->offset, o->metadata};
+    struct named_group *g = group_table_find(t, o->group);
+    size_t at;
+    struct group_hold *hold = g ? search(g->holds, g->n_holds, o->log, &at) : NULL;
+    CHECK(hold);
+    if (--hold->n == 0) take_out(g->holds, &g->n_holds, at);
+    t->size_bytes -= group_table_pending_bytes(o);
+    g->marks.offsets_bytes = journal_mark(t->journal); /* a later leader may lack an abort */
+    const struct group_offset *old = group_table_offset(g, o->log);
+    if (!commits || (old && old->stored.log_id > o->log_id)) return;
+    t->journal->queue.failed |= !set_offset(t, g, o->log, &stored);
+    write_record(t, g, (struct group_record){RECORD_OFFSET, .log = o->log, .offset = stored}, true);
 }
 
 /* ---- The table's type */
@@ -242,7 +297,7 @@ static bool tick(void *table, uint64_t now_ms) {
     struct group_table *t = table;
     for (size_t i = t->n; i-- > 0 && !journal_is_behind(t->journal);) {
         struct named_group *g = t->groups[i];
-        if (!group_is_empty(g)) g->used_ms = now_ms;
+        if (!group_is_empty(g) || g->n_holds) g->used_ms = now_ms;
         kafka_group_tick(&g->group, now_ms);
         consumer_group_tick(&g->consumers, now_ms);
         bool has_idled = now_ms >= g->used_ms + (g->n_offsets ? HOUR_MS : BARE_MS);

@@ -31,6 +31,8 @@ struct named_group {
     struct consumer_group consumers; /* at most one of the two has members */
     struct group_offset **offsets;   /* sorted by their logs */
     size_t n_offsets, capacity;
+    struct group_hold **holds; /* the logs with offsets in open transactions; sorted likewise */
+    size_t n_holds, holds_capacity;
     size_t counted_bytes; /* of its members */
     uint64_t used_ms;     /* or the end of its last idle hour */
     /* Until this time or the next join, only members may commit. Some clients that lose their
@@ -82,5 +84,16 @@ void group_table_delete(struct group_table *t, struct named_group *g);
 
 /* Returns the marks of a group, which need not exist. */
 struct group_marks group_table_marks(const struct group_table *t, struct slice name);
+
+/* ---- Offsets in open transactions. Each keeps its group, and counts towards the table's size. */
+
+/* Notes such an offset. Returns false at the limit of groups, or if out of memory. */
+bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o, uint64_t now_ms);
+/* Undoes that, and perhaps commits the offset. Writes no other record. */
+void group_table_release(struct group_table *t, const struct kafka_pending_offset *o, bool commits);
+/* Returns true if an open transaction may change the offset. `g` may be NULL. */
+bool group_table_is_held(const struct named_group *g, struct slice log);
+/* Returns an upper bound for the size of such an offset, in memory and in a record. */
+size_t group_table_pending_bytes(const struct kafka_pending_offset *o);
 
 #endif

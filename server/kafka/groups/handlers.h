@@ -1,4 +1,4 @@
-/* handlers.h: the first steps of the requests about groups. */
+/* handlers.h: the first steps of the requests about groups and transactions. */
 #ifndef SERVER_KAFKA_GROUPS_HANDLERS_H
 #define SERVER_KAFKA_GROUPS_HANDLERS_H
 
@@ -8,5 +8,7 @@ step_fn join_group_begin, sync_group_begin, heartbeat_begin, leave_group_begin;
 step_fn consumer_group_heartbeat_begin, consumer_group_describe_begin;
 step_fn offset_commit_begin, offset_fetch_begin, offset_delete_begin;
 step_fn describe_groups_begin, list_groups_begin, delete_groups_begin;
+step_fn init_producer_id_begin, add_partitions_to_txn_begin, add_offsets_to_txn_begin;
+step_fn txn_offset_commit_begin, end_txn_begin;
 
 #endif

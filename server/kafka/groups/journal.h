@@ -10,6 +10,7 @@ struct journal {
     struct buffer queue;      /* `failed`: a change is missing, so the tables must be dropped */
     uint64_t committed_bytes; /* of all records that have left the queue */
     size_t record_at;         /* of the record that is being written */
+    uint64_t ends_bytes;      /* the journal_mark after the last end of a transaction */
 };
 
 /* Write one record with these three, in this order. The first two return the buffer to which the
@@ -18,14 +19,20 @@ struct buffer *journal_key(struct journal *j);
 struct buffer *journal_value(struct journal *j);
 uint64_t journal_end(struct journal *j);
 
+/* Make the records between these two calls one part of a block, which begins or ends a transaction.
+ * There must be at least one, and at most 2 MiB. Pass the result of the first to the second. */
+size_t journal_open_part(struct journal *j, enum part_kind kind, uint64_t txn);
+void journal_close_part(struct journal *j, size_t at);
+
 /* Returns the value of committed_bytes from which all present records are committed. */
 static inline uint64_t journal_mark(const struct journal *j) {
     return j->committed_bytes + j->queue.size_bytes;
 }
 /* Returns true if the queue is full, so that changes have to wait. */
 bool journal_is_behind(const struct journal *j);
-/* Adds the first records to a block, and returns their size in the queue. */
-size_t journal_fill(const struct journal *j, struct block_builder *b);
+/* Builds a block from the first records, like block_finish, and sets their size in the queue. */
+struct blob *journal_fill(const struct journal *j, size_t *size_bytes, uint32_t *n_records,
+                          uint16_t *flags);
 /* Removes those records after their commit. */
 void journal_committed(struct journal *j, size_t size_bytes);
 

@@ -1,20 +1,14 @@
-/* OffsetCommit, and OffsetDelete, which undoes it. A read index proves that this member still
- * leads, and gives the ids of the logs: an offset never applies to a later topic of that name. */
+/* OffsetCommit, TxnOffsetCommit, and OffsetDelete, which undoes them. A read index proves that this
+ * member still leads, and gives the ids of the logs: an offset never applies to a later topic of
+ * that name. */
 #include "kafka/text.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
+#include "server/kafka/groups/transactions.h"
 
 enum { MOST_CHECKED_TOPICS = 64 }; /* each one needs a search in all subscriptions */
-
-/* Returns true if the partition's log exists, and sets log_id. Otherwise sets the error. */
-static bool find_log(const struct request *r, struct partition *p) {
-    const struct topic_log *log = p->error ? NULL : topics_find(r->topics, slice_of_text(p->log));
-    if (log) p->log_id = log->id;
-    if (!log && p->error != KAFKA_TOPIC_AUTHORIZATION_FAILED) p->error = KAFKA_UNKNOWN_TOPIC;
-    return log != NULL;
-}
 
 /* Gives every partition this error, or its own if that is OK. */
 static void put_results(struct request *r, enum kafka_error error) {
@@ -25,25 +19,31 @@ static void put_results(struct request *r, enum kafka_error error) {
 
 /* ---- OffsetCommit */
 
-static enum kafka_error check_consumer(struct request *r, const struct consumer_group *g) {
+static enum kafka_error check_consumer(struct request *r, const struct consumer_group *g,
+                                       bool in_txn) {
     const struct kafka_offset_commit_request *in = r->in;
     const struct partitions *list = r->state;
     struct group_consumer *m;
     if (consumer_group_find(g, in->member_id, (struct slice){0}, &m))
         return KAFKA_UNKNOWN_MEMBER_ID;
-    if (r->version < 9) return KAFKA_UNSUPPORTED_VERSION;
+    if (r->version < 9 && !in_txn) return KAFKA_UNSUPPORTED_VERSION;
     for (struct partition *p = list->items; p < list->items + list->n; p++)
-        if (find_log(r, p) &&
+        if (partitions_find_log(r, p) &&
             !consumer_group_may_commit(g, m, in->generation_id_or_member_epoch, p->topic, p->index))
-            return KAFKA_STALE_MEMBER_EPOCH;
+            return in_txn ? KAFKA_ILLEGAL_GENERATION : KAFKA_STALE_MEMBER_EPOCH;
     return KAFKA_OK;
 }
 
-/* A client that is no member may commit while the group is empty. */
-static enum kafka_error check_committer(struct request *r, struct named_group *g) {
+/* A client that is no member may commit while the group is empty, or in a transaction. */
+static enum kafka_error check_committer(struct request *r, struct group_table *t, bool in_txn) {
     const struct kafka_offset_commit_request *in = r->in;
+    struct named_group *g = group_table_find(t, in->group_id);
     struct group_member *m;
     bool is_outsider = r->version == 0 || in->generation_id_or_member_epoch < 0;
+    /* The members of KIP-848 choose their own ids, which name no cluster. */
+    if ((!g || group_is_classic(g)) &&
+        group_table_guard(t, in->group_id, in->member_id, r->c->now_ms))
+        g = group_table_find(t, in->group_id);
     if (is_outsider && g && r->c->now_ms < g->guarded_ms) {
         request_log_refusal(
             r, NULL,
@@ -51,10 +51,13 @@ static enum kafka_error check_committer(struct request *r, struct named_group *g
         return KAFKA_UNKNOWN_MEMBER_ID;
     }
     if (!g || group_is_empty(g)) return is_outsider ? KAFKA_OK : KAFKA_UNKNOWN_MEMBER_ID;
-    if (!group_is_classic(g)) return check_consumer(r, &g->consumers);
+    if (in_txn && is_outsider && !in->member_id.size_bytes && !in->group_instance_id.data)
+        return KAFKA_OK;
+    if (!group_is_classic(g)) return check_consumer(r, &g->consumers, in_txn);
     enum kafka_error error = kafka_group_hear(&g->group, in->member_id, in->group_instance_id,
                                               in->generation_id_or_member_epoch, r->c->now_ms, &m);
-    return !error && g->group.state == GROUP_COMPLETING ? KAFKA_REBALANCE_IN_PROGRESS : error;
+    return !error && !in_txn && g->group.state == GROUP_COMPLETING ? KAFKA_REBALANCE_IN_PROGRESS
+                                                                   : error;
 }
 
 /* Returns the offset to commit. A position from before a break may lie in records that are undone,
@@ -83,20 +86,29 @@ static bool is_of_deleted_topic(const struct request *r, const struct named_grou
            consumer_group_has_predecessor(&g->consumers, p->topic, first ? first->id : UINT64_MAX);
 }
 
-static enum step serve_commit(struct request *r, struct tables *all) {
+/* Commits an offset, or adds it to the transaction of `x`. Returns why it cannot, or NULL. */
+static const char *store_offset(struct request *r, struct tables *all, struct txn_id *x,
+                                struct slice log, const struct kafka_stored_offset *o) {
+    const struct kafka_offset_commit_request *in = r->in;
     struct group_table *t = &all->groups;
+    struct named_group *g = group_table_add(t, in->group_id, r->c->now_ms);
+    if (!g) return GROUPS_ARE_FULL;
+    if (!x) return group_table_commit(t, g, log, o, r->c->now_ms) ? NULL : GROUPS_ARE_FULL;
+    if (t->size_bytes > (group_table_offset(g, log) ? GROUPS_MAX_BYTES : GROUPS_OFFSETS_BYTES))
+        return GROUPS_ARE_FULL;
+    const struct kafka_pending_offset pending = {in->group_id, log, o->log_id, o->offset,
+                                                 o->metadata};
+    return txn_table_add_offset(&all->txns, x, pending, r->c->now_ms);
+}
+
+static void store_offsets(struct request *r, struct tables *all, struct txn_id *x) {
     const struct kafka_offset_commit_request *in = r->in;
     const struct partitions *list = r->state;
-    struct named_group *g = group_table_find(t, in->group_id);
-    /* The members of KIP-848 choose their own ids, which name no cluster. */
-    if ((!g || group_is_classic(g)) &&
-        group_table_guard(t, in->group_id, in->member_id, r->c->now_ms))
-        g = group_table_find(t, in->group_id);
-    enum kafka_error error = check_committer(r, g);
-    bool is_full = false;
-    for (struct partition *p = list->items; p < list->items + list->n && !error; p++) {
+    const struct named_group *g = group_table_find(&all->groups, in->group_id);
+    const char *limit = NULL, *reason;
+    for (struct partition *p = list->items; p < list->items + list->n; p++) {
         const struct kafka_commit_partition *given = p->in;
-        if (!find_log(r, p) || is_of_deleted_topic(r, g, p)) continue;
+        if (!partitions_find_log(r, p) || is_of_deleted_topic(r, g, p)) continue;
         const struct kafka_stored_offset offset = {(int64_t)p->log_id, valid_offset(r, p),
                                                    given->committed_metadata};
         if (p->error) continue;
@@ -104,13 +116,18 @@ static enum step serve_commit(struct request *r, struct tables *all) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
             request_log_refusal(
                 r, p->log, "the metadata of an offset has more than 4096 characters: shorten it");
-        } else if ((!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))) ||
-                   !group_table_commit(t, g, slice_of_text(p->log), &offset, r->c->now_ms)) {
+        } else if ((reason = store_offset(r, all, x, slice_of_text(p->log), &offset))) {
             p->error = KAFKA_INVALID_COMMIT_OFFSET_SIZE;
-            is_full = true;
+            limit = reason;
         }
     }
-    if (is_full) request_log_refusal(r, NULL, GROUPS_ARE_FULL);
+    if (limit) request_log_refusal(r, NULL, limit);
+    if (x) txn_table_write(&all->txns, x);
+}
+
+static enum step serve_commit(struct request *r, struct tables *all) {
+    enum kafka_error error = check_committer(r, &all->groups, false);
+    if (!error) store_offsets(r, all, NULL);
     put_results(r, error);
     return STEP_DONE;
 }
@@ -123,6 +140,56 @@ enum step offset_commit_begin(struct request *r) {
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
     if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
     return coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
+}
+
+/* ---- TxnOffsetCommit. Its request is converted to that of OffsetCommit. */
+
+enum { RETRIES_LOADING_VERSION = 3, BEGINS_VERSION = 5 };
+
+struct txn_commit {
+    struct partitions list; /* must be the first field */
+    struct txn_caller caller;
+    struct kafka_offset_commit_request converted;
+};
+
+static enum step serve_txn_commit(struct request *r, struct tables *all) {
+    struct txn_id *x;
+    enum kafka_error error =
+        txn_find(&all->txns, ((const struct txn_commit *)r->state)->caller, &x);
+    if (!error && !txn_bind(r, x, LANE_OFFSETS)) /* KafkaJS repeats only the second error */
+        error =
+            r->version >= RETRIES_LOADING_VERSION ? KAFKA_COORDINATOR_LOADING : KAFKA_UNKNOWN_TOPIC;
+    if (!error) error = txn_require_open(r, &all->txns, x, r->version >= BEGINS_VERSION);
+    if (!error) error = check_committer(r, &all->groups, true);
+    if (!error) store_offsets(r, all, x);
+    put_results(r, error);
+    return STEP_DONE;
+}
+
+enum step txn_offset_commit_begin(struct request *r) {
+    static const struct group_handler handler = {serve_txn_commit, put_results, NULL, WAITS_FOR_ALL,
+                                                 .needs_index = true};
+    const struct kafka_txn_offset_commit_request *in = r->in;
+    struct kafka_txn_offset_commit_reply *out = r->out;
+    struct txn_commit *x = r->state = REQUEST_NEW(r, struct txn_commit);
+    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
+    struct kafka_commit_partition *items = kafka_allocate(&r->arena, x->list.n, sizeof *items);
+    if (!items) return STEP_DONE;
+    for (size_t i = 0; i < x->list.n; i++) {
+        const struct kafka_txn_commit_partition *given = x->list.items[i].in;
+        items[i] = (struct kafka_commit_partition){given->partition_index, given->committed_offset,
+                                                   given->committed_leader_epoch,
+                                                   .committed_metadata = given->committed_metadata};
+        x->list.items[i].in = &items[i];
+    }
+    x->caller = TXN_CALLER(in);
+    x->converted = (struct kafka_offset_commit_request){
+        in->group_id, in->generation_id_or_member_epoch, in->member_id,
+        .group_instance_id = in->group_instance_id};
+    r->in = &x->converted;
+    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    put_results(r, error);
+    return error ? STEP_DONE : coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
 }
 
 /* ---- OffsetDelete */
@@ -145,7 +212,7 @@ static enum step serve_delete(struct request *r, struct tables *all) {
     const uint8_t *topic = NULL;
     bool is_read = false;
     for (struct partition *p = list->items; g && p < list->items + list->n; p++) {
-        if (!find_log(r, p)) continue;
+        if (!partitions_find_log(r, p)) continue;
         if (p->topic.data != topic)
             is_read = kafka_group_may_read(&g->group, p->topic) ||
                       consumer_group_subscribes(&g->consumers, p->topic);

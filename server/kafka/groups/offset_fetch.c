@@ -59,6 +59,15 @@ static struct kafka_committed_partition describe(struct request *r, uint64_t ind
         KAFKA_OK};
 }
 
+/* Withholds an offset that an open transaction may change, if the client asks for that. */
+static void check_stable(const struct request *r, const struct named_group *g, struct slice log,
+                         struct kafka_committed_partition *out) {
+    if (((const struct kafka_offset_fetch_request *)r->in)->require_stable &&
+        group_table_is_held(g, log))
+        *out = (struct kafka_committed_partition){
+            out->partition_index, -1, -1, {0}, KAFKA_UNSTABLE_OFFSET_COMMIT};
+}
+
 /* The logs of a topic are neighbours, because '#' sorts before all characters of its name. */
 static void list_all(struct request *r, const struct named_group *g,
                      struct kafka_committed_group *out) {
@@ -75,7 +84,8 @@ static void list_all(struct request *r, const struct named_group *g,
             topic = &out->topics.items[out->topics.n++];
             *topic = (struct kafka_committed_topic){request_copy(r, name), {at, 0}};
         }
-        *at++ = describe(r, *end ? strtoull(end + 1, NULL, 10) : 0, o);
+        *at = describe(r, *end ? strtoull(end + 1, NULL, 10) : 0, o);
+        check_stable(r, g, o->log, at++);
         topic->partitions.n++;
     }
 }
@@ -87,6 +97,7 @@ static void list_named(struct request *r, const struct named_group *g,
         const struct group_offset *o =
             p->error ? NULL : group_table_offset(g, slice_of_text(p->log));
         *out = describe(r, p->index, is_current(r, o) ? o : NULL);
+        if (!p->error) check_stable(r, g, slice_of_text(p->log), out);
         if (p->error == KAFKA_TOPIC_AUTHORIZATION_FAILED) out->error_code = p->error;
     }
 }

@@ -8,7 +8,8 @@
 static const struct {
     const struct table_type *type;
     size_t offset;
-} rows[] = {{&group_table_type, offsetof(struct tables, groups)}};
+} rows[] = {{&group_table_type, offsetof(struct tables, groups)},
+            {&txn_table_type, offsetof(struct tables, txns)}};
 enum { N_ROWS = sizeof rows / sizeof *rows };
 
 static void *table_at(struct tables *all, size_t i) {
@@ -19,6 +20,7 @@ struct tables *tables_new(uint64_t cluster_id) {
     struct tables *all = calloc(1, sizeof *all);
     for (size_t i = 0; all && i < N_ROWS; i++)
         rows[i].type->init(table_at(all, i), &all->journal, cluster_id);
+    if (all) all->txns.groups = &all->groups;
     return all;
 }
 

@@ -5,10 +5,12 @@
 #define SERVER_KAFKA_GROUPS_TABLES_H
 
 #include "server/kafka/groups/group_table.h"
+#include "server/kafka/groups/txn_table.h"
 
 struct tables {
     struct journal journal;
     struct group_table groups;
+    struct txn_table txns;
 };
 
 /* Returns empty tables, or NULL if out of memory. */

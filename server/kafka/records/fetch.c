@@ -53,7 +53,8 @@ static void answer(const struct fetch *x, const struct partition *p, struct kafk
     if (b->bytes.size_bytes) error = KAFKA_OK; /* the next fetch finds it again */
     out->records = (struct slice){b->bytes.data, b->bytes.size_bytes};
     out->error_code = error;
-    out->high_watermark = out->last_stable_offset = error ? -1 : (int64_t)p->end_offset;
+    out->last_stable_offset = error ? -1 : (int64_t)partitions_readable_end(p, true);
+    out->high_watermark = error ? -1 : (int64_t)p->end_offset;
     out->log_start_offset = error ? -1 : (int64_t)p->start_offset;
     out->preferred_read_replica = x->target && !error ? (int64_t)x->target : -1;
     /* Only the leader reports the errors after which a consumer gives up its position. */
@@ -106,8 +107,8 @@ static enum step check_offsets(struct request *r) {
         const struct kafka_fetch_partition *in = p->in;
         partitions_check_epoch(p, in->current_leader_epoch);
         f->offset = (uint64_t)in->fetch_offset;
-        f->owed_offset = p->end_offset;
-        f->is_due = f->offset < p->end_offset;
+        f->owed_offset = partitions_readable_end(p, x->reads_committed);
+        f->is_due = f->offset < f->owed_offset;
         if (!p->error && (f->offset < p->start_offset || f->offset > p->end_offset))
             p->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
@@ -206,6 +207,7 @@ enum step fetch_begin(struct request *r) {
     struct kafka_fetch_reply *out = r->out;
     struct fetch *x = r->state = REQUEST_NEW(r, struct fetch);
     if (!x) return STEP_DONE;
+    x->reads_committed = in->isolation_level != 0;
     x->session = fetch_session_begin(r);
     if (out->error_code) return STEP_DONE;
     if (x->session) {

@@ -5,6 +5,7 @@
 
 #include "server/kafka/connections/request.h"
 #include "kafka/packed.h"
+#include "base/clock.h"
 
 enum {
     ZSTD_VERSION = 10,
@@ -21,6 +22,8 @@ struct filling {
     size_t limit_bytes;  /* for this partition */
     bool fills_reply;    /* that limit is the rest of the reply's */
     bool is_scarce;
+    uint64_t omitted_end; /* the offset after the last omitted record */
+    size_t omitted_bytes;
     struct place place; /* at which the next fetch continues */
 };
 
@@ -125,10 +128,21 @@ static enum read_result add_block(struct filling *g, struct source_block *block)
     return READ_OK;
 }
 
+/* Passes an aborted block. Ends the reading after much of that work. */
+static enum read_result omit_block(struct filling *g, const struct source_block *block) {
+    g->f->offset = g->omitted_end = block->offset + block_data_count(&block->header);
+    g->reader.p->end_offset = max_u64(g->reader.p->end_offset, g->omitted_end);
+    g->place.seq = block->last_seq + 1;
+    g->omitted_bytes += block->header.length;
+    g->f->is_full = g->omitted_bytes >= REPLY_BYTES;
+    return READ_OK;
+}
+
 static enum read_result add_blocks(struct request *r, struct partition *p, struct filling *g) {
     struct fetched *f = g->f;
+    struct fetch *x = r->state;
     struct source_block block;
-    enum read_result result = reader_open(&g->reader, r, p, &((struct fetch *)r->state)->archive);
+    enum read_result result = reader_open(&g->reader, r, p, x->reads_committed, &x->archive);
     if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
     g->place.seq = g->reader.seq;
     g->reader.takes_groups = true;
@@ -139,9 +153,15 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
             break;
         }
         f->offset = max_u64(f->offset, block.offset);
-        result = block.bytes ? add_block(g, &block) : add_group(g);
+        result = block.is_aborted ? omit_block(g, &block)
+                 : block.bytes    ? add_block(g, &block)
+                                  : add_group(g);
         f->is_full |= expects_no_room(g, p);
     }
+    if (result == READ_ENDS && g->reader.kept_end > f->offset)
+        f->offset = g->omitted_end = g->reader.kept_end;
+    if (g->omitted_end && g->omitted_end == f->offset)
+        kafka_batches_add_filler(&f->batches, f->offset - 1, clock_wall_us());
     reader_close(&g->reader);
     g->place.log_id = p->log_id;
     g->place.offset = f->offset;

@@ -8,7 +8,7 @@
 struct fetched {
     struct kafka_batches batches;
     uint64_t offset;      /* of the next record to add */
-    uint64_t owed_offset; /* the end as of the read index */
+    uint64_t owed_offset; /* the readable end as of the read index */
     bool is_due;          /* it has to be read, also without a change */
     bool is_full;
 };
@@ -18,7 +18,7 @@ struct fetch {
     struct fetch_session *session; /* NULL: none. Otherwise `list` has only its due partitions */
     struct fetched *fetched;       /* one for each partition, without a session */
     size_t n_checked;              /* the first partitions of `list`, whose offsets are checked */
-    bool is_at_follower, is_steered;
+    bool reads_committed, is_at_follower, is_steered;
     enum kafka_error refusal; /* of all partitions */
     uint64_t target;          /* the follower to which the leader sends the consumer; 0: none */
     struct archive_wait archive;

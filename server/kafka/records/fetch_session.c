@@ -18,7 +18,7 @@ struct session_entry {
     struct partition partition; /* must be the first field */
     struct fetched fetched;
     struct kafka_fetch_partition in;
-    int64_t sent_start, sent_end; /* the offsets in its last answer; -1: none */
+    int64_t sent_start, sent_stable, sent_end; /* the offsets in its last answer; -1: none */
     TAILQ_ENTRY(session_entry) link;
     struct entries *queue; /* the one of its session that has it */
     uint8_t topic[];
@@ -243,11 +243,13 @@ void fetch_session_reply(struct request *r) {
     out->responses.n = 0;
     for (struct session_entry *e = TAILQ_FIRST(&x->session->joined); e; e = TAILQ_NEXT(e, link)) {
         const struct kafka_fetched_partition *answer = e->partition.out;
-        bool has_moved =
-            answer->log_start_offset != e->sent_start || answer->high_watermark != e->sent_end;
+        bool has_moved = answer->log_start_offset != e->sent_start ||
+                         answer->high_watermark != e->sent_end ||
+                         answer->last_stable_offset != e->sent_stable;
         if (is_quiet(answer) && !has_moved) continue;
         e->sent_start = answer->log_start_offset;
         e->sent_end = answer->high_watermark;
+        e->sent_stable = answer->last_stable_offset;
         if (!topic || slice_compare(topic->name, e->partition.topic) != 0) {
             topic = &out->responses.items[out->responses.n++];
             *topic = (struct kafka_fetched_topic){e->partition.topic, {next, 0}};

@@ -4,7 +4,7 @@
 
 #include "server/kafka/connections/state.h"
 
-step_fn produce_begin, init_producer_id_begin;
+step_fn produce_begin;
 step_fn fetch_begin;
 step_fn list_offsets_begin, delete_records_begin, offset_for_leader_epoch_begin;
 

@@ -18,8 +18,9 @@ struct search {
     uint64_t end_offset; /* at which the search seeks again */
     int64_t time_ms;     /* for which it searches */
     int64_t most_ms;     /* for MAX_TIMESTAMP: no record has a later time */
-    bool has_begun;      /* in that partition */
-    struct plans plans;  /* for DeleteRecords, one for each partition */
+    bool reads_committed;
+    bool has_begun;     /* in that partition */
+    struct plans plans; /* for DeleteRecords, one for each partition */
 };
 
 static void leave(struct request *r) {
@@ -82,7 +83,7 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     struct reader reader;
     struct source_block block;
     size_t until_bytes = r->c->work_bytes + STEP_BYTES;
-    enum read_result result = reader_open(&reader, r, p, &x->archive);
+    enum read_result result = reader_open(&reader, r, p, x->reads_committed, &x->archive);
     x->offset = max_u64(x->offset, p->start_offset);
     if (x->seq && x->offset < x->end_offset && !read_source_lacks(&reader.source, x->seq))
         reader.seq = x->seq;
@@ -91,7 +92,7 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
         bool is_older = (block.header.flags & BLOCK_PACKED) &&
                         kafka_latest_ms(block.bytes, &block.header) < x->time_ms;
-        if (!is_older &&
+        if (!is_older && !block.is_aborted &&
             ((result = reader_unpack(&reader, &block)) || find_time(p, &block, x->time_ms)))
             break;
         x->offset = max_u64(x->offset, block.offset + block_data_count(&block.header));
@@ -131,7 +132,8 @@ static void begin_partition(struct request *r, struct partition *p) {
         refuse(r, p, KAFKA_UNSUPPORTED_VERSION,
                "ask for the earliest offset, the latest one, or that of a time");
     out->timestamp = out->offset = -1;
-    if (in->timestamp == LATEST) out->offset = (int64_t)p->end_offset;
+    if (in->timestamp == LATEST)
+        out->offset = (int64_t)partitions_readable_end(p, x->reads_committed);
     if (in->timestamp == EARLIEST) out->offset = (int64_t)p->start_offset;
     if (in->timestamp == EARLIEST_LOCAL)
         out->offset = (int64_t)max_u64(p->start_offset, p->archived_offset);
@@ -163,6 +165,7 @@ enum step list_offsets_begin(struct request *r) {
     struct search *x = r->state = REQUEST_NEW(r, struct search);
     if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
     unsigned flags = 0;
+    x->reads_committed = in->isolation_level != 0;
     for (size_t i = 0; i < x->list.n; i++)
         if (needs_search(x->list.items[i].in)) flags = INDEX_APPLIED;
     if (r->version == 0) request_log_refusal(r, NULL, REQUEST_TOO_OLD);
@@ -230,7 +233,7 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
     if (p->error || offset <= p->start_offset) return READ_OK;
     uint64_t seq = offset == p->end_offset ? p->end_seq : 0;
     if (!seq) {
-        enum read_result result = reader_open(&reader, r, p, &x->archive);
+        enum read_result result = reader_open(&reader, r, p, false, &x->archive);
         if (result == READ_OK && offset > p->start_offset) result = reader_seek(&reader, offset);
         reader_close(&reader);
         if (result != READ_OK || !reader.seq) return result;

@@ -1,5 +1,5 @@
-/* Produce and InitProducerId. The partitions of a request are decoded and submitted one at a time,
- * within the limits of all appends (server/methods/append.c). Every `acks` waits for the quorum.
+/* Produce. The partitions of a request are decoded and submitted one at a time, within the limits
+ * of all appends (server/methods/append.c). Every `acks` waits for the quorum.
  *
  * A client may have several batches in flight, and sends a refused one again. So that no later one
  * overtakes it, such a refusal cuts the connection: it takes no further batch. */
@@ -12,9 +12,11 @@
 #include "server/kafka/connections/request.h"
 #include "server/methods/services.h"
 #include "server/kafka/topics/brokers.h"
+#include "server/kafka/groups/transactions.h"
 
 enum {
     HINT_VERSION = 10,
+    BEGINS_VERSION = 12,     /* its first batch begins a transaction */
     FIRST_VERSION = 3,       /* with batches of format 2 */
     LEAST_TIMEOUT_MS = 5000, /* with Kafka, the timeout only concerns acks=all */
     MOST_TIMEOUT_MS = 120000,
@@ -48,6 +50,9 @@ struct produce {
     bool has_indexed;
     bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
     struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
+    struct txn_caller caller; /* of its transactional batches; without a name: there are none */
+    uint64_t txn;             /* from the coordinator, like txn_error */
+    enum kafka_error txn_error;
 };
 enum pacing { PACE_NEEDED, PACE_PARKED, PACE_PASSED };
 
@@ -127,7 +132,9 @@ static enum kafka_error error_of(const struct replica_reply *reply) {
     if (reply->error.outcome != REPLOG_OUTCOME_NOT_APPLIED) return KAFKA_TIMED_OUT;
     if (cause == REPLOG_CAUSE_NO_LOG) return KAFKA_UNKNOWN_TOPIC;
     if (cause == CAUSE_PRODUCER_GAP) return KAFKA_OUT_OF_ORDER_SEQUENCE;
-    if (cause == CAUSE_PRODUCER_FENCED) return KAFKA_INVALID_PRODUCER_EPOCH;
+    if (cause == CAUSE_PRODUCER_FENCED || cause == CAUSE_TXN_ENDED)
+        return KAFKA_INVALID_PRODUCER_EPOCH;
+    if (cause == CAUSE_TXN_REFUSED) return KAFKA_INVALID_RECORD;
     if (cause == CAUSE_PRODUCER_UNKNOWN) return KAFKA_NOT_ENOUGH_REPLICAS;
     return reply->status == REPLOG_RESOURCE_EXHAUSTED ? KAFKA_STORAGE_ERROR : KAFKA_NOT_LEADER;
 }
@@ -162,6 +169,14 @@ static void submit(struct request *r, struct batch *b) {
     blob_unref(b->block);
 }
 
+/* Returns the transaction of a batch, or 0 unless it is one of the request's producer. */
+static uint64_t txn_of(const struct produce *x, struct slice batch) {
+    int64_t id, epoch;
+    bool is_own = x->txn && kafka_batch_find_txn(batch, &id, &epoch) &&
+                  id == x->caller.producer_id && epoch == x->caller.epoch;
+    return is_own ? x->txn : 0;
+}
+
 /* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
  * that no later batch of its producer overtakes it when the log appears. */
 static struct batch *decode(struct request *r, struct partition *p) {
@@ -175,6 +190,7 @@ static struct batch *decode(struct request *r, struct partition *p) {
                                   .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES,
                                   .packs = ((const struct produce *)r->state)->packs,
                                   .no_kv = log->no_kv,
+                                  .txn = txn_of(r->state, in->records),
                                   .compression =
                                       (enum topic_compression)log->topic[TOPIC_COMPRESSION]};
     uint64_t limit_bytes = log->topic[TOPIC_MAX_BATCH_BYTES] - 1;
@@ -286,6 +302,35 @@ static enum step submit_next(struct request *r) {
     return STEP_AGAIN;
 }
 
+/* A deposed leader must not fence a producer, so an error needs a read index. */
+static enum step find_txn(struct request *r, struct tables *all) {
+    struct produce *x = r->state;
+    struct txn_id *id;
+    x->txn_error = txn_find(&all->txns, x->caller, &id);
+    if (!x->txn_error)
+        x->txn_error = txn_require_open(r, &all->txns, id, r->version >= BEGINS_VERSION);
+    if (x->txn_error == KAFKA_COORDINATOR_LOADING)
+        x->txn_error = KAFKA_STORAGE_ERROR;
+    else if (x->txn_error && !r->index_term)
+        return coordinator_confirm(r);
+    else
+        coordinator_await(r, x->txn_error ? journal_mark(&all->journal) : id->begun_bytes);
+    if (!x->txn_error) x->txn = (uint64_t)id->stored.txn;
+    return STEP_DONE;
+}
+
+static void lack_txn(struct request *r, enum kafka_error error) {
+    (void)error;
+    ((struct produce *)r->state)->txn_error = KAFKA_NOT_LEADER;
+}
+
+static enum step join_txn(struct request *r) {
+    const struct produce *x = r->state;
+    r->leave = leave;
+    r->c->has_refused_batch |= x->txn_error != KAFKA_OK;
+    return x->txn_error ? refuse_rest(r, x->txn_error, NULL) : request_continue(r, submit_next);
+}
+
 static bool lacks_a_log(const struct request *r) {
     const struct produce *x = r->state;
     for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++)
@@ -296,6 +341,8 @@ static bool lacks_a_log(const struct request *r) {
 /* The copy of the logs suffices, because the core checks their ids. Only a read index can prove
  * that one is missing. */
 static enum step find_logs(struct request *r) {
+    static const struct group_handler in_txn = {find_txn, lack_txn, .wait = WAITS_FOR_MARKS,
+                                                .then = join_txn};
     struct produce *x = r->state;
     if (!x->has_indexed) {
         const struct topics_view view = replica_topics(r->s->replica);
@@ -306,7 +353,7 @@ static enum step find_logs(struct request *r) {
             return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, find_logs);
     }
     if (!r->topics) return refuse_rest(r, KAFKA_NOT_LEADER, r->refusal.text);
-    return request_continue(r, submit_next);
+    return x->caller.name.data ? coordinator_serve(r, &in_txn) : request_continue(r, submit_next);
 }
 
 /* A question of CORE_EV_PREPARE_BATCHES. */
@@ -377,33 +424,21 @@ enum step produce_begin(struct request *r) {
     r->has_no_reply = in->acks == 0;
     if (r->version < FIRST_VERSION) return refuse_rest(r, KAFKA_UNSUPPORTED_VERSION, NULL);
     if (in->acks < -1 || in->acks > 1) return refuse_rest(r, KAFKA_INVALID_REQUIRED_ACKS, NULL);
-    if (in->transactional_id.size_bytes > 0)
-        return refuse_rest(r, KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED, KAFKA_NO_TRANSACTIONS);
     if (r->c->cut_error) return refuse_rest(r, r->c->cut_error, NULL);
     size_t n_permitted = 0;
     for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++) {
         const struct kafka_produce_partition *sent = p->in;
         n_permitted += !p->error;
         x->wants_packs |= !p->error && kafka_batch_wants_packs(sent->records);
+        if (in->transactional_id.data && !x->caller.name.data &&
+            kafka_batch_find_txn(sent->records, &x->caller.producer_id, &x->caller.epoch))
+            x->caller.name = in->transactional_id;
     }
+    enum kafka_error error =
+        x->caller.name.data ? txn_permit(r, x->caller.name, ROLE_APPEND) : KAFKA_OK;
+    if (error) return refuse_rest(r, error, NULL);
     if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
     const struct topics_view view = replica_topics(r->s->replica);
     bool lacks_packs = x->wants_packs && view.may_pack && !view.packs;
     return request_continue(r, view.takes_batches && !lacks_packs ? find_logs : prepare);
-}
-
-/* An id is random, and needs no record. A counter would repeat ids after a restore, and a new batch
- * could then be taken for a known one. */
-enum step init_producer_id_begin(struct request *r) {
-    const struct kafka_init_producer_id_request *in = r->in;
-    struct kafka_init_producer_id_reply *out = r->out;
-    out->producer_id = out->producer_epoch = -1;
-    if (in->transactional_id.data) {
-        out->error_code = KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
-        request_log_refusal(r, NULL, KAFKA_NO_TRANSACTIONS);
-        return STEP_DONE;
-    }
-    out->producer_id = (int64_t)(random_u64() >> 1);
-    out->producer_epoch = 0;
-    return STEP_DONE;
 }

@@ -49,13 +49,15 @@ static enum read_result result_of(struct reader *reader, replog_status status,
 }
 
 enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
-                             struct archive_wait *wait) {
+                             bool reads_committed, struct archive_wait *wait) {
     replog_error err;
     if (!wait->c) *wait = (struct archive_wait){{.wake = wake}, r->c};
-    *reader = (struct reader){
-        .r = r,
-        .p = p,
-        .source = {.replica = r->s->replica, .waiter = &wait->waiter, .takes_packed = true}};
+    *reader = (struct reader){.r = r,
+                              .p = p,
+                              .source = {.replica = r->s->replica,
+                                         .waiter = &wait->waiter,
+                                         .takes_packed = true,
+                                         .takes_uncommitted = !reads_committed}};
     memcpy(reader->source.log.name, p->log, strlen(p->log) + 1);
     r->c->work_bytes += OPEN_BYTES;
     const struct store *store = replica_store(r->s->replica);
@@ -94,6 +96,8 @@ static void close_kept(struct reader *reader) {
 }
 
 void reader_close(struct reader *reader) {
+    struct partition *p = reader->p;
+    p->stable_offset = max_u64(p->stable_offset, log_state_stable_offset(&reader->source.log));
     close_kept(reader);
     kept_list_free(&reader->records);
     buffer_free(&reader->block);
@@ -107,6 +111,8 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
         return READ_FAILED;
     }
     if (offset >= reader->source.log.end.records) return READ_ENDS;
+    if (!reader->source.takes_uncommitted && offset >= log_state_stable_offset(&reader->source.log))
+        return READ_ENDS;
     if (reader->p->compacts && offset < reader->source.log.dropped.records)
         return open_kept(reader, offset);
     reader->seq = reader_find_place(reader->r->c->port, reader->p->log_id, offset).seq;
@@ -185,7 +191,7 @@ enum read_result reader_next(struct reader *reader, struct source_block *block) 
         if (block->is_pending) return READ_PENDING;
         if (block->is_end) return READ_ENDS;
         reader->seq = max_u64(reader->seq, block->last_seq + 1);
-    } while (!block->bytes);
+    } while (!block->bytes && !block->is_aborted);
     reader->r->c->work_bytes += block->header.length;
     return READ_OK;
 }

@@ -32,7 +32,7 @@ struct reader {
     struct store *store;
     struct store_scan *kept; /* NULL: the reader is among the real blocks */
     uint64_t kept_end;       /* up to this offset, there may be gaps */
-    bool takes_groups;       /* set by the caller: a block without bytes then stands for `entry` */
+    bool takes_groups; /* set by the caller: any other block without bytes stands for `entry` */
     struct kept_entry entry;
     struct kept_list records; /* of that entry */
     size_t n_returned;
@@ -41,14 +41,14 @@ struct reader {
 /* Opens a partition after its read index, and raises its start and end to those in the store.
  * Close the reader after any result. */
 enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
-                             struct archive_wait *wait);
+                             bool reads_committed, struct archive_wait *wait);
 /* Moves to the block with an offset. One below the start fails with OFFSET_OUT_OF_RANGE. */
 enum read_result reader_seek(struct reader *reader, uint64_t offset);
 /* Moves to the first block that may have a record from `offset` on with that time, or a later one.
  * If the blocks up to *end_offset have no such record, seek again from there. */
 enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,
                                   uint64_t *end_offset);
-/* Returns the next block, whose bytes are valid until the next call. */
+/* Returns the next block, whose bytes are valid until the next call. An aborted one has none. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
 /* Makes the records of that block readable, if it is packed. */
 enum read_result reader_unpack(struct reader *reader, struct source_block *block);

@@ -132,7 +132,8 @@ static bool is_bouncing(struct seat *seat, struct partitions list, uint64_t now_
         if (p->error || (is_recent && p->log_id != seat->probe.log_id)) continue;
         uint64_t offset = (uint64_t)((const struct kafka_fetch_partition *)p->in)->fetch_offset;
         bool is_in_vain = is_recent && offset == seat->probe.offset &&
-                          (offset < p->end_offset || now_ms < seat->probe.sent_ms + AT_ONCE_MS);
+                          (offset < partitions_readable_end(p, true) ||
+                           now_ms < seat->probe.sent_ms + AT_ONCE_MS);
         seat->probe.n_returns = is_in_vain ? seat->probe.n_returns + 1 : 0;
         seat->probe.log_id = p->log_id;
         seat->probe.offset = offset;

@@ -92,6 +92,13 @@ void partitions_fail(struct partitions list, enum kafka_error error) {
         if (!partitions_at(list, i)->error) partitions_at(list, i)->error = error;
 }
 
+bool partitions_find_log(const struct request *r, struct partition *p) {
+    const struct topic_log *log = p->error ? NULL : topics_find(r->topics, slice_of_text(p->log));
+    if (log) p->log_id = log->id;
+    if (!log && p->error != KAFKA_TOPIC_AUTHORIZATION_FAILED) p->error = KAFKA_UNKNOWN_TOPIC;
+    return log != NULL;
+}
+
 void partitions_check_epoch(struct partition *p, int64_t current_leader_epoch) {
     if (p->error || current_leader_epoch < EPOCHS_LOWEST || current_leader_epoch == p->leader_epoch)
         return;
@@ -123,6 +130,7 @@ static void look_up(const struct indexing *x, struct partition *p, const struct 
     p->start_offset = log_state_start_offset(s);
     p->end_offset = s->end.records;
     p->end_seq = s->last_seq + 1;
+    p->stable_offset = log_state_stable_offset(s);
     p->is_held = (x->flags & INDEX_HOLDERS) && consumer_table_limit(log->consumers) != UINT64_MAX;
     p->size_bytes = log_state_local_bytes(s) + log->key_bytes;
     p->leader_epoch = epochs_at(&log->epochs, x->r->epoch_term);

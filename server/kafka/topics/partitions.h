@@ -14,6 +14,7 @@ struct partition {
     enum kafka_error error; /* the first one */
     /* The rest is set by a read index, unless there is an error. */
     uint64_t log_id, start_offset, end_offset;
+    uint64_t stable_offset;   /* of the stable place, or else of an end */
     uint64_t end_seq;         /* a seq from which the next record has end_offset */
     uint64_t archived_offset; /* the records before it have moved to the archive */
     uint64_t size_bytes;      /* of its blocks and keys on this member */
@@ -29,6 +30,12 @@ struct partitions {
 };
 static inline struct partition *partitions_at(struct partitions list, size_t i) {
     return list.scattered ? list.scattered[i] : &list.items[i];
+}
+
+/* Returns the offset up to which a consumer can read: with read_committed, the last stable one. */
+static inline uint64_t partitions_readable_end(const struct partition *p, bool reads_committed) {
+    return reads_committed ? min_u64(max_u64(p->stable_offset, p->start_offset), p->end_offset)
+                           : p->end_offset;
 }
 
 /* Where a TOPIC of messages.def has its fields, in bytes. */
@@ -50,6 +57,8 @@ bool partitions_list(struct request *r, size_t n_topics, const void *from, struc
                      void *to, struct topic_layout out, enum role role, struct partitions *list);
 /* Sets the log and the error of a partition with a topic and an index, as PARTITIONS_LIST does. */
 void partitions_name(struct request *r, struct partition *p, enum role role);
+/* Returns true if the request's `topics` has the log, and sets log_id. Otherwise sets the error. */
+bool partitions_find_log(const struct request *r, struct partition *p);
 /* Sets the error of all partitions that have none. */
 void partitions_fail(struct partitions list, enum kafka_error error);
 /* Sets the error of a partition after its read index, if the client has sent another epoch. */

@@ -19,6 +19,7 @@
 #include "wal/wal.h"
 #include "wire/peer.h"
 #include "wire/work.h"
+#include "state/settling.h"
 
 enum { CORE_MAX_PEERS = 32 };       /* members, and directories that want to become members */
 enum { CORE_STORE_LAGS_MS = 2000 }; /* from this lag on, a store is reported as lagging */
@@ -219,6 +220,7 @@ enum search_kind {
     SEARCH_CARRY,
     SEARCH_TIMERS,
     SEARCH_PRODUCERS,
+    SEARCH_SETTLING,
     SEARCH_KINDS
 };
 struct core_search {
@@ -232,6 +234,7 @@ struct core_search {
         struct carry_gather *carry;
         struct timer_search *timers;
         struct producer_load *producers;
+        struct settling *settling;
     };
 };
 
@@ -242,6 +245,7 @@ struct core_batch {
     uint64_t term;                 /* not 0: the append is valid only in this term */
     bool follows_refusal;          /* the port has refused an earlier batch of its connection */
     bool uses_reserve; /* it is taken on full disks, because readers need it for their backlog */
+    bool ends_txn;     /* likewise, without a limit: it has or precedes the end of a transaction */
 };
 
 struct core_append {
@@ -456,6 +460,9 @@ struct core_event {
             bool outlasts_lag; /* do not fail because this member is behind */
             bool wait_applied; /* reply only after the store has applied the index */
             bool needs_names; /* fail if this member does not know the consumers and sessions yet */
+            /* For a log with transactions, by its log_name_hash; 0: none. Waits until its records
+             * up to decided_seq are decided, or if that is 0, until its view has all commits. */
+            uint64_t log_hash, decided_seq;
         } read_index;
         struct {
             uint64_t upto;

@@ -13,6 +13,7 @@
 #include "state/consumer_table.h"
 #include "state/window.h"
 #include "core/common/link_flow.h"
+#include "core/common/catalog_state.h"
 
 enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
 
@@ -283,24 +284,6 @@ struct local_log {
     uint64_t appends, appended_bytes;   /* counters of this member's appends as leader */
 };
 
-/* ---- catalog.c */
-
-/* A block or a part of a named log that is not committed yet. */
-struct named_block {
-    uint64_t log_hash, first_seq, last_seq;
-    struct log_mark part; /* zeros: no records enter the log */
-    struct timer_change timers;
-};
-struct catalog {
-    struct log_table *table;    /* as of the last committed record */
-    struct named_block *blocks; /* the blocks before `first` are committed */
-    size_t first, n, capacity;
-    uint64_t changed_seq; /* the last committed record that has changed a named log */
-    uint64_t timers_seq;  /* the last committed record that has set a timer */
-    uint64_t version;     /* rises when a log is created, set or deleted */
-    uint64_t sampled_ms;  /* of the last samples for the rates */
-};
-
 /* ---- replication.c */
 
 /* A leader's stream of blocks to one follower. */
@@ -453,7 +436,7 @@ struct read_queue {
 };
 
 /* A read passes through these queues. Each is sorted by the position that its reads wait for. */
-enum read_stage { READS_ASKING, READS_COMMITTING, READS_APPLYING, READ_STAGES };
+enum read_stage { READS_ASKING, READS_COMMITTING, READS_DECIDING, READS_APPLYING, READ_STAGES };
 
 struct read_indexes {
     struct read_queue queues[READ_STAGES];
@@ -463,6 +446,7 @@ struct read_indexes {
     uint64_t asked_ms;     /* time of the last request */
     /* The member that received the last request; 0: none, or this member's raft core. */
     uint64_t asked;
+    uint64_t decided_seq; /* READS_DECIDING was checked up to this commit seq */
 };
 
 /* ---- replay.c */
@@ -786,6 +770,7 @@ struct core {
     struct trimmer trimmer;
     struct compactor compactor;
     struct carry carry;
+    struct settler settler;
     struct archiving archiving;
     struct seeding seeding;
     struct times times;

@@ -6,19 +6,28 @@
 
 #include "base/array.h"
 #include "base/check.h"
+#include "state/transactions.h"
 
 enum { SAMPLE_MS = 5000 };
+
+static void free_begun(const struct named_block *b) {
+    if (!b->begun) return;
+    blob_unref(b->begun->name);
+    free(b->begun);
+}
 
 void catalog_load(struct core *c, struct log_table *table) {
     struct catalog *k = &c->catalog;
     log_table_free(k->table);
     k->table = table;
+    catalog_truncate(c, 0);
     k->first = k->n = 0;
     k->version++;
 }
 
 void catalog_free(struct core *c) {
     log_table_free(c->catalog.table);
+    catalog_truncate(c, 0);
     free(c->catalog.blocks);
 }
 
@@ -30,9 +39,18 @@ static bool add_parts(struct catalog *k, const uint8_t *bytes, const struct bloc
         struct block_header own = part_header(h, &part);
         if (!ARRAY_GROW(k->blocks, k->n, k->capacity)) return false;
         k->blocks[k->n++] =
-            (struct named_block){log_name_hash(part.log), own.first_seq, block_last_seq(&own),
+            (struct named_block){log_name_hash(part.log),
+                                 own.first_seq,
+                                 block_last_seq(&own),
                                  part_enters_log(&part) ? log_mark_of(&own) : (struct log_mark){0},
-                                 timer_change_of(h, &part)};
+                                 timer_change_of(h, &part),
+                                 part.kind,
+                                 part.txn,
+                                 NULL};
+        if (part.kind != PART_BEGIN) continue;
+        struct open_txn *begun = k->blocks[k->n - 1].begun = malloc(sizeof *begun);
+        if (!begun) return false;
+        *begun = txn_describe_begin(h, &part);
     }
     return true;
 }
@@ -56,7 +74,8 @@ bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header
 
 void catalog_truncate(struct core *c, uint64_t keep_seq) {
     struct catalog *k = &c->catalog;
-    while (k->n > k->first && k->blocks[k->n - 1].last_seq > keep_seq) k->n--;
+    while (k->n > k->first && k->blocks[k->n - 1].last_seq > keep_seq)
+        free_begun(&k->blocks[--k->n]);
 }
 
 static void commit_timers(struct catalog *k, struct named_log *log, const struct named_block *b) {
@@ -66,12 +85,30 @@ static void commit_timers(struct catalog *k, struct named_log *log, const struct
     k->timers_seq = b->last_seq;
 }
 
+static void end_share(const struct txn_end *end, struct named_log *log, struct txn_share share) {
+    (void)share;
+    if (log->state.txns.settled_seq) ((struct catalog *)end->user)->unsettled_seq = end->seq;
+}
+
+static void commit_txn(struct catalog *k, struct named_log *log, const struct named_block *b) {
+    if (b->kind == PART_BEGIN) CHECK_MEMORY(open_txns_begin(log_table_txns(k->table), b->begun));
+    if (b->kind == PART_TXN_PRODUCED)
+        CHECK_MEMORY(txn_add_batch(k->table, log, b->txn, b->first_seq, b->last_seq));
+    if (b->kind >= PART_COMMIT)
+        txn_apply_end(k->table,
+                      &(struct txn_end){b->txn, b->last_seq, b->kind == PART_COMMIT, end_share, k});
+}
+
 void catalog_commit_blocks(struct core *c, uint64_t seq) {
     struct catalog *k = &c->catalog;
     for (; k->first < k->n && k->blocks[k->first].last_seq <= seq; k->first++) {
         const struct named_block *b = &k->blocks[k->first];
         struct named_log *log = log_table_find_hash(k->table, b->log_hash);
-        if (log && b->part.bytes) log_state_add(&log->state, b->first_seq, b->last_seq, b->part);
+        if (log && b->txn) commit_txn(k, log, b);
+        free_begun(b);
+        if (log && b->part.bytes)
+            log_state_add(&log->state, b->first_seq, b->last_seq, b->part, b->txn);
+        if (log && log->state.txns.settled_seq) k->unsettled_seq = b->last_seq;
         if (log && (b->timers.added.n || b->timers.ended_bytes)) commit_timers(k, log, b);
         k->changed_seq = b->last_seq;
     }
@@ -155,10 +192,34 @@ void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t
         struct named_log *log = part_enters_log(&part) ? catalog_find(c, part.log) : NULL;
         struct block_header own = part_header(&h, &part);
         if (log) catalog_propose_data(log, block_data_seq(&own), block_data_count(&own));
+        if (log && part.kind == PART_TXN_PRODUCED) log->proposed.has_txns = true;
+        struct open_txn *ended = part.kind >= PART_COMMIT
+                                     ? open_txns_find(log_table_txns(c->catalog.table), part.txn)
+                                     : NULL;
+        if (ended) ended->ending_term = raft_term(c->raft);
     }
 }
 
 uint64_t catalog_last_data_seq(struct core *c, struct named_log *log) {
     uint64_t own_seq = catalog_proposed(c, log)->data_seq;
     return own_seq ? own_seq : log->state.end.data_seq;
+}
+
+const struct open_txn *catalog_find_txn(const struct core *c, uint64_t txn) {
+    const struct open_txn *x = open_txns_find(log_table_txns(c->catalog.table), txn);
+    return x && x->ending_term != raft_term(c->raft) ? x : NULL;
+}
+
+bool catalog_has_open_txns(const struct core *c) {
+    for (size_t i = c->catalog.first; i < c->catalog.n; i++)
+        if (c->catalog.blocks[i].begun) return true;
+    return log_table_txns(c->catalog.table)->n > 0;
+}
+
+bool catalog_has_timers(const struct core *c, const struct named_log *log) {
+    uint64_t hash = log_name_hash(slice_of_text(log->state.name));
+    for (size_t i = c->catalog.first; i < c->catalog.n; i++)
+        if (c->catalog.blocks[i].timers.added.n && c->catalog.blocks[i].log_hash == hash)
+            return true;
+    return log->state.timers.n > 0;
 }

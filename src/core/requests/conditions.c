@@ -409,7 +409,9 @@ bool conditions_are_met(struct core *c, const struct core_append *a, struct name
                         struct rejected_record *rejected) {
     for (uint32_t i = 0; (a->flags & BLOCK_LOG) && i < a->n_conditions; i++) {
         const struct named_log *its = log_of(c, &a->conditions[i], log);
-        if (its && (!its->state.no_kv || a->conditions[i].key.size_bytes == 0)) continue;
+        if (its && !catalog_has_had_txns(its) &&
+            (!its->state.no_kv || a->conditions[i].key.size_bytes == 0))
+            continue;
         *rejected = (struct rejected_record){.condition = its ? REJECTED_NO_KV : REJECTED_NO_LOG};
         return false;
     }

@@ -8,7 +8,8 @@
 
 enum order_target job_orders_find(struct job_queue *q, const struct work_request *r,
                                   enum order_target known) {
-    if (r->kind != WORK_SKIP || !q->log || r->seq > q->log->state.end.data_seq ||
+    if (r->kind != WORK_SKIP || !q->log ||
+        r->seq > log_state_cap_seq(&q->log->state, q->log->state.end.data_seq) ||
         job_window_find(&q->window, r->seq) || job_window_has_ended(&q->window, r->seq))
         return TARGET_OTHER;
     if (known == TARGET_WAITING) return known;

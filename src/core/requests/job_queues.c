@@ -218,15 +218,20 @@ struct job_time job_queues_now(const struct core *c) {
 
 /* ---- Which fetch a queue needs */
 
-/* Returns a seq after which the log has no committed PUT or DELETE. */
+/* Returns `seq`, or the last seq before an open transaction. Later records are no jobs yet. */
+static uint64_t decided_upto(const struct job_queue *q, uint64_t seq) {
+    return q->log ? log_state_cap_seq(&q->log->state, seq) : seq;
+}
+
+/* Returns a seq after which the log has no PUT or DELETE that can be a job now. */
 static uint64_t data_seq(const struct core *c, const struct job_queue *q) {
-    return q->log ? q->log->state.end.data_seq : core_committed_data_seq(c);
+    return q->log ? decided_upto(q, q->log->state.end.data_seq) : core_committed_data_seq(c);
 }
 
 /* Returns the last seq that a fetch can read. Jobs are only opened where records are counted. */
 static uint64_t readable_seq(const struct core *c, const struct job_queue *q) {
     const struct job_window *w = &q->window;
-    if (q->log) return c->replay.applied_seq;
+    if (q->log) return decided_upto(q, c->replay.applied_seq);
     uint64_t seq = min_u64(raft_commit(c->raft), raft_persisted(c->raft));
     return w->counted_seq < w->consumer.placed_seq ? min_u64(seq, w->counted_seq - 1) : seq;
 }
@@ -258,6 +263,7 @@ static unsigned lanes_wanted(struct core *c, const struct job_queue *q) {
 static bool wants_records(struct core *c, const struct job_queue *q) {
     if (c->work.reply_bytes >= ALL_BYTES) return false;
     bool wants_new = new_wanted(c, q) > 0;
+    if (wants_new && q->log) c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->log->released_seq);
     if (wants_new && q->log &&
         (q->is_starved || job_window_count(&q->window, SET_READY + LANE_RETRY)))
         c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, data_seq(c, q));
@@ -281,7 +287,8 @@ static bool choose(struct core *c, struct job_queue *q, enum job_fetch_kind *kin
     }
     c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->returned_seq);
     if (c->replay.applied_seq < q->returned_seq) return false;
-    if (data_seq(c, q) < w->fetch_seq) job_window_skip_to(w, raft_commit(c->raft) + 1);
+    if (data_seq(c, q) < w->fetch_seq)
+        job_window_skip_to(w, decided_upto(q, raft_commit(c->raft)) + 1);
     c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->check_seq);
     bool finds = q->check_seq && readable_seq(c, q) >= q->check_seq;
     bool counts = w->counted_seq < w->consumer.placed_seq, reads = wants_records(c, q);
@@ -401,6 +408,7 @@ static void take_results(struct core *c, struct job_queue *q, struct job_fetch *
         q->checked_seq = f->next_seq > f->from_seq ? f->from_seq : 0;
         q->is_record = f->n_new > 0;
     } else if (q->is_loaded) {
+        q->window.has_passed_aborted |= f->has_aborted;
         job_window_fetched(&q->window, f);
     } else {
         const struct consumer *consumer = find_consumer(c, q, &q->log);

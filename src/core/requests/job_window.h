@@ -17,6 +17,7 @@ struct job_round {
 };
 
 struct job_window {
+    bool has_passed_aborted; /* since its last WORK record: its position has moved without a job */
     /* Set by its owner */
     struct consumer consumer; /* with the present settings */
     size_t max_open;

@@ -63,6 +63,12 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
                      fx);
         return false;
     }
+    if (log_is_internal(log->state.topic) && catalog_has_open_txns(c)) {
+        fx_refuse(
+            c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+            "this log decides the open transactions: end them first, see 'replog transaction list'");
+        return false;
+    }
     const char *holder = event->log.is_forced ? NULL : find_holder(c, log);
     record->id = log->state.id;
     if (holder)

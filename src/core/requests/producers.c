@@ -21,6 +21,7 @@
 
 enum {
     RETRY_MS = 250,
+    MAX_PASSED_SLOTS = 64, /* in the search for a slot */
     PACKS_MS = 2000,
     LEAST_FREE_BYTES = 4 << 20, /* of the reserve, which stay for truncations and deletions */
     OVERDRAFT_BYTES = 256 << 10 /* of batches with uses_reserve that are taken even below that */
@@ -94,6 +95,7 @@ struct batch_candidate {
     const struct core_event *event;
     struct part part;
     struct named_log *log;
+    uint64_t begin_seq;             /* of the batch's transaction; 0: none */
     struct known_producer producer; /* before the batch; only if the part has a producer */
     bool is_first;                  /* the batch begins the producer's sequence in this log */
 };
@@ -134,18 +136,37 @@ static bool may_precede_adoption(const struct core *c, uint64_t seq) {
     return seq <= min_u64(end_seq, c->producers.inherited_seq);
 }
 
+/* Returns true if the newest batch of a transactional producer may still be undecided. */
+static bool is_in_open_txn(const struct core *c, const struct known_producer *p) {
+    const struct open_txns *open = log_table_txns(c->catalog.table);
+    if (open->n == 0 || p->seq < open->items[0].begin_seq) return false;
+    const struct named_log *log = log_table_find_id(c->catalog.table, p->state.log_id);
+    for (size_t i = 0; log && i < log->shares.n; i++)
+        if (log->shares.items[i].last_seq == p->seq) return true;
+    return p->seq > raft_commit(c->raft);
+}
+
+/* Returns true if a producer may still send a batch again. */
+static bool needs_slot(const struct core *c, const struct known_producer *p) {
+    if (p->state.is_transactional) return is_in_open_txn(c, p);
+    return p->state.used_us + c->options.producer_use_ms * UINT64_C(1000) > times_now_us(c);
+}
+
 /* Chooses the slot of an unknown producer. Returns false if it has refused the batch. */
 static bool find_slot(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
-    const struct producer_table *table = c->producers.load.table;
+    struct producer_table *table = c->producers.load.table;
     k->producer.state = (struct producer){.id = numbers->producer_id,
                                           .log_id = k->log->state.id,
                                           .slot = (uint32_t)producer_table_count(table)};
     if (k->producer.state.slot < c->options.max_producers) return true;
-    const struct producer *oldest = &producer_table_oldest(table)->state;
-    k->producer.state.slot = oldest->slot;
-    if (oldest->used_us + c->options.producer_use_ms * UINT64_C(1000) <= times_now_us(c))
-        return true;
+    for (int i = 0; i < MAX_PASSED_SLOTS; i++) {
+        const struct known_producer oldest = *producer_table_oldest(table);
+        k->producer.state.slot = oldest.state.slot;
+        if (!needs_slot(c, &oldest)) return true;
+        if (!upgrade_has_level(c, LEVEL_TXNS)) break; /* all later slots are needed, too */
+        CHECK(producer_table_put(table, &oldest));
+    }
     log_limit(c->options.log, "producers", c->options.max_producers, "");
     fx_refuse(c, fx, k->event->token, REPLOG_RESOURCE_EXHAUSTED,
               "%u pairs of a producer and a partition were used within the last %u s, which is the "
@@ -163,7 +184,9 @@ static bool is_next(struct core *c, struct batch_candidate *k, struct pending *p
         producer_table_find(c->producers.load.table, numbers->producer_id, k->log->state.id);
     if (!known) return find_slot(c, k, fx) && may_begin(c, k, fx);
     k->producer = *known;
-    enum producer_verdict verdict = producer_check(&known->state, numbers, &p->offset);
+    /* Some clients use sequences again after an abort. Such a batch is no repetition. */
+    if (known->seq < k->begin_seq) memset(k->producer.state.counts, 0, sizeof known->state.counts);
+    enum producer_verdict verdict = producer_check(&k->producer.state, numbers, &p->offset);
     if (verdict == PRODUCER_AHEAD && may_precede_adoption(c, known->seq))
         return may_begin(c, k, fx);
     if (verdict == PRODUCER_AHEAD || verdict == PRODUCER_BEHIND)
@@ -186,6 +209,7 @@ static bool append(struct core *c, struct batch_candidate *k, struct pending *p,
     if (k->part.producer) {
         producer_advance(&k->producer.state, &a->batch->numbers, p->offset);
         k->producer.state.used_us = p->time_us;
+        k->producer.state.is_transactional = k->part.txn != 0;
         producer_encode(&k->producer.state, a->block->data + (k->part.producer - a->block->data));
     }
     p->last_seq = local_log_append(c, a, k->log, fx);
@@ -204,11 +228,43 @@ static bool has_space(struct core *c, const struct core_event *event, struct cor
         return admission_has_space(c, event->token, size_bytes, true, fx);
     bool overdraws = c->space.blocks_deletes && !space_suffices(c, LEAST_FREE_BYTES + size_bytes);
     uint64_t overdrawn_bytes = overdraws ? c->producers.overdrawn_bytes + size_bytes : 0;
-    if (overdrawn_bytes > OVERDRAFT_BYTES || c->space.successor)
+    if ((overdrawn_bytes > OVERDRAFT_BYTES && !event->append.batch->ends_txn) || c->space.successor)
         return admission_has_space(c, event->token, size_bytes, false, fx);
     if (!admission_has_memory(c, event->token, size_bytes, fx)) return false;
     c->producers.overdrawn_bytes = overdrawn_bytes;
     return true;
+}
+
+/* Returns why a log takes no transactions, or NULL. A view that lags would break the conditions
+ * and the TTLs for which a plain log has its keys. */
+static const char *find_obstacle(const struct core *c, const struct named_log *log) {
+    if (log->state.no_kv || catalog_has_had_txns(log)) return NULL;
+    if (log->state.topic[TOPIC_POLICY] == TOPIC_DELETES)
+        return "a log with a key-value view takes no transactions: use 'replog topic create'";
+    if (!catalog_has_timers(c, log)) return NULL;
+    return "a compacted topic with timers or TTLs takes no transactions: wait until they end";
+}
+
+/* Returns true if the batch may enter its transaction. Otherwise refuses it. */
+static bool may_join_txn(struct core *c, struct batch_candidate *k, struct core_effects *fx) {
+    const struct open_txn *x = catalog_find_txn(c, k->part.txn);
+    const char *obstacle = x ? find_obstacle(c, k->log) : "the transaction of the batch has ended";
+    if (obstacle) {
+        fx_refuse_caused(c, fx, k->event->token, REPLOG_FAILED_PRECONDITION,
+                         (struct cause){x ? CAUSE_TXN_REFUSED : CAUSE_TXN_ENDED, 0}, "%s",
+                         obstacle);
+        return false;
+    }
+    k->begin_seq = x->begin_seq;
+    if (log_table_txns(c->catalog.table)->n_shares < TXNS_MAX_SHARES ||
+        txn_shares_find(&k->log->shares, k->part.txn))
+        return true;
+    fx_refuse(
+        c, fx, k->event->token, REPLOG_RESOURCE_EXHAUSTED,
+        "all open transactions together have %d partitions, which is the limit: retry, or end some",
+        TXNS_MAX_SHARES);
+    *k->event->append.is_aborted = true;
+    return false;
 }
 
 /* Returns false if it has refused the batch for now. */
@@ -231,6 +287,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
         reads_refuse(c, event, &why, fx);
         return true;
     }
+    if (k.part.kind == PART_TXN_PRODUCED && !may_join_txn(c, &k, fx)) return true;
     if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
     if (!has_space(c, event, fx)) return false;
     if (!upgrade_invite(c, LEVEL_EPOCHS)) (void)upgrade_invite(c, LEVEL_PACKS);

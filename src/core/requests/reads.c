@@ -13,6 +13,7 @@
 #include "core/requests/reads.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "core/common/effects.h"
@@ -21,6 +22,8 @@
 #include "core/common/times.h"
 #include "core/common/upcalls.h"
 #include "core/requests/admission.h"
+#include "state/transactions.h"
+#include "base/visible.h"
 
 enum {
     MAX_READS = 32768,
@@ -40,7 +43,8 @@ struct read_wait {
     uint64_t peer, peer_context; /* the other member, and the context of its request */
     uint64_t deadline_ms;
     uint64_t time_us; /* at its index: a later time could end a key whose renewal the index lacks */
-    bool wait_applied, needs_names, outlasts_lag;
+    uint64_t log_hash, awaited_seq; /* for READS_DECIDING */
+    bool wait_applied, needs_names, outlasts_lag, awaits_view;
 };
 
 /* ---- Queues */
@@ -145,6 +149,9 @@ void reads_request(struct core *c, const struct core_event *event, struct core_e
     r->wait_applied = event->read_index.wait_applied;
     r->needs_names = event->read_index.needs_names;
     r->outlasts_lag = event->read_index.outlasts_lag;
+    r->log_hash = event->read_index.log_hash;
+    r->awaited_seq = event->read_index.decided_seq;
+    r->awaits_view = !r->awaited_seq;
 }
 
 void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
@@ -256,14 +263,46 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
     drop(c, r);
 }
 
+/* Returns true if the read has to wait for the end of a transaction, or for a SETTLE. Otherwise
+ * raises its position to include those records. */
+static bool awaits_txn(const struct core *c, struct read_wait *r) {
+    const struct named_log *log =
+        r->log_hash ? log_table_find_hash(c->catalog.table, r->log_hash) : NULL;
+    if (!log || !(r->awaits_view ? log->state.txns.settled_seq : log->state.txns.owed_seq))
+        return false;
+    if (!r->awaited_seq) r->awaited_seq = log->state.txns.owed_seq;
+    if (r->awaited_seq >
+        (r->awaits_view ? log->state.txns.settled_seq : log_state_cap_seq(&log->state, UINT64_MAX)))
+        return true;
+    r->position = raft_commit(c->raft);
+    return false;
+}
+
+static void review_deciding(struct core *c) {
+    struct read_wait *r = c->reads.queues[READS_DECIDING].first;
+    if (!r || c->reads.decided_seq == raft_commit(c->raft)) return;
+    c->reads.decided_seq = raft_commit(c->raft);
+    c->reads.queues[READS_DECIDING] = (struct read_queue){0};
+    for (struct read_wait *next; r; r = next) {
+        next = r->next;
+        enqueue(c, awaits_txn(c, r) ? READS_DECIDING : READS_APPLYING, r);
+    }
+}
+
 void reads_settle(struct core *c, struct core_effects *fx) {
     struct read_wait *r;
     if (c->reads.n == 0) return;
+    review_deciding(c);
     while ((r = dequeue(c, READS_COMMITTING, raft_commit(c->raft)))) {
-        if (r->wait_applied)
+        if (awaits_txn(c, r)) {
+            /* The error with the transaction's name has to arrive before the client gives up. */
+            r->deadline_ms -= (max_u64(r->deadline_ms, c->now_ms) - c->now_ms) / 8;
+            enqueue(c, READS_DECIDING, r);
+        } else if (r->wait_applied) {
             enqueue(c, READS_APPLYING, r);
-        else
+        } else {
             complete(c, r, fx);
+        }
     }
     while ((r = dequeue(c, READS_APPLYING, c->replay.applied_seq))) complete(c, r, fx);
 }
@@ -298,9 +337,26 @@ static bool end_behind(struct core *c, enum read_stage stage, const struct read_
     return true;
 }
 
+/* Fails a read that waits for an open transaction. Returns false if there is none. */
+static bool blame_txn(struct core *c, const struct read_wait *r, struct core_effects *fx) {
+    const struct named_log *log = log_table_find_hash(c->catalog.table, r->log_hash);
+    const struct open_txn *x = log ? txn_find_oldest(c->catalog.table, log) : NULL;
+    char name[100], shown[sizeof name];
+    if (!x || !x->name || log->state.txns.stable_seq > r->awaited_seq) return false;
+    (void)snprintf(name, sizeof name, "%.*s", (int)x->name->size_bytes,
+                   (const char *)x->name->data);
+    visible_copy(shown, sizeof shown, name);
+    fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED,
+            "the open transaction \"%s\" holds back the records from offset %" PRIu64
+            " on: retry, or see 'replog transaction list'",
+            shown, log->state.txns.stable_offset);
+    return true;
+}
+
 static bool end_late(struct core *c, enum read_stage stage, const struct read_wait *r,
                      struct core_effects *fx) {
     if (r->deadline_ms > c->now_ms) return false;
+    if (stage == READS_DECIDING && blame_txn(c, r, fx)) return true;
     fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
             is_refusal(r) ? "this member could not confirm in time that it leads; the request "
                             "was not accepted, retry with the same sequence"

@@ -12,7 +12,8 @@ uint32_t targets_rejection(struct core *c, const struct core_append *a) {
     for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
         const struct named_log *log = catalog_find(c, part.log);
         if (!log) return REJECTED_NO_LOG;
-        if (log->state.no_kv && (part.flags & BLOCK_TTL)) return REJECTED_NO_KV;
+        if ((part.flags & BLOCK_TTL) && (log->state.no_kv || catalog_has_had_txns(log)))
+            return REJECTED_NO_KV;
     }
     return 0;
 }

@@ -74,7 +74,9 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *
     uint64_t bytes = stays ? 0 : log_state_local_bytes(log) + wal_bytes;
     out->local_bytes += bytes;
     out->archived_bytes += log_state_archived_bytes(log);
-    if (bytes <= *most_bytes) return;
+    bool is_undecided =
+        log->txns.settled_seq && log_state_local_mark(log).records >= log_state_stable_offset(log);
+    if (bytes <= *most_bytes || is_undecided) return;
     *most_bytes = bytes;
     out->log = *log;
 }

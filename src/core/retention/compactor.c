@@ -69,6 +69,7 @@ static struct log_passes *passes_of(const struct core *c, struct named_log *log)
 /* Notes that each kept record gets compared with a store that has applied `seq`. */
 static void note_seen(struct named_log *log, uint64_t seq) {
     const struct log_state *s = &log->state;
+    if (s->txns.settled_seq) seq = min_u64(seq, s->dropped.data_seq); /* its view lags */
     log->passes.seen_seq = seq;
     log->passes.new_offset = s->last_seq <= seq ? s->end.records : s->dropped.records;
 }
@@ -126,8 +127,8 @@ static void measure_growth(struct core *c) {
         if (b->term != k->term) *b = (struct log_backlog){.term = k->term};
         if (b->was_there) growth_bytes += (int64_t)counted_bytes - (int64_t)b->counted_bytes;
         b->counted_bytes = counted_bytes;
-        b->was_there = b->is_there;
-        k->has_backlog |= b->is_there;
+        b->was_there = b->is_there || log->lags_in_settling;
+        k->has_backlog |= b->was_there;
     }
     k->growth_bytes = k->has_backlog && growth_bytes > 0 ? (uint64_t)growth_bytes : 0;
 }

@@ -71,7 +71,7 @@ static bool prepare(struct core *c, struct named_log *log, uint64_t unneeded_seq
         trim_point_prepare(s, log->consumers, &c->times.ages, c->now_ms, point);
     else
         prepare_default(c, s, point);
-    point->facts.limit_seq = min_u64(unneeded_seq, s->last_seq);
+    point->facts.limit_seq = min_u64(unneeded_seq, log_state_final_seq(s));
     point->verdict = retention_decide(point->settings, point->facts);
     return point->verdict.wanted_seq >= s->first_seq || point->upto_bytes > s->dropped.bytes;
 }
@@ -98,12 +98,12 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     if (log_state_compacts(s) ? !compactor_may_search(c) : selection == ONLY_COMPACTED) return;
     if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
     if (selection == ONLY_DUE && point->verdict.drop_seq < s->first_seq) return;
-    bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->rewritten_seq);
+    bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->released_seq);
     uint64_t parts[] = {hash64(&point->facts, sizeof point->facts),
                         point->upto_bytes,
                         s->first_seq,
                         log->proposed.changed_seq,
-                        log->rewritten_seq,
+                        log->released_seq,
                         store_lags,
                         drops_least_hold_limit(log, point->facts.hold_seq + 1)};
     uint64_t input_hash = hash64(parts, sizeof parts);
@@ -235,7 +235,9 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
     struct log_record trim = {.change = LOG_TRIM,
                               .id = log->state.id,
                               .seq = point->place.seq,
-                              .mark = point->place.before};
+                              .mark = point->place.before,
+                              .from_offset = point->log.dropped.records,
+                              .kept = {point->forgotten.data, point->forgotten.size_bytes}};
     struct log_trimming *trimming = trimming_of(c, log);
     bool is_settled = !point->is_partial;
     if (trim.id) {
@@ -269,6 +271,7 @@ static void free_points(struct core *c) {
     struct trimmer *k = &c->trimmer;
     for (; k->n_points > 0; k->n_points--) {
         buffer_free(&k->points[k->n_points - 1].kept);
+        buffer_free(&k->points[k->n_points - 1].forgotten);
         key_offsets_clear(&k->points[k->n_points - 1].pass.waiting);
         k->points[k->n_points - 1].pass.end_offset = 0;
     }

@@ -102,6 +102,10 @@ static replog_status read_store(struct mover *m, replog_error *err) {
     replog_status status = history_open(&c, store, &m->log, r->add.after_seq + 1, err);
     while (status == REPLOG_OK && m->blocks.size_bytes < max_bytes &&
            (status = history_next(&c, &b, err)) == REPLOG_OK) {
+        if (m->log.txns.settled_seq && b.header.first_seq > m->log.txns.settled_seq) {
+            if (m->blocks.size_bytes == 0) status = REPLOG_NOT_FOUND;
+            break; /* a SETTLE still needs the block */
+        }
         if (b.before.bytes != r->add.before.bytes + m->blocks.size_bytes) status = REPLOG_NOT_FOUND;
         buffer_append(&m->blocks, b.bytes, b.header.length);
         r->add.after_seq = min_u64(r->add.after_seq, b.header.first_seq - 1);

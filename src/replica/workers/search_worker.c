@@ -28,6 +28,9 @@ static void run(struct task *task) {
     } else if (s->kind == SEARCH_PRODUCERS) {
         producer_table_load(k->store, s->producers);
         report(k, s->kind, &s->producers->error);
+    } else if (s->kind == SEARCH_SETTLING) {
+        settling_gather(k->store, s->settling);
+        report(k, s->kind, &s->settling->error);
     } else {
         for (unsigned i = 0; i < s->trim.n; i++) {
             trim_point_find_for_leader(k->store, &s->trim.points[i], &s->trim.budget);

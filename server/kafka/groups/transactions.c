@@ -1,0 +1,257 @@
+/* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn. The core refuses the batches of a
+ * transaction that has ended, so partitions need no registration: both Add requests only begin one.
+ *
+ * Without KIP-890, successive transactions share an epoch, so a delayed request could act on the
+ * next one. Such a request comes from a connection that its client has abandoned. Therefore the
+ * first EndTxn or TxnOffsetCommit on another connection only binds that, and has to be repeated.
+ *
+ * A deposed leader has outdated tables. So an answer that changes nothing needs a read index. */
+#include "server/kafka/groups/transactions.h"
+
+#include "base/clock.h"
+#include "record/levels.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/groups/first_use.h"
+#include "server/kafka/groups/handlers.h"
+#include "server/kafka/topics/partitions.h"
+
+enum { INIT_FENCED_VERSION = 4, FENCED_VERSION = 2, END_RAISES_VERSION = 5 };
+
+/* ---- Common checks */
+
+static void log_refusal(struct request *r, struct slice name, const char *reason) {
+    const struct slice text = request_text(r, "transactional id %.*s: %s", (int)name.size_bytes,
+                                           (const char *)name.data, reason);
+    request_log_refusal(r, NULL, (const char *)text.data);
+}
+
+enum kafka_error txn_permit(struct request *r, struct slice name, enum role role) {
+    if (!group_is_name(name)) {
+        request_log_refusal(r, NULL, "a transactional id has 1 to 255 bytes, and no NUL");
+        return KAFKA_INVALID_REQUEST;
+    }
+    return coordinator_has_role(r, name, role, "transactional id")
+               ? KAFKA_OK
+               : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+}
+
+enum kafka_error txn_find(const struct txn_table *t, struct txn_caller caller, struct txn_id **x) {
+    if (!(*x = txn_table_find(t, caller.name))) return KAFKA_INVALID_PRODUCER_ID_MAPPING;
+    bool has_pair =
+        caller.producer_id == (*x)->stored.producer_id && caller.epoch == (*x)->stored.epoch;
+    return has_pair ? KAFKA_OK : KAFKA_INVALID_PRODUCER_EPOCH;
+}
+
+static bool is_previous(const struct txn_id *x, struct txn_caller caller) {
+    return x && caller.producer_id >= 0 && caller.producer_id == x->stored.previous_id &&
+           caller.epoch == x->stored.previous_epoch;
+}
+
+/* No transaction begins on full disks. That bounds the space which the ends can take. */
+enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct txn_id *x,
+                                  bool may_begin) {
+    if (x->stored.txn) return KAFKA_OK;
+    if (!may_begin) return KAFKA_INVALID_TXN_STATE;
+    if (t->n_open >= TXNS_MAX_OPEN)
+        log_refusal(r, x->name,
+                    "16384 transactions are open, which is the limit: retry, or end some");
+    else if (coordinator_view(r)->lacks_space)
+        log_refusal(r, x->name, "no transaction begins on full disks: see 'replog status'");
+    else if (!journal_is_behind(t->journal))
+        txn_table_begin(t, x, r->c->now_ms);
+    return x->stored.txn ? KAFKA_OK : KAFKA_COORDINATOR_LOADING;
+}
+
+bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane) {
+    uint64_t bound = x->connections[lane];
+    x->connections[lane] = r->c->number;
+    return bound == TXN_ANY_CONNECTION || bound == r->c->number;
+}
+
+/* Returns the code that a request has for a fenced producer from first_version on. */
+static enum kafka_error with_fencing(const struct request *r, enum kafka_error error,
+                                     int first_version) {
+    return error == KAFKA_INVALID_PRODUCER_EPOCH && r->version >= first_version
+               ? KAFKA_PRODUCER_FENCED
+               : error;
+}
+
+static enum step serve_unless(struct request *r, enum kafka_error error,
+                              const struct group_handler *handler) {
+    if (!error) return coordinator_serve(r, handler);
+    handler->refuse(r, error);
+    return STEP_DONE;
+}
+
+/* ---- InitProducerId */
+
+static void refuse_init(struct request *r, enum kafka_error error) {
+    *(struct kafka_init_producer_id_reply *)r->out = (struct kafka_init_producer_id_reply){
+        0, with_fencing(r, error, INIT_FENCED_VERSION), -1, -1};
+}
+
+static enum step explain_init(struct request *r, enum kafka_error error, const char *reason) {
+    const struct kafka_init_producer_id_request *in = r->in;
+    refuse_init(r, error);
+    if (reason) log_refusal(r, in->transactional_id, reason);
+    return STEP_DONE;
+}
+
+/* A new id gets the epoch 0: Flink tries ids until it finds such a one. */
+static enum step serve_init(struct request *r, struct tables *all) {
+    const struct kafka_init_producer_id_request *in = r->in;
+    struct kafka_init_producer_id_reply *out = r->out;
+    struct txn_id *x;
+    if (coordinator_view(r)->level < LEVEL_TXNS)
+        return first_use_raise(r, LEVEL_TXNS, "the first transactional id", explain_init);
+    enum kafka_error error = txn_find(&all->txns, TXN_CALLER(in), &x);
+    if (x && error && in->producer_id >= 0) {
+        if (!r->index_term) return coordinator_confirm(r);
+        if (!is_previous(x, TXN_CALLER(in))) return explain_init(r, error, NULL);
+    } else {
+        /* Flink may still repeat the commit of the epoch that ends here. */
+        bool keeps_outcome = !error && !x->stored.txn && x->stored.previous_id < 0;
+        if (x)
+            txn_table_raise_epoch(x);
+        else if (!(x = txn_table_add(&all->txns, in->transactional_id)))
+            return explain_init(
+                r, KAFKA_COORDINATOR_NOT_AVAILABLE,
+                "262144 ids are in use, which is the limit: use ids again, or lower the setting transactional_id_ms");
+        x->stored.previous_id = in->producer_id;
+        x->stored.previous_epoch = in->producer_epoch;
+        x->stored.timeout_ms = in->transaction_timeout_ms;
+        txn_table_end(&all->txns, x,
+                      keeps_outcome ? (enum txn_outcome_kind)x->stored.outcome : TXN_NO_OUTCOME);
+    }
+    out->producer_id = x->stored.producer_id;
+    out->producer_epoch = x->stored.epoch;
+    return STEP_DONE;
+}
+
+/* The id of an idempotent producer needs no record. It is random, because a counter would repeat
+ * ids after a restore, and a new batch could then be taken for a known one. */
+enum step init_producer_id_begin(struct request *r) {
+    static const struct group_handler handler = {serve_init, refuse_init, .wait = WAITS_FOR_ALL};
+    const struct kafka_init_producer_id_request *in = r->in;
+    if (!in->transactional_id.data) {
+        ((struct kafka_init_producer_id_reply *)r->out)->producer_id = (int64_t)(random_u64() >> 1);
+        return STEP_DONE;
+    }
+    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    if (!error && (in->producer_id < 0) != (in->producer_epoch < 0)) error = KAFKA_INVALID_REQUEST;
+    if (!error &&
+        (in->transaction_timeout_ms <= 0 || in->transaction_timeout_ms > TXN_MAX_TIMEOUT_MS))
+        return explain_init(r, KAFKA_INVALID_TRANSACTION_TIMEOUT,
+                            "transaction.timeout.ms must be between 1 and 86400000");
+    return serve_unless(r, error, &handler);
+}
+
+/* ---- AddPartitionsToTxn and AddOffsetsToTxn */
+
+static enum kafka_error add(struct request *r, struct txn_table *t, struct txn_caller caller) {
+    struct txn_id *x;
+    enum kafka_error error = txn_find(t, caller, &x);
+    if (!error) error = txn_require_open(r, t, x, true);
+    if (!error) (void)txn_bind(r, x, LANE_END);
+    coordinator_await(r, error ? journal_mark(t->journal) : x->begun_bytes);
+    return with_fencing(r, error, FENCED_VERSION);
+}
+
+static void answer_partitions(struct request *r, enum kafka_error error) {
+    const struct partitions *list = r->state;
+    for (const struct partition *p = list->items; p < list->items + list->n; p++)
+        ((struct kafka_partition_result *)p->out)->error_code =
+            error == KAFKA_OPERATION_NOT_ATTEMPTED && p->error ? p->error : error;
+}
+
+static enum step serve_partitions(struct request *r, struct tables *all) {
+    const struct kafka_add_partitions_to_txn_request *in = r->in;
+    const struct partitions *list = r->state;
+    bool are_found = true;
+    for (struct partition *p = list->items; p < list->items + list->n; p++)
+        are_found &= partitions_find_log(r, p);
+    answer_partitions(r, are_found ? add(r, &all->txns, TXN_CALLER(in))
+                                   : KAFKA_OPERATION_NOT_ATTEMPTED);
+    return STEP_DONE;
+}
+
+enum step add_partitions_to_txn_begin(struct request *r) {
+    static const struct group_handler handler = {serve_partitions, answer_partitions,
+                                                 .wait = WAITS_FOR_MARKS, .needs_index = true};
+    const struct kafka_add_partitions_to_txn_request *in = r->in;
+    struct kafka_add_partitions_to_txn_reply *out = r->out;
+    struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->results_by_topic, ROLE_APPEND, list))
+        return STEP_DONE;
+    return serve_unless(r, txn_permit(r, in->transactional_id, ROLE_APPEND), &handler);
+}
+
+static void answer_offsets(struct request *r, enum kafka_error error) {
+    ((struct kafka_add_offsets_to_txn_reply *)r->out)->error_code = error;
+}
+
+static enum step serve_offsets(struct request *r, struct tables *all) {
+    const struct kafka_add_offsets_to_txn_request *in = r->in;
+    answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
+    return STEP_DONE;
+}
+
+enum step add_offsets_to_txn_begin(struct request *r) {
+    static const struct group_handler handler = {serve_offsets, answer_offsets,
+                                                 .wait = WAITS_FOR_MARKS, .needs_index = true};
+    const struct kafka_add_offsets_to_txn_request *in = r->in;
+    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    return serve_unless(r, error ? error : coordinator_permit(r, in->group_id, ROLE_READ),
+                        &handler);
+}
+
+/* ---- EndTxn */
+
+static void refuse_end(struct request *r, enum kafka_error error) {
+    *(struct kafka_end_txn_reply *)r->out =
+        (struct kafka_end_txn_reply){0, with_fencing(r, error, FENCED_VERSION), -1, -1};
+}
+
+/* Judges an EndTxn that finds nothing to end. `error` is that of txn_find. The previous pair counts
+ * in every version, because Flink commits with version 5, and repeats that with version 4. */
+static enum kafka_error judge_repetition(const struct request *r, const struct txn_id *x,
+                                         enum kafka_error error, enum txn_outcome_kind wanted) {
+    const struct kafka_end_txn_request *in = r->in;
+    bool raises = r->version >= END_RAISES_VERSION;
+    if (!error) return !raises && x->stored.outcome == wanted ? KAFKA_OK : KAFKA_INVALID_TXN_STATE;
+    if (!is_previous(x, TXN_CALLER(in)) || x->stored.outcome == TXN_NO_OUTCOME) return error;
+    if (x->stored.outcome == TXN_TIMED_OUT) return raises && !in->committed ? KAFKA_OK : error;
+    return x->stored.outcome == wanted ? KAFKA_OK : KAFKA_INVALID_TXN_STATE;
+}
+
+static enum step serve_end(struct request *r, struct tables *all) {
+    const struct kafka_end_txn_request *in = r->in;
+    enum txn_outcome_kind wanted = in->committed ? TXN_COMMITTED : TXN_ABORTED;
+    bool raises = r->version >= END_RAISES_VERSION;
+    struct txn_id *x;
+    enum kafka_error error = txn_find(&all->txns, TXN_CALLER(in), &x);
+    if (error || !(x->stored.txn || (raises && !in->committed))) {
+        if (!r->index_term) return coordinator_confirm(r);
+        error = judge_repetition(r, x, error, wanted);
+    } else if (!raises && !txn_bind(r, x, LANE_END)) {
+        error = KAFKA_CONCURRENT_TRANSACTIONS;
+    } else {
+        if (raises)
+            txn_table_raise_epoch(x);
+        else if (!in->committed)
+            x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
+        txn_table_end(&all->txns, x, wanted);
+    }
+    if (error)
+        refuse_end(r, error);
+    else
+        *(struct kafka_end_txn_reply *)r->out = (struct kafka_end_txn_reply){
+            .producer_id = x->stored.producer_id, .producer_epoch = x->stored.epoch};
+    return STEP_DONE;
+}
+
+enum step end_txn_begin(struct request *r) {
+    static const struct group_handler handler = {serve_end, refuse_end, .wait = WAITS_FOR_ALL};
+    const struct kafka_end_txn_request *in = r->in;
+    return serve_unless(r, txn_permit(r, in->transactional_id, ROLE_APPEND), &handler);
+}

@@ -1,0 +1,65 @@
+/* txn_table.h: the coordinator's table of transactional ids. It decides all transactions: one part
+ * of one block has the outcome, the new epoch and the offsets of the groups. Not thread-safe. */
+#ifndef SERVER_KAFKA_GROUPS_TXN_TABLE_H
+#define SERVER_KAFKA_GROUPS_TXN_TABLE_H
+
+#include <sys/queue.h>
+
+#include "kafka/txn_record.h"
+#include "server/kafka/groups/group_table.h"
+
+enum {
+    TXN_MAX_IDS = 1 << 18,
+    TXN_MAX_TIMEOUT_MS = 24 * 3600000,
+    TXN_MAX_OFFSETS_BYTES = 1000000, /* of one transaction, so that one record has room for them */
+    TXN_USUAL_EXPIRY_MS = 7 * 24 * 3600000
+};
+
+/* The requests that are bound to a connection (transactions.c). */
+enum txn_lane { LANE_END, LANE_OFFSETS, TXN_LANES };
+#define TXN_ANY_CONNECTION 0
+#define TXN_NO_CONNECTION  UINT64_MAX
+
+struct txn_id {
+    struct slice name;              /* must be the first field */
+    struct kafka_stored_txn stored; /* its offsets are sorted, and each owns the bytes at `group` */
+    size_t offsets_capacity, offsets_bytes;
+    TAILQ_ENTRY(txn_id) link;
+    uint64_t deadline_ms; /* of the open transaction */
+    uint64_t begun_bytes; /* the journal_mark after its BEGIN */
+    uint64_t connections[TXN_LANES];
+};
+TAILQ_HEAD(txn_ids, txn_id);
+
+struct txn_table {
+    struct journal *journal;
+    struct group_table *groups; /* set by the owner, like the next field */
+    uint64_t expiry_ms;         /* of an unused id; 0: the usual time */
+    uint64_t cluster_id;
+    uint64_t loaded_ms;
+    uint64_t last_txn;         /* at most the seq of its BEGIN; 0: the load is not complete */
+    void *tree;                /* all ids, for tsearch */
+    struct txn_ids open, idle; /* the oldest transaction first; the longest unused id first */
+    size_t n, n_open;
+};
+
+extern const struct table_type txn_table_type;
+
+/* Returns NULL if the id is unknown. */
+struct txn_id *txn_table_find(const struct txn_table *t, struct slice name);
+/* Adds an unknown id with the epoch 0, for txn_table_end. Returns NULL at the limit, or if out of
+ * memory. */
+struct txn_id *txn_table_add(struct txn_table *t, struct slice name);
+/* Gives an id its next epoch, for txn_table_end. The present pair becomes the previous one. */
+void txn_table_raise_epoch(struct txn_id *x);
+
+/* Begins a transaction for an id without one. */
+void txn_table_begin(struct txn_table *t, struct txn_id *x, uint64_t now_ms);
+/* Adds an offset to the open transaction, for txn_table_write. Returns why it cannot, or NULL. */
+const char *txn_table_add_offset(struct txn_table *t, struct txn_id *x,
+                                 struct kafka_pending_offset o, uint64_t now_ms);
+void txn_table_write(struct txn_table *t, struct txn_id *x);
+/* Stores an id with that outcome, and ends its transaction if one is open. */
+void txn_table_end(struct txn_table *t, struct txn_id *x, enum txn_outcome_kind outcome);
+
+#endif

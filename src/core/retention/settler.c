@@ -1,0 +1,75 @@
+/* A round begins when the leader's store has applied the last one. Rounds pause, so that each covers
+ * several transactions, unless a read waits or blocks are left. */
+#include "core/retention/settler.h"
+
+#include <stdlib.h>
+
+#include "core/common/effects.h"
+#include "core/common/queries.h"
+#include "core/log/local_log.h"
+
+enum { PAUSE_MS = 100, ROUND_BYTES = 2 << 20 };
+
+/* Fills a round. It begins with the first log for which the last round had no room. */
+static void choose(struct core *c, struct settling *round) {
+    size_t n = log_table_count(c->catalog.table), first = c->settler.next_log;
+    for (size_t i = 0; i < n && round->n < SETTLING_MAX_LOGS; i++) {
+        struct named_log *log = log_table_at(c->catalog.table, (first + i) % n);
+        if (log_state_final_seq(&log->state) < log_state_decided_seq(&log->state))
+            round->logs[round->n++].log = log->state;
+        else
+            log->lags_in_settling = false;
+    }
+}
+
+void settler_tick(struct core *c, struct core_effects *fx) {
+    struct settler *k = &c->settler;
+    if (k->round || !core_may_propose(c) || c->space.blocks_deletes) return;
+    if (k->term != raft_term(c->raft)) *k = (struct settler){.term = raft_term(c->raft)};
+    if ((k->calm_seq && k->calm_seq >= c->catalog.unsettled_seq) ||
+        c->replay.applied_seq < k->record_seq ||
+        (c->now_ms < k->due_ms && !c->reads.queues[READS_DECIDING].first))
+        return;
+    k->due_ms = c->now_ms + PAUSE_MS;
+    if (!(k->round = calloc(1, sizeof *k->round))) return;
+    k->round->max_bytes = min_u64(c->options.pending_bytes / 8, ROUND_BYTES);
+    choose(c, k->round);
+    if (k->round->n > 0) {
+        fx_add(fx, CORE_FX_SEARCH)->search =
+            (struct core_search){SEARCH_SETTLING, .settling = k->round};
+        return;
+    }
+    k->calm_seq = raft_commit(c->raft);
+    settler_free(c);
+}
+
+void settler_gathered(struct core *c, struct core_effects *fx) {
+    struct settler *k = &c->settler;
+    bool has_passed_all = true;
+    for (unsigned i = 0; i < k->round->n && core_may_propose(c) && k->term == raft_term(c->raft);
+         i++) {
+        const struct settling_log *x = &k->round->logs[i];
+        const struct slice name = slice_of_text(x->log.name);
+        const struct log_record record = {.change = LOG_SETTLE,
+                                          .id = x->log.id,
+                                          .seq = x->upto_seq,
+                                          .mark.data_seq = x->log.txns.settled_seq,
+                                          .kept = {x->blocks.data, x->blocks.size_bytes}};
+        struct named_log *log = log_table_find(c->catalog.table, name);
+        if (log) log->lags_in_settling = x->is_partial;
+        if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
+        has_passed_all &= !x->is_partial || record.seq > 0;
+        if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;
+        if (record.seq > record.mark.data_seq)
+            k->record_seq =
+                max_u64(k->record_seq, local_log_append_change(c, x->log.name, &record, fx));
+    }
+    settler_free(c);
+}
+
+void settler_free(struct core *c) {
+    struct settling *round = c->settler.round;
+    for (unsigned i = 0; round && i < round->n; i++) buffer_free(&round->logs[i].blocks);
+    free(round);
+    c->settler.round = NULL;
+}

@@ -1,0 +1,26 @@
+/* txn_record.h: the entry of a transactional id in GROUP_LOG, from LEVEL_TXNS on.
+ *
+ *   0 't' NAME   one byte for a version, and a stored_txn (stored.def) */
+#ifndef KAFKA_TXN_RECORD_H
+#define KAFKA_TXN_RECORD_H
+
+#include "kafka/group_record.h"
+
+#define TXN_KEY_PREFIX "\0t"
+
+/* How the last transaction of an id has ended. */
+enum txn_outcome_kind {
+    TXN_NO_OUTCOME, /* there was none since InitProducerId */
+    TXN_COMMITTED,
+    TXN_ABORTED,
+    TXN_TIMED_OUT
+};
+
+bool txn_record_has_key(struct slice key);
+void txn_record_put_key(struct buffer *out, struct slice name);
+void txn_record_put_value(struct buffer *out, const struct kafka_stored_txn *stored);
+/* Decodes an entry, like group_record_decode. */
+bool txn_record_decode(struct slice key, struct slice value, struct kafka_arena *arena,
+                       struct slice *name, struct kafka_stored_txn *stored);
+
+#endif
