@@ -90,7 +90,7 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     else if (result == READ_OK)
         result = reader_seek_time(&reader, x->offset, x->time_ms, &x->end_offset);
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
-        bool is_older = (block.header.flags & BLOCK_PACKED) &&
+        bool is_older = !block.is_aborted && (block.header.flags & BLOCK_PACKED) &&
                         kafka_latest_ms(block.bytes, &block.header) < x->time_ms;
         if (!is_older && !block.is_aborted &&
             ((result = reader_unpack(&reader, &block)) || find_time(p, &block, x->time_ms)))
