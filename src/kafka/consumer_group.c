@@ -17,10 +17,6 @@ enum {
     PARTITION_BYTES = sizeof(struct group_partition) + 2 * sizeof(struct claim)
 };
 
-static bool is_equal(struct slice a, struct slice b) {
-    return slice_compare(a, b) == 0;
-}
-
 static uint16_t seat_of(const struct consumer_group *g, const struct group_consumer *m) {
     return (uint16_t)(m - g->seats + 1);
 }
@@ -41,7 +37,7 @@ static struct group_topic *find_topic(const struct consumer_group *g, struct sli
     size_t i = 0;
     ARRAY_SKIP_WHILE(i, g->n_topics, slice_compare(g->topics[i]->name, name) < 0);
     *at = i;
-    return i < g->n_topics && is_equal(g->topics[i]->name, name) ? g->topics[i] : NULL;
+    return i < g->n_topics && slice_equals(g->topics[i]->name, name) ? g->topics[i] : NULL;
 }
 
 /* Finds or adds a topic, and gives it at least n partitions. Returns NULL if out of memory. */
@@ -92,9 +88,9 @@ struct group_consumer *consumer_group_next(const struct consumer_group *g,
 enum kafka_error consumer_group_find(const struct consumer_group *g, struct slice id,
                                      struct slice instance, struct group_consumer **member) {
     for (struct group_consumer *m = NULL; (*member = m = consumer_group_next(g, m));)
-        if (instance.size_bytes ? is_equal(m->stored.instance, instance)
-                                : is_equal(m->stored.id, id))
-            return is_equal(m->stored.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
+        if (instance.size_bytes ? slice_equals(m->stored.instance, instance)
+                                : slice_equals(m->stored.id, id))
+            return slice_equals(m->stored.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
     return KAFKA_UNKNOWN_MEMBER_ID;
 }
 
@@ -392,13 +388,13 @@ static enum kafka_error update(struct consumer_group *g, struct kafka_stored_con
     for (size_t i = 0; i < N_TEXTS; i++) {
         const struct slice text = *texts_of(&sent).at[i];
         if (!text.data && sent.epoch != EPOCH_JOINS) continue;
-        differs |= !is_equal(text, *texts_of(&old).at[i]);
+        differs |= !slice_equals(text, *texts_of(&old).at[i]);
         *texts_of(&next).at[i] = text;
     }
     if (!differs) return KAFKA_OK;
     if (!has_room(g, m, &next)) return KAFKA_GROUP_MAX_SIZE_REACHED;
     if (!g->stored.epoch) g->stored = (struct kafka_stored_consumer_group){1, 1};
-    if (!m || !is_equal(next.names, old.names) || !is_equal(next.matches, old.matches) ||
+    if (!m || !slice_equals(next.names, old.names) || !slice_equals(next.matches, old.matches) ||
         next.assignor != old.assignor)
         raise_epoch(g);
     size_t seat = m ? seat_of(g, m) : 1;
@@ -455,7 +451,7 @@ bool consumer_group_has_predecessor(const struct consumer_group *g, struct slice
 
 static bool has_name(struct slice names, struct slice wanted) {
     for (struct slice name; group_next_name(&names, &name);)
-        if (is_equal(name, wanted)) return true;
+        if (slice_equals(name, wanted)) return true;
     return false;
 }
 

@@ -8,10 +8,6 @@
 
 enum { FIRST_DELAY_MS = 300 }; /* members that start together get into one generation */
 
-static bool is_equal(struct slice a, struct slice b) {
-    return slice_compare(a, b) == 0;
-}
-
 static void set_text(struct group_text *text, struct slice value) {
     text->size_bytes = (uint8_t)value.size_bytes;
     if (value.size_bytes) memcpy(text->data, value.data, value.size_bytes);
@@ -31,7 +27,7 @@ static struct cursor cursor_of(struct slice s) {
 static struct slice find_protocol(struct slice protocols, struct slice name) {
     struct kafka_named_bytes p;
     for (struct cursor c = cursor_of(protocols); next_protocol(&c, &p);)
-        if (is_equal(p.name, name)) return p.bytes.data ? p.bytes : slice_of_text("");
+        if (slice_equals(p.name, name)) return p.bytes.data ? p.bytes : slice_of_text("");
     return (struct slice){0};
 }
 
@@ -61,7 +57,7 @@ static size_t vote(const struct group_member *m, const struct slice *names, size
     struct kafka_named_bytes p;
     for (struct cursor c = cursor_of(m->stored.protocols); next_protocol(&c, &p);)
         for (size_t i = 0; i < n; i++)
-            if (is_equal(names[i], p.name)) return i;
+            if (slice_equals(names[i], p.name)) return i;
     return n;
 }
 
@@ -101,7 +97,7 @@ bool kafka_group_may_read(const struct kafka_group *g, struct slice topic) {
     for (size_t i = 0; i < g->n; i++) {
         struct subscription s = subscription_of(g, &g->members[i]);
         for (struct kafka_name own; next_topic(&s, &own);)
-            if (is_equal(own.name, topic)) return true;
+            if (slice_equals(own.name, topic)) return true;
         if (s.n_left != 0) return true;
     }
     return false;
@@ -192,7 +188,8 @@ void kafka_group_free(struct kafka_group *g) {
 
 static struct group_member *find_by(struct kafka_group *g, struct slice text, bool is_instance) {
     for (size_t i = 0; i < g->n && text.size_bytes; i++)
-        if (is_equal(is_instance ? g->members[i].stored.instance : g->members[i].stored.id, text))
+        if (slice_equals(is_instance ? g->members[i].stored.instance : g->members[i].stored.id,
+                         text))
             return &g->members[i];
     return NULL;
 }
@@ -201,7 +198,7 @@ enum kafka_error kafka_group_find(struct kafka_group *g, struct slice id, struct
                                   struct group_member **member) {
     *member = instance.size_bytes ? find_by(g, instance, true) : find_by(g, id, false);
     if (!*member) return KAFKA_UNKNOWN_MEMBER_ID;
-    return is_equal((*member)->stored.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
+    return slice_equals((*member)->stored.id, id) ? KAFKA_OK : KAFKA_FENCED_INSTANCE_ID;
 }
 
 enum kafka_error kafka_group_hear(struct kafka_group *g, struct slice id, struct slice instance,
@@ -283,7 +280,7 @@ static enum kafka_error check_join(struct kafka_group *g, const struct group_joi
     if (error && !j->is_id_new) return error;
     bool has_others = g->n > (*member != NULL);
     if (j->type.size_bytes == 0 || j->type.size_bytes > GROUP_MAX_NAME_BYTES ||
-        (has_others && !is_equal(j->type, group_text_slice(&g->type))) ||
+        (has_others && !slice_equals(j->type, group_text_slice(&g->type))) ||
         list_common(g, stored->protocols, *member, (struct slice[GROUP_MAX_PROTOCOLS]){0}) == 0)
         return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
     size_t before_bytes =
@@ -297,7 +294,7 @@ static enum kafka_error check_join(struct kafka_group *g, const struct group_joi
 /* Returns true if a static member that has restarted goes on with its old assignment. As in Kafka,
  * only a change of the group's protocol prevents that. */
 static bool resume(struct kafka_group *g, struct group_member *m) {
-    if (!is_equal(elect_protocol(g), group_text_slice(&g->protocol))) return false;
+    if (!slice_equals(elect_protocol(g), group_text_slice(&g->protocol))) return false;
     g->is_dirty = g->has_resumed = true;
     g->is_unwatched |= m == g->members;
     m->owes_sync = false;
@@ -313,7 +310,7 @@ enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join
     /* The leader joins again to have the assignments changed. Another member has missed a reply. */
     bool goes_on = m && g->state != GROUP_PREPARING &&
                    (j->is_id_new ? g->state == GROUP_STABLE
-                                 : is_equal(m->stored.protocols, stored.protocols) &&
+                                 : slice_equals(m->stored.protocols, stored.protocols) &&
                                        (m != g->members || g->state == GROUP_COMPLETING));
     if (m) stored.assignment = m->stored.assignment;
     if (m && !set_member(g, m, stored)) return KAFKA_COORDINATOR_NOT_AVAILABLE;

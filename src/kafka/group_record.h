@@ -40,6 +40,9 @@ enum partition_role {
 enum group_state group_state_with(enum group_state state,
                                   const struct kafka_stored_consumer_group *group,
                                   const struct kafka_stored_consumer *member);
+static inline bool slice_equals(struct slice a, struct slice b) {
+    return slice_compare(a, b) == 0;
+}
 /* Returns Kafka's name for a state. */
 const char *group_state_name(enum group_state state);
 bool group_is_name(struct slice name);
