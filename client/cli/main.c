@@ -5,8 +5,10 @@
 
 #include "base/address.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/commands.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
+#include "client/cli/common/verbs.h"
 
 enum { OUTPUT_BYTES = 256 * 1024 };
 
@@ -14,39 +16,57 @@ static const char usage[] =
     "replog: the command line of replog, a replicated write-ahead log\n"
     "\n"
     "usage: replog [-e HOST:PORT,...] [--log NAME] [--json] [--timeout MS] COMMAND ...\n"
+    "       replog help [COMMAND [VERB]]\n"
+    "       replog ls [PREFIX]\n"
+    "       replog version\n"
     "\n"
     "Reads and writes the log of a cluster of replogd processes, and administers it.\n"
+    "'ls' is short for the verb 'list', and alone for 'log list'.\n"
     "\n"
+    "Records and keys:\n"
     "  append      appends records, one by one or in atomic batches\n"
+    "  read        prints the records of the log; --follow waits for new ones\n"
     "  get         prints the value of a key in the store\n"
     "  scan        prints the keys and values of the store, or a part of them\n"
-    "  read        prints the records of the log; --follow waits for new ones\n"
+    "  log         creates, changes, lists, copies and deletes named logs\n"
+    "  truncate    drops the head of the log, once the stores of all members hold it\n"
+    "\n"
+    "Topics and their groups:\n"
+    "  group       shows the groups of Kafka's clients, and their lag\n"
+    "\n"
+    "Readers, writers and jobs:\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
+    "  session     sessions with a name, for processes that replace each other\n"
     "  work        runs a command for each job of a shared consumer\n"
     "  timer       lists and cancels records for later, and shows when keys expire\n"
-    "  log         creates, changes, lists, copies and deletes named logs\n"
-    "  group       shows the groups of Kafka's clients, and their lag\n"
-    "  session     sessions with a name, for processes that replace each other\n"
-    "  checkpoint  makes every member flush its store\n"
-    "  truncate    drops the head of the log, once the stores of all members hold it\n"
+    "\n"
+    "Setting up and changing a cluster:\n"
+    "  dev         runs a local cluster in the foreground\n"
+    "  init        creates the cluster, once, from the members that --cluster names\n"
+    "  tls         creates and renews certificates, and creates tokens\n"
+    "  member      lists, adds, replaces and removes members\n"
+    "  upgrade     raises the feature level, after all members have a new version\n"
+    "  moved       accepts the directory of a member that was moved to another disk\n"
+    "\n"
+    "Watching and checking a cluster:\n"
     "  status      shows the cluster, its members, and what holds truncation back\n"
     "  top         shows health, rates, latencies, lag and disk space live\n"
     "  health      checks that one member can serve requests\n"
-    "  init        creates the cluster, once, from the members that --cluster names\n"
-    "  member      lists, adds, replaces and removes members\n"
-    "  upgrade     raises the feature level, after all members have a new version\n"
+    "  verify      compares the logs and the stores of all members\n"
+    "  checkpoint  makes every member flush its store\n"
+    "  log-level   changes how much the members log, for some time\n"
     "  bench       measures appends or reads\n"
-    "  moved       accepts the directory of a member that was moved to another disk\n"
+    "\n"
+    "Backups and repairs:\n"
     "  backup      copies the log and the store to a file, and verifies such files\n"
     "  archive     enables, shows and checks the continuous backup and history in S3\n"
     "  restore     makes a new cluster from a backup, or from an archive\n"
     "  recover     makes a new cluster from one surviving directory\n"
-    "  verify      compares the logs and the stores of all members\n"
-    "  log-level   changes how much the members log, for some time\n"
     "  wal         verifies or prints a log directory\n"
-    "  tls         creates and renews certificates, and creates tokens\n"
-    "  dev         runs a local cluster in the foreground\n"
-    "\n"
+    "\n";
+
+/* Separate, because C limits the length of a string. */
+static const char usage_options[] =
     "  -e, --endpoints LIST  members to connect to, at least one that runs (default:\n"
     "                        REPLOG_ENDPOINTS, else 127.0.0.1:7401)\n"
     "      --cluster-id ID   uses only this cluster, and skips endpoints of other ones\n"
@@ -63,8 +83,8 @@ static const char usage[] =
     "  -h, --help            prints this text; 'replog COMMAND --help' has the details\n"
     "\n"
     "Sizes are like 4096, 64M, 1.5G or 1GiB, in powers of 1024. Durations are like 500ms,\n"
-    "5s, 90m or 7d; a number alone has the unit in the help text. On a terminal,\n"
-    "control characters in keys, values and names appear as text.\n"
+    "5s, 90m or 7d; a number alone has the unit in the help text. On a terminal, lists have\n"
+    "titles, and control characters in keys, values and names appear as text.\n"
     "\n"
     "environment:\n"
     "  REPLOG_ENDPOINTS   default of --endpoints\n"
@@ -79,13 +99,6 @@ static const char usage[] =
     "  0  done\n"
     "  1  the operation failed\n"
     "  2  wrong usage\n";
-
-struct command {
-    const char *name;
-    int (*run)(struct cli *cli, int argc, char **argv);
-    const char *help;
-    enum { WHOLE_CLUSTER, ONE_LOG } scope;
-};
 
 static const struct command commands[] = {
     {"append", cmd_append, help_append, ONE_LOG},
@@ -117,6 +130,7 @@ static const struct command commands[] = {
     {"wal", cmd_wal, help_wal, WHOLE_CLUSTER},
     {"tls", cmd_tls, help_tls, WHOLE_CLUSTER},
     {"dev", cmd_dev, help_dev, WHOLE_CLUSTER},
+    {0},
 };
 
 /* Returns the value of a variable; NULL if it is empty or not set. */
@@ -139,6 +153,52 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
     if (status == CLI_DONE) status = cli_finish_output();
     if (status == CLI_DONE) cli_check_topic(cli); /* the cluster may have a leader by now */
     return status;
+}
+
+static const struct option no_options[] = {{0}};
+
+static int print_usage(void) {
+    printf("%s%s", usage, usage_options);
+    return cli_finish_output();
+}
+
+static int print_version(bool is_json) {
+    puts(is_json ? "{\"version\":\"" REPLOG_VERSION "\"}" : "replog " REPLOG_VERSION);
+    return cli_finish_output();
+}
+
+/* Runs `replog help` with its n arguments. */
+static int help(struct cli *cli, int n, char **words) {
+    if (n > 2) return cli_usage(NULL, "unexpected argument '%s'", words[2]);
+    if (n == 0 || verb_index(words[0], COMMANDS_OF_MAIN) >= 0) return print_usage();
+    const struct command *command = commands_find(commands, words[0]);
+    if (!command) return CLI_USAGE;
+    const struct word_list verbs = commands_verbs(command);
+    cli_set_command(command->name);
+    cli->log = NULL;
+    /* Only a verb is passed on, because a command could take another word for data. */
+    if (n == 1 || !verbs.text[0]) return run(cli, command, 2, (char *[]){words[0], "--help", NULL});
+    if (verb_find(words[1], verbs.text) < 0) return CLI_USAGE;
+    return run(cli, command, 3, (char *[]){words[0], words[1], "--help", NULL});
+}
+
+/* Runs the command in argv[0]. May overwrite argv[-1]. */
+static int dispatch(struct cli *cli, int argc, char **argv) {
+    enum { HELP, VERSION, LS };
+    int own = verb_index(argv[0], COMMANDS_OF_MAIN);
+    if (own == HELP || own == VERSION) {
+        optind = 0;
+        if (cli_option(cli, argc, argv, no_options) == '?') return CLI_USAGE;
+        if (own == HELP) return help(cli, argc - optind, argv + optind);
+        if (optind < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind]);
+        return cli->help ? print_usage() : print_version(cli->json);
+    }
+    if (own == LS) {
+        *--argv = "log";
+        argc++;
+    }
+    const struct command *command = commands_find(commands, argv[0]);
+    return command ? run(cli, command, argc, argv) : CLI_USAGE;
 }
 
 /* Occupies closed standard descriptors with ones on which every transfer fails. Otherwise a socket
@@ -172,24 +232,15 @@ int main(int argc, char **argv) {
     for (int option; (option = cli_option(&cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (optind < argc) cli_ignored(argv[optind], "it follows --version");
-        printf("replog %s\n", REPLOG_VERSION);
-        return cli_finish_output();
+        return print_version(false);
     }
     unsetenv("POSIXLY_CORRECT");
-    if (cli.help) {
-        fputs(usage, stdout);
-        return cli_finish_output();
-    }
+    if (cli.help) return print_usage();
     if (optind >= argc) {
-        fputs(usage, stderr);
+        fprintf(stderr, "%s%s", usage, usage_options);
         return cli_usage(NULL, "missing COMMAND");
     }
-    const char *name = argv[optind];
-    for (size_t i = 0; i < sizeof commands / sizeof commands[0]; i++) {
-        if (strcmp(commands[i].name, name) != 0) continue;
-        int status = run(&cli, &commands[i], argc - optind, argv + optind);
-        replog_client_close(cli.client);
-        return status;
-    }
-    return cli_usage(NULL, "unknown command '%s'", name);
+    int status = dispatch(&cli, argc - optind, argv + optind);
+    replog_client_close(cli.client);
+    return status;
 }

@@ -53,6 +53,8 @@ def table(program):
             for usage in usages:
                 operands = re.findall(r"[A-Z][\w|]*", re.sub(r"-[a-z-]+( \w\S*)?", "", usage))
                 rows |= {f"{name}:{i}": values(operand) for i, operand in enumerate(operands)}
+    if "help" in program.subcommands:
+        rows[f"{program.name} help:0"] = rows[f"{program.name}:commands"]
     return rows
 
 

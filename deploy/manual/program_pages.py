@@ -21,9 +21,17 @@ def reference(command):
 def add_description(page, command):
     names = {*command.subcommands, *(child.name.split()[-1] for child in command.children)}
     listed = [block for block in command.body if block.kind == "item" and block.tag in names]
+    titles = [block for block, following in zip(command.body, command.body[1:])
+              if following in listed and re.fullmatch(r"[\w ,]+:", block.text)]
     page.section("description", [block for block in command.body
-                                 if block.kind != "option" and block not in listed])
-    page.section("commands", listed)
+                                 if block.kind != "option" and block not in listed + titles])
+    if listed:
+        page.section("commands")
+    for block in command.body:
+        if block in titles:
+            page.subsection(block.text[:-1])
+        elif block in listed:
+            page.blocks([block])
 
 
 def add_options(page, command, program):

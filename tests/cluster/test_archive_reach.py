@@ -6,6 +6,7 @@ import shutil
 from pathlib import Path
 
 from archives import archiving, await_backup, await_status, options, place, restore, restored
+from command_line import on_terminal
 from harness import Cluster, Result, Test, check, equal, wait
 from named_logs import Logs
 from operations import change, waits_at
@@ -209,6 +210,8 @@ def test_more_than_a_page_of_archived_logs_is_listed(t: Test) -> None:
            if log["name"]],
           [(log["name"], ends[log["name"]]) for log in c.cli("log", "list").ok().json
            if log["archived_bytes"]], "the logs")
+    head, *rows = on_terminal(t, "-e", c.endpoints, "archive", "logs").splitlines()
+    equal((head.split()[0], {len(row) for row in rows}), (b"LOG", {len(head)}), "the table")
 
 
 def test_a_list_needs_an_archive(t: Test) -> None:

@@ -104,6 +104,7 @@ fi
 
 # In these lines, <...> is the text that the tab key must insert.
 COMPLETIONS = r"""replog app<end >
+replog hel<p >mem<ber >
 replog -e 127.0.0.1:1,[::1]:2 --json mem<ber >rep<lace >
 replog --timeout read tr<uncate >--u<pto >
 replog append --ac<k >q<uorum >

@@ -2,27 +2,10 @@
 
 import json
 import os
-import pty
-import tty
+import re
 
-from harness import Test, check, equal, spawn, wait
-
-
-def on_terminal(t: Test, *args: str) -> bytes:
-    """Runs replog, and returns what it writes to a terminal."""
-    master, terminal = pty.openpty()
-    tty.setraw(terminal)
-    process = spawn([t.replog, *args], stdout=terminal, stderr=terminal)
-    os.close(terminal)
-    text = b""
-    try:
-        while part := os.read(master, 65536):
-            text += part
-    except OSError:  # EIO: the process has ended
-        pass
-    os.close(master)
-    process.wait(60)
-    return text
+from command_line import on_terminal
+from harness import Test, check, equal, wait
 
 
 def test_a_terminal_shows_control_characters_as_text(t: Test) -> None:
@@ -33,7 +16,7 @@ def test_a_terminal_shows_control_characters_as_text(t: Test) -> None:
     c.cli("append", "--file", "-", "--format", "bytes", stdin=b"binary\t\0\xff\xe2\x80\n").ok()
     e = ["-e", c.endpoints]
     for command in ([*e, "read"], [*e, "scan"], ["wal", "dump", c[1].dir]):
-        text = on_terminal(t, *command)
+        text = re.sub(b"  +", b"\t", on_terminal(t, *command))
         check(shown in text and b"binary\t\\x00\\xff\\xe2\\x80\n" in text, f"{command}: {text!r}")
         check(f"{key}\t{value}\n".encode() in t.run(t.replog, *command).ok().out, "a pipe")
     equal(on_terminal(t, *e, "get", key), shown.split(b"\t")[1], "get")

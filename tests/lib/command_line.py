@@ -1,15 +1,34 @@
-"""Lists the commands of replog, and runs `replog dev`."""
+"""Lists the commands of replog, and runs them on a terminal, or runs `replog dev`."""
 
 import os
+import pty
 import re
 import subprocess
+import tty
 
-from harness import equal, free_hundred, spawn
+from harness import Test, equal, free_hundred, spawn
 
 
 def commands(t):
     text = t.run(t.replog, "--help").ok().out.decode()
     return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench", "log copy"]
+
+
+def on_terminal(t: Test, *args: str) -> bytes:
+    """Runs replog, and returns what it writes to a terminal."""
+    master, terminal = pty.openpty()
+    tty.setraw(terminal)
+    process = spawn([t.replog, *args], stdout=terminal, stderr=terminal)
+    os.close(terminal)
+    text = b""
+    try:
+        while part := os.read(master, 65536):
+            text += part
+    except OSError:  # EIO: the process has ended
+        pass
+    os.close(master)
+    process.wait(60)
+    return text
 
 
 class Dev:

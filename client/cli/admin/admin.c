@@ -4,6 +4,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/screen.h"
+#include "client/cli/common/table.h"
 #include "wire/status_json.h"
 
 const char help_checkpoint[] =
@@ -125,6 +126,39 @@ static void sites_text(struct buffer *b, const struct status_reply *reply) {
     }
 }
 
+/* Adds the list of members. On a terminal, prints the earlier text and the list instead. */
+static void members_text(struct buffer *b, const replog_cluster_status *s) {
+    bool is_table = table_begin(
+        false,
+        ">ID\tADDRESS\tROLE\tSTATE\t>DURABLE\t>COMMITTED\t>APPLIED\t>CHECKPOINT\t>LAG BYTES\tCHAIN");
+    if (is_table) {
+        screen_sanitize(b);
+        cli_write(b->data, b->size_bytes);
+        buffer_clear(b);
+    } else {
+        buffer_printf(b, "%4s %-21s %-8s %-11s %12s %12s %12s %12s %12s  %s\n", "id", "address",
+                      "role", "state", "durable", "committed", "applied", "checkpoint", "lag bytes",
+                      "chain");
+    }
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        char committed[24] = "-", chain[40] = "-"; /* only the member itself reports these */
+        if (m->online) {
+            snprintf(committed, sizeof committed, "%" PRIu64, m->commit_seq);
+            snprintf(chain, sizeof chain, "%016" PRIx64 "@%" PRIu64, m->chain, m->chain_seq);
+        }
+        buffer_printf(b,
+                      is_table ? "%" PRIu64 "\t%s\t%s\t%s\t%" PRIu64 "\t%s\t%" PRIu64 "\t%" PRIu64
+                                 "\t%" PRIu64 "\t%s\n"
+                               : "%4" PRIu64 " %-21s %-8s %-11s %12" PRIu64 " %12s %12" PRIu64
+                                 " %12" PRIu64 " %12" PRIu64 "  %s\n",
+                      m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
+                      m->checkpoint_seq, m->lag_bytes, chain);
+    }
+    if (is_table && !b->failed && table_add(b)) buffer_clear(b);
+    table_end();
+}
+
 static void status_text(struct buffer *b, const struct status_reply *reply) {
     const replog_cluster_status *s = &reply->cluster;
     if (s->health.sentence[0]) buffer_printf(b, "%s\n", s->health.sentence);
@@ -140,21 +174,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
         s->term, s->first_seq, s->last_seq, s->commit_seq);
     if (s->cluster_id) buffer_printf(b, "; cluster %016" PRIx64, s->cluster_id);
     buffer_u8(b, '\n');
-    buffer_printf(b, "%4s %-21s %-8s %-11s %12s %12s %12s %12s %12s  %s\n", "id", "address", "role",
-                  "state", "durable", "committed", "applied", "checkpoint", "lag bytes", "chain");
-    for (uint32_t i = 0; i < s->n_members; i++) {
-        const replog_member_status *m = &s->members[i];
-        char committed[24] = "-", chain[40] = "-"; /* only the member itself reports these */
-        if (m->online) {
-            snprintf(committed, sizeof committed, "%" PRIu64, m->commit_seq);
-            snprintf(chain, sizeof chain, "%016" PRIx64 "@%" PRIu64, m->chain, m->chain_seq);
-        }
-        buffer_printf(b,
-                      "%4" PRIu64 " %-21s %-8s %-11s %12" PRIu64 " %12s %12" PRIu64 " %12" PRIu64
-                      " %12" PRIu64 "  %s\n",
-                      m->id, m->address, m->role, m->state, m->match_seq, committed, m->applied_seq,
-                      m->checkpoint_seq, m->lag_bytes, chain);
-    }
+    members_text(b, s);
     if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
     places_text(b, reply);
     sites_text(b, reply);

@@ -9,6 +9,8 @@
 #include "base/thread.h"
 #include "base/visible.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/verbs.h"
 #include "client/lib/probe.h"
 
 const char help_archive[] =
@@ -251,6 +253,14 @@ static int run(struct cli *cli, const struct archive_request *request) {
     return is_good ? CLI_DONE : CLI_FAILED;
 }
 
+static void print_row(const struct archived_log *log) {
+    struct buffer row = {0};
+    buffer_printf(&row, "%s\t%" PRIu64 "\t%.1f MiB", log->name[0] ? log->name : "(default log)",
+                  log->seq, mib(log->bytes));
+    cli_print(&row);
+    buffer_free(&row);
+}
+
 static int list_logs(struct cli *cli) {
     char after[REPLOG_MAX_NAME_BYTES + 1] = "";
     struct archived_logs page;
@@ -260,7 +270,13 @@ static int list_logs(struct cli *cli) {
             return cli_failed(err.status, err.status == REPLOG_INVALID_ARGUMENT
                                               ? "this needs a leader of version 0.6 or later"
                                               : err.text);
-        for (size_t i = 0; i < page.n; i++) print_log(stdout, &page.items[i], cli->json);
+        if (page.n && !after[0]) table_begin(cli->json, "LOG\t>UP TO SEQ\t>ARCHIVED");
+        for (size_t i = 0; i < page.n; i++) {
+            if (table_is_open())
+                print_row(&page.items[i]);
+            else
+                print_log(stdout, &page.items[i], cli->json);
+        }
         if (!page.n && !after[0] && !cli->json) printf("all records are local\n");
         if (page.n < ARCHIVED_LOGS_PAGE) return CLI_DONE;
         memcpy(after, page.items[page.n - 1].name, sizeof after);
@@ -286,7 +302,6 @@ int cmd_archive(struct cli *cli, int argc, char **argv) {
                                         {"archive-credentials", required_argument, NULL, 'c'},
                                         {0}};
     enum { LOGS = ARCHIVE_CHECKS + 1, LIST };
-    static const char *const actions[] = {"status", "enable", "check", "logs", "list"};
     struct archive_request request = {0};
     const char *archive = NULL, *credentials = NULL;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
@@ -300,10 +315,9 @@ int cmd_archive(struct cli *cli, int argc, char **argv) {
         cli_doubt("--keep-ms", optarg, UNIT_MS, 3600000);
     }
     if (cli->help) return CLI_DONE;
-    unsigned i = 0;
-    while (argc - optind == 1 && i <= LIST && strcmp(argv[optind], actions[i]) != 0) i++;
-    if (argc - optind != 1 || i > LIST)
-        return cli_usage("archive", "expected enable, status, check, logs or list");
+    int i = verb_find(argv[optind], "status enable check logs list");
+    if (i < 0) return CLI_USAGE;
+    if (optind + 1 < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 1]);
     if (request.keep_ms && i != ARCHIVE_ENABLES)
         return cli_usage("archive", "--keep-ms is an option of enable");
     if (i == LIST) return list_clusters(cli, archive, credentials);

@@ -7,6 +7,8 @@
 #include "base/json.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/verbs.h"
 #include "client/lib/probe.h"
 
 const char help_init[] =
@@ -162,6 +164,21 @@ static void list_text(struct buffer *b, const replog_cluster_status *s) {
     }
 }
 
+static void list_rows(struct buffer *b, const replog_cluster_status *s) {
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const replog_member_status *m = &s->members[i];
+        buffer_printf(b, "%s%" PRIu64 "\t%016" PRIx64 "\t%s\t%s\t%s\t%" PRIu64 "\t%" PRIu64,
+                      i ? "\n" : "", m->id, m->incarnation, m->address, m->role, m->state,
+                      m->first_seq, m->match_seq);
+        if (m->member_address[0]) buffer_printf(b, "\tmembers use %s", m->member_address);
+    }
+    for (uint32_t i = 0; i < s->n_waiting; i++) {
+        const replog_waiting *w = &s->waiting[i];
+        buffer_printf(b, "%s%" PRIu64 "\t%016" PRIx64 "\t%s\t-\twaits with an empty directory",
+                      b->size_bytes ? "\n" : "", w->id, w->incarnation, w->address);
+    }
+}
+
 static int list(struct cli *cli) {
     struct status_reply s;
     struct buffer b = {0};
@@ -169,6 +186,8 @@ static int list(struct cli *cli) {
     if (status) return status;
     if (cli->json)
         list_json(&b, &s.cluster);
+    else if (table_begin(false, ">ID\tINCARNATION\tADDRESS\tROLE\tSTATE\t>FIRST SEQ\t>DURABLE"))
+        list_rows(&b, &s.cluster);
     else
         list_text(&b, &s.cluster);
     cli_print(&b);
@@ -331,22 +350,13 @@ static int lead(struct cli *cli, uint64_t id) {
     return CLI_DONE;
 }
 
-static bool parse_action(const char *name, replog_member_change *change) {
-    static const struct {
-        const char *name;
-        replog_member_change change;
-    } actions[] = {{"add", REPLOG_MEMBER_ADD},
-                   {"replace", REPLOG_MEMBER_REPLACE},
-                   {"remove", REPLOG_MEMBER_REMOVE},
-                   {"promote", REPLOG_MEMBER_PROMOTE},
-                   {"release", REPLOG_MEMBER_RELEASE}};
-    for (size_t i = 0; i < sizeof actions / sizeof actions[0]; i++) {
-        if (strcmp(actions[i].name, name) != 0) continue;
-        *change = actions[i].change;
-        return true;
-    }
-    return false;
-}
+enum { LIST, ADD, REPLACE, REMOVE, PROMOTE, RELEASE, LEAD, N_VERBS };
+static const char verb_names[] = "list add replace remove promote release lead";
+static const replog_member_change changes[N_VERBS] = {[ADD] = REPLOG_MEMBER_ADD,
+                                                      [REPLACE] = REPLOG_MEMBER_REPLACE,
+                                                      [REMOVE] = REPLOG_MEMBER_REMOVE,
+                                                      [PROMOTE] = REPLOG_MEMBER_PROMOTE,
+                                                      [RELEASE] = REPLOG_MEMBER_RELEASE};
 
 static bool parse_incarnation(const char *text, uint64_t *incarnation) {
     char *end;
@@ -369,10 +379,11 @@ int cmd_member(struct cli *cli, int argc, char **argv) {
             return cli_usage("member", "--incarnation needs 16 hexadecimal digits");
     }
     if (cli->help) return CLI_DONE;
-    const char *action = optind < argc ? argv[optind++] : "";
-    bool is_list = strcmp(action, "list") == 0, is_lead = strcmp(action, "lead") == 0;
-    if (!is_list && !is_lead && !parse_action(action, &change.change))
-        return cli_usage("member", "expected list, add, replace, remove, promote, release or lead");
+    const char *action = argv[optind++];
+    int verb = verb_find(action, verb_names);
+    if (verb < 0) return CLI_USAGE;
+    bool is_list = verb == LIST, is_lead = verb == LEAD;
+    change.change = changes[verb];
     if (!is_list && optind == argc) return cli_usage("member", "expected the number of a member");
     if (!is_list && !cli_number("ID", argv[optind++], 1, UINT64_MAX, &change.id)) return CLI_USAGE;
     if ((is_list || is_lead) && (wait || change.learner || change.incarnation))

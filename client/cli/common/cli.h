@@ -171,11 +171,15 @@ const char *cli_job_state(replog_job_state state);
 /* Writes the member or consumer that holds back truncation, for people. */
 void cli_holder(struct buffer *b, const replog_holder *holder);
 
+/* Begins a table for the lines of cli_entry. If they are printed one by one, its columns leave room
+ * for later records. */
+void cli_entry_titles(const struct cli *cli, bool is_one_by_one);
 /* Writes a record in the format of `read` and `wal dump`. */
 void cli_entry(struct buffer *line, const replog_entry *e, bool json);
 
 /* Writes a key of the store as a JSON object. */
 void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_us);
+#define CLI_PAIR_TITLES "KEY\tVALUE"
 /* Prints such an object, or KEY<TAB>VALUE, like cli_print. Overwrites `line`. */
 bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair,
                     uint64_t expires_us);

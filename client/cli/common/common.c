@@ -16,6 +16,7 @@
 #include "base/time_text.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/partition.h"
+#include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 #include "client/lib/probe.h"
 #include "wire/consumer.h"
@@ -351,6 +352,11 @@ static void entry_json(struct buffer *b, const replog_entry *e) {
     json_member(b, "ends_batch");
     buffer_printf(b, "%s", e->ends_batch ? "true" : "false");
     buffer_u8(b, '}');
+}
+
+void cli_entry_titles(const struct cli *cli, bool is_one_by_one) {
+    table_begin(cli->json, is_one_by_one ? ">     SEQ\tOP    \tKEY             \tVALUE"
+                                         : ">SEQ\tOP\tKEY\tVALUE");
 }
 
 void cli_entry(struct buffer *line, const replog_entry *e, bool json) {

@@ -4,10 +4,12 @@
 #include <string.h>
 #include <wchar.h>
 
+#include "base/clock.h"
 #include "client/cli/common/terminal.h"
 
 enum {
     HELD_BYTES = 1 << 20,
+    HELD_MS = 500,
     MAX_WIDTH = 128, /* a wider cell shifts only the rest of its own row */
     GAP = 2
 };
@@ -16,7 +18,7 @@ static struct table {
     size_t n_columns; /* 0: no table is open */
     size_t widths[TABLE_MAX_COLUMNS];
     bool is_right[TABLE_MAX_COLUMNS];
-    bool has_rows;
+    uint64_t due_ms;    /* of the held rows; 0: there are none */
     struct buffer held; /* lines that are not printed yet, at first the titles */
     locale_t utf8;      /* 0 if the system lacks it: each byte then counts as one place */
 } table;
@@ -79,6 +81,7 @@ static void print_held(void) {
         if (c.text.data[c.text.size_bytes] == '\n') (void)fputc('\n', stdout);
     }
     buffer_clear(&table.held);
+    table.due_ms = 0;
     uselocale(previous);
 }
 
@@ -104,13 +107,14 @@ bool table_is_open(void) {
 bool table_add(const struct buffer *rows) {
     buffer_append(&table.held, rows->data, rows->size_bytes);
     if (table.held.failed) return false;
-    table.has_rows = true;
-    if (table.held.size_bytes >= HELD_BYTES) print_held();
+    uint64_t now_ms = clock_mono_ms();
+    if (!table.due_ms) table.due_ms = now_ms + HELD_MS;
+    if (table.held.size_bytes >= HELD_BYTES || now_ms >= table.due_ms) print_held();
     return true;
 }
 
 void table_flush(void) {
-    if (table.has_rows) print_held();
+    if (table.due_ms) print_held();
 }
 
 void table_end(void) {

@@ -5,8 +5,8 @@
  *   table_begin(cli->json, "NAME\t>LAG\tSTATE");
  *   for (...) cli_print(&row);
  *
- * Rows are held back until cli_flush, cli_failed or table_end, or until there are many. Later rows
- * may widen the columns. For the main thread only. */
+ * Rows are held back until cli_flush, cli_failed or table_end, but a long or slow list is printed
+ * in parts. Later parts may widen the columns. For the main thread only. */
 #ifndef CLIENT_CLI_COMMON_TABLE_H
 #define CLIENT_CLI_COMMON_TABLE_H
 
@@ -24,7 +24,7 @@ bool table_is_open(void);
  * main calls it after a command has succeeded. */
 void table_end(void);
 
-/* Adds rows that each end with a newline, for cli_print. Returns false if out of memory. */
+/* Adds rows that each end with a newline, as cli_print does. Returns false if out of memory. */
 bool table_add(const struct buffer *rows);
 /* Prints the rows that are held back, for cli_flush. */
 void table_flush(void);

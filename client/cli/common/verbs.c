@@ -57,7 +57,7 @@ bool verb_resembling(const char *word, const char *words, char found[VERB_BYTES]
     return best > ABBREVIATION || n_abbreviated == 1;
 }
 
-static bool find_synonym(const char *word, const char *verbs, char found[VERB_BYTES]) {
+bool verb_synonym(const char *word, const char *verbs, char found[VERB_BYTES]) {
     for (size_t i = 0; i < sizeof synonyms / sizeof synonyms[0]; i++) {
         if (verb_index(word, synonyms[i]) < 0) continue;
         for (const char *rest = synonyms[i]; take_word(&rest, found);)
@@ -76,7 +76,7 @@ int verb_find(const char *word, const char *verbs) {
     }
     if (!word)
         cli_usage(NULL, "expected %s", expected);
-    else if (find_synonym(word, verbs, verb) || verb_resembling(word, verbs, verb))
+    else if (verb_synonym(word, verbs, verb) || verb_resembling(word, verbs, verb))
         cli_usage(NULL, "expected %s, got '%s': try 'replog %s %s'", expected, word, cli_command(),
                   verb);
     else

@@ -13,6 +13,8 @@ enum { VERB_BYTES = 32 };
 int verb_find(const char *word, const char *verbs);
 /* Does the same, but prints nothing. */
 int verb_index(const char *word, const char *verbs);
+/* Writes the verb of a list that means about the same as `word`. Returns false if there is none. */
+bool verb_synonym(const char *word, const char *verbs, char found[VERB_BYTES]);
 /* Writes the word of a list that `word` resembles most: in other capitals, with a typo, or as its
  * only abbreviation. Returns false if there is none. */
 bool verb_resembling(const char *word, const char *words, char found[VERB_BYTES]);

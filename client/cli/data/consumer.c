@@ -6,6 +6,9 @@
 #include "base/json.h"
 #include "base/number.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/terminal.h"
+#include "client/cli/common/verbs.h"
 #include "client/cli/data/jobs.h"
 #include "wire/consumer.h"
 
@@ -168,6 +171,24 @@ static void print_consumer(const struct cli *cli, const struct whole_consumer *w
     buffer_free(&line);
 }
 
+static void print_row(const struct whole_consumer *whole) {
+    const replog_consumer *c = &whole->v3.base;
+    char limit[QUANTITY_BYTES];
+    struct buffer row = {0};
+    terminal_field(&row, c->name, strlen(c->name));
+    buffer_printf(&row, "\t%" PRIu64 "\t", c->next_seq);
+    if (c->lost)
+        buffer_printf(&row, "lost\tno");
+    else if (c->hold_limit_bytes)
+        buffer_printf(&row, "%" PRIu64 "\tup to %s", whole->v3.lag,
+                      quantity_format(c->hold_limit_bytes, UNIT_BYTES, limit));
+    else
+        buffer_printf(&row, "%" PRIu64 "\t%s", whole->v3.lag, c->hold ? "yes" : "no");
+    if (whole->v3.sharing.shared) jobs_add_cells(&row, whole);
+    cli_print(&row);
+    buffer_free(&row);
+}
+
 static int list_consumers(struct cli *cli) {
     struct whole_consumer *consumers;
     size_t n;
@@ -175,7 +196,18 @@ static int list_consumers(struct cli *cli) {
     replog_status status =
         client_list_consumers(cli->client, cli->timeout_ms, &consumers, &n, &err);
     if (status) return cli_failed(status, err.text);
-    for (size_t i = 0; i < n; i++) print_consumer(cli, &consumers[i], true);
+    char titles[128];
+    bool has_jobs = false;
+    for (size_t i = 0; i < n; i++) has_jobs |= consumers[i].v3.sharing.shared;
+    snprintf(titles, sizeof titles, "NAME\t>NEXT SEQ\t>LAG%s\tHOLD%s", cli->log ? "" : " IN SEQS",
+             has_jobs ? JOBS_TITLES : "");
+    table_begin(cli->json, titles);
+    for (size_t i = 0; i < n; i++) {
+        if (table_is_open())
+            print_row(&consumers[i]);
+        else
+            print_consumer(cli, &consumers[i], true);
+    }
     free(consumers);
     return CLI_DONE;
 }
@@ -220,13 +252,12 @@ static int create_consumer(struct cli *cli, const struct whole_consumer *wanted)
 }
 
 enum verb { CREATE, SET, PAUSE, RESUME, LIST, SEEK, DELETE, JOBS, RETRY, SKIP, N_VERBS };
+static const char verb_names[] = "create set pause resume list seek delete jobs retry skip";
 static const struct {
-    const char *name;
     int least, most; /* arguments */
-} verbs[N_VERBS] = {[CREATE] = {"create", 1, 1}, [LIST] = {"list", 0, 0}, [SEEK] = {"seek", 2, 2},
-                    [DELETE] = {"delete", 1, 1}, [JOBS] = {"jobs", 1, 1}, [RETRY] = {"retry", 1, 2},
-                    [SKIP] = {"skip", 1, 2},     [SET] = {"set", 1, 1},   [PAUSE] = {"pause", 1, 1},
-                    [RESUME] = {"resume", 1, 1}};
+} verbs[N_VERBS] = {
+    [CREATE] = {1, 1}, [SET] = {1, 1},    [PAUSE] = {1, 1}, [RESUME] = {1, 1}, [LIST] = {0, 0},
+    [SEEK] = {2, 2},   [DELETE] = {1, 1}, [JOBS] = {1, 1},  [RETRY] = {1, 2},  [SKIP] = {1, 2}};
 
 /* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
 static int run_consumer(struct cli *cli, enum verb verb, const struct whole_consumer *wanted,
@@ -356,13 +387,14 @@ static bool take_option(int option, struct whole_consumer *whole) {
 }
 
 /* Checks that the options suit the verb, and adds the settings that both imply. */
-static int complete_options(enum verb verb, bool is_parked, struct whole_consumer *whole) {
+static int complete_options(enum verb verb, const char *word, bool is_parked,
+                            struct whole_consumer *whole) {
     replog_consumer_v3 *c = &whole->v3;
     unsigned given = whole->policy.changed;
     if (((c->base.hold || (c->base.next_seq && verb != RETRY) || c->sharing.ordered) &&
          verb != CREATE) ||
         (given && verb != CREATE && verb != SET) || (is_parked && verb != SKIP))
-        return cli_usage("consumer", "%s has no such option", verbs[verb].name);
+        return cli_usage("consumer", "%s has no such option", word);
     if (verb == SET && !given)
         return cli_usage("consumer", "set needs a setting, such as --attempts");
     if (verb == PAUSE || verb == RESUME)
@@ -421,20 +453,17 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     int n = argc - optind - 1;
-    const char *word = n >= 0 ? argv[optind] : "";
-    enum verb verb = CREATE;
-    while (verb < N_VERBS && strcmp(word, verbs[verb].name) != 0) verb++;
-    if (verb == N_VERBS)
-        return cli_usage(
-            "consumer",
-            "expected create, set, pause, resume, list, seek, delete, jobs, retry or skip, got '%s'",
-            word);
+    const char *word = argv[optind];
+    int index = verb_find(word, verb_names);
+    if (index < 0) return CLI_USAGE;
+    enum verb verb = (enum verb)index;
     if (verb == SKIP && n != (is_parked ? 1 : 2))
         return cli_usage("consumer", "skip needs 2 arguments: NAME, and either SEQ or --parked");
     if (n < verbs[verb].least || n > verbs[verb].most)
         return cli_usage("consumer", "%s needs %s%d arguments, got %d", word,
                          verb == RETRY ? "1 or " : "", verbs[verb].most, n);
-    if (check_retry(verb, n, c.v3.base.next_seq, retry) || complete_options(verb, is_parked, &c))
+    if (check_retry(verb, n, c.v3.base.next_seq, retry) ||
+        complete_options(verb, word, is_parked, &c))
         return CLI_USAGE;
     if (n > 0 && check_name("consumer", argv[optind + 1], c.v3.base.name)) return CLI_USAGE;
     if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.v3.base.next_seq))
@@ -454,6 +483,9 @@ static void print_session(const struct cli *cli, const replog_session *s) {
                       ",\"session\":%" PRIu64 ",\"last_sequence\":%" PRIu64 ",\"last_seq\":%" PRIu64
                       "}",
                       s->session, s->last_sequence, s->last_seq);
+    } else if (table_is_open()) {
+        terminal_field(&line, s->name, strlen(s->name));
+        buffer_printf(&line, "\t%" PRIu64 "\t%" PRIu64, s->last_sequence, s->last_seq);
     } else {
         buffer_printf(&line, "%s\t%" PRIu64 " appends\tlast at seq %" PRIu64, s->name,
                       s->last_sequence, s->last_seq);
@@ -466,9 +498,10 @@ int cmd_session(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{0}};
     if (cli_option(cli, argc, argv, own) == '?') return CLI_USAGE;
     if (cli->help) return CLI_DONE;
-    int n = argc - optind;
-    bool lists = n == 1 && strcmp(argv[optind], "list") == 0;
-    bool deletes = n == 2 && strcmp(argv[optind], "delete") == 0;
+    enum { LISTS, DELETES };
+    int verb = verb_find(argv[optind], "list delete"), n = argc - optind;
+    if (verb < 0) return CLI_USAGE;
+    bool lists = n == 1 && verb == LISTS, deletes = n == 2 && verb == DELETES;
     if (!lists && !deletes) return cli_usage("session", "expected 'list' or 'delete NAME'");
     int failed = cli_connect(cli, NULL);
     if (failed) return failed;
@@ -483,6 +516,7 @@ int cmd_session(struct cli *cli, int argc, char **argv) {
     replog_status status =
         replog_list_sessions(cli->client, cli->timeout_ms, &sessions, &n_sessions, &err);
     if (status) return cli_failed(status, err.text);
+    table_begin(cli->json, "NAME\t>APPENDS\t>LAST SEQ");
     for (size_t i = 0; i < n_sessions; i++) print_session(cli, &sessions[i]);
     free(sessions);
     return CLI_DONE;

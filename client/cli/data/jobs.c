@@ -4,6 +4,8 @@
 
 #include "base/json.h"
 #include "base/visible.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/terminal.h"
 #include "replog/jobs.h"
 
 /* Writes an age in the largest unit of which it has at least two. */
@@ -75,6 +77,15 @@ void jobs_describe(const struct cli *cli, struct buffer *line, const struct whol
     }
 }
 
+void jobs_add_cells(struct buffer *row, const struct whole_consumer *c) {
+    char age[QUANTITY_BYTES];
+    buffer_printf(row, "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%s",
+                  c->v3.jobs.waiting, c->v3.jobs.open, c->v3.jobs.parked, c->n_dead_letters,
+                  c->v3.jobs.oldest_ms ? age_text(c->v3.jobs.oldest_ms, age) : "-");
+    describe_as_text(row, &c->v3, false);
+    policy_as_text(row, &c->policy);
+}
+
 static void job_as_json(struct buffer *line, const replog_job_info *job, const replog_jobs *list) {
     buffer_u8(line, '{');
     json_number_member(line, "seq", job->seq);
@@ -95,11 +106,16 @@ static void job_as_text(struct buffer *line, const replog_job_info *job, const r
     uint64_t due_us = replog_jobs_due(list), at_us = due_us ? due_us : replog_jobs_leased(list);
     cli_format_time(job->time_us, time);
     buffer_printf(line, "%" PRIu64 "\t%s\t", job->seq, cli_job_state(job->state));
-    add_attempts(line, job->attempts);
+    if (table_is_open())
+        json_number(line, job->attempts);
+    else
+        add_attempts(line, job->attempts);
     buffer_printf(line, "\t%s", time);
     visible_copy(reason, sizeof reason, replog_jobs_reason(list));
     if (!worker[0] && !at_us && !reason[0]) return;
-    buffer_printf(line, "\t%s\t", worker[0] ? worker : "-");
+    buffer_u8(line, '\t');
+    terminal_field(line, worker, strlen(worker));
+    buffer_printf(line, "%s\t", worker[0] ? "" : "-");
     cli_format_time(at_us, time);
     if (at_us) buffer_printf(line, "%s ", due_us ? "due" : "since");
     buffer_printf(line, "%s\t%s", at_us ? time : "-", reason[0] ? reason : "-");
@@ -112,6 +128,7 @@ int jobs_list(struct cli *cli, const char *name) {
     struct buffer line = {0};
     replog_status status = replog_jobs_open(cli->client, name, cli->timeout_ms, &list, &err);
     if (status) return cli_failed(status, err.text);
+    table_begin(cli->json, ">SEQ\tSTATE\t>ATTEMPTS\tAPPENDED\tWORKER\tLEASE OR DELAY\tREASON");
     while (!(status = replog_jobs_next(list, cli->timeout_ms, &job, &err))) {
         buffer_clear(&line);
         (cli->json ? job_as_json : job_as_text)(&line, &job, list);

@@ -9,6 +9,9 @@
  * also adds the numbers of its jobs. */
 void jobs_describe(const struct cli *cli, struct buffer *line,
                    const struct whole_consumer *consumer, bool is_listed);
+#define JOBS_TITLES "\t>WAITING\t>OPEN\t>PARKED\t>DEAD\t>OLDEST\tSETTINGS"
+/* Adds the cells for those titles to the row of a shared consumer. */
+void jobs_add_cells(struct buffer *row, const struct whole_consumer *consumer);
 
 struct retry_options {
     bool is_delayed, is_dead; /* instead of the parked jobs */

@@ -6,6 +6,8 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/partition.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/verbs.h"
 #include "client/lib/logs.h"
 #include "client/lib/probe.h"
 #include "kafka/group_record.h"
@@ -192,8 +194,10 @@ static void put_row(struct buffer *b, const replog_log_info_v2 *all, int name_wi
     const replog_log_info *log = &all->base;
     char lag[24] = "-", size[SIZE_BYTES], keys[SIZE_BYTES];
     if (log->consumers) snprintf(lag, sizeof lag, "%" PRIu64, log->lag);
-    buffer_printf(b, "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ", name_width, log->name,
-                  format_size("", log->bytes, size),
+    buffer_printf(b,
+                  table_is_open() ? "%-*s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "/s\t%s\t"
+                                  : "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ",
+                  name_width, log->name, format_size("", log->bytes, size),
                   log->settings.no_kv ? "-" : format_size("~", all->key_bytes, keys), log->records,
                   log->records_per_s, lag);
     put_settings(b, &log->settings);
@@ -250,7 +254,8 @@ static int list_logs(const struct log_cmd *cmd) {
         return cli_failed(err.status, err.text);
     for (size_t i = 0; i < n; i++)
         if (strlen(logs[i].info.base.name) > width) width = strlen(logs[i].info.base.name);
-    if (!cli->json && n)
+    table_begin(cli->json, "NAME\t>SIZE\t>KEYS\t>RECORDS\t>RATE\t>LAG\tRETENTION");
+    if (!cli->json && !table_is_open() && n)
         printf("%-*s %11s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "KEYS",
                "RECORDS", "RATE", "LAG");
     struct buffer line = {0};
@@ -373,14 +378,11 @@ static const struct option own[] = {{"retain-ms", required_argument, NULL, 'm'},
                                     {"compression", required_argument, NULL, 'c'},
                                     {0}};
 
+static const char verb_names[] = "create set list delete copy";
 static const struct verb {
-    const char *name, *options; /* their letters */
+    const char *options; /* their letters */
     int (*run)(const struct log_cmd *cmd);
-} verbs[] = {{"create", "mbnc", create_log},
-             {"set", "mbdc", set_log},
-             {"list", "", list_logs},
-             {"delete", "f", delete_log},
-             {0}};
+} verbs[] = {{"mbnc", create_log}, {"mbdc", set_log}, {"", list_logs}, {"f", delete_log}, {0}};
 
 static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plausible,
                        uint64_t *value) {
@@ -429,11 +431,11 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     int n = argc - optind - 1;
-    const char *word = n >= 0 ? argv[optind] : "";
-    const struct verb *verb = verbs;
-    while (verb->name && strcmp(verb->name, word) != 0) verb++;
-    if (!verb->name)
-        return cli_usage(NULL, "expected create, set, list, delete or copy, got '%s'", word);
+    const char *word = argv[optind];
+    int index = verb_find(word, verb_names);
+    if (index < 0) return CLI_USAGE;
+    const struct verb *verb = &verbs[index];
+    if (!verb->run) return cli_usage(NULL, "write the options after 'log copy'");
     for (const struct option *o = own; o->name; o++)
         if (given[o->val] && !strchr(verb->options, o->val))
             return cli_usage(NULL, "%s has no option --%s", word, o->name);

@@ -8,6 +8,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
+#include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 #include "replog/get_many.h"
 
@@ -181,6 +182,7 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all,
     progress_start(&progress);
     /* the printed records already show the progress */
     if (isatty(STDOUT_FILENO)) progress.on = false;
+    cli_entry_titles(cli, o->follow || o->key_prefix);
     while (printed && !cli_interrupted()) {
         uint32_t patience_ms = !o->follow ? 0 : unflushed ? FOLLOW_FLUSH_MS : FOLLOW_POLL_MS;
         status = replog_reader_next(reader, patience_ms, &entry, &err);
@@ -200,6 +202,7 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all,
         cli_entry(&line, &entry, cli->json);
         if (cli->json && cli->log) extend_object(&line, reader);
         printed = cli_print(&line);
+        if (o->key_prefix && !o->follow) table_flush(); /* the next match may be far away */
         unflushed = true;
         if (entry.ends_batch || records + 1 == all->count)
             next_seq = replog_reader_position(reader).next_seq;
@@ -311,6 +314,7 @@ static int print_values(const struct cli *cli, char **keys, const replog_value *
                         uint64_t as_of_seq) {
     struct buffer line = {0};
     size_t n_missing = 0, first_missing = 0;
+    table_begin(cli->json, CLI_PAIR_TITLES);
     for (size_t i = 0; i < n; i++) {
         const replog_value *v = &values[i];
         if (v->value)

@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
 
 const char help_scan[] =
     "usage: replog scan [--prefix P] [--from KEY] [--to KEY] [--limit N] [--reverse] [--stale]\n"
@@ -51,12 +52,14 @@ static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
     bool printed = true;
     progress_start(&progress);
     if (isatty(STDOUT_FILENO)) progress.on = false; /* the printed keys already show the progress */
+    table_begin(cli->json, CLI_PAIR_TITLES);
     while (printed && (status = replog_scan_next(scan, &pair, &err)) == REPLOG_OK) {
         printed = cli_print_pair(cli, &line, &pair, replog_scan_expiry(scan));
         keys++;
         if (progress_due(&progress)) progress_line("%" PRIu64 " keys", keys);
     }
     progress_end(&progress);
+    table_end();
     if (status == REPLOG_NOT_FOUND && cli_flush()) print_end(cli, &line, replog_scan_as_of(scan));
     replog_scan_close(scan);
     buffer_free(&line);

@@ -3,7 +3,9 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
+#include "client/cli/common/verbs.h"
 #include "replog/timers.h"
 
 const char help_timer[] =
@@ -68,6 +70,7 @@ static int list(const struct cli *cli, uint64_t limit) {
     replog_error err;
     struct buffer line = {0};
     replog_status status = replog_timers_open(cli->client, &timers, &err);
+    table_begin(cli->json, ">SEQ\tDUE\tKIND\t>RECORDS\t>BYTES\tKEY");
     for (uint64_t n = 0; !status && n < limit; n++) {
         status = replog_timers_next(timers, 0, &timer, &err);
         if (status) break;
@@ -97,8 +100,10 @@ int cmd_timer(struct cli *cli, int argc, char **argv) {
         if (option == '?' || !cli_number("--limit", optarg, 1, UINT64_MAX, &limit))
             return CLI_USAGE;
     if (cli->help) return CLI_DONE;
-    bool lists = argc - optind == 1 && strcmp(argv[optind], "list") == 0;
-    bool cancels = argc - optind == 2 && strcmp(argv[optind], "cancel") == 0;
+    enum { LIST, CANCEL };
+    int verb = verb_find(argv[optind], "list cancel"), n = argc - optind;
+    if (verb < 0) return CLI_USAGE;
+    bool lists = n == 1 && verb == LIST, cancels = n == 2 && verb == CANCEL;
     if (!lists && !cancels) return cli_usage(NULL, "expected 'list' or 'cancel SEQ'");
     if (cancels && limit) return cli_usage(NULL, "--limit is for list");
     if (cancels && !cli_number("SEQ", argv[optind + 1], 1, UINT64_MAX, &seq)) return CLI_USAGE;

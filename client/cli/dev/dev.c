@@ -21,6 +21,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/verbs.h"
 #include "client/cli/dev/dev_control.h"
 #include "wire/status.h"
 
@@ -528,16 +529,13 @@ static replog_status handle_request(void *user, struct dev_request request, repl
 
 /* Runs `replog dev ACTION ID`. */
 static int send_request(const struct cli *cli, const char *dir, int n, char **args) {
-    static const char *const names[] = {
-        [DEV_STOP] = "stop", [DEV_KILL] = "kill", [DEV_START] = "start"};
-    uint32_t action = 0;
     uint64_t id;
     replog_error err;
-    while (action < DEV_ACTIONS && strcmp(args[0], names[action]) != 0) action++;
-    if (action == DEV_ACTIONS || n != 2)
-        return cli_usage("dev", "expected no argument, 'stop ID', 'kill ID' or 'start ID'");
+    int action = verb_find(args[0], "stop kill start"); /* in the order of enum dev_action */
+    if (action < 0) return CLI_USAGE;
+    if (n != 2) return cli_usage("dev", "expected no argument, 'stop ID', 'kill ID' or 'start ID'");
     if (!cli_number("ID", args[1], 1, MAX_NODES, &id)) return CLI_USAGE;
-    if (dev_control_call(dir, (struct dev_request){action, (uint32_t)id}, &err))
+    if (dev_control_call(dir, (struct dev_request){(uint32_t)action, (uint32_t)id}, &err))
         return cli_failed(err.status, err.text);
     printf(cli->json ? "{\"id\":%" PRIu64 ",\"state\":\"%s\"}\n" : "node %" PRIu64 " is %s\n", id,
            action == DEV_START ? "running" : "stopped");

@@ -18,6 +18,7 @@
 #include "client/cli/files/backup_file.h"
 #include "client/cli/files/backup_stream.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/verbs.h"
 #include "rpc/tls.h"
 
 const char help_backup[] =
@@ -406,6 +407,11 @@ int cmd_backup(struct cli *cli, int argc, char **argv) {
     if (cli->help) return CLI_DONE;
     int n = argc - optind;
     bool verifies = n > 0 && strcmp(argv[optind], "verify") == 0;
+    char verb[VERB_BYTES];
+    if (n == 2 && !verifies &&
+        (verb_synonym(argv[optind], "verify", verb) ||
+         verb_resembling(argv[optind], "verify", verb)))
+        return cli_usage("backup", "expected one FILE: try 'replog backup verify'");
     if (n != 1 + verifies) return cli_usage("backup", "expected one FILE");
     if (verifies && (follow || stale)) return cli_usage("backup", "verify has no such option");
     if (follow && stale) return cli_usage("backup", "--follow and --stale exclude each other");

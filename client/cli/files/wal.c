@@ -9,6 +9,7 @@
 #include "base/json.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
+#include "client/cli/common/verbs.h"
 #include "record/archive_record.h"
 #include "record/control_record.h"
 #include "record/levels.h"
@@ -586,6 +587,7 @@ static int wal_dump(struct cli *cli, const char *dir, uint64_t from, bool follow
     replog_error err = {0};
     struct dump d = {.cli = cli, .from = from};
     replog_status status = open_log(dir, &wal, &err);
+    cli_entry_titles(cli, follow);
     if (status == REPLOG_DATA_LOSS) dump_damaged(&d, dir);
     uint64_t next = from;
     if (!status && !next) next = wal_first_seq(wal);
@@ -625,19 +627,20 @@ int cmd_wal(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     cli_offline(cli);
-    bool salvages = argc - optind > 0 && strcmp(argv[optind], "salvage") == 0;
+    enum { VERIFY, DUMP, SALVAGE, BENCH };
+    int verb = verb_find(argv[optind], "verify dump salvage bench");
+    if (verb < 0) return CLI_USAGE;
+    if (verb == BENCH) return cli_usage("wal", "write the options after 'wal bench'");
+    bool salvages = verb == SALVAGE;
     if (salvages && argc - optind != 3) return cli_usage("wal", "expected 'salvage DIR NEW_DIR'");
     if (salvages && (at || from || follow))
         return cli_usage("wal", "salvage takes no options of its own");
     if (salvages) return cli_salvage(cli, argv[optind + 1], argv[optind + 2]);
     if (argc - optind != 2) return cli_usage("wal", "expected 'verify DIR' or 'dump DIR'");
-    const char *action = argv[optind], *dir = argv[optind + 1];
-    if (strcmp(action, "verify") == 0) {
+    const char *dir = argv[optind + 1];
+    if (verb == VERIFY) {
         if (from || follow) return cli_usage("wal", "--from and --follow are for dump");
         return wal_verify(cli, dir, at);
     }
-    if (strcmp(action, "dump") == 0) {
-        return at ? cli_usage("wal", "--at is for verify") : wal_dump(cli, dir, from, follow);
-    }
-    return cli_usage("wal", "unknown action '%s': expected verify, dump or salvage", action);
+    return at ? cli_usage("wal", "--at is for verify") : wal_dump(cli, dir, from, follow);
 }

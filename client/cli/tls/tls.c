@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "client/cli/common/verbs.h"
 #include "client/cli/tls/tls_issue.h"
 #include "client/cli/tls/tls_members.h"
 
@@ -181,11 +182,11 @@ static int tls_token(const struct cli *cli, const char *name, const char *role) 
 /* ---- The command */
 
 static int run_action(struct cli *cli, int n, char **args, struct tls_options *o) {
-    const char *action = n ? args[0] : "";
-    bool is_init = strcmp(action, "init") == 0, is_client = strcmp(action, "client") == 0;
-    bool is_token = strcmp(action, "token") == 0, is_show = strcmp(action, "show") == 0;
-    if (!is_init && !is_client && !is_token && !is_show)
-        return cli_usage("tls", "expected init, client, token or show");
+    enum { INIT, CLIENT, TOKEN, SHOW };
+    const char *action = args[0];
+    int verb = verb_find(action, "init client token show");
+    if (verb < 0) return CLI_USAGE;
+    bool is_init = verb == INIT, is_client = verb == CLIENT, is_token = verb == TOKEN;
     if (o->members && !is_init) return cli_usage("tls", "--members is for init");
     if (o->role && !is_client && !is_token)
         return cli_usage("tls", "--role is for client and token");

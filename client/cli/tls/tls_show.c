@@ -10,6 +10,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/json.h"
+#include "client/cli/common/table.h"
+#include "client/cli/common/terminal.h"
 #include "client/cli/tls/tls_issue.h"
 #include "rpc/tls.h"
 
@@ -109,15 +111,28 @@ static void print_text(const char *path, X509 *certificate) {
     struct rpc_identity identity;
     rpc_tls_identify(certificate, &identity);
     format_date(certificate, date);
-    printf("%-24s  %-9s  until %s  %s", path, subject.role[0] ? subject.role : "no role", date,
-           identity.name);
-    for (size_t i = 0; i < subject.n_hosts; i++)
-        if (strcmp(subject.hosts[i], identity.name) != 0) printf(", %s", subject.hosts[i]);
+    const char *role = subject.role[0] ? subject.role : "no role";
+    struct buffer line = {0};
+    if (table_is_open()) {
+        terminal_field(&line, path, strlen(path));
+        buffer_u8(&line, '\t');
+        terminal_field(&line, role, strlen(role));
+        buffer_printf(&line, "\t%s\t", date);
+    } else {
+        buffer_printf(&line, "%-24s  %-9s  until %s  ", path, role, date);
+    }
+    terminal_field(&line, identity.name, strlen(identity.name));
+    for (size_t i = 0; i < subject.n_hosts; i++) {
+        if (strcmp(subject.hosts[i], identity.name) == 0) continue;
+        buffer_printf(&line, ", ");
+        terminal_field(&line, subject.hosts[i], strlen(subject.hosts[i]));
+    }
     if (left_s <= 0)
-        printf("  (has expired)");
+        buffer_printf(&line, "  (has expired)");
     else if (certificate_expires_soon(certificate, now_s()))
-        printf("  (expires in %" PRId64 " days)", left_s / DAY_S);
-    printf("\n");
+        buffer_printf(&line, "  (expires in %" PRId64 " days)", left_s / DAY_S);
+    cli_print(&line);
+    buffer_free(&line);
 }
 
 /* ---- The command */
@@ -153,6 +168,7 @@ int tls_show(const struct cli *cli, const char *path) {
     struct stat st;
     replog_error err;
     replog_status status;
+    table_begin(cli->json, "FILE\tROLE\tUNTIL\tNAMES");
     if (stat(path, &st) || !S_ISDIR(st.st_mode)) {
         status = show_file(cli, path, &err);
     } else {
