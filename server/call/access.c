@@ -8,6 +8,7 @@
 
 #include "base/error.h"
 #include "base/thread.h"
+#include "record/topic_names.h"
 
 struct access {
     struct mutex lock;          /* guards the next two fields, and is never held for long */
@@ -235,11 +236,18 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
         return error_set(err, REPLOG_PERMISSION_DENIED,
                          "%s needs the role %s if it names no log; \"%s\" has %s", what, needed,
                          caller.name, role_name(role));
+    struct log_name name;
+    char for_topic[sizeof(struct grant_text) + 8] = "";
+    uint64_t index;
+    (void)snprintf(name.text, sizeof name.text, "%.*s", (int)log.size_bytes,
+                   (const char *)log.data);
+    if (topics_split_name(name.text, &(struct slice){0}, &index) && index > 0)
+        (void)snprintf(for_topic, sizeof for_topic, " or \"%s\"",
+                       grants_for_partition(method->role, name.text).text);
     return error_set(err, REPLOG_PERMISSION_DENIED,
-                     "%s needs the grant \"%s %.*s\"; \"%s\" has %s for this log: see section "
+                     "%s needs the grant \"%s %s\"%s; \"%s\" has %s for this log: see section "
                      "[logs] of the access file%s%s",
-                     what, needed, (int)log.size_bytes, (const char *)log.data, caller.name,
-                     role_name(role),
+                     what, needed, name.text, for_topic, caller.name, role_name(role),
                      caller.role == ROLE_NONE || caller.grants[0] ? "" : ACCESS_NO_LINE,
                      log.data[0] == '#' ? ". " GRANTS_QUOTE : "");
 }

@@ -62,6 +62,11 @@ replog_status access_review_client(struct server *s, struct access_client *clien
 static inline enum role access_client_role(const struct access_client *client, struct slice log) {
     return access_role_for(client->role, client->grants ? client->grants : "", log);
 }
+/* Returns the role with regard to a group or a transactional id. */
+static inline enum role access_client_id_role(const struct access_client *client, struct slice id) {
+    if (client->role >= ROLE_ADMIN || id.size_bytes == 0) return client->role;
+    return grants_id_level(client->grants ? client->grants : "", id);
+}
 
 enum { ACCESS_OWNER_BYTES = 33 };
 /* Writes the value of the header replog-owner. */

@@ -6,48 +6,71 @@
 
 #include "base/error.h"
 #include "record/control_record.h"
+#include "record/topic_names.h"
 #include "wire/consumer.h"
 
 static const char letters[] = {[ROLE_READ] = 'r', [ROLE_APPEND] = 'w', [ROLE_ADMIN] = 'a'};
+static const char topic_letters[] = {[ROLE_READ] = 'R', [ROLE_APPEND] = 'W', [ROLE_ADMIN] = 'A'};
 
 struct grant {
     enum role level; /* ROLE_NONE: malformed */
     struct slice name;
-    bool is_prefix;
+    enum { ONE_NAME, PREFIX, TOPIC } form;
 };
 
-static void set_pattern(struct grant *g, const char *pattern, size_t n) {
-    g->is_prefix = n > 0 && pattern[n - 1] == '*';
-    g->name = (struct slice){(const uint8_t *)pattern, n - g->is_prefix};
+static void set_pattern(struct grant *g, struct slice pattern, bool is_topic) {
+    size_t n = pattern.size_bytes;
+    g->form = is_topic ? TOPIC : n > 0 && pattern.data[n - 1] == '*' ? PREFIX : ONE_NAME;
+    g->name = (struct slice){pattern.data, n - (g->form == PREFIX)};
 }
 
 /* ---- The access file */
 
-/* Parses the first n bytes of `text`, which are followed by a comma or the end. */
+/* Takes the next word of a grant. Returns an empty one at a comma or the end. */
+static struct slice take_word(const char **text) {
+    const char *word = *text + strspn(*text, " \t");
+    *text = word + strcspn(word, " \t,");
+    return (struct slice){(const uint8_t *)word, (size_t)(*text - word)};
+}
+
+static bool is_keyword(struct slice word, const char *keyword) {
+    return strlen(keyword) == word.size_bytes &&
+           !strncasecmp(keyword, (const char *)word.data, word.size_bytes);
+}
+
+/* Parses the first n bytes of `text`, which are followed by a comma or the end. Only a third word
+ * makes "topic" a keyword, because a log may have that name. */
 static replog_status parse_grant(const char *text, size_t n, struct grant *g, replog_error *err) {
-    static const char spaces[] = " \t", ends[] = " \t,";
-    const char *level = text + strspn(text, spaces);
-    size_t level_bytes = strcspn(level, ends);
-    const char *pattern = level + level_bytes + strspn(level + level_bytes, spaces);
-    size_t pattern_bytes = strcspn(pattern, ends);
-    const char *end = pattern + pattern_bytes + strspn(pattern + pattern_bytes, spaces);
+    const char *rest = text;
+    const struct slice level = take_word(&rest);
+    struct slice pattern = take_word(&rest);
+    struct slice surplus = take_word(&rest);
+    bool is_topic = surplus.size_bytes > 0 && is_keyword(pattern, "topic");
+    if (is_topic) {
+        pattern = surplus;
+        surplus = take_word(&rest);
+    }
     *g = (struct grant){.level = ROLE_NONE};
     for (enum role role = ROLE_READ; role <= ROLE_ADMIN; role++)
-        if (strlen(role_name(role)) == level_bytes &&
-            !strncasecmp(role_name(role), level, level_bytes))
-            g->level = role;
-    set_pattern(g, pattern, pattern_bytes);
-    if (level_bytes == 0)
+        if (is_keyword(level, role_name(role))) g->level = role;
+    set_pattern(g, pattern, is_topic);
+    if (level.size_bytes == 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "no grant precedes a comma: remove it");
-    if (g->level == ROLE_NONE || pattern_bytes == 0 || end != text + n)
+    if (g->level == ROLE_NONE || pattern.size_bytes == 0 || surplus.size_bytes > 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%.*s\" is no grant: write read, append or admin, and then a log or "
-                         "PREFIX*. Separate grants with commas%s",
-                         (int)(text + n - level), level, pattern_bytes ? "" : ". " GRANTS_QUOTE);
+                         "\"%.*s\" is no grant: write read, append or admin, and then a log, "
+                         "PREFIX* or topic NAME. Separate grants with commas%s",
+                         (int)(text + n - (const char *)level.data), (const char *)level.data,
+                         pattern.size_bytes ? "" : ". " GRANTS_QUOTE);
+    if (is_topic && !topics_is_name(pattern))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"%.*s\" is no topic: " TOPICS_NAME_RULES
+                         ". For one log or PREFIX*, omit the word topic",
+                         (int)pattern.size_bytes, (const char *)pattern.data);
     if (g->name.size_bytes > 0 && !name_is_valid(g->name))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%.*s\" is neither a log nor PREFIX*: " NAME_RULES, (int)pattern_bytes,
-                         pattern);
+                         "\"%.*s\" is neither a log nor PREFIX*: " NAME_RULES,
+                         (int)pattern.size_bytes, (const char *)pattern.data);
     return REPLOG_OK;
 }
 
@@ -73,11 +96,22 @@ replog_status grants_parse(const char *value, char grants[GRANTS_BYTES], replog_
         replog_status status = parse_grant(value, n, &g, err);
         if (status != REPLOG_OK) return status;
         size += (size_t)snprintf(grants + size, GRANTS_BYTES - size, "%s%c:%.*s%s", size ? " " : "",
-                                 letters[g.level], (int)g.name.size_bytes,
-                                 (const char *)g.name.data, g.is_prefix ? "*" : "");
+                                 (g.form == TOPIC ? topic_letters : letters)[g.level],
+                                 (int)g.name.size_bytes, (const char *)g.name.data,
+                                 g.form == PREFIX ? "*" : "");
         value += n;
         if (!value[strspn(value, ", \t")]) return REPLOG_OK;
     }
+}
+
+struct grant_text grants_for_partition(enum role level, const char *log) {
+    struct grant_text grant;
+    struct slice name;
+    bool has_topic = topics_split_name(log, &name, &(uint64_t){0});
+    if (!has_topic) name = slice_of_text(log);
+    (void)snprintf(grant.text, sizeof grant.text, "%s %s%.*s", role_name(level),
+                   has_topic ? "topic " : "", (int)name.size_bytes, (const char *)name.data);
+    return grant;
 }
 
 /* ---- Lists */
@@ -91,22 +125,51 @@ static bool take(const char **grants, struct grant *g) {
     *g = (struct grant){.level = ROLE_NONE};
     if (n < 3 || text[1] != ':') return true;
     for (enum role role = ROLE_READ; role <= ROLE_ADMIN; role++)
-        if (text[0] == letters[role]) g->level = role;
-    set_pattern(g, text + 2, n - 2);
+        if (text[0] == letters[role] || text[0] == topic_letters[role]) g->level = role;
+    set_pattern(g, (struct slice){(const uint8_t *)text + 2, n - 2},
+                text[0] == topic_letters[g->level]);
     return true;
 }
 
-static bool applies(const struct grant *g, struct slice log) {
-    size_t n = g->name.size_bytes;
-    return log.size_bytes > 0 && (g->is_prefix ? log.size_bytes >= n : log.size_bytes == n) &&
-           memcmp(log.data, g->name.data, n) == 0;
+static bool begins_with(struct slice name, struct slice prefix) {
+    return name.size_bytes >= prefix.size_bytes &&
+           !memcmp(name.data, prefix.data, prefix.size_bytes);
+}
+
+/* Returns true if the grant is for a topic, and the name begins like its further partitions. */
+static bool is_among_partitions(const struct grant *g, struct slice name) {
+    return g->form == TOPIC && name.size_bytes > g->name.size_bytes &&
+           name.data[g->name.size_bytes] == '#' && begins_with(name, g->name);
+}
+
+static bool is_partition(struct slice log) {
+    struct log_name name = {""};
+    if (!name_is_valid(log)) return false;
+    memcpy(name.text, log.data, log.size_bytes);
+    return topics_split_name(name.text, &(struct slice){0}, &(uint64_t){0});
+}
+
+static bool applies(const struct grant *g, struct slice name) {
+    if (is_among_partitions(g, name)) return is_partition(name);
+    return name.size_bytes > 0 && (g->form == PREFIX || name.size_bytes == g->name.size_bytes) &&
+           begins_with(name, g->name);
+}
+
+static enum role find_level(const char *grants, struct slice name, bool is_log) {
+    enum role highest = ROLE_NONE;
+    for (struct grant g; take(&grants, &g);) {
+        if (g.form == TOPIC && !is_log) continue;
+        if (g.level > highest && applies(&g, name)) highest = g.level;
+    }
+    return highest;
 }
 
 enum role grants_level(const char *grants, struct slice log) {
-    enum role highest = ROLE_NONE;
-    for (struct grant g; take(&grants, &g);)
-        if (g.level > highest && applies(&g, log)) highest = g.level;
-    return highest;
+    return find_level(grants, log, true);
+}
+
+enum role grants_id_level(const char *grants, struct slice id) {
+    return find_level(grants, id, false);
 }
 
 enum role grants_highest(const char *grants) {
@@ -116,16 +179,15 @@ enum role grants_highest(const char *grants) {
     return highest;
 }
 
-static bool sorts_before(struct slice a, struct slice b) {
-    size_t n = a.size_bytes < b.size_bytes ? a.size_bytes : b.size_bytes;
-    int order = n ? memcmp(a.data, b.data, n) : 0;
-    return order ? order < 0 : a.size_bytes < b.size_bytes;
-}
-
 bool grants_next(const char *grants, struct slice log, struct slice *next) {
     bool is_found = false;
     for (struct grant g; take(&grants, &g);) {
-        if (!sorts_before(log, g.name) || (is_found && !sorts_before(g.name, *next))) continue;
+        if (is_among_partitions(&g, log)) { /* "a#1x" lies between "a#1" and "a#2" */
+            *next = log;
+            return true;
+        }
+        if (slice_compare(log, g.name) >= 0 || (is_found && slice_compare(g.name, *next) >= 0))
+            continue;
         *next = g.name;
         is_found = true;
     }

@@ -258,7 +258,7 @@ static const struct named_log *find_granted(const struct log_table *table, const
         struct slice name = slice_of_text(log->state.name), next;
         if (grants_level(grants, name) != ROLE_NONE) return log;
         if (!grants_next(grants, name, &next)) break;
-        *at = log_table_lower_bound(table, next);
+        *at = max_u64(*at + 1, log_table_lower_bound(table, next));
     }
     return NULL;
 }

@@ -85,7 +85,7 @@ def test_clients_follow_each_step_of_the_move_to_tls(t):
     ann, bob, data = shop.connect("ann"), shop.connect(), batch(numbered(1))
     equal((bob.log_in(TOKEN), bob.produce("orders", data), ann.produce("orders", data, 1)),
           (0, (DENIED, -1), (DENIED, -1)), "clients with credentials have only their own rights")
-    wait(lambda: "append orders#1" in node.log(), 10, "the last refusal in the log")
+    wait(lambda: "Produce log=orders#1" in node.log(), 10, "the last refusal in the log")
     check("anonymous_call" not in node.log(), "no client has lacked credentials")
     plain, waiting = connect(shop.c), connect(shop.c)
     plain.write("orders", numbered(1, 0, 100_000))  # a first request may be large
@@ -146,7 +146,7 @@ def test_a_topic_on_first_use_needs_the_grant_admin(t):
     ann = shop.connect("ann")
     equal(ann.topics(["new", "own"], True), {"new": (DENIED, 0), "own": (0, 1)}, "the topics")
     equal(ann.topics(["new"]), {"new": (wire.UNKNOWN_TOPIC, 0)}, "without the wish to create it")
-    check("admin new" in shop.c[1].log(), "the member's log names the grant")
+    check("admin topic new" in shop.c[1].log(), "the member's log names the grant")
 
 
 def test_a_group_and_its_partitions_need_the_right_to_read(t):

@@ -3,6 +3,7 @@
  * a NUL: the name and the units of a certificate, and the header authorization. The rest is the
  * file. */
 #include "fuzz.h"
+#include "record/topic_names.h"
 #include "server/call/access_rules.h"
 #include "server/call/grants.h"
 #include "server/methods/table.h"
@@ -14,6 +15,16 @@ static char *take_text(struct fuzz *f) {
     struct slice text = fuzz_bytes(f, end ? (size_t)(end - f->data) : f->left);
     fuzz_u8(f);
     return fuzz_text(text.data, text.size_bytes);
+}
+
+/* Checks any text as a list of grants, which another member may send. */
+static void check_grants(const char *grants, const char *name) {
+    struct slice log = slice_of_text(name), topic, next;
+    enum role level = grants_level(grants, log), id_level = grants_id_level(grants, log);
+    CHECK(id_level <= level && level <= grants_highest(grants));
+    if (level > id_level && topics_split_name(name, &topic, &(uint64_t){0}))
+        CHECK(grants_level(grants, topic) >= level);
+    if (grants_next(grants, log, &next)) CHECK(slice_compare(next, log) >= 0);
 }
 
 static void check_rules(const struct access_rules *rules) {
@@ -28,6 +39,10 @@ static void check_rules(const struct access_rules *rules) {
         CHECK(highest >= ROLE_READ && highest <= ROLE_ADMIN);
         CHECK(grants_level(rule->grants, slice_of_text("")) == ROLE_NONE);
         CHECK(grants_level(rule->grants, slice_of_text(rule->name)) <= highest);
+        check_grants(rule->grants, rule->name);
+        struct slice name = slice_of_text(rule->name);
+        if (!topics_split_name(rule->name, &(struct slice){0}, &(uint64_t){0}))
+            CHECK(grants_level(rule->grants, name) == grants_id_level(rule->grants, name));
     }
 }
 
@@ -75,6 +90,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     char *name = take_text(&f), *units = take_text(&f), *authorization = take_text(&f);
     snprintf(identity.name, sizeof identity.name, "%s", name);
     snprintf(identity.units, sizeof identity.units, "%s", units);
+    check_grants(units, name);
     int fd = fuzz_file(f.data, f.left, path);
     replog_status status = access_rules_read(path, &rules, &err);
     fuzz_accepted(status == REPLOG_OK);

@@ -317,7 +317,7 @@ static void the_example_is_valid(void **state) {
         if (is_rule && strncmp(at, "; NAME", 6) != 0) memmove(at, at + 2, strlen(at + 2) + 1);
     }
     read_rules(text);
-    assert_int_equal(rules.n, 5);
+    assert_int_equal(rules.n, 6);
 }
 
 /* ---- On a member */

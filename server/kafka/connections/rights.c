@@ -28,7 +28,9 @@ int64_t rights_operations(const struct request *r, bool is_asked, enum resource 
     const struct access_client *client = &r->c->client;
     int64_t operations = 0;
     if (!is_asked) return RIGHTS_OMITTED;
-    enum role role = resource == RESOURCE_CLUSTER ? client->role : access_client_role(client, name);
+    enum role role = resource == RESOURCE_CLUSTER ? client->role
+                     : resource == RESOURCE_GROUP ? access_client_id_role(client, name)
+                                                  : access_client_role(client, name);
     for (enum role i = ROLE_NONE; i <= role && i <= ROLE_ADMIN; i++)
         operations |= added[resource][i];
     return operations;

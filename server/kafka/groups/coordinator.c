@@ -281,7 +281,7 @@ struct slice coordinator_copy_name(struct request *r, struct slice name) {
 bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind) {
     const struct access_client *client = &r->c->client;
     char text[700];
-    if (access_client_role(client, name) >= role) return true;
+    if (access_client_id_role(client, name) >= role) return true;
     (void)snprintf(
         text, sizeof text,
         "\"%s\" needs the grant \"%s %.*s\" for that %s: see section [logs] of the access file",

@@ -27,7 +27,7 @@ static enum step serve(struct request *r, struct tables *all) {
         const struct named_group *g = t->groups[i];
         enum group_state state = group_state_of(g);
         if (!filter->has_state[state] || !filter->has_type[group_is_classic(g)] ||
-            access_client_role(&r->c->client, g->name) < ROLE_READ)
+            access_client_id_role(&r->c->client, g->name) < ROLE_READ)
             continue;
         out->groups.items[out->groups.n++] = (struct kafka_listed_group){
             .group_id = coordinator_copy_name(r, g->name),

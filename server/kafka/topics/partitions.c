@@ -16,8 +16,8 @@ bool partitions_permit(struct request *r, const char *log, enum role role) {
     char text[400];
     if (access_client_role(client, slice_of_text(log)) >= role) return true;
     (void)snprintf(text, sizeof text,
-                   "\"%s\" needs the grant \"%s %s\": see section [logs] of the access file",
-                   client->name, role_name(role), log);
+                   "\"%s\" needs the grant \"%s\": see section [logs] of the access file",
+                   client->name, grants_for_partition(role, log).text);
     request_log_refusal(r, log, text);
     return false;
 }

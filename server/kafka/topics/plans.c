@@ -38,8 +38,8 @@ bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, c
 static bool has_role(struct request *r, struct plan *plan, size_t index, enum role role) {
     const struct log_name log = topics_log_name(plan->topic, index);
     return partitions_permit(r, log.text, role) ||
-           plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s %s\"",
-                       role_name(role), log.text);
+           plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s\"",
+                       grants_for_partition(role, log.text).text);
 }
 
 bool plan_name(struct request *r, struct plan *plan, struct slice topic, enum role role) {
