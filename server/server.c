@@ -382,6 +382,11 @@ static void warn_if_insecure(struct server *s) {
                                 "whoever is on the way can read and change the messages"));
 }
 
+static const struct transport *kafka_transport(const struct server *s) {
+    if (!s->options.kafka_listen[0]) return NULL;
+    return s->tls ? rpc_tls_transport(s->tls, s->options.insecure) : &transport_tcp;
+}
+
 replog_status server_start(struct server *s, replog_error *err) {
     s->stats.started_us = clock_wall_us();
     s->kind = USER_SERVER;
@@ -405,9 +410,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
-    if (status == REPLOG_OK && s->options.kafka_listen[0])
-        status = kafka_start(
-            s, s->tls ? rpc_tls_transport(s->tls, s->options.insecure) : &transport_tcp, err);
+    if (status == REPLOG_OK) status = kafka_start(s, kafka_transport(s), err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);
     if (status != REPLOG_OK) {
@@ -419,7 +422,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     retention_warn(s);
     log_event(&s->log, LOG_INFO, "serving", log_text("listen", s->options.listen),
               log_text("http", s->options.http),
-              log_text("kafka", s->kafka ? s->options.kafka_listen : NULL),
+              log_text("kafka", s->options.kafka_listen[0] ? s->options.kafka_listen : NULL),
               log_u64("max_connections", s->options.max_connections),
               log_u64("max_readers", s->options.max_readers), log_u64("threads", s->io.n_threads));
     return REPLOG_OK;

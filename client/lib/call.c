@@ -304,9 +304,9 @@ static replog_status unary(replog_client *c, const char *method, const struct bu
         wait_closed_locked(c, call);
         bool again = retry_at_locked(c, call, anywhere, &backoff, &redirects, &at);
         again |= server == RECENT_MEMBER && skips(call, &skipped);
+        if (!again) reply->is_in_doubt = is_in_doubt;
         if (!again && call->status) {
             status = explain_locked(c, call, redirects > 0 || backoff.ms > 0, is_in_doubt, err);
-            reply->is_in_doubt = is_in_doubt;
             reply->is_not_applied = !is_in_doubt && call->is_not_applied;
         } else if (!again) {
             c->endpoints[call->endpoint].down_since_ms = 0;

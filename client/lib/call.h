@@ -20,7 +20,7 @@ struct client_reply {
     struct blob *message; /* one reference, which the caller must release */
     const char *address;  /* address of the member that sent the reply; valid as long as the
                              client */
-    bool is_in_doubt;     /* set after an error: an earlier attempt may have taken effect */
+    bool is_in_doubt;     /* set after an answer: an earlier attempt may have taken effect */
     bool is_not_applied;  /* set after a refusal: no attempt has taken effect */
 };
 /* Makes a unary call on a thread of the application, and retries it until the deadline. `anywhere`:

@@ -38,7 +38,7 @@ enum method_flag {
     METHOD_LISTS_LOGS = 1 << 13,
     METHOD_CREATES_CONSUMER = 1 << 14, /* its request is a CreateConsumerRequest */
     METHOD_WORKS = 1 << 15,            /* its request is a WorkRequest, which may wait for long */
-    METHOD_ASKS_MUCH = 1 << 16,    /* it only reads, but its request may be as large as an append */
+    METHOD_ASKS_MUCH = 1 << 16,    /* even for a reader, its request may be as large as an append */
     METHOD_SETS_CONSUMER = 1 << 17 /* its request is a SetConsumerRequest */
 };
 

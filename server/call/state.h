@@ -16,6 +16,7 @@
 struct access;
 struct appends;
 struct archiver;
+struct carried_request;
 struct forwards;
 struct reads;
 struct scans;
@@ -36,6 +37,10 @@ struct server_stats {
                                                     requests */
 };
 
+/* Answers a call of Admin.Kafka. The methods cannot include the port, which uses them. */
+typedef void carry_fn(struct kafka_port *port, struct rpc_call *call,
+                      const struct carried_request *request, struct slice body);
+
 struct server {
     enum user_kind kind; /* must be the first field; USER_SERVER */
     struct options options;
@@ -51,7 +56,8 @@ struct server {
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
-    struct kafka_port *_Atomic kafka;        /* NULL: the option kafka_listen is not set */
+    struct kafka_port *_Atomic kafka;        /* NULL before kafka_start */
+    carry_fn *carry;                         /* set before `kafka` */
     struct group_board *_Atomic group_board; /* likewise (status/group_figures.h) */
     struct reads *reads;
     struct scans *scans;

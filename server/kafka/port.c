@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "record/levels.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/dispatch.h"
 #include "server/kafka/groups/coordinator.h"
@@ -14,6 +15,7 @@
 #include "server/kafka/records/steering.h"
 #include "server/kafka/topics/topics.h"
 #include "server/kafka/topics/watches.h"
+#include "server/kafka/tunnel.h"
 #include "server/methods/services.h"
 
 enum {
@@ -56,6 +58,12 @@ static size_t evict_slowest_locked(struct kafka_port *port, uint64_t before_ms) 
     return size_bytes;
 }
 
+/* Returns false while the coordinator can have no work, and need not wake a thread. */
+static bool may_have_groups(const struct kafka_port *port) {
+    return port->entrance || port->last_ticket ||
+           replica_topics(port->s->replica).level >= LEVEL_TOPICS;
+}
+
 void kafka_tick(struct server *s) {
     struct kafka_port *port = s->kafka;
     if (!port) return;
@@ -72,15 +80,17 @@ void kafka_tick(struct server *s) {
         held_bytes -= min_u64(freed_bytes, held_bytes);
     }
     mutex_unlock(&port->lock);
+    tunnels_tick(port, now_ms);
+    if (may_have_groups(port)) coordinator_tick(port->coordinator, now_ms);
+    if (!port->entrance) return;
     steering_tick(port, now_ms);
     entrance_tick(port->entrance, now_ms);
-    coordinator_tick(port->coordinator, now_ms);
     group_meter_tick(port->meter, now_ms);
 }
 
 void kafka_review(struct server *s) {
     struct kafka_port *port = s->kafka;
-    if (port) entrance_review(port->entrance);
+    if (port && port->entrance) entrance_review(port->entrance);
 }
 
 void kafka_log_changed(struct server *s, uint64_t id) {
@@ -108,11 +118,13 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
     mutex_init(&port->lock);
     mutex_init(&port->watch_lock);
     mutex_init(&port->place_lock);
+    mutex_init(&port->tunnel_lock);
     cond_init(&port->is_empty);
     TAILQ_INIT(&port->connections);
+    s->carry = tunnels_carry;
     s->kafka = port;
     kafka_set_limit(s);
-    return entrance_start(port, transport, on_accepted, err);
+    return transport ? entrance_start(port, transport, on_accepted, err) : REPLOG_OK;
 }
 
 void kafka_set_limit(struct server *s) {
@@ -139,7 +151,7 @@ static void hand_over(struct kafka_port *port, uint32_t timeout_ms) {
 }
 
 void kafka_dismiss(struct server *s, uint32_t transfer_ms) {
-    if (kafka_figures(s).connections == 0) return;
+    if (kafka_figures(s).connections == 0 || !s->kafka->entrance) return;
     if (replica_topics(s->replica).leads)
         hand_over(s->kafka, transfer_ms);
     else
@@ -176,6 +188,7 @@ void kafka_free(struct server *s) {
         next = TAILQ_NEXT(c, of_port);
         connection_free(c);
     }
+    tunnels_tick(port, UINT64_MAX);
     coordinator_free(port->coordinator);
     entrance_free(port->entrance);
     group_meter_free(port->meter);

@@ -1,5 +1,5 @@
 /* port.h: the port for Kafka's clients. README.md describes it. All functions except kafka_start do
- * nothing on a member without the port. Thread-safe unless a comment excludes it. */
+ * nothing before that one. Thread-safe unless a comment excludes it. */
 #ifndef SERVER_KAFKA_PORT_H
 #define SERVER_KAFKA_PORT_H
 
@@ -7,7 +7,8 @@
 #include "server/call/state.h"
 
 /* Listens on the address of the option kafka_listen. Follows appends_start. Fails like `listen` of
- * the transport, which it borrows. */
+ * the transport, which it borrows. Without a transport, the port only coordinates, and serves
+ * Admin.Kafka. */
 replog_status kafka_start(struct server *s, const struct transport *transport, replog_error *err);
 /* Applies the option max_connections. */
 void kafka_set_limit(struct server *s);

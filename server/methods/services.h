@@ -54,6 +54,10 @@ extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint
 
 extern const struct rpc_handlers upgrade_handlers;
 
+/* ---- kafka_service.c */
+
+extern const struct rpc_handlers kafka_handlers;
+
 /* ---- consumer_service.c */
 
 extern const struct rpc_handlers create_consumer_handlers, set_consumer_handlers,

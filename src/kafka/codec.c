@@ -65,6 +65,23 @@ static bool is_in(const struct kafka_field *f, int version) {
     return f->first_version <= version && version <= f->last_version;
 }
 
+// NOLINTNEXTLINE(misc-no-recursion)
+void kafka_each_error(const struct kafka_type *type, int version, const void *message,
+                      void (*fn)(void *user, int64_t code), void *user) {
+    const uint8_t *field = message;
+    for (const struct kafka_field *f = type->fields; f->kind; field += size_in_struct(f++)) {
+        if (f->kind == KAFKA_INTEGER && f->width == 2) {
+            int64_t code = *(const int64_t *)(const void *)field;
+            if (code && is_in(f, version) && strcmp(f->name, "error_code") == 0) fn(user, code);
+        } else if (f->item && !f->item->is_item && is_in(f, version)) {
+            const struct kafka_array *a = (const void *)field;
+            const uint8_t *items = a->items;
+            for (size_t i = 0; items && i < a->n; i++)
+                kafka_each_error(f->item, version, items + i * f->item->size_bytes, fn, user);
+        }
+    }
+}
+
 /* ---- Decoding */
 // NOLINTBEGIN(misc-no-recursion)
 

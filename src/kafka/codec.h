@@ -69,6 +69,10 @@ bool kafka_skip_tags(struct cursor *in);
 void kafka_encode(const struct kafka_type *type, int version, const void *message,
                   struct buffer *out);
 
+/* Calls fn for each field `error_code` of a message and its parts, unless it is 0. */
+void kafka_each_error(const struct kafka_type *type, int version, const void *message,
+                      void (*fn)(void *user, int64_t code), void *user);
+
 /* The large slices of a message, which are sent from their own memory. */
 enum { KAFKA_GAP_BYTES = 32 << 10, KAFKA_MAX_GAPS = 128 };
 struct kafka_gaps {

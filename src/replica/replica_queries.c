@@ -222,7 +222,8 @@ struct store *replica_store(struct replica *r) {
 }
 
 struct read_workers *replica_read_workers(struct replica *r, enum read_kind kind) {
-    return r->readers[kind];
+    bool has_no_threads = kind == READ_KAFKA && !r->options.core.kafka_address[0];
+    return r->readers[has_no_threads ? READ_BULK : kind];
 }
 
 struct archive_link *replica_archive(struct replica *r) {

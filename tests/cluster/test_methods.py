@@ -111,6 +111,7 @@ def administer(t, c, call, seq):
     call("SetLogLevel", level="info")
     equal(call("Upgrade").level, call("Upgrade", dry_run=True).previous_level, "the level")
     equal(call("Archive").condition, 0, "the archive is off")
+    equal(call("Kafka", api_key=16).body, bytes(6), "ListGroups has no error, and no group")
     call("MoveLeader", id=call("Status").leader)
     check(call("Checkpoint").seq > seq, "Checkpoint appends a record")
     equal(call("Truncate", upto=seq).requested, seq, "Truncate")

@@ -37,7 +37,8 @@ REQUESTS = {
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {}, "Upgrade": {},
 }
 # Tenants may call these. Other tests of this file check their replies.
-SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions"}
+SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions",
+          "Kafka"}  # see test_topic_admin.py
 
 
 class Caller(Logs):

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "one_thread.h"
+#include "server/kafka/port.h"
 #include "server/methods/services.h"
 #include "transport_mem.h"
 #include "tests/support/init_cluster.h"
@@ -182,7 +183,9 @@ void one_member_end_calls(void) {
 
 void one_member_end(void) {
     one_member_end_calls();
+    kafka_stop(stage.server);
     replica_free(stage.server->replica);
+    kafka_free(stage.server);
     one_thread_begin(); /* frees the streams */
 }
 

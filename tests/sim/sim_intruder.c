@@ -5,10 +5,14 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "kafka/errors.h"
+#include "kafka/messages.h"
 #include "server/methods/table.h"
+#include "sim_impl.h"
 #include "sim_rpc.h"
 #include "sim_thread.h"
 #include "wire/append.h"
+#include "wire/carried.h"
 #include "wire/unary.h"
 
 enum {
@@ -87,6 +91,39 @@ static void call_method(struct rpc_channel *channel, const struct method *method
                  replog_status_name(intruder.status), intruder.text);
 }
 
+/* The reply to DeleteTopics ends with the error of the topic. */
+static void on_kafka_reply(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct carried_reply reply;
+    struct buffer body = {0};
+    (void)call;
+    CHECK(carried_decode_reply((struct slice){bytes, size_bytes}, &reply, &body));
+    if (!reply.ticket &&
+        kafka_get(body.data + body.size_bytes - 2, 2) != KAFKA_TOPIC_AUTHORIZATION_FAILED)
+        sim_fail(intruder.sim, "[access] a caller with the role %s may delete a topic",
+                 role_name(intruder.role));
+    buffer_free(&body);
+}
+
+/* Most roles may call Admin.Kafka, so the refusal is within its reply. */
+static void delete_topic(struct rpc_channel *channel) {
+    static const struct rpc_handlers handlers = {.message = on_kafka_reply, .closed = on_closed};
+    struct kafka_name topic = {slice_of_text("foreign")};
+    struct buffer body = {0}, request = {0};
+    kafka_encode(&kafka_delete_topics_request_type, 0,
+                 &(struct kafka_delete_topics_request){.topic_names = {&topic, 1}}, &body);
+    carried_encode_request(&request, &(struct carried_request){.api_key = 20},
+                           (struct slice){body.data, body.size_bytes});
+    intruder.is_over = false;
+    struct rpc_call *call =
+        rpc_start(channel, "/replog.v1.Admin/Kafka", TIMEOUT_MS, &handlers, NULL);
+    (void)rpc_send(call, &(struct rpc_piece){request.data, request.size_bytes, NULL}, 1);
+    rpc_end(call);
+    buffer_free(&body);
+    buffer_free(&request);
+    while (!intruder.is_over) sim_thread_sleep(LOOK_US);
+    rpc_call_unref(call);
+}
+
 static void intruder_main(void *arg) {
     struct sim *sim = intruder.sim;
     size_t n;
@@ -105,6 +142,7 @@ static void intruder_main(void *arg) {
             if (is_simulated && (pretends || method->role > intruder.role))
                 call_method(channel, method, pretends);
         }
+        if (sim->has_kafka) delete_topic(channel);
         rpc_channel_close(channel);
         sim_thread_sleep(rng_between(&intruder.rng, 1000, PAUSE_US));
     }

@@ -578,6 +578,36 @@ class JobLease(_message.Message):
     token: int
     def __init__(self, seq: _Optional[int] = ..., token: _Optional[int] = ..., consumer: _Optional[str] = ..., log: _Optional[str] = ...) -> None: ...
 
+class KafkaReply(_message.Message):
+    __slots__ = ["body", "done", "reason", "ticket", "total", "warnings"]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    DONE_FIELD_NUMBER: _ClassVar[int]
+    REASON_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    TOTAL_FIELD_NUMBER: _ClassVar[int]
+    WARNINGS_FIELD_NUMBER: _ClassVar[int]
+    body: bytes
+    done: int
+    reason: str
+    ticket: int
+    total: int
+    warnings: str
+    def __init__(self, body: _Optional[bytes] = ..., ticket: _Optional[int] = ..., done: _Optional[int] = ..., total: _Optional[int] = ..., reason: _Optional[str] = ..., warnings: _Optional[str] = ...) -> None: ...
+
+class KafkaRequest(_message.Message):
+    __slots__ = ["api_key", "api_version", "body", "offset", "ticket"]
+    API_KEY_FIELD_NUMBER: _ClassVar[int]
+    API_VERSION_FIELD_NUMBER: _ClassVar[int]
+    BODY_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_FIELD_NUMBER: _ClassVar[int]
+    TICKET_FIELD_NUMBER: _ClassVar[int]
+    api_key: int
+    api_version: int
+    body: bytes
+    offset: int
+    ticket: int
+    def __init__(self, api_key: _Optional[int] = ..., api_version: _Optional[int] = ..., body: _Optional[bytes] = ..., ticket: _Optional[int] = ..., offset: _Optional[int] = ...) -> None: ...
+
 class Lease(_message.Message):
     __slots__ = ["delay_ms", "interrupted", "no_retry", "reason", "seq", "token"]
     DELAY_MS_FIELD_NUMBER: _ClassVar[int]

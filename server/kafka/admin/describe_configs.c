@@ -108,6 +108,7 @@ static void describe_group(struct describing *x, struct plan *plan) {
 
 static void describe(struct describing *x) {
     struct plan plan = {0};
+    x->r->group = (struct slice){0};
     x->out->resource_type = x->in->resource_type;
     x->out->resource_name = x->in->resource_name;
     x->out->configs.items = x->room;

@@ -71,6 +71,10 @@ struct slice request_copy(struct request *r, struct slice bytes);
 void request_log_refusal(const struct request *r, const char *log, const char *text);
 /* Does the same for a topic, whose name may be invalid. */
 void request_log_topic(const struct request *r, struct slice topic, const char *text);
+/* Logs an administrative change of a topic or a group, with its caller. */
+void request_log_call(const struct request *r, struct slice name);
+/* Shows a caller of Admin.Kafka how many partitions are processed. */
+void request_report_progress(const struct request *r, size_t done, size_t total);
 #define REQUEST_TOO_OLD                                                                            \
     "this version of the request is too old: use a client for Kafka 0.11 or later"
 

@@ -12,6 +12,7 @@
 #include "server/call/access.h"
 #include "server/methods/gate.h"
 #include "server/methods/pace.h"
+#include "wire/carried.h"
 
 enum {
     PORT_MAX_APIS = 48,
@@ -36,6 +37,7 @@ struct indexing;
 struct planning;
 struct request;
 struct topics;
+struct tunnel;
 
 /* The result of one bounded piece of work for a request. */
 enum step {
@@ -48,7 +50,9 @@ typedef enum step step_fn(struct request *r);
 enum api_flag {
     API_PUBLIC = 1,      /* needs no credentials */
     API_READS_STORE = 2, /* may wait for the disk */
-    API_OVERLAPS = 4     /* may begin when the request before it has set is_submitted */
+    API_OVERLAPS = 4,    /* may begin when the request before it has set is_submitted */
+    API_BY_GRPC =
+        8 /* Admin.Kafka may carry it: it always has a reply, and needs no later request */
 };
 struct api {
     const char *name;
@@ -82,6 +86,7 @@ struct request {
     bool needs_answers;        /* `step` is not called while any are awaited */
     bool is_submitted;         /* it only waits for its answers */
     bool has_no_reply;
+    struct slice group;                  /* that its refusals name; coordinator_permit sets it */
     struct indexing *indexing;           /* partitions.c */
     struct planning *planning;           /* plans.c */
     struct group_request *group_request; /* coordinator.c */
@@ -130,6 +135,14 @@ enum sasl_state {
     SASL_OVER
 };
 
+/* The reports of a handler to a caller of Admin.Kafka, in addition to the reply (tunnel.h). */
+struct carriage {
+    char forwarded_by[24]; /* the id of a member; empty: the caller has sent the request here */
+    _Atomic uint64_t done, total; /* partitions; other threads read these two */
+    replog_status drop_status;    /* not OK: `reason` is that of connection_drop */
+    char reason[CARRIED_REASON_BYTES], warnings[CARRIED_WARNINGS_BYTES];
+};
+
 struct connection {
     struct task task; /* must be the first field */
     struct kafka_port *port;
@@ -175,6 +188,7 @@ struct connection {
     uint64_t closing_ms; /* since then it closes after its replies; 0: it does not */
 
     struct access_client client;
+    struct carriage *carriage; /* NULL: it is no open tunnel. Otherwise `client` never changes */
     enum sasl_state sasl;
     char *authorization; /* of `client` */
 
@@ -202,7 +216,7 @@ struct watch {
 
 struct kafka_port {
     struct server *s;
-    struct entrance *entrance;
+    struct entrance *entrance; /* NULL: the option kafka_listen is not set */
     struct coordinator *coordinator;
     struct group_meter *meter;
     struct steering steering;
@@ -221,6 +235,10 @@ struct kafka_port {
     struct admission admission;
     struct topics *topics; /* the newest copy of the logs; NULL: none was made yet */
     struct cond is_empty;
+
+    struct mutex tunnel_lock; /* guards `tunnels`, and changes of last_ticket */
+    LIST_HEAD(, tunnel) tunnels;
+    _Atomic uint64_t last_ticket; /* 0: there has been no tunnel */
 
     struct mutex watch_lock; /* guards `watches`; taken before that of a connection */
     LIST_HEAD(, watch) watches[PORT_WATCH_BUCKETS];

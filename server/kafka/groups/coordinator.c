@@ -291,6 +291,7 @@ bool coordinator_has_role(struct request *r, struct slice name, enum role role, 
 }
 
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
+    r->group = group;
     if (!group_is_name(group)) {
         request_log_refusal(r, NULL, "the name of a group has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_GROUP_ID;

@@ -23,6 +23,7 @@ static enum step serve(struct request *r, struct tables *all) {
             item->error_code = g ? KAFKA_NON_EMPTY_GROUP : KAFKA_GROUP_ID_NOT_FOUND;
         else
             group_table_delete(t, g);
+        if (!item->error_code) request_log_call(r, item->group_id);
     }
     return STEP_DONE;
 }

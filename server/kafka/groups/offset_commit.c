@@ -127,6 +127,7 @@ static void store_offsets(struct request *r, struct tables *all, struct txn_id *
 
 static enum step serve_commit(struct request *r, struct tables *all) {
     enum kafka_error error = check_committer(r, &all->groups, false);
+    if (!error && r->c->carriage) request_log_call(r, r->group);
     if (!error) store_offsets(r, all, NULL);
     put_results(r, error);
     return STEP_DONE;
@@ -138,6 +139,7 @@ enum step offset_commit_begin(struct request *r) {
     const struct kafka_offset_commit_request *in = r->in;
     struct kafka_offset_commit_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
+    r->group = in->group_id;
     if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
     return coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
 }
@@ -209,6 +211,7 @@ static enum step serve_delete(struct request *r, struct tables *all) {
         refuse_delete(r, KAFKA_INVALID_REQUEST);
         return STEP_DONE;
     }
+    if (g) request_log_call(r, in->group_id);
     const uint8_t *topic = NULL;
     bool is_read = false;
     for (struct partition *p = list->items; g && p < list->items + list->n; p++) {
@@ -233,6 +236,7 @@ enum step offset_delete_begin(struct request *r) {
     const struct kafka_offset_delete_request *in = r->in;
     struct kafka_offset_delete_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
+    r->group = in->group_id;
     if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
     return coordinator_serve_group(r, in->group_id, ROLE_ADMIN, &handler);
 }

@@ -44,7 +44,7 @@ static enum step after(struct request *r, enum read_result result) {
     if (goes_on)
         refuse(r, &x->list.items[x->next], KAFKA_TIMED_OUT,
                "the search has not ended within 60 s, or before its connection: retry");
-    x->next++;
+    request_report_progress(r, ++x->next, x->list.n);
     x->seq = x->offset = 0;
     x->has_begun = false;
     return STEP_AGAIN;

@@ -195,7 +195,7 @@ enum step partitions_index(struct request *r, struct partitions list, unsigned f
 static enum step check_topics(struct request *r) {
     struct indexing *x = r->indexing;
     struct connection *c = r->c;
-    if (!r->topics && c->now_ms >= r->began_ms + ELECTION_MS / 2)
+    if (!r->topics && !c->carriage && c->now_ms >= r->began_ms + ELECTION_MS / 2)
         entrance_note_delay(c->port->entrance);
     if (!r->topics && c->now_ms < r->began_ms + x->patience_ms && !c->closing_ms && !c->has_ended) {
         x->retry_ms =

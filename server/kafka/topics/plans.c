@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/array.h"
 #include "replica/peer/log_change.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/connections/request.h"
@@ -67,10 +68,27 @@ bool plan_permit(struct request *r, struct plans *plans, struct plan *plan) {
     return true;
 }
 
+/* Returns true if the cluster has room for the partitions. An interrupted attempt may have created
+ * some of their logs, which follow the topic's name in the list. */
+static bool has_room(const struct topics *t, const struct plans *plans, struct slice topic,
+                     size_t first, size_t end) {
+    size_t n = t->n + plans->n_logs + end - first, i = 0;
+    ARRAY_SKIP_WHILE(i, t->n, slice_compare(slice_of_text(t->logs[i].name), topic) <= 0);
+    for (; i < t->n && n > REPLOG_MAX_LOGS; i++) {
+        const char *name = t->logs[i].name;
+        uint64_t index;
+        if (strncmp(name, (const char *)topic.data, topic.size_bytes) != 0 ||
+            name[topic.size_bytes] != '#')
+            break;
+        n -= topics_split_name(name, &(struct slice){0}, &index) && index >= first && index < end;
+    }
+    return n <= REPLOG_MAX_LOGS;
+}
+
 bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size_t first,
                  size_t end) {
     replog_error err;
-    if (r->topics->n + plans->n_logs + end - first > REPLOG_MAX_LOGS)
+    if (!has_room(r->topics, plans, plan->topic, first, end))
         return plan_refuse(r, plan, KAFKA_POLICY_VIOLATION,
                            "the cluster has %zu logs, limit %u, and each partition is one: use "
                            "fewer partitions, or delete some topics",
@@ -131,19 +149,13 @@ struct planning {
     size_t at, n_begun; /* the plan whose turn it is, and how many of its records have begun */
     struct change *changes;
     size_t n, capacity;
+    size_t n_passed; /* partitions of all plans whose records have begun, or were not needed */
 };
 
 static void changed(struct log_changing *changing) {
     struct request *r = ((struct change *)(void *)changing)->r;
     gate_leave(&r->c->port->changes, 1);
     request_answered(r);
-}
-
-static void log_plan(const struct request *r, const struct plan *plan) {
-    log_event(&r->s->log, LOG_INFO, "admin_call", log_text("method", r->api->name),
-              log_text("caller", r->c->client.name), log_client("address", r->c->peer),
-              log_text("forwarded_by", NULL),
-              log_text("request", topics_log_name(plan->topic, 0).text));
 }
 
 /* Compares two limits of a retention, of which 0 means none. */
@@ -163,6 +175,7 @@ static bool is_partition(const struct topic_log *log, const struct log_record *r
 static void begin(struct request *r, struct plan *plan, size_t index, struct log_record record) {
     struct planning *x = r->planning;
     const struct log_name name = topics_log_name(plan->topic, index);
+    x->n_passed++;
     if (record.change == LOG_CREATE && index > 0) {
         log_record_set_topic(&record, TOPIC_LAST_PARTITION, index);
         if (plan->last.change == LOG_SET &&
@@ -221,6 +234,7 @@ static enum step run_round(struct request *r) {
     struct planning *x = r->planning;
     for (size_t i = 0; i < x->n; i++) judge(r, &x->changes[i]);
     x->n = 0;
+    request_report_progress(r, min_u64(x->n_passed, x->plans.n_logs), x->plans.n_logs);
     if (x->at == x->plans.n && x->does_lasts)
         return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, x->next);
     if (x->at == x->plans.n) {
@@ -230,7 +244,8 @@ static enum step run_round(struct request *r) {
     if (gate_ticket_waits(&r->c->request_ticket, &r->c->port->changes)) return STEP_WAIT;
     while (x->at < x->plans.n && x->n < x->capacity) {
         struct plan *plan = &x->plans.items[x->at];
-        if (!plan->error && plan->end && !x->does_lasts && x->n_begun == 0) log_plan(r, plan);
+        if (!plan->error && plan->end && !x->does_lasts && x->n_begun == 0)
+            request_log_call(r, plan->topic);
         if (!plan->error && !x->does_lasts && plan->first + x->n_begun < plan->end) {
             begin(r, plan, plan->first + x->n_begun++, plan->record);
             continue;

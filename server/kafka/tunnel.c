@@ -1,0 +1,274 @@
+#include "server/kafka/tunnel.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "server/call/calls.h"
+#include "server/kafka/apis.h"
+#include "server/kafka/connections/crowd.h"
+#include "server/kafka/connections/request.h"
+#include "server/kafka/dispatch.h"
+
+enum {
+    /* Callers without the role admin get half of the first two. */
+    MAX_TUNNELS = 128,
+    HELD_BYTES = 64 << 20, /* of all requests and finished replies; the last one may exceed it */
+    PART_BYTES = 1 << 20,
+    KEPT_MS = 10000 /* a reply waits for this time for its next call */
+};
+#define BUSY "the leader has too many requests about topics and groups: retry later"
+
+struct tunnel {
+    struct byte_stream stream; /* must be the first field */
+    struct kafka_port *port;
+    uint64_t ticket;
+    struct access_caller caller;
+    char grants[GRANTS_BYTES];
+    size_t header_bytes; /* before the body in `out` */
+
+    /* For the task of the connection, until is_closed. */
+    struct connection *c;
+    struct carriage carriage;
+    struct buffer in, out; /* one frame each */
+    size_t read_bytes;
+
+    /* Under the port's tunnel_lock. */
+    LIST_ENTRY(tunnel) link;
+    struct rpc_call *call; /* that waits; NULL: none */
+    uint64_t due_ms;       /* of the answer to that call, or else of the end of a closed tunnel */
+    size_t held_bytes;
+    bool is_closed;
+    replog_error failure;
+};
+
+/* ---- Answers */
+
+static bool has_room_locked(const struct tunnel *t) {
+    size_t n = 0, held_bytes = 0, divisor = t->caller.role >= ROLE_ADMIN ? 1 : 2;
+    for (const struct tunnel *o = LIST_FIRST(&t->port->tunnels); o; o = LIST_NEXT(o, link)) {
+        n += o != t;
+        held_bytes += o != t ? o->held_bytes : 0;
+    }
+    return n < MAX_TUNNELS / divisor && held_bytes < HELD_BYTES / divisor;
+}
+
+static void tunnel_free(struct tunnel *t) {
+    buffer_free(&t->in);
+    buffer_free(&t->out);
+    free(t);
+}
+
+static void remove_locked(struct tunnel *t) {
+    LIST_REMOVE(t, link);
+    tunnel_free(t);
+}
+
+static void fail(struct rpc_call *call, const replog_error *err, replog_outcome outcome) {
+    struct failure why = failure_of_error(err);
+    why.outcome = outcome;
+    server_fail(call, &why, true);
+}
+
+/* Sends the progress, or a part of the reply. Returns true if that part is the last one. */
+static bool send_locked(const struct tunnel *t, uint64_t offset) {
+    struct carried_reply reply = {t->ticket, .done = t->carriage.done, .total = t->carriage.total};
+    struct slice part = {0};
+    struct buffer message = {0};
+    if (t->is_closed) {
+        size_t at = t->header_bytes + min_u64(offset, t->out.size_bytes - t->header_bytes);
+        part = (struct slice){t->out.data + at, min_u64(t->out.size_bytes - at, PART_BYTES)};
+        if (at + part.size_bytes == t->out.size_bytes) reply.ticket = 0;
+        memcpy(reply.reason, t->carriage.reason, sizeof reply.reason);
+        memcpy(reply.warnings, t->carriage.warnings, sizeof reply.warnings);
+    }
+    carried_encode_reply(&message, &reply, part);
+    server_answer(t->call, &message);
+    return reply.ticket == 0;
+}
+
+/* Answers the waiting call. Frees the tunnel if no further call has to follow. */
+static void answer_locked(struct tunnel *t, uint64_t offset) {
+    if (t->failure.status) fail(t->call, &t->failure, REPLOG_OUTCOME_UNKNOWN);
+    bool is_over = t->failure.status || send_locked(t, offset);
+    rpc_call_unref(t->call);
+    t->call = NULL;
+    t->due_ms = clock_mono_ms() + KEPT_MS;
+    if (is_over) remove_locked(t);
+}
+
+void tunnels_tick(struct kafka_port *port, uint64_t now_ms) {
+    mutex_lock(&port->tunnel_lock);
+    for (struct tunnel *t = LIST_FIRST(&port->tunnels), *next; t; t = next) {
+        next = LIST_NEXT(t, link);
+        if (now_ms < t->due_ms) continue;
+        if (t->call)
+            answer_locked(t, 0);
+        else if (t->is_closed)
+            remove_locked(t);
+    }
+    mutex_unlock(&port->tunnel_lock);
+}
+
+/* ---- The stream. The whole request has arrived, and any reply fits, so it has no events. */
+
+static ssize_t on_read(struct byte_stream *stream, void *bytes, size_t capacity) {
+    struct tunnel *t = (struct tunnel *)(void *)stream;
+    size_t n = min_u64(t->in.size_bytes - t->read_bytes, capacity);
+    memcpy(bytes, t->in.data + t->read_bytes, n);
+    t->read_bytes += n;
+    return n ? (ssize_t)n : STREAM_AGAIN;
+}
+
+static bool has_reply(const struct tunnel *t) {
+    return !t->out.failed && t->out.size_bytes >= t->header_bytes &&
+           (size_t)kafka_get(t->out.data, 4) == t->out.size_bytes - 4;
+}
+
+static ssize_t on_write(struct byte_stream *stream, const struct iovec *iov, unsigned n) {
+    struct tunnel *t = (struct tunnel *)(void *)stream;
+    size_t before_bytes = t->out.size_bytes;
+    for (unsigned i = 0; i < n; i++) buffer_append(&t->out, iov[i].iov_base, iov[i].iov_len);
+    if (has_reply(t)) connection_drop(t->c, NULL);
+    return t->out.failed ? STREAM_FAILED : (ssize_t)(t->out.size_bytes - before_bytes);
+}
+
+static void on_wait(struct byte_stream *stream, unsigned events) {
+    (void)stream, (void)events;
+}
+
+static void on_close(struct byte_stream *stream) {
+    struct tunnel *t = (struct tunnel *)(void *)stream;
+    struct kafka_port *port = t->port;
+    t->c->carriage = NULL;
+    buffer_free(&t->in);
+    mutex_lock(&port->tunnel_lock);
+    if (t->carriage.drop_status)
+        (void)error_set(&t->failure, t->carriage.drop_status, "%s", t->carriage.reason);
+    else if (!has_reply(t))
+        (void)error_set(&t->failure, REPLOG_UNAVAILABLE, "the member could not finish the request");
+    else if (t->out.size_bytes > PART_BYTES && !has_room_locked(t))
+        (void)error_set(&t->failure, REPLOG_RESOURCE_EXHAUSTED, BUSY);
+    if (t->failure.status) buffer_free(&t->out);
+    t->is_closed = true;
+    t->held_bytes = t->out.size_bytes;
+    if (t->call) answer_locked(t, 0);
+    mutex_unlock(&port->tunnel_lock);
+}
+
+/* ---- Calls */
+
+static void identify(struct tunnel *t, const struct rpc_call *call) {
+    const char *member = rpc_call_metadata(call, "replog-forwarded");
+    const char *role = rpc_call_metadata(call, "replog-role");
+    access_find_caller(t->port->s, call, (struct slice){0}, &t->caller);
+    access_find_grants(t->port->s, call, t->grants);
+    /* While a cluster changes to TLS, only the member that forwards the call may have it. */
+    if (!t->port->s->access && role) (void)role_parse(role, strlen(role), &t->caller.role);
+    (void)snprintf(t->stream.peer, sizeof t->stream.peer, "%s", rpc_call_peer(call));
+    (void)snprintf(t->carriage.forwarded_by, sizeof t->carriage.forwarded_by, "%s",
+                   member ? member : "");
+}
+
+static void hold_locked(struct tunnel *t, struct rpc_call *call) {
+    uint64_t now_ms = clock_mono_ms();
+    uint64_t left_ms = max_u64(rpc_call_deadline_ms(call), now_ms) - now_ms;
+    t->call = rpc_call_ref(call);
+    t->due_ms = now_ms + min_u64(left_ms / 2, TUNNEL_WAIT_MS);
+}
+
+/* A ticket can be guessed, so it serves only a caller with the same name and rights. */
+static bool has_same_caller(const struct tunnel *a, const struct tunnel *b) {
+    return a->caller.role == b->caller.role && strcmp(a->caller.name, b->caller.name) == 0 &&
+           strcmp(a->grants, b->grants) == 0;
+}
+
+static void resume(struct kafka_port *port, struct rpc_call *call,
+                   const struct carried_request *request) {
+    struct tunnel asking = {.port = port};
+    replog_error err;
+    identify(&asking, call);
+    mutex_lock(&port->tunnel_lock);
+    struct tunnel *t = LIST_FIRST(&port->tunnels);
+    while (t && !(t->ticket == request->ticket && has_same_caller(t, &asking)))
+        t = LIST_NEXT(t, link);
+    if (t && !t->call && (t->is_closed || request->offset == 0)) {
+        hold_locked(t, call);
+        if (t->is_closed) answer_locked(t, request->offset);
+    } else {
+        (void)error_set(&err, REPLOG_NOT_FOUND,
+                        "no request waits for a call with this ticket: send the request again");
+        fail(call, &err, REPLOG_OUTCOME_UNKNOWN);
+    }
+    mutex_unlock(&port->tunnel_lock);
+}
+
+static replog_status put_frame(struct tunnel *t, const struct carried_request *request,
+                               struct slice body, replog_error *err) {
+    const struct api *api = apis_find(request->api_key, &(size_t){0});
+    const struct kafka_header header = {.key = request->api_key, .version = request->api_version};
+    if (!api || !(api->flags & API_BY_GRPC) || header.version > api->highest_version)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "version %u of the API %u is not offered through gRPC: use the Kafka port",
+                         request->api_version, request->api_key);
+    buffer_u32(&t->in, 0);
+    kafka_encode(&kafka_header_type, 0, &header, &t->in);
+    if (kafka_is_flexible(api->request, (int)header.version)) buffer_u8(&t->in, 0);
+    buffer_append(&t->in, body.data, body.size_bytes);
+    if (t->in.failed) return error_no_memory(err, "a request");
+    kafka_put(t->in.data, 4, (int64_t)t->in.size_bytes - 4);
+    t->held_bytes = t->in.size_bytes;
+    t->header_bytes = apis_reply_has_tags(api, (int)header.version) ? 9 : 8;
+    return REPLOG_OK;
+}
+
+/* Lists the tunnel, and gives it a connection that does not run yet. */
+static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, replog_error *err) {
+    if (!has_room_locked(t)) return error_set(err, REPLOG_RESOURCE_EXHAUSTED, BUSY);
+    char *grants = strdup(t->grants);
+    t->c = grants ? connection_new(t->port, &t->stream) : NULL;
+    if (!t->c) {
+        free(grants);
+        return error_no_memory(err, "a request");
+    }
+    t->c->carriage = &t->carriage;
+    t->c->client = (struct access_client){.role = t->caller.role, .grants = grants};
+    memcpy(t->c->client.name, t->caller.name, sizeof t->c->client.name);
+    /* The time sets the tickets of this leader apart from those of earlier ones. */
+    t->ticket = t->port->last_ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
+    hold_locked(t, call);
+    LIST_INSERT_HEAD(&t->port->tunnels, t, link);
+    return REPLOG_OK;
+}
+
+static replog_status begin(struct kafka_port *port, struct rpc_call *call,
+                           const struct carried_request *request, struct slice body,
+                           replog_error *err) {
+    static const struct byte_stream_ops ops = {on_read, on_write, on_wait, on_close};
+    if (port->is_draining || port->is_stopped)
+        return error_set(err, REPLOG_UNAVAILABLE, "this member is stopping");
+    struct tunnel *t = calloc(1, sizeof *t);
+    if (!t) return error_no_memory(err, "a request");
+    t->stream.ops = &ops;
+    t->port = port;
+    identify(t, call);
+    replog_status status = put_frame(t, request, body, err);
+    mutex_lock(&port->tunnel_lock);
+    if (status == REPLOG_OK) status = connect_locked(t, call, err);
+    mutex_unlock(&port->tunnel_lock);
+    if (status == REPLOG_OK)
+        (void)crowd_add(t->c);
+    else
+        tunnel_free(t);
+    return status;
+}
+
+void tunnels_carry(struct kafka_port *port, struct rpc_call *call,
+                   const struct carried_request *request, struct slice body) {
+    replog_error err;
+    if (request->ticket)
+        resume(port, call, request);
+    else if (begin(port, call, request, body, &err) != REPLOG_OK)
+        fail(call, &err, REPLOG_OUTCOME_NOT_APPLIED);
+}

@@ -1,0 +1,27 @@
+/* carried.h: the messages of Admin.Kafka (proto/replog.proto), which carry those of Kafka.
+ *
+ * Decoders accept any bytes and return false if the message is malformed. They append the body to
+ * a buffer, and set its `failed` if out of memory. */
+#ifndef WIRE_CARRIED_H
+#define WIRE_CARRIED_H
+
+#include "base/bytes.h"
+
+struct carried_request {
+    uint32_t api_key, api_version;
+    uint64_t ticket, offset;
+};
+void carried_encode_request(struct buffer *out, const struct carried_request *request,
+                            struct slice body);
+bool carried_decode_request(struct slice message, struct carried_request *request,
+                            struct buffer *body);
+
+enum { CARRIED_REASON_BYTES = 512, CARRIED_WARNINGS_BYTES = 2048 };
+struct carried_reply {
+    uint64_t ticket, done, total;
+    char reason[CARRIED_REASON_BYTES], warnings[CARRIED_WARNINGS_BYTES];
+};
+void carried_encode_reply(struct buffer *out, const struct carried_reply *reply, struct slice body);
+bool carried_decode_reply(struct slice message, struct carried_reply *reply, struct buffer *body);
+
+#endif
