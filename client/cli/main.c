@@ -32,7 +32,8 @@ static const char usage[] =
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
     "\n"
     "Topics and their groups:\n"
-    "  group       shows the groups of Kafka's clients, and their lag\n"
+    "  topic       creates, changes, describes and deletes topics with all partitions\n"
+    "  group       shows the lag of Kafka's groups, and moves or deletes them\n"
     "\n"
     "Readers, writers and jobs:\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
@@ -109,6 +110,7 @@ static const struct command commands[] = {
     {"work", cmd_work, help_work, ONE_LOG},
     {"timer", cmd_timer, help_timer, ONE_LOG},
     {"log", cmd_log, help_log, WHOLE_CLUSTER},
+    {"topic", cmd_topic, help_topic, WHOLE_CLUSTER},
     {"group", cmd_group, help_group, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},

@@ -27,13 +27,17 @@ void lag_walk_free(struct lag_walk *w) {
     free(w->early);
 }
 
-static void count(struct lag_walk *w, struct slice name, const struct lag_log *log, int64_t offset,
-                  bool is_assigned) {
+uint64_t lag_of(const struct lag_log *log, int64_t offset, bool is_assigned) {
     uint64_t next = offset >= 0   ? (uint64_t)offset
                     : is_assigned ? log->start_offset
                                   : log->end_offset;
+    return log->end_offset - min_u64(next, log->end_offset);
+}
+
+static void count(struct lag_walk *w, struct slice name, const struct lag_log *log, int64_t offset,
+                  bool is_assigned) {
     const struct partition_lag p = {name, offset, log->end_offset,
-                                    log->end_offset - min_u64(next, log->end_offset)};
+                                    lag_of(log, offset, is_assigned)};
     w->group.lag += p.lag;
     w->group.position += offset > 0 ? (uint64_t)offset : 0;
     if (w->on_partition) w->on_partition(w->user, &p);

@@ -12,6 +12,9 @@
 struct lag_log {
     uint64_t id, start_offset, end_offset;
 };
+/* Returns the lag of a partition. A negative offset means that none is committed. */
+uint64_t lag_of(const struct lag_log *log, int64_t offset, bool is_assigned);
+
 struct partition_lag {
     struct slice log;
     int64_t offset; /* negative: none is committed */

@@ -147,12 +147,17 @@ static replog_status take(const struct settings *s, enum setting i, struct setti
     return REPLOG_OK;
 }
 
+enum setting settings_find(struct slice name) {
+    enum setting i = 0;
+    while (i < SETTINGS && slice_compare(name, slice_of_text(setting_rows[i].name)) != 0) i++;
+    return i;
+}
+
 replog_status settings_edit(struct settings *s, struct slice name, enum edit edit,
                             struct slice given, replog_error *err) {
     struct setting_text t = settings_text(given);
-    enum setting i = 0;
+    enum setting i = settings_find(name);
     int64_t value = 0;
-    while (i < SETTINGS && slice_compare(name, slice_of_text(setting_rows[i].name)) != 0) i++;
     /* MirrorMaker resets each setting that has its default in the source. */
     if (i == SETTINGS && edit == EDIT_RESET) return REPLOG_OK;
     if (i == SETTINGS)
@@ -253,6 +258,11 @@ static bool is_retention(enum setting i) {
 /* As in Kafka, retention.* applies only with the policy "delete". */
 static bool has_effect(const struct settings *s, enum setting i) {
     return is_retention(i) ? s->values[SETTING_POLICY] & DELETES : i < SETTINGS_OF_LOGS;
+}
+
+bool settings_have_effect(const struct settings *s, enum setting i) {
+    bool tunes_compaction = i >= SETTING_TOMBSTONE_MS && i <= SETTING_MAX_LAG_MS;
+    return tunes_compaction ? s->values[SETTING_POLICY] == COMPACTS : has_effect(s, i);
 }
 
 /* Returns true if the logs do what a value states. An empty policy is stored as no limits. */

@@ -38,6 +38,11 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
 /* Completes those settings with the given list of partition 0, which may be empty. */
 void settings_add_given(struct settings *s, struct slice list);
 
+/* Returns the setting with that name; SETTINGS: there is none. */
+enum setting settings_find(struct slice name);
+/* Returns true if a setting changes what replog does with a topic of this policy. */
+bool settings_have_effect(const struct settings *s, enum setting i);
+
 enum edit { EDIT_SET, EDIT_RESET, EDIT_ADD, EDIT_REMOVE }; /* as in IncrementalAlterConfigs */
 /* Changes a setting. Returns INVALID_ARGUMENT, and changes nothing, for a wrong name or value. */
 replog_status settings_edit(struct settings *s, struct slice name, enum edit edit,

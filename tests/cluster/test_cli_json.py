@@ -100,6 +100,10 @@ def kafka_group(t, run):
     equal(member.enter().commit("a", {0: 0}), [0], "a commit")
     run("group", "list", at=c.endpoints)
     run("group", "show", "g", at=c.endpoints)
+    for line in ("group describe g", "group seek h --topic a --to 0", "group delete h",
+                 "topic describe a", "topic create z", "topic set z --partitions 2", "topic list",
+                 "topic delete z"):
+        run(*line.split(), at=c.endpoints)
     c.stop()
 
 

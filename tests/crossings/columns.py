@@ -33,6 +33,31 @@ def set_retention(x):
     x.each("read", "check", expire, "check", keep)
 
 
+def describe(x):
+    """Differs from the next columns only in its cells."""
+    x.begin()
+    x.each("check")
+    x.cross()
+
+
+def create_topic(x):
+    describe(x)
+
+
+def seek_group(x):
+    describe(x)
+
+
+def delete_group(x):
+    describe(x)
+
+
+def set_and_delete_topic(x):
+    x.begin()
+    x.each("read")
+    x.cross()
+
+
 def truncate(x):
     x.begin()
     x.each("check")

@@ -7,6 +7,7 @@ import inspect
 
 import pytest
 
+import admin_cells
 import cells
 import columns
 from crossing import Crossing
@@ -19,6 +20,32 @@ TABLE = {
         "keyed compressed keyless topic packed queue timers": cells.set_by_both_protocols,
         "compacted": cells.set_refuses_other_policy,
         "groups": cells.set_keeps_groups,
+    },
+    columns.describe: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            admin_cells.described,
+    },
+    columns.create_topic: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            admin_cells.created_only_once,
+    },
+    columns.set_and_delete_topic: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed queue timers groups":
+            admin_cells.widened_with_new_retention,
+        "compacted": admin_cells.widened,
+    },
+    columns.seek_group: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            admin_cells.skips_one_record,
+    },
+    columns.delete_group: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            admin_cells.reads_from_the_start,
     },
     columns.truncate: {
         "default": cells.drops_read_records,

@@ -57,6 +57,7 @@ int cmd_wal(struct cli *cli, int argc, char **argv);
 int cmd_dev(struct cli *cli, int argc, char **argv);
 int cmd_consumer(struct cli *cli, int argc, char **argv);
 int cmd_work(struct cli *cli, int argc, char **argv);
+int cmd_topic(struct cli *cli, int argc, char **argv);
 int cmd_group(struct cli *cli, int argc, char **argv);
 int cmd_timer(struct cli *cli, int argc, char **argv);
 int cmd_log(struct cli *cli, int argc, char **argv);
@@ -73,7 +74,8 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
-    help_log[], help_work[], help_archive[], help_timer[], help_group[], help_upgrade[];
+    help_log[], help_work[], help_archive[], help_timer[], help_group[], help_upgrade[],
+    help_topic[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,
@@ -208,6 +210,9 @@ void cli_catch_signals(void);
 void cli_forget_interrupt(void);
 /* Restores the default action of signals, which ends the process. */
 void cli_release_signals(void);
+
+/* Writes a rounded size after `sign`, as in "~1.5 GiB". Returns `text`. */
+const char *cli_format_size(const char *sign, uint64_t bytes, char text[QUANTITY_BYTES]);
 
 enum { CLI_TIME_BYTES = 32 };
 /* Writes a time in microseconds since 1970 as in 2026-12-21T14:05:00.123456Z. */

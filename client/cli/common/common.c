@@ -516,6 +516,15 @@ void cli_format_time(uint64_t time_us, char text[CLI_TIME_BYTES]) {
     (void)snprintf(text, CLI_TIME_BYTES, "%s", time_format(time_us).text);
 }
 
+const char *cli_format_size(const char *sign, uint64_t bytes, char text[QUANTITY_BYTES]) {
+    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
+    double size = (double)bytes;
+    size_t unit = 0;
+    for (; size >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) size /= 1024;
+    snprintf(text, QUANTITY_BYTES, "%s%.*f %s", sign, unit > 0, size, units[unit]);
+    return text;
+}
+
 void cli_find_replogd(char path[PATH_MAX]) {
     char self[PATH_MAX];
     ssize_t n = readlink("/proc/self/exe", self, sizeof self - 1);

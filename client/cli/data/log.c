@@ -25,7 +25,7 @@ const char help_log[] =
     "A named log has its own records, keys, consumers and retention. 'replog --log NAME'\n"
     "selects it. A name has 1 to 128 letters, digits, and characters of .-_:/@+=#\n"
     "The retention of the default log is a setting of replogd. Each partition of a topic is\n"
-    "a log of its own: orders, orders#1, and so on.\n"
+    "a log of its own: orders, orders#1, and so on. 'replog topic' acts on all of them.\n"
     "\n"
     "  create  creates a log, unless it exists with the same settings. The first one needs\n"
     "          all members, and older versions cannot take part afterwards\n"
@@ -58,7 +58,7 @@ const char help_log[] =
     "  name, id                 its name, and the seq at which it was created\n"
     "  retain_ms, retain_bytes  its retention; 0: no limit\n"
     "  no_kv                    true if it keeps no keys\n"
-    "  compression              lz4, zstd or none; or uncompressed, as Kafka's tools set it\n"
+    "  compression              lz4, zstd or none; or uncompressed, as a topic may have it\n"
     "  first_seq                it has no record before this seq\n"
     "  last_seq                 its last PUT or DELETE; 0: there was none\n"
     "  records, bytes           its PUT and DELETE records, and their size with headers\n"
@@ -179,40 +179,29 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
     return CLI_DONE;
 }
 
-enum { SIZE_BYTES = 24 };
-
-static const char *format_size(const char *sign, uint64_t bytes, char text[SIZE_BYTES]) {
-    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB"};
-    double size = (double)bytes;
-    size_t unit = 0;
-    for (; size >= 1024 && unit + 1 < sizeof units / sizeof units[0]; unit++) size /= 1024;
-    snprintf(text, SIZE_BYTES, "%s%.*f %s", sign, unit > 0, size, units[unit]);
-    return text;
-}
-
 static void put_row(struct buffer *b, const replog_log_info_v2 *all, int name_width) {
     const replog_log_info *log = &all->base;
-    char lag[24] = "-", size[SIZE_BYTES], keys[SIZE_BYTES];
+    char lag[24] = "-", size[QUANTITY_BYTES], keys[QUANTITY_BYTES];
     if (log->consumers) snprintf(lag, sizeof lag, "%" PRIu64, log->lag);
     buffer_printf(b,
                   table_is_open() ? "%-*s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "/s\t%s\t"
                                   : "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ",
-                  name_width, log->name, format_size("", log->bytes, size),
-                  log->settings.no_kv ? "-" : format_size("~", all->key_bytes, keys), log->records,
-                  log->records_per_s, lag);
+                  name_width, log->name, cli_format_size("", log->bytes, size),
+                  log->settings.no_kv ? "-" : cli_format_size("~", all->key_bytes, keys),
+                  log->records, log->records_per_s, lag);
     put_settings(b, &log->settings);
     if (all->held_bytes)
-        buffer_printf(b, "; consumers hold back %s", format_size("", all->held_bytes, size));
+        buffer_printf(b, "; consumers hold back %s", cli_format_size("", all->held_bytes, size));
     if (all->archived_bytes)
-        buffer_printf(b, "; %s archived", format_size("", all->archived_bytes, size));
+        buffer_printf(b, "; %s archived", cli_format_size("", all->archived_bytes, size));
     if (log->lost_consumers) buffer_printf(b, "; lost consumers: %" PRIu32, log->lost_consumers);
 }
 
 static void put_timers(struct buffer *b, const struct timer_figures *timers) {
-    char size[SIZE_BYTES];
+    char size[QUANTITY_BYTES];
     if (timers->n == 0) return;
     buffer_printf(b, "; %" PRIu64 " timer%s, %s", timers->n, timers->n == 1 ? "" : "s",
-                  format_size("", timers->bytes, size));
+                  cli_format_size("", timers->bytes, size));
     if (timers->late_ms >= TIMERS_LATE_MS)
         buffer_printf(b, ", %" PRIu64 " s late", timers->late_ms / 1000);
 }
@@ -319,9 +308,8 @@ static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
     bool is_known = find_partition(cmd, &p);
     bool sets_retention = cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
     warn_of_topic(&p, is_known,
-                  sets_retention
-                      ? "the others keep their retention. Set each one, or use Kafka's tools"
-                      : "the others keep their compression. Set each one, or use Kafka's tools");
+                  sets_retention ? "the others keep their retention. Use 'replog topic set'"
+                                 : "the others keep their compression. Use 'replog topic set'");
     if (p.is_compacted && sets_retention)
         fprintf(
             stderr,
@@ -360,7 +348,8 @@ static int delete_log(const struct log_cmd *cmd) {
     bool is_known = find_partition(cmd, &p);
     if (replog_delete_log(cli->client, cmd->name, cmd->force, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
-    warn_of_topic(&p, is_known, "delete each one, or the topic stays incomplete");
+    warn_of_topic(&p, is_known,
+                  "the topic is now incomplete. 'replog topic delete' deletes the rest");
     if (strcmp(cmd->name, GROUP_LOG) == 0)
         fprintf(
             stderr,

@@ -125,8 +125,9 @@ static replog_status receive(struct exchange *x) {
             x->deadline_ms = client_deadline_ms(k->client, k->timeout_ms);
         }
         if (clock_mono_ms() + RETRY_MS >= x->deadline_ms)
-            return kafka_call_fail(k, REPLOG_DEADLINE_EXCEEDED,
-                                   "no progress within the timeout: repeat the command to finish it");
+            return kafka_call_fail(
+                k, REPLOG_DEADLINE_EXCEEDED,
+                "no progress within the timeout: repeat the command to finish it");
         if (x->last.total && progress_due(&x->progress))
             progress_line("%s %s: %" PRIu64 " of %" PRIu64 " partitions", k->kind, k->name,
                           x->last.done, x->last.total);
@@ -146,7 +147,7 @@ static replog_status attempt(struct exchange *x, void *reply) {
     if (copy && kafka_decode(x->api.reply, (int)x->api.version, &in, &k->arena, reply))
         return judge(k, x->api, reply, x->last.reason);
     return k->arena.failed ? error_no_memory(&k->err, "a reply")
-                           : kafka_call_fail(k, REPLOG_INTERNAL, "the leader's reply is malformed");
+                           : kafka_call_fail(k, REPLOG_INTERNAL, KAFKA_CALL_MALFORMED);
 }
 
 replog_status kafka_call(struct kafka_caller *k, struct kafka_api api, const void *request,

@@ -7,8 +7,9 @@
 #include "kafka/errors.h"
 #include "kafka/messages.h"
 
-#define KAFKA_CALL_NO_GROUP "there is no such group: see 'replog group list'"
-#define KAFKA_CALL_RUNNING \
+#define KAFKA_CALL_MALFORMED "the leader's reply is malformed"
+#define KAFKA_CALL_NO_GROUP  "there is no such group: see 'replog group list'"
+#define KAFKA_CALL_RUNNING                                                                         \
     "it has members: stop them, and wait until 'replog group describe' shows the state Empty"
 
 /* The calls about one object. The owner frees `arena`, which has all replies. */
@@ -60,6 +61,5 @@ KAFKA_CALL(create_partitions, 37, 3)
 KAFKA_CALL(delete_groups, 42, 2)
 KAFKA_CALL(incremental_alter_configs, 44, 1)
 KAFKA_CALL(offset_delete, 47, 0)
-KAFKA_CALL(consumer_group_describe, 69, 1)
 
 #endif

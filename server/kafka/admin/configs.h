@@ -5,8 +5,6 @@
 #include "kafka/settings.h"
 #include "server/kafka/topics/plans.h"
 
-enum { TYPE_TOPIC = 2, TYPE_BROKER = 4, TYPE_LOGGER = 8, TYPE_METRICS = 16, TYPE_GROUP = 32 };
-enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
 #define CONFIGS_NO_VALUE "%s has no value: give one, or remove the setting"
 
 /* Returns the defaults for the present members, in the arena; NULL if that has failed. */

@@ -1,0 +1,257 @@
+/* replog group: describes, moves and deletes the groups of Kafka's clients. */
+#include "client/cli/topics/group.h"
+
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "client/cli/common/verbs.h"
+
+#pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
+const char help_group[] =
+    "usage: replog group list\n"
+    "       replog group describe NAME [--topic TOPIC]\n"
+    "       replog group seek NAME --to WHERE [--topic TOPIC] [--partition N] [--dry-run]\n"
+    "       replog group delete NAME [--topic TOPIC]\n"
+    "       replog group show NAME\n"
+    "\n"
+    "Administers the groups of Kafka's clients. The caller needs the right to read the\n"
+    "partitions. describe and seek also need read for the group's name, and delete needs\n"
+    "admin. list and show need read for the log " GROUP_LOG ".\n"
+    "\n"
+    "  list      prints NAME<TAB>STATE<TAB>MEMBERS<TAB>LAG for each group. The lag counts\n"
+    "            the records after its committed offsets, and all records of assigned\n"
+    "            partitions without one\n"
+    "  describe  shows its state, protocol and members, and the offset, lag and owner of\n"
+    "            each partition of its topics. OFFSET is the next record that it reads\n"
+    "  seek      sets its offsets. Stop its members first. With --topic, it also creates a\n"
+    "            missing group\n"
+    "  delete    deletes a group without members. With --topic, it deletes only the\n"
+    "            offsets for that topic, which no member may be reading\n"
+    "  show      prints member<TAB>ID<TAB>CLIENT<TAB>HOST for each member, and\n"
+    "            offset<TAB>LOG<TAB>OFFSET<TAB>END<TAB>LAG for each partition that has a\n"
+    "            committed offset or is assigned. Without a commit, OFFSET is -1\n"
+    "\n"
+    "      --to WHERE     start or end: of each partition. A number is an offset from\n"
+    "                     START to END of a single partition. A time, as in '2h ago' or\n"
+    "                     2026-12-26T10:00Z, means the first record from then on, or the end\n"
+    "      --topic TOPIC  only this topic (default: all topics of the group)\n"
+    "      --partition N  only this partition of a single topic\n"
+    "      --dry-run      prints the new offsets, and changes nothing\n"
+    "\n"
+    "A group is stuck at a partition whose OFFSET stays the same although it has a LAG. If\n"
+    "that is offset 41 of partition 2, this skips the record:\n"
+    "\n"
+    "    replog group seek billing --topic orders --partition 2 --to 42\n"
+    "\n"
+    "JSON:\n"
+    "list prints one object for each group. A text that is not UTF-8 is in base64, in a\n"
+    "field whose name ends with _b64.\n"
+    "  name, state   the state is Empty, Stable, PreparingRebalance or CompletingRebalance;\n"
+    "                with group.protocol=consumer, the last two are Assigning and Reconciling\n"
+    "  members, lag  the number of its members, and its lag\n"
+    "\n"
+    "describe prints one object.\n"
+    "  name, state, lag        as for list\n"
+    "  protocol, assignor      classic or consumer, and its assignor, which may be empty\n"
+    "  members[].member        the id of a member\n"
+    "  members[].instance      its group.instance.id, or empty\n"
+    "  members[].client        its client.id\n"
+    "  members[].host          its address\n"
+    "  partitions[].topic      a topic that the group reads\n"
+    "  partitions[].partition  the number of a partition\n"
+    "  partitions[].start      its first offset; null: it is missing, or not readable\n"
+    "  partitions[].offset     its committed offset; null: none\n"
+    "  partitions[].end        the offset of its next record\n"
+    "  partitions[].lag        null if it has neither an offset nor an owner\n"
+    "  partitions[].owner      the id of its member; empty: none, or a rebalance runs\n"
+    "\n"
+    "seek prints one object for each partition.\n"
+    "  topic, partition  the partition\n"
+    "  previous, offset  its committed offset before, or null, and afterwards\n"
+    "  lag               the records that are then left\n"
+    "\n"
+    "delete prints one object.\n"
+    "  name, deleted  the group, and true\n"
+    "\n"
+    "show prints one object for each member and each offset.\n"
+    "  member, client, host   the id of a member, its client.id, and its address\n"
+    "  log, offset, end, lag  a partition, its committed and its next offset, and their\n"
+    "                         difference\n";
+
+/* Fills the view. The logs come last, so that no offset lies beyond its end. */
+static replog_status load(struct group_cmd *cmd, bool may_be_new) {
+    struct kafka_caller *k = &cmd->k;
+    if (group_view_load(&cmd->view, k, slice_of_text(cmd->name), cmd->topic)) return k->err.status;
+    if (!cmd->view.exists && !may_be_new)
+        return kafka_call_fail(k, REPLOG_NOT_FOUND, KAFKA_CALL_NO_GROUP);
+    if ((cmd->topic && catalog_ask(k, cmd->topic, &(struct kafka_metadata_topic){0})) ||
+        catalog_load(&cmd->catalog, k, cmd->topic))
+        return k->err.status;
+    return group_view_complete(&cmd->view, k, &cmd->catalog, cmd->topic);
+}
+
+/* ---- describe */
+
+static void print_details(struct rows *r, const struct group_view *v) {
+    rows_details(r, "members", "member", "MEMBER\tINSTANCE\tCLIENT\tHOST");
+    for (size_t i = 0; i < v->group.members.n; i++) {
+        const struct kafka_described_member *m = &v->group.members.items[i];
+        rows_bytes(r, "member", m->member_id);
+        rows_bytes(r, "instance", m->group_instance_id);
+        rows_bytes(r, "client", m->client_id);
+        rows_bytes(r, "host", m->client_host);
+        rows_end(r);
+    }
+    rows_details(r, "partitions", "partition",
+                 "TOPIC\t>PARTITION\t>START\t>OFFSET\t>END\t>LAG\tOWNER");
+    for (size_t i = 0; i < v->n; i++) {
+        const struct group_position *p = &v->positions[i];
+        rows_bytes(r, "topic", p->topic);
+        rows_number(r, "partition", (int64_t)p->index);
+        rows_quantity(r, "start", p->log.id ? (int64_t)p->log.start_offset : -1, UNIT_NONE);
+        rows_quantity(r, "offset", p->offset, UNIT_NONE);
+        rows_quantity(r, "end", p->log.id ? (int64_t)p->log.end_offset : -1, UNIT_NONE);
+        rows_quantity(r, "lag", p->lag, UNIT_NONE);
+        rows_bytes(r, "owner", p->owner ? p->owner->member_id : (struct slice){0});
+        rows_end(r);
+    }
+}
+
+/* DescribeGroups shows each group as a classic one. ListGroups has its protocol and true state. */
+static replog_status describe(struct group_cmd *cmd) {
+    const struct kafka_list_groups_request request = {
+        .types_filter = {&(struct kafka_name){slice_of_text("consumer")}, 1}};
+    struct kafka_list_groups_reply all;
+    struct rows *r = &cmd->rows;
+    if (load(cmd, false) || kafka_call_list_groups(&cmd->k, &request, &all))
+        return cmd->k.err.status;
+    struct kafka_listed_group listed = {.group_state = cmd->view.group.group_state,
+                                        .group_type = slice_of_text("classic")};
+    for (size_t i = 0; i < all.groups.n; i++)
+        if (slice_compare(all.groups.items[i].group_id, slice_of_text(cmd->name)) == 0)
+            listed = all.groups.items[i];
+    rows_list(r, "group", "GROUP\tSTATE\tPROTOCOL\tASSIGNOR\t>LAG");
+    rows_text(r, "name", cmd->name);
+    rows_bytes(r, "state", listed.group_state);
+    rows_bytes(r, "protocol", listed.group_type);
+    rows_bytes(r, "assignor", cmd->view.group.protocol_data);
+    rows_number(r, "lag", cmd->view.lag);
+    print_details(r, &cmd->view);
+    return REPLOG_OK;
+}
+
+/* ---- seek and delete */
+
+static replog_status seek(struct group_cmd *cmd) {
+    return load(cmd, cmd->topic != NULL) ? cmd->k.err.status : group_seek(cmd);
+}
+
+static replog_status delete_offsets(struct group_cmd *cmd) {
+    struct kafka_numbered_topic topic = {.name = slice_of_text(cmd->topic)};
+    const struct kafka_offset_delete_request request = {slice_of_text(cmd->name), {&topic, 1}};
+    if (load(cmd, false)) return cmd->k.err.status;
+    if (!KAFKA_FILL(&cmd->k.arena, topic.partitions, cmd->view.n))
+        return error_no_memory(&cmd->k.err, "a request");
+    for (size_t i = 0; i < cmd->view.n; i++)
+        topic.partitions.items[i].partition_index = (int64_t)cmd->view.positions[i].index;
+    return kafka_call_offset_delete(&cmd->k, &request, &(struct kafka_offset_delete_reply){0});
+}
+
+static replog_status delete_whole(struct group_cmd *cmd) {
+    const struct kafka_delete_groups_request request = {
+        {&(struct kafka_name){slice_of_text(cmd->name)}, 1}};
+    replog_status status =
+        kafka_call_delete_groups(&cmd->k, &request, &(struct kafka_delete_groups_reply){0});
+    return status == REPLOG_NOT_FOUND && cmd->k.was_repeated ? REPLOG_OK : status;
+}
+
+static replog_status delete_group(struct group_cmd *cmd) {
+    replog_status status = cmd->topic ? delete_offsets(cmd) : delete_whole(cmd);
+    if (!status) (void)cli_print_deleted(cmd->cli, cmd->name);
+    return status;
+}
+
+/* ---- The command line */
+
+static const struct option own[] = {{"to", required_argument, NULL, 'w'},
+                                    {"topic", required_argument, NULL, 't'},
+                                    {"partition", required_argument, NULL, 'p'},
+                                    {"dry-run", no_argument, NULL, 'd'},
+                                    {0}};
+
+static const char verb_names[] = "list describe seek delete show";
+static const struct verb {
+    const char *options; /* their letters */
+    int n_names;
+    replog_status (*run)(struct group_cmd *cmd);
+} verbs[] = {{"", 0, group_list},
+             {"t", 1, describe},
+             {"wtpd", 1, seek},
+             {"t", 1, delete_group},
+             {"", 1, group_list}};
+
+/* A distance such as +1 is refused, because a repeated command would move the group again. */
+static bool take_target(struct group_cmd *cmd, const char *text) {
+    const char *digits = text + (*text == '+' || *text == '-');
+    if (verb_index(text, "start earliest") >= 0)
+        cmd->to = TO_START;
+    else if (verb_index(text, "end latest") >= 0)
+        cmd->to = TO_END;
+    else
+        cmd->to = digits[strspn(digits, "0123456789")] ? TO_TIME : TO_OFFSET;
+    if (cmd->to == TO_OFFSET && digits != text)
+        return !cli_usage(NULL,
+                          "--to takes no distance: give the offset, from 'replog group describe'");
+    if (cmd->to == TO_OFFSET) return cli_number("--to", text, 0, INT64_MAX, &cmd->offset);
+    return cmd->to != TO_TIME || cli_time("--to", text, &cmd->time_us);
+}
+
+static bool take_option(struct group_cmd *cmd, int option) {
+    switch (option) {
+    case 'w':
+        return take_target(cmd, optarg);
+    case 't':
+        if (cmd->topic) return !cli_usage(NULL, "give --topic only once");
+        cmd->topic = optarg;
+        return topics_is_name(slice_of_text(optarg)) || !cli_usage(NULL, TOPICS_NAME_RULES);
+    case 'p':
+        if (cmd->partition != UINT64_MAX) return !cli_usage(NULL, "give --partition only once");
+        return cli_number("--partition", optarg, 0, REPLOG_MAX_LOGS - 1, &cmd->partition);
+    case 'd':
+        return cmd->is_dry_run = true;
+    default:
+        return false;
+    }
+}
+
+int cmd_group(struct cli *cli, int argc, char **argv) {
+    struct group_cmd cmd = {.cli = cli, .partition = UINT64_MAX};
+    bool given[128] = {false};
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1; given[option] = true)
+        if (!take_option(&cmd, option)) return CLI_USAGE;
+    if (cli->help) return CLI_DONE;
+    const char *word = argv[optind];
+    int index = verb_find(word, verb_names), n = argc - optind - 1;
+    if (index < 0) return CLI_USAGE;
+    const struct verb *verb = &verbs[index];
+    for (const struct option *o = own; o->name; o++)
+        if (given[o->val] && !strchr(verb->options, o->val))
+            return cli_usage(NULL, "%s has no option --%s", word, o->name);
+    if (n > verb->n_names) return cli_usage(NULL, "unexpected argument '%s'", argv[argc - 1]);
+    if (n < verb->n_names) return cli_usage(NULL, "%s needs the NAME of a group", word);
+    if (verb->run == seek && !given['w'])
+        return cli_usage(NULL, "seek needs --to with start, end, an offset or a time");
+    cmd.name = argv[optind + 1];
+    if (cmd.name && !group_is_name(slice_of_text(cmd.name)))
+        return cli_usage(NULL, "the name of a group has 1 to 255 bytes");
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    cmd.k = kafka_caller_of(cli, "group", cmd.name);
+    cmd.rows.is_json = cli->json;
+    replog_status status = verb->run(&cmd);
+    rows_close(&cmd.rows);
+    free(cmd.view.positions);
+    free(cmd.catalog.logs);
+    kafka_arena_free(&cmd.k.arena);
+    return status ? cli_failed(status, cmd.k.err.text) : CLI_DONE;
+}

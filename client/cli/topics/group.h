@@ -1,0 +1,28 @@
+/* group.h: the verbs of `replog group`. Each one prints its result, or fails with k.err. */
+#ifndef CLIENT_CLI_TOPICS_GROUP_H
+#define CLIENT_CLI_TOPICS_GROUP_H
+
+#include "client/cli/topics/group_view.h"
+#include "client/cli/topics/rows.h"
+
+struct group_cmd {
+    const struct cli *cli;
+    const char *name, *topic; /* NULL: all */
+    uint64_t partition;       /* UINT64_MAX: all */
+    enum { TO_START, TO_END, TO_OFFSET, TO_TIME } to;
+    uint64_t offset, time_us;
+    bool is_dry_run;
+
+    /* cmd_group frees these. */
+    struct kafka_caller k;
+    struct catalog catalog;
+    struct group_view view;
+    struct rows rows;
+};
+
+/* Runs list, or show if there is a name. */
+replog_status group_list(struct group_cmd *cmd);
+/* Runs seek, with a complete view. */
+replog_status group_seek(struct group_cmd *cmd);
+
+#endif

@@ -1,0 +1,98 @@
+"""The cells for the verbs of `replog topic` and `replog group` that administer. See cells.py."""
+
+import dataclasses
+
+from cells import all_clients_go_on, check_usage_error, create_again
+from harness import equal
+from kafka_groups import Group
+from model import DAY_MS
+from running import Worker
+
+
+def topic(row, verb, *options):
+    return row.stage.cli("topic", verb, row.topic, *options)
+
+
+def group(row, verb, *options):
+    return row.stage.cli("group", verb, row.group, *options)
+
+
+def is_no_topic(row):
+    for verb in ("create", "describe", "delete"):
+        check_usage_error(topic(row, verb), "a topic's name")
+    check_usage_error(group(row, "seek", "--to", "end", "--topic", ""), "a topic's name")
+
+
+# ---- Topics
+
+
+def described(row):
+    (shown,) = topic(row, "describe").ok().json
+    equal([(p["start"], p["end"]) for p in shown["partitions"]],
+          [(log.start, log.end) for log in row.partitions], "the partitions")
+    lag = sum(log.end - log.commits[row.group] for log in row.partitions)
+    equal([r["lag"] for r in shown["readers"] if r["name"] == row.group], [lag], "the topic's group")
+    equal(group(row, "describe").ok().json[0]["lag"], lag, "the group's lag")
+    equal(topic(row, "list").ok().json[0]["records"],
+          sum(log.end - log.start for log in row.partitions), "the listed records")
+
+
+def widened(row, *options):
+    """Then deletes the topic, because the row's clients know only its usual partitions."""
+    n = len(row.partitions)
+    topic(row, "set", "--partitions", n + 1, *options).ok()
+    new = dataclasses.replace(row.LOGS[0], partition=n, retain_ms=row.log.retain_ms)
+    for log in (*row.partitions, new):
+        log.check_native(row.stage.admin)
+        log.check_kafka(row.stage.kafka())
+    row.check_settings(row.stage.kafka())
+    if row.name == "queue":
+        topic(row, "delete").fails("FAILED_PRECONDITION", "holds")
+        row.stage.cli("consumer", "delete", Worker.NAME, log=row.topic).ok()
+    for name in dict.fromkeys(log.topic for log in row.logs):
+        row.stage.cli("topic", "delete", name).ok()
+    create_again(row)
+
+
+def widened_with_new_retention(row):
+    for log in row.partitions:
+        log.retain_ms = 30 * DAY_MS
+    widened(row, "--config", "retention.ms=30d")
+
+
+def created_only_once(row):
+    n = len(row.partitions)
+    equal(topic(row, "create", "--partitions", n).ok().json[0]["created"], False, "created")
+    topic(row, "create", "--partitions", n + 1).fails("ALREADY_EXISTS")
+
+
+# ---- Groups
+
+
+def change_stopped_group(row, *command):
+    """A static member stays in its group until it is removed."""
+    group(row, *command).fails("FAILED_PRECONDITION", "has members")
+    row.check()
+    row.member.client.close()
+    row.member, outsider = None, Group(row.stage.kafka(), row.group)
+    for outsider.id in outsider.describe()[2]:
+        outsider.leave()
+    group(row, *command).ok()
+
+
+def skips_one_record(row):
+    offset = row.log.commits[row.group] + 1
+    change_stopped_group(row, "seek", "--partition", 0, "--to", offset)
+    row.log.commits[row.group] = offset
+    row.check()
+    row.start_member()
+    all_clients_go_on(row)
+
+
+def reads_from_the_start(row):
+    change_stopped_group(row, "delete")
+    for log in row.partitions:
+        del log.commits[row.group]
+    row.check()
+    row.start_member()
+    all_clients_go_on(row)
