@@ -87,6 +87,7 @@ TABLES = (
         "bytes-lz4", "bytes-zstd", "link-lz4", "link-zstd", "spread")),
     Published("kafka-costs", [brokers.GROUP], kafka_rows(
         "compacted-time", "search", "idle", "frozen")),
+    Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
     Published("native-codecs", ["compression"], [
         Row("", "compression", row, [*costs.CODECS]) for row in (costs.RATE, *costs.BYTES)]),
     THREADS)
