@@ -10,6 +10,7 @@ from certificates import Certificates
 from harness import check, equal, wait
 from kafka_clusters import connect, consumed, kafka_cluster, kcat
 from kafka_groups import Group
+from kafka_transactions import Producer
 from kafka_wire import DENIED, batch, numbered
 
 TOKEN = "the-token-of-bob"
@@ -139,6 +140,21 @@ def test_each_partition_needs_its_grant(t):
           "further partitions")
     equal([log["name"] for log in shop.c.cli("log", "list").ok().json],
           ["orders", "orders#1", "own", "secret"], "the logs")
+
+
+def test_a_transaction_needs_grants_for_its_id_and_all_it_touches(t):
+    shop = Shop(t, ann="append orders, append ann-*, read secret")
+    foreign, own = Producer(shop.admin, "secret").init(), Producer(shop.connect("ann"), "ann-1")
+    foreign.k = own.init().k
+    equal([foreign.try_init(), foreign.try_add("orders"), foreign.try_produce("orders", "x"),
+           foreign.call("AddOffsetsToTxn", 3, group_id="ann-g").error_code,
+           foreign.try_offset("ann-g", "orders", 1), foreign.try_end(False)],
+          [wire.ID_DENIED] * 6, "the requests for another id")
+    equal([own.try_add("orders", 1), own.try_produce("orders", "x", 1),
+           own.try_offset("other", "orders", 1)], [DENIED, DENIED, groups.GROUP_DENIED],
+          "another partition, and another group")
+    own.write("orders", "x").offset("ann-g", "orders", 1).commit()
+    check("append secret" in shop.c[1].log(), "the member's log names the grant")
 
 
 def test_a_topic_on_first_use_needs_the_grant_admin(t):

@@ -11,7 +11,8 @@ import pytest
 
 import kafka_wire as wire
 from harness import check, equal, sound, wait
-from kafka_clusters import add_port, connect, kafka_cluster, kcat, retried
+from kafka_clusters import add_port, connect, kafka_cluster, retried
+from kafka_transactions import BAD_TIMEOUT
 from kafka_wire import Connection, Record, batch, frame, numbered, pack, sealed
 from small_disks import SMALL, fill, small_disk
 
@@ -32,14 +33,11 @@ def check_refused(k, topic, cases):
     equal(k.offset(topic), before, "the end after the refusals")
 
 
-def test_transactions_old_versions_and_other_apis(t):
+def test_old_versions_and_other_apis(t):
     c = kafka_cluster(t)
     k, data = connect(c).create("a"), batch(numbered(1))
-    equal([k.producer_id("t")[0], k.produce("a", data, transactional_id="t")[0],
-           k.produce("a", batch(numbered(1), attributes=TRANSACTIONAL, producer=(1, 0, 0)))[0],
-           k.send(wire.FIND_COORDINATOR, 1, pack("sb", "t", 1)).receive("ihsisi")[1]],
-          [wire.NO_TRANSACTIONS] * 4, "transactions")
-    kcat(c, "-P", "-t", "a", "-X", "transactional.id=t", stdin="v\n").fails("no transactions")
+    equal(k.produce("a", batch(numbered(1), attributes=TRANSACTIONAL, producer=(1, 0, 0)))[0],
+          wire.ID_DENIED, "a transactional batch without an id")
     for key, version, body, layout in (
             (wire.PRODUCE, 0, wire.produce_body("a", {0: data})[2:], "[s[ihq]]"),
             (wire.FETCH, 0, pack("iii[s[iqi]]", -1, 0, 0, [("a", [(0, 0, 1)])]), "[s[ihqy]]"),
@@ -49,7 +47,7 @@ def test_transactions_old_versions_and_other_apis(t):
           "SASL without TLS")
     error, offered = k.send(wire.API_VERSIONS, 0).receive("h[hhh]")
     equal((error, {lowest for _, lowest, _ in offered}), (0, {0}), "the versions")
-    others = [24, 30, 45, 49, 76]  # transactions; new ACLs, reassignments and quotas; share groups
+    others = [30, 45, 49, 76]  # new ACLs, reassignments and quotas; share groups
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
     for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
@@ -137,7 +135,7 @@ def ask_in_version_0(k, key, body, layout):
 
 # The words of each line, the answer, and the request. b"" is a closed connection.
 EXPLAINED = [
-    ("InitProducerId .*no transactions", wire.NO_TRANSACTIONS, lambda k: k.producer_id("t")[0]),
+    ("InitProducerId .*transaction.timeout.ms", BAD_TIMEOUT, lambda k: k.producer_id("t")[0]),
     ("API key 76 are not offered", b"", lambda k: k.send(76, 0).rest()),
     ("Metadata of version 99", b"", lambda k: k.send(wire.METADATA, 99).rest()),
     ("Fetch .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(

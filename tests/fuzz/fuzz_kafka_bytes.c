@@ -14,6 +14,7 @@
 #include "state/compaction.h"
 #include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
+#include "kafka/txn_record.h"
 
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
     struct kafka_arena arena = {.limit_bytes = 1 << 16};
@@ -154,6 +155,30 @@ static void try_stored(struct slice value) {
     buffer_free(&keep);
 }
 
+/* The stored forms of transactions. */
+static void try_stored_txn(struct slice value) {
+    const struct slice key = {(const uint8_t *)TXN_KEY_PREFIX "x", sizeof TXN_KEY_PREFIX};
+    struct kafka_arena arena = {0};
+    struct kafka_stored_txn stored;
+    struct buffer out = {0};
+    struct log_record r;
+    struct slice name;
+    if (txn_record_decode(key, value, &arena, &name, &stored)) {
+        txn_record_put_value(&out, &stored);
+        CHECK(txn_record_decode(key, kafka_stage_slice(&out), &arena, &name, &stored));
+    }
+    kafka_arena_free(&arena);
+    buffer_clear(&out);
+    memset(buffer_extend(&out, LOG_RECORD_BYTES), 0, LOG_RECORD_BYTES);
+    buffer_append(&out, value.data, value.size_bytes);
+    out.data[0] = LOG_TRIM;
+    if (log_record_decode(kafka_stage_slice(&out), &r, NULL) == REPLOG_OK)
+        CHECK(r.kept.size_bytes == 8 * r.n_forgotten);
+    out.data[0] = LOG_SETTLE;
+    (void)log_record_decode(kafka_stage_slice(&out), &r, NULL);
+    buffer_free(&out);
+}
+
 /* Takes the bytes as a list of given settings, and as an edit. */
 static void try_settings(struct slice bytes) {
     struct settings s = settings_default(3);
@@ -183,6 +208,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});
     try_settings((struct slice){exact, f.left});
+    try_stored_txn((struct slice){exact, f.left});
     try_stored_consumer((struct slice){exact, f.left});
     try_consumer((struct slice){exact, f.left});
     try_text((struct slice){exact, f.left}, (size_t)version);

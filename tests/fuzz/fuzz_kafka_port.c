@@ -12,8 +12,8 @@ static struct {
     struct byte_stream stream;
     struct buffer in, out;
     size_t read_bytes, piece_bytes;
-    int64_t last_fetch; /* the number of that request */
-    size_t session_at;  /* the place of the session in its reply */
+    int64_t last_fetch, last_init; /* the numbers of these requests */
+    size_t session_at, pair_at;    /* the places in their replies */
     bool has_ended, is_closed;
 } client;
 
@@ -50,13 +50,28 @@ static void pass(uint64_t ms) {
     one_member_pass(ms);
 }
 
-/* Makes a Fetch continue the session of the last reply, whose id no input could know. */
-static void continue_session(struct kafka_fetch_request *fetch) {
+/* Returns a field of the reply to a request, or 0. No input could know the ids in replies. */
+static int64_t replied(int64_t number, size_t field_at, unsigned width) {
     const struct buffer *out = &client.out;
-    for (size_t at = 0; at + client.session_at + 4 <= out->size_bytes;
+    for (size_t at = 0; at + field_at + width <= out->size_bytes;
          at += 4 + (size_t)kafka_get(out->data + at, 4))
-        if (kafka_get(out->data + at + 4, 4) == client.last_fetch)
-            fetch->session_id = kafka_get(out->data + at + client.session_at, 4);
+        if (kafka_get(out->data + at + 4, 4) == number)
+            return kafka_get(out->data + at + field_at, width);
+    return 0;
+}
+
+/* Gives a request of a transaction the pair from the last InitProducerId. */
+static void continue_producer(const struct kafka_type *type, void *message) {
+#define SET_PAIR(name)                                                                             \
+    if (type == &kafka_##name##_request_type) {                                                    \
+        struct kafka_##name##_request *m = message;                                                \
+        m->producer_id = replied(client.last_init, client.pair_at, 8);                             \
+        m->producer_epoch = replied(client.last_init, client.pair_at + 8, 2);                      \
+    }
+    SET_PAIR(add_partitions_to_txn)
+    SET_PAIR(add_offsets_to_txn)
+    SET_PAIR(txn_offset_commit)
+    SET_PAIR(end_txn)
 }
 
 /* Makes a heartbeat valid. Few inputs would meet all conditions of a join by themselves. */
@@ -84,10 +99,17 @@ static void add_request(struct fuzz *f, int64_t number) {
     if (kafka_is_flexible(api->request, (int)header.version)) buffer_u8(&client.in, 0);
     void *message = kafka_stage_message(api->request, &choices, &arena);
     if (api->request == &kafka_fetch_request_type) {
-        if (!(how & 2)) continue_session(message);
+        if (!(how & 2))
+            ((struct kafka_fetch_request *)message)->session_id =
+                replied(client.last_fetch, client.session_at, 4);
         client.last_fetch = number;
         client.session_at = apis_reply_has_tags(api, (int)header.version) ? 15 : 14;
     }
+    if (api->request == &kafka_init_producer_id_request_type) {
+        client.last_init = number;
+        client.pair_at = apis_reply_has_tags(api, (int)header.version) ? 15 : 14;
+    }
+    if (!(how & 2)) continue_producer(api->request, message);
     if (api->request == &kafka_consumer_group_heartbeat_request_type && !(how & 2))
         mend_heartbeat(message);
     kafka_encode(api->request, (int)header.version, message, &client.in);

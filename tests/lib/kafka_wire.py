@@ -19,7 +19,7 @@ from kafka_codecs import compress, decompress
                                                         44)
 OUT_OF_RANGE, CORRUPT, UNKNOWN_TOPIC, NOT_LEADER, TIMED_OUT, TOO_LARGE = 1, 2, 3, 6, 7, 10
 INVALID_TOPIC, DENIED, NO_MECHANISM, NO_VERSION, EXISTS, INVALID_CONFIG = 17, 29, 33, 35, 36, 40
-NOT_CONTROLLER, POLICY, GAP, FENCED, NO_TRANSACTIONS, STORAGE = 41, 44, 45, 47, 53, 56
+NOT_CONTROLLER, POLICY, GAP, FENCED, ID_DENIED, STORAGE = 41, 44, 45, 47, 53, 56
 REPEAT_OLDEST, WRONG_TOKEN, INVALID_RECORD = 19, 58, 87
 CODECS = ("gzip", "snappy", "lz4", "zstd")  # numbered from 1 in the attributes of a batch
 LATEST, EARLIEST, TOPIC = -1, -2, 2
