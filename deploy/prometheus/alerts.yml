@@ -253,6 +253,22 @@ groups:
           summary: "A group of Kafka's clients has records to read, and commits no progress."
           runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
+      # Leaves out the requests of tools, and the errors by which clients learn of elections, new
+      # topics, expired sessions, open transactions and rebalances.
+      - alert: ReplogKafkaRequestsFail
+        expr: |
+          sum by (cluster, api, error) (rate(replog_kafka_errors_total{
+            api!~"ApiVersions|(Describe|Create|Delete|Elect).*|.*(Describe|Delete|Configs)",
+            error!~".*LEADER.*|NOT_COORDINATOR|COORDINATOR_LOAD_IN_PROGRESS",
+            error!~"CONCURRENT_TRANSACTIONS|UNSTABLE_OFFSET_COMMIT",
+            error!~"UNKNOWN_TOPIC.*|OFFSET_OUT_OF_RANGE|.*FETCH_SESSION.*|GROUP_ID_NOT_FOUND",
+            error!~"REBALANCE_IN_PROGRESS|ILLEGAL_GENERATION|.*MEMBER_(ID|EPOCH).*"}[2m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.api }} requests keep failing with {{ $labels.error }}."
+          runbook: docs/operate/runbooks.md#kafka-requests-fail
+
       - alert: ReplogArchiveFails
         expr: replog_archive_condition{condition=~"failing|suspended"} == 1
         for: 5m

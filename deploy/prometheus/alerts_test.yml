@@ -305,6 +305,59 @@ tests:
               summary: Calls keep failing with RESOURCE_EXHAUSTED.
               runbook: docs/operate/runbooks.md#calls-are-rejected
 
+  - name: Kafka's requests keep failing; a burst and the errors of sound clients do not count
+    interval: 1m
+    input_series:
+      - series: >-
+          replog_kafka_errors_total{cluster="a",api="Produce",
+          error="INVALID_RECORD"}
+        values: 1+1x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="Produce",
+          error="REQUEST_TIMED_OUT"}
+        values: 1 500x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="ApiVersions",
+          error="UNSUPPORTED_VERSION"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="CreateTopics",
+          error="TOPIC_ALREADY_EXISTS"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="DescribeAcls",
+          error="SECURITY_DISABLED"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="Metadata",
+          error="UNKNOWN_TOPIC_OR_PARTITION"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="Fetch",
+          error="NOT_LEADER_OR_FOLLOWER"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="Fetch",
+          error="FETCH_SESSION_ID_NOT_FOUND"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="Heartbeat",
+          error="REBALANCE_IN_PROGRESS"}
+        values: 1+9x30
+      - series: >-
+          replog_kafka_errors_total{cluster="b",api="OffsetCommit",
+          error="STALE_MEMBER_EPOCH"}
+        values: 1+9x30
+    alert_rule_test:
+      - {alertname: ReplogKafkaRequestsFail, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogKafkaRequestsFail
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, api: Produce, error: INVALID_RECORD, severity: warning}
+            exp_annotations:
+              summary: Produce requests keep failing with INVALID_RECORD.
+              runbook: docs/operate/runbooks.md#kafka-requests-fail
+
   - name: the checkpoint of a member stands still; one that advances does not count
     interval: 1m
     input_series:

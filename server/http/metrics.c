@@ -1,5 +1,6 @@
 /* Renders /metrics in the text format of Prometheus. */
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/json.h"
@@ -26,19 +27,26 @@ static void counter(struct buffer *out, const char *name, const char *help, uint
     buffer_printf(out, "replog_%s %" PRIu64 "\n", name, value);
 }
 
-static void histogram(struct buffer *out, const char *name, const char *help,
-                      const struct stats_histogram *h) {
-    head(out, name, "histogram", help);
+/* `label` is a name with its value, or empty. */
+static void put_buckets(struct buffer *out, const char *name, const char *label,
+                        const struct stats_histogram *h) {
+    const char *comma = *label ? "," : "", *open = *label ? "{" : "", *close = *label ? "}" : "";
     uint64_t n = 0;
     for (unsigned i = 0; i < STATS_BUCKETS - 1; i++) {
         n += stats_get(&h->buckets[i]);
-        buffer_printf(out, "replog_%s_bucket{le=\"%g\"} %" PRIu64 "\n", name,
+        buffer_printf(out, "replog_%s_bucket{%s%sle=\"%g\"} %" PRIu64 "\n", name, label, comma,
                       (double)stats_bound_us(i) / 1e6, n);
     }
     n += stats_get(&h->buckets[STATS_BUCKETS - 1]);
-    buffer_printf(out, "replog_%s_bucket{le=\"+Inf\"} %" PRIu64 "\n", name, n);
-    buffer_printf(out, "replog_%s_sum %.9f\n", name, (double)stats_get(&h->sum_ns) / 1e9);
-    buffer_printf(out, "replog_%s_count %" PRIu64 "\n", name, n);
+    buffer_printf(out, "replog_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64 "\n", name, label, comma, n);
+    buffer_printf(out, "replog_%s_sum%s%s%s %.9f\n", name, open, label, close, (double)stats_get(&h->sum_ns) / 1e9);
+    buffer_printf(out, "replog_%s_count%s%s%s %" PRIu64 "\n", name, open, label, close, n);
+}
+
+static void histogram(struct buffer *out, const char *name, const char *help,
+                      const struct stats_histogram *h) {
+    head(out, name, "histogram", help);
+    put_buckets(out, name, "", h);
 }
 
 static void put_identity(struct buffer *out, const struct replica_view *v) {
@@ -447,9 +455,33 @@ static void put_groups(struct buffer *out, struct server *s) {
     }
 }
 
+/* Leaves out the errors and latencies that have not occurred. */
+static void put_apis(struct buffer *out, struct server *s) {
+    const struct api_stats *stats;
+    const char *api;
+    head(out, "kafka_requests_total", "counter", "Their requests, by API.");
+    for (size_t i = 0; (api = kafka_api_stats(s, i, &stats)); i++)
+        buffer_printf(out, "replog_kafka_requests_total{api=\"%s\"} %" PRIu64 "\n", api,
+                      stats_get(&stats->requests));
+    head(out, "kafka_errors_total", "counter",
+         "Errors of requests, and of each of their partitions or groups; also with acks=0.");
+    for (size_t i = 0; (api = kafka_api_stats(s, i, &stats)); i++)
+        for (unsigned code = 1; code < KAFKA_ERROR_CODES; code++)
+            if (stats_get(&stats->errors[code]))
+                buffer_printf(out, "replog_kafka_errors_total{api=\"%s\",error=\"%s\"} %" PRIu64 "\n",
+                              api, kafka_error_name((enum kafka_error)code), stats_get(&stats->errors[code]));
+    head(out, "kafka_request_seconds", "histogram",
+         "Duration of a request, without its wait for new records or for a group's other members.");
+    for (size_t i = 0; (api = kafka_api_stats(s, i, &stats)); i++) {
+        char label[64];
+        (void)snprintf(label, sizeof label, "api=\"%s\"", api);
+        if (stats_get(&stats->requests))
+            put_buckets(out, "kafka_request_seconds", label, &stats->latency);
+    }
+}
+
 static void put_kafka(struct buffer *out, struct server *s) {
     const struct kafka_figures f = kafka_figures(s);
-    uint64_t n;
     if (!s->options.kafka_listen[0]) return;
     put_groups(out, s);
     gauge(out, "kafka_connections", "Open connections of Kafka's clients.", f.connections);
@@ -468,10 +500,7 @@ static void put_kafka(struct buffer *out, struct server *s) {
     gauge(out, "kafka_fetch_sessions_bytes", "Their memory.", f.session_bytes);
     counter(out, "kafka_fetch_sessions_declined_total",
             "Sessions that were declined or ended at a limit.", f.declined_sessions);
-    head(out, "kafka_requests_total", "counter", "Their requests, by API.");
-    for (size_t i = 0; kafka_requests(s, i, &n); i++)
-        buffer_printf(out, "replog_kafka_requests_total{api=\"%s\"} %" PRIu64 "\n",
-                      kafka_requests(s, i, &n), n);
+    put_apis(out, s);
 }
 
 void metrics_render(struct server *s, struct buffer *out) {

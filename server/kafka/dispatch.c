@@ -68,6 +68,18 @@ static bool reply(struct request *r) {
     return !c->out.failed;
 }
 
+static void count_error(void *user, int64_t code) {
+    struct api_stats *stats = user;
+    if (code > 0 && code < KAFKA_ERROR_CODES) stats_add(&stats->errors[code], 1);
+}
+
+/* Also counts a reply that is not sent, as with acks=0. */
+static void count_outcome(const struct request *r) {
+    struct api_stats *stats = &r->c->port->api_stats[r->api - apis_at(0)];
+    stats_observe(&stats->latency, clock_mono_ns() - r->timed_ns);
+    kafka_each_error(r->api->reply, r->version, r->out, count_error, stats);
+}
+
 /* ---- Steps */
 
 static void count(struct request *r) {
@@ -95,12 +107,14 @@ static bool advance(struct request *r) {
     }
     if (r->needs_answers && r->awaits_index) request_resume(r);
     r->needs_answers = false;
-    r->due_ms = 0;
+    if (r->idle_ns) r->timed_ns += clock_mono_ns() - r->idle_ns;
+    r->due_ms = r->idle_ns = 0;
     c->work_bytes += STEP_BYTES;
     enum step step = r->step(r);
     count(r);
     if (r->arena.failed) drop_request(r, "needs more than 16 MiB: ask for less at once");
     if (step != STEP_DONE || c->is_over) return step != STEP_WAIT;
+    count_outcome(r);
     if (!r->has_no_reply && !reply(r)) connection_drop(c, "out of memory for a reply");
     if (c->out.size_bytes == 0 || c->sent_bytes == 0) c->moved_ms = c->now_ms;
     leave(r);
@@ -166,6 +180,7 @@ static void begin_request(struct connection *c, const struct api *api) {
     r->arena.limit_bytes = ARENA_BYTES;
     r->step = api->begin;
     r->began_ms = c->now_ms;
+    r->timed_ns = clock_mono_ns();
     STAILQ_INSERT_TAIL(&c->requests, r, link);
     c->newest = r;
     c->n_requests++;
@@ -195,7 +210,7 @@ static bool begin_next(struct connection *c) {
         (void)snprintf(text, sizeof text, "requests with the API key %d are not offered", (int)key);
         connection_drop(c, text);
     } else if (admit(c, api)) {
-        stats_add(&c->port->n_requests[i], 1);
+        stats_add(&c->port->api_stats[i].requests, 1);
         begin_request(c, api);
     }
     return true;

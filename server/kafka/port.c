@@ -219,9 +219,9 @@ struct kafka_figures kafka_figures(struct server *s) {
                                   .declined_sessions = port->declined_sessions};
 }
 
-const char *kafka_requests(struct server *s, size_t i, uint64_t *n) {
+const char *kafka_api_stats(struct server *s, size_t i, const struct api_stats **stats) {
     struct kafka_port *port = s->kafka;
     const struct api *api = port ? apis_at(i) : NULL;
-    if (api) *n = port->n_requests[i];
+    if (api) *stats = &port->api_stats[i];
     return api ? api->name : NULL;
 }

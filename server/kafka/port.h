@@ -5,6 +5,7 @@
 
 #include "rpc/transport.h"
 #include "server/call/state.h"
+#include "server/kafka/connections/api_stats.h"
 
 /* Listens on the address of the option kafka_listen. Follows appends_start. Fails like `listen` of
  * the transport, which it borrows. Without a transport, the port only coordinates, and serves
@@ -38,7 +39,7 @@ struct kafka_figures {
     uint64_t sessions, session_bytes, declined_sessions; /* see fetch_session.h */
 };
 struct kafka_figures kafka_figures(struct server *s);
-/* Returns the name of the API with that number, and counts its requests. NULL: after the last. */
-const char *kafka_requests(struct server *s, size_t i, uint64_t *n);
+/* Returns the name of the API with that number, and finds its counters. NULL: after the last. */
+const char *kafka_api_stats(struct server *s, size_t i, const struct api_stats **stats);
 
 #endif

@@ -74,5 +74,9 @@ enum kafka_error {
     KAFKA_UNSUPPORTED_ENDPOINT_TYPE = 115,
     KAFKA_INVALID_REGULAR_EXPRESSION = 128
 };
+enum { KAFKA_ERROR_CODES = 160 }; /* exceeds all codes */
+
+/* Returns the name that Kafka has for a code. */
+const char *kafka_error_name(enum kafka_error error);
 
 #endif

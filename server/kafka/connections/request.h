@@ -2,6 +2,7 @@
 #ifndef SERVER_KAFKA_CONNECTIONS_REQUEST_H
 #define SERVER_KAFKA_CONNECTIONS_REQUEST_H
 
+#include "base/clock.h"
 #include "server/kafka/connections/state.h"
 
 /* Has the connection's task run soon. Any thread. */
@@ -49,6 +50,11 @@ static inline enum step request_await(struct request *r, step_fn *next) {
 static inline enum step request_continue(struct request *r, step_fn *next) {
     r->step = next;
     return STEP_AGAIN;
+}
+/* Waits for other clients, such as producers. That time does not count as latency. */
+static inline enum step request_idle(struct request *r) {
+    r->idle_ns = clock_mono_ns();
+    return STEP_WAIT;
 }
 
 static inline size_t request_size_bytes(const struct request *r) {

@@ -10,6 +10,7 @@
 #include "rpc/admission.h"
 #include "rpc/transport.h"
 #include "server/call/access.h"
+#include "server/kafka/connections/api_stats.h"
 #include "server/methods/gate.h"
 #include "server/methods/pace.h"
 #include "wire/carried.h"
@@ -78,6 +79,8 @@ struct request {
      * is NULL. Between the two, the last answers arrive. */
     void (*leave)(struct request *r), (*release)(struct request *r);
     uint64_t began_ms, due_ms; /* due_ms 0: none */
+    uint64_t timed_ns;         /* its latency counts from here */
+    uint64_t idle_ns;          /* of its request_idle; 0: it is not idle */
     size_t own_bytes;          /* memory of the handler outside the arena */
     size_t counted_bytes;      /* its part of the connection's request_bytes */
     size_t parked_bytes;       /* the part of those that frames_park has granted */
@@ -250,8 +253,9 @@ struct kafka_port {
     } places[PORT_PLACES];
 
     atomic_size_t held_bytes, parked_bytes, session_bytes; /* of all connections */
-    _Atomic uint64_t dropped, bytes_in, bytes_out, n_requests[PORT_MAX_APIS];
     _Atomic uint64_t opened_connections;
+    _Atomic uint64_t dropped, bytes_in, bytes_out;
+    struct api_stats api_stats[PORT_MAX_APIS]; /* in the order of apis_at */
     _Atomic uint64_t fetched_bytes, redirects, n_sessions, opened_sessions, declined_sessions;
 };
 

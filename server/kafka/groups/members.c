@@ -48,7 +48,7 @@ void members_abandon(struct request *r, struct tables *all) {
 
 enum step members_wait(struct request *r) {
     r->due_ms = r->c->now_ms + REVIEW_MS;
-    return STEP_WAIT;
+    return request_idle(r);
 }
 
 enum kafka_error members_review_rights(struct request *r, struct group_table *t) {

@@ -199,7 +199,7 @@ static enum step read_next(struct request *r) {
         if (!fetched_at(x, i)->is_full &&
             atomic_load(&partitions_at(x->list, i)->watch.has_changed))
             return STEP_AGAIN;
-    return STEP_WAIT;
+    return request_idle(r);
 }
 
 enum step fetch_begin(struct request *r) {
