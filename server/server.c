@@ -21,6 +21,7 @@
 #include "server/call/forward.h"
 #include "server/call/gzip.h"
 #include "server/http/http.h"
+#include "server/inventory/meter.h"
 #include "server/call/limits.h"
 #include "server/call/needs.h"
 #include "server/certificates.h"
@@ -413,6 +414,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     if (status == REPLOG_OK) status = kafka_start(s, kafka_transport(s), err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);
+    if (status == REPLOG_OK && s->http) status = inventory_meter_start(s, err);
     if (status != REPLOG_OK) {
         remove_pid(s);
         return status;

@@ -22,6 +22,7 @@ struct reads;
 struct scans;
 struct http;
 struct group_board;
+struct inventory_meter;
 struct kafka_port;
 struct status_cache;
 
@@ -56,15 +57,16 @@ struct server {
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;
-    struct kafka_port *_Atomic kafka;        /* NULL before kafka_start */
-    carry_fn *carry;                         /* set before `kafka` */
-    struct group_board *_Atomic group_board; /* likewise (status/group_figures.h) */
+    struct kafka_port *_Atomic kafka; /* NULL before kafka_start */
+    carry_fn *carry;                  /* set before `kafka` */
     struct reads *reads;
     struct scans *scans;
     size_t scan_reply_bytes; /* size of a reply to Scan; 0: 256 KiB. The simulator uses less */
     size_t read_reply_bytes; /* limit of a reply to Read; 0: 4 MiB. The simulator uses less */
     uint64_t pace_floor_ns;  /* see pace_new. Only the simulator sets it */
     struct http *http;
+    struct inventory_meter *inventory;       /* NULL: the option http is not set */
+    struct group_board *_Atomic group_board; /* likewise (status/group_figures.h) */
     struct status_cache *status_cache;
     _Atomic uint64_t retain_bytes, retain_ms; /* copies of the options, for other threads */
     atomic_bool retains_until_both;           /* of retention_needs_both, likewise */

@@ -70,7 +70,7 @@ static const struct spec specs[] = {
     {"http", KIND_TEXT, TEXT(http), 0, 0, "HOST:PORT", NULL,
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
     {"http_log_names", KIND_SWITCH, AT(http_log_names), 0, 0, 0, "on|off", "off",
-     "show the names of logs on that port, which needs no login; off: only their ids"},
+     "name logs, groups and their clients on that port, which needs no login; off: ids"},
     {"kafka_listen", KIND_TEXT, TEXT(kafka_listen), 0, 0, "HOST:PORT", NULL,
      "address for Kafka's clients, with TLS if the member uses it; default: none"},
     {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT", NULL,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "server/http/page.h"
+#include "server/inventory/meter.h"
 #include "server/status/status_cache.h"
 
 /* Queues and releases `response`, which is NULL if there was no memory for it. */
@@ -70,6 +71,16 @@ static enum MHD_Result send_status(struct server *s, struct MHD_Connection *conn
                      "the status is being gathered; try again in a second");
 }
 
+static const char *find_parameter(void *connection, const char *name) {
+    return MHD_lookup_connection_value(connection, MHD_GET_ARGUMENT_KIND, name);
+}
+
+static enum MHD_Result send_inventory(struct server *s, struct MHD_Connection *connection) {
+    struct buffer body = {0};
+    inventory_meter_put(s->inventory, &(struct listing_query){find_parameter, connection}, &body);
+    return send_buffer(connection, MHD_HTTP_OK, "application/json", &body);
+}
+
 static enum MHD_Result send_health(struct server *s, struct MHD_Connection *connection) {
     struct replica_view view;
     struct buffer body = {0};
@@ -120,6 +131,7 @@ enum MHD_Result http_handle(void *user, struct MHD_Connection *connection, const
         return send_line(connection, MHD_HTTP_SERVICE_UNAVAILABLE,
                          "not serving: opening the log and the store, or waiting for disk space");
     if (strcmp(url, "/status.json") == 0) return send_status(s, connection, state);
+    if (strcmp(url, "/inventory.json") == 0) return send_inventory(s, connection);
     if (strcmp(url, "/leader") == 0) return send_leader(s, connection);
     if (strcmp(url, "/health") == 0) return send_health(s, connection);
     if (strcmp(url, "/ready") == 0) return send_probe(s, connection, NEED_READY, "ready");

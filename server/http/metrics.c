@@ -39,7 +39,8 @@ static void put_buckets(struct buffer *out, const char *name, const char *label,
     }
     n += stats_get(&h->buckets[STATS_BUCKETS - 1]);
     buffer_printf(out, "replog_%s_bucket{%s%sle=\"+Inf\"} %" PRIu64 "\n", name, label, comma, n);
-    buffer_printf(out, "replog_%s_sum%s%s%s %.9f\n", name, open, label, close, (double)stats_get(&h->sum_ns) / 1e9);
+    buffer_printf(out, "replog_%s_sum%s%s%s %.9f\n", name, open, label, close,
+                  (double)stats_get(&h->sum_ns) / 1e9);
     buffer_printf(out, "replog_%s_count%s%s%s %" PRIu64 "\n", name, open, label, close, n);
 }
 
@@ -468,8 +469,9 @@ static void put_apis(struct buffer *out, struct server *s) {
     for (size_t i = 0; (api = kafka_api_stats(s, i, &stats)); i++)
         for (unsigned code = 1; code < KAFKA_ERROR_CODES; code++)
             if (stats_get(&stats->errors[code]))
-                buffer_printf(out, "replog_kafka_errors_total{api=\"%s\",error=\"%s\"} %" PRIu64 "\n",
-                              api, kafka_error_name((enum kafka_error)code), stats_get(&stats->errors[code]));
+                buffer_printf(
+                    out, "replog_kafka_errors_total{api=\"%s\",error=\"%s\"} %" PRIu64 "\n", api,
+                    kafka_error_name((enum kafka_error)code), stats_get(&stats->errors[code]));
     head(out, "kafka_request_seconds", "histogram",
          "Duration of a request, without its wait for new records or for a group's other members.");
     for (size_t i = 0; (api = kafka_api_stats(s, i, &stats)); i++) {

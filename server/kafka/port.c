@@ -10,7 +10,6 @@
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/connections/crowd.h"
 #include "server/kafka/connections/entrance.h"
-#include "server/kafka/groups/group_store.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/records/steering.h"
 #include "server/kafka/topics/topics.h"
@@ -85,7 +84,6 @@ void kafka_tick(struct server *s) {
     if (!port->entrance) return;
     steering_tick(port, now_ms);
     entrance_tick(port->entrance, now_ms);
-    group_meter_tick(port->meter, now_ms);
 }
 
 void kafka_review(struct server *s) {
@@ -105,9 +103,7 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
     if (!port) return error_no_memory(err, "the Kafka port");
     port->s = s;
     port->coordinator = coordinator_new(port);
-    port->meter = port->coordinator ? group_meter_new(port) : NULL;
-    if (!port->meter) {
-        coordinator_free(port->coordinator);
+    if (!port->coordinator) {
         free(port);
         return error_no_memory(err, "the Kafka port");
     }
@@ -191,7 +187,6 @@ void kafka_free(struct server *s) {
     tunnels_tick(port, UINT64_MAX);
     coordinator_free(port->coordinator);
     entrance_free(port->entrance);
-    group_meter_free(port->meter);
     topics_release(port->topics);
     cond_destroy(&port->is_empty);
     free(port);

@@ -1,6 +1,6 @@
-// Small live charts, drawn by uPlot. Their history begins when the page is opened.
+// Small live charts, drawn by uPlot. The history of the activity begins when the page is opened.
 import { byId, el, update } from "./dom.js";
-import { bytes, clock, duration, micros, shortCount } from "./format.js";
+import { bytes, clock, count, duration, micros, shortCount } from "./format.js";
 
 const MAX_SAMPLES = 900;
 const MIN_SPAN_S = 10;
@@ -42,7 +42,7 @@ function plotOptions(chart) {
   const axis = { stroke: colour("--muted"), font: "11px sans-serif", ticks: { show: false } };
   const line = { width: 1.5, points: { show: false, filter: isolated, size: 4 } };
   return {
-    width: chart.area.clientWidth,
+    width: chart.area.clientWidth || 200, // it may be hidden
     height: HEIGHT_PX,
     padding: [8, 12, 0, 0],
     legend: { show: false },
@@ -66,12 +66,13 @@ function plotOptions(chart) {
   };
 }
 
-function create(chart) {
+function create(chart, parent = "charts", options = plotOptions) {
   chart.caption = el("figcaption", {});
   chart.area = el("div", { class: "plot", "aria-hidden": true });
-  byId("charts").append(el("figure", { class: "card", id: chart.name }, chart.caption, chart.area));
-  chart.plot = new uPlot(plotOptions(chart), [[], [], []], chart.area);
-  new ResizeObserver(() => chart.plot.setSize({ width: chart.area.clientWidth, height: HEIGHT_PX }))
+  byId(parent).append(el("figure", { class: "card", id: chart.name }, chart.caption, chart.area));
+  chart.plot = new uPlot(options(chart), [[], [], []], chart.area);
+  new ResizeObserver(() => chart.area.clientWidth
+    && chart.plot.setSize({ width: chart.area.clientWidth, height: chart.plot.height }))
     .observe(chart.area);
 }
 
@@ -95,3 +96,34 @@ export function showCharts(spanS) {
     showReading(chart, chart.plot.cursor.idx);
   }
 }
+
+const lag = { name: "lag", format: shortCount, base: 10, hasValues: true };
+
+function showLagReading() {
+  const pointed = lag.points[lag.plot.cursor.idx];
+  const [[firstMs, first], [lastMs, last]] = [lag.points[0], lag.points.at(-1)];
+  const change = `${last > first ? "up" : "down"} ${count(Math.abs(last - first))}`;
+  update(lag.caption,
+    el("h3", { class: "muted" }, pointed ? `At ${clock(pointed[0])}` : lag.title),
+    el("p", {}, el("strong", {}, count(pointed?.[1] ?? last)), " records"),
+    last !== first && el("p", {}, `${change} in ${duration(lastMs - firstMs)}`));
+}
+
+const lagOptions = () => ({
+  ...plotOptions(lag),
+  height: 180,
+  cursor: { y: false, drag: { x: false } },
+  hooks: { setCursor: [showLagReading] },
+});
+
+// Draws the lag in the details of a row. Each point has a time in ms, and a lag.
+export function showLag(title, points) {
+  const times = points.map(([ms]) => (ms - points.at(-1)[0]) / 1000);
+  Object.assign(lag, { title, points });
+  if (!lag.plot) create(lag, "summary", lagOptions);
+  lag.plot.setData([times, points.map(([, value]) => value), times.map(() => null)], false);
+  lag.plot.setScale("x", { min: Math.min(times[0], -MIN_SPAN_S), max: 0 });
+  showLagReading();
+}
+
+matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => lag.plot?.redraw());

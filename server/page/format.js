@@ -10,7 +10,7 @@ const scaled = (step, units) => known((value) => {
 });
 
 export const count = known((value) => value.toLocaleString("en-US"));
-export const shortCount = scaled(1000, ["", "k", "M"]);
+export const shortCount = scaled(1000, ["", "k", "M", "G"]);
 export const bytes = scaled(1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"]);
 export const micros = scaled(1000, [" µs", " ms", " s"]);
 export const clock = known((ms) => new Date(ms).toLocaleTimeString("en-GB"));

@@ -1,42 +1,63 @@
-// The groups of Kafka's clients: a table of those that the member reports, and the totals of all.
-import { byId, el, prose, update } from "./dom.js";
+// The groups of Kafka's clients, and the offsets of one.
+import { el } from "./dom.js";
 import { count } from "./format.js";
+import { linkTo } from "./place.js";
+import { LAG, badge } from "./table.js";
 
-/**
- * @typedef {{id: number, name?: string, members: number, lag: number}} Group
- * @typedef {{count: number, members: number, lag: number, groups: Group[]}} AllGroups
- */
+/** @typedef {import("./table.js").Row} Row */
 
-const HEADINGS = ["Group", "Members", "Lag"];
-
-/** @param {string} label @param {{id?: number, members: number, lag: number}} figures */
-function row(label, { id, members, lag }) {
-  return el("tr", id ? { "data-key": id } : {}, el("th", { scope: "row" }, label),
-    el("td", lag && !members ? { class: "warning" } : {}, count(members)),
-    el("td", {}, count(lag)));
+/** @param {Row} g */
+function state(g) {
+  if (g.state === "Empty") return badge(g.state, g.lag ? "warning" : "");
+  return badge(g.state, g.state === "Stable" ? "ok" : "info");
 }
 
-/** @param {AllGroups} all */
-function note({ count: total, groups }) {
-  const rest = total - groups.length;
-  const parts = [
-    rest > 0 && `These have most lag. ${count(rest)} more: see 'replog group list'.`,
-    groups.some((g) => !g.name) && "Names are hidden without the setting http_log_names.",
-    "The lag counts the records after the committed offsets.",
-  ];
-  return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
-}
+/** Clients of one program often have the same id, so each has a number, too. @param {Row} p */
+const owner = (p) => [p.client && [el("bdi", {}, p.client), " "],
+  el("span", { class: "muted" }, p.member ? `client ${p.member}` : "no owner")];
 
-/** @param {{kafka_groups?: AllGroups}} status */
-export function showGroups({ kafka_groups: all }) {
-  byId("kafka")?.toggleAttribute("hidden", !all);
-  if (!all) return;
-  // In the order of their lags, the rows of busy groups would move every second.
-  const groups = [...all.groups].sort((a, b) => a.id - b.id);
-  update(byId("groups"),
-    el("table", {},
-      el("thead", {}, el("tr", {}, HEADINGS.map((text) => el("th", { scope: "col" }, text)))),
-      el("tbody", {}, groups.map((g) => row(g.name ?? `id ${g.id}`, g))),
-      el("tfoot", {}, row(`All ${count(all.count)}`, all))),
-    note(all));
-}
+/** @type {import("./table.js").Table} */
+export const GROUPS = {
+  list: "groups",
+  id: "groups",
+  title: "Groups",
+  columns: [
+    { title: "Name", field: "name", cell: (g) => [linkTo("group", g), state(g)] },
+    { title: "Partitions", field: "partitions", style: "extra" },
+    { title: "Members", field: "members" },
+    LAG],
+};
+
+/** @type {import("./table.js").Table} */
+export const OFFSETS = {
+  list: "offsets",
+  id: "offsets",
+  title: "Partitions",
+  columns: [
+    { title: "Partition", field: "name", cell: (p) => [
+      linkTo("topic", { id: p.topic_id, name: p.topic }), ` / ${p.partition}`,
+      p.offset < p.start_offset && badge("records dropped", "warning"),
+      el("p", { class: "narrow" }, owner(p))] },
+    { title: "Owner", field: "member", style: "text extra", cell: owner },
+    { title: "Offset", field: "offset", cell: (p) => count(p.offset) || "–" },
+    { title: "End offset", field: "end_offset", style: "extra" },
+    LAG],
+  note: "Lag counts the records from the committed offset on, or all if there is no commit yet.",
+};
+
+/** @type {import("./table.js").Details} */
+export const GROUP = {
+  parameter: "group",
+  chart: "Lag",
+  badges: state,
+  facts: (g) => [
+    ["Protocol", g.protocol === "consumer" ? "consumer (KIP-848)" : g.protocol],
+    ["State", g.state],
+    ["Members", count(g.members)],
+    ["Topics", count(g.topics)],
+    ["Partitions", count(g.partitions)]],
+  advice: (g, { offsets }) => (offsets.count < g.partitions
+    ? "The cluster has too many offsets to list them all here: see 'replog group describe'."
+    : `To skip or repeat records, ${g.members ? "stop its members, and " : ""}`
+      + "run 'replog group seek'."),
+};

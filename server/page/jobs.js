@@ -1,64 +1,58 @@
-// The shared consumers: a table of those that the member reports, and the totals of all.
-import { byId, el, prose, update } from "./dom.js";
+// The queues, which are the shared consumers.
+import { el } from "./dom.js";
 import { count, duration } from "./format.js";
+import { linkTo, nameOf } from "./place.js";
+import { LAG, badge } from "./table.js";
 
-/**
- * @typedef {{waiting: number, open: number, parked: number, oldest_ms: number}} Jobs
- * @typedef {Jobs & {id: number, log_id: number, name?: string, log?: string, at_limit: boolean,
- *   paused: boolean, dead_letters?: number}} Consumer
- * @typedef {Jobs & {count: number, consumers: Consumer[]}} AllJobs
- */
+/** @typedef {import("./table.js").Row} Row */
 
-const HEADINGS = ["Consumer", "Waiting", "Open", "Parked", "Oldest"];
+/** @param {Row} q */
+const oldest = (q) => (q.lag ? duration(q.oldest_ms) : "–");
+/** @param {Row} q */
+const logOf = (q) => nameOf({ id: q.log_id, name: q.log });
 
-/** @param {Jobs} jobs */
-function cells({ waiting, open, parked, oldest_ms: ageMs }) {
-  return [el("td", {}, count(waiting)), el("td", {}, count(open)),
-    el("td", parked ? { class: "warning" } : {}, count(parked)),
-    el("td", {}, waiting || open ? duration(ageMs) : "–")];
-}
+/** @param {Row} q */
+const label = (q) => [
+  linkTo("queue", q),
+  el("p", { class: "muted" }, q.log_id ? `log ${logOf(q)}` : "default log"),
+  q.paused && el("p", { class: "warning" }, "Paused"),
+  q.at_limit && el("p", { class: "warning" }, "At a limit: opens no further jobs")];
 
-/** @param {Consumer} c */
-function row(c) {
-  const log = c.log_id ? `log ${c.log ?? `id ${c.log_id}`}` : "default log";
-  return el("tr", { "data-key": c.id },
-    el("th", { scope: "row" }, c.name ?? `id ${c.id}`, el("p", { class: "muted" }, log),
-      c.paused && el("p", { class: "warning" }, "Paused"),
-      c.dead_letters !== undefined
-        && el("p", { class: "muted" }, `Dead letters so far: ${count(c.dead_letters)}`),
-      c.at_limit && el("p", { class: "warning" }, "At a limit: opens no further jobs")),
-    cells(c));
-}
+/** @type {import("./table.js").Table} */
+export const QUEUES = {
+  list: "queues",
+  id: "jobs",
+  title: "Queues",
+  columns: [
+    { title: "Consumer", field: "name", cell: label },
+    { title: "Waiting", field: "waiting", style: "extra" },
+    { title: "Open", field: "open", style: "extra" },
+    { title: "Parked", field: "parked",
+      cell: (q) => el("span", q.parked ? { class: "warning" } : {}, count(q.parked)) },
+    { title: "Dead letters", field: "dead_letters", style: "extra", isOptional: true },
+    { title: "Oldest", field: "oldest_ms", cell: oldest },
+    LAG],
+  note: "Lag counts the waiting and open jobs. Queues with parked jobs or at a limit come first.",
+};
 
-/** @param {AllJobs} all */
-function note({ count: total, consumers, parked }) {
-  const rest = total - consumers.length;
-  const parts = [
-    rest > 0 && `These have most parked jobs, or the oldest ones. ${count(rest)} more:`
-      + " see 'replog consumer list'.",
-    consumers.some((c) => !c.name) && "Names are hidden without the setting http_log_names.",
-    "Oldest is the age of the oldest job that is waiting or open.",
-    parked > 0 && "Parked jobs hold their log until 'replog consumer retry' or"
-      + " 'replog consumer skip', or until they move to a dead-letter log.",
-    consumers.some((c) => c.paused) && "A pause ends with 'replog consumer resume'.",
-  ];
-  return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
-}
-
-/** @param {Consumer} c */
-const urgency = (c) => 2 * Number(c.at_limit) + Number(c.parked > 0);
-
-/** @param {{jobs?: AllJobs}} status */
-export function showJobs({ jobs: all }) {
-  byId("shared")?.toggleAttribute("hidden", !all?.count);
-  if (!all?.count) return;
-  // In the order of their ages, the rows of busy consumers would move every second.
-  const consumers = [...all.consumers].sort((a, b) => urgency(b) - urgency(a) || a.id - b.id);
-  update(byId("jobs"),
-    el("table", {},
-      el("thead", {}, el("tr", {}, HEADINGS.map((text) => el("th", { scope: "col" }, text)))),
-      el("tbody", {}, consumers.map(row)),
-      el("tfoot", {},
-        el("tr", {}, el("th", { scope: "row" }, `All ${count(all.count)}`), cells(all)))),
-    note(all));
-}
+/** @type {import("./table.js").Details} */
+export const QUEUE = {
+  parameter: "queue",
+  chart: "Waiting and open jobs",
+  badges: (q) => [q.ordered && badge("ordered by key"), q.paused && badge("paused", "warning"),
+    q.parked > 0 && badge(`${count(q.parked)} parked`, "warning"),
+    q.at_limit && badge("at a limit", "warning")],
+  facts: (q) => [
+    ["Log", q.log_id ? linkTo("topic", { id: q.topic_id, name: logOf(q) }) : "default log"],
+    ["Waiting", count(q.waiting)],
+    ["Open", count(q.open)],
+    ["Parked", count(q.parked)],
+    ["Dead letters so far", count(q.dead_letters)],
+    ["Oldest job", oldest(q)],
+    ["Attempts", count(q.attempts)],
+    ["Lease", q.lease_ms < 10000 ? `${q.lease_ms} ms` : duration(q.lease_ms)]],
+  advice: (q) => ["'replog consumer jobs' shows why jobs have failed.",
+    q.parked > 0 && "Parked jobs hold their log until 'replog consumer retry' or"
+      + " 'replog consumer skip'.",
+    q.paused && "The pause ends with 'replog consumer resume'."].filter(Boolean).join(" "),
+};

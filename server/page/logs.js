@@ -1,18 +1,14 @@
-// The named logs: a table of those that the member reports, and the totals of all.
-import { byId, el, prose, update } from "./dom.js";
+// The topics and the other named logs, and the partitions of one.
+import { el } from "./dom.js";
 import { bytes, count, duration } from "./format.js";
+import { linkTo } from "./place.js";
+import { LAG, badge } from "./table.js";
 
-/**
- * @typedef {{bytes: number, key_bytes: number, records: number, records_per_s: number,
- *   bytes_per_s: number, timers: number, timer_bytes: number, timer_late_ms: number}} Figures
- * @typedef {Figures & {id: number, name?: string, lag: number}} Log
- * @typedef {Figures & {count: number, lagging: number, logs: Log[]}} AllLogs
- */
+/** @typedef {import("./table.js").Row} Row */
 
-const HEADINGS = ["Log", "Size", "Keys", "Records", "Records/s", "Bytes/s", "Lag"];
 const LATE_MS = 1000; // less lateness is normal
 
-/** @param {Figures} figures */
+/** @param {Row} figures */
 function timerLine({ timers, timer_bytes: size, timer_late_ms: lateMs }) {
   const isLate = lateMs >= LATE_MS;
   return timers > 0 && el("p", { class: isLate ? "warning" : "muted" },
@@ -20,42 +16,78 @@ function timerLine({ timers, timer_bytes: size, timer_late_ms: lateMs }) {
     isLate && `, ${duration(lateMs)} late`);
 }
 
-/**
- * @param {string | number} key
- * @param {string} name
- * @param {Figures} figures
- * @param {string} lag
- */
-function row(key, name, figures, lag) {
-  const cells = [bytes(figures.bytes), `~${bytes(figures.key_bytes)}`, count(figures.records),
-    count(figures.records_per_s), bytes(figures.bytes_per_s), lag];
-  return el("tr", { "data-key": key },
-    el("th", { scope: "row" }, name, timerLine(figures)), cells.map((text) => el("td", {}, text)));
+/** @param {Row} t */
+const badges = (t) => [
+  t.partitions > 1 && badge(`${count(t.partitions)} partitions`),
+  t.missing > 0 && badge(`${count(t.missing)} missing`, "warning"),
+  t.policy.startsWith("compact") && badge("compacted"),
+  t.policy === "groups" && badge("internal")];
+
+/** Compaction leaves gaps between the offsets. @param {Row} t */
+const records = (t) => `${t.policy === "compact" && t.records ? "≤ " : ""}${count(t.records)}`;
+
+/** @param {Row} t */
+function retention({ policy, retain_bytes: size, retain_ms: age, partitions }) {
+  if (policy === "compact") return "the last record of each key";
+  return [age && duration(age), size && `${bytes(size)}${partitions > 1 ? " per partition" : ""}`]
+    .filter(Boolean).join(" or ") || "unlimited";
 }
 
-/** @param {AllLogs} all */
-function note({ count: total, logs }) {
-  const rest = total - logs.length;
-  const parts = [
-    rest > 0 && `These are the largest, the busiest and those with most lag. ${count(rest)} more:`
-      + " see 'replog log list'.",
-    logs.some((log) => !log.name) && "Names are hidden without the setting http_log_names.",
-    "Keys estimates the disk space of keys and values, in addition to the size of the records.",
-    "Lag counts the records that the slowest consumer has not processed.",
-  ];
-  return el("p", { class: "muted" }, prose(parts.filter(Boolean).join(" ")));
-}
+/** @type {import("./table.js").Column} */
+const SIZE = { title: "Size", field: "bytes", cell: (row) => bytes(row.bytes) };
+const RATE = { title: "Records/s", field: "records_per_s", style: "extra" };
 
-/** @param {{named_logs?: AllLogs}} status */
-export function showLogs({ named_logs: all }) {
-  byId("named")?.toggleAttribute("hidden", !all?.count);
-  if (!all?.count) return;
-  update(byId("logs"),
-    el("table", {},
-      el("thead", {}, el("tr", {}, HEADINGS.map((text) => el("th", { scope: "col" }, text)))),
-      el("tbody", {},
-        all.logs.map((log) => row(log.id, log.name ?? `id ${log.id}`, log, count(log.lag)))),
-      el("tfoot", {},
-        row("all", `All ${count(all.count)}`, all, `in ${count(all.lagging)} of them`))),
-    note(all));
-}
+/** @type {import("./table.js").Table} */
+export const TOPICS = {
+  list: "topics",
+  id: "logs",
+  title: "Topics and logs",
+  columns: [
+    { title: "Name", field: "name", cell: (t) => [linkTo("topic", t), badges(t), timerLine(t)] },
+    SIZE,
+    { title: "Keys", field: "key_bytes", style: "extra", cell: (t) => `~${bytes(t.key_bytes)}` },
+    { title: "Records", field: "records", style: "extra", cell: records },
+    { title: "Timers", field: "timers", style: "extra", isOptional: true },
+    RATE,
+    { title: "Bytes/s", field: "bytes_per_s", style: "extra", cell: (t) => bytes(t.bytes_per_s) },
+    LAG],
+  totalNote: timerLine,
+  note: "Lag counts the records from the position of the slowest group or consumer on."
+    + " Keys and their values take disk space in addition to the size.",
+};
+
+/** @type {import("./table.js").Table} */
+export const PARTITIONS = {
+  list: "partitions",
+  id: "partitions",
+  title: "Partitions",
+  columns: [
+    { title: "Partition", field: "partition", cell: (p) => [String(p.partition),
+      p.consumer_lag > 0 && el("p", { class: "muted" },
+        p.consumer ? `Consumer ${p.consumer}` : "A consumer", ` lags by ${count(p.consumer_lag)}`)],
+    },
+    { title: "First offset", field: "start_offset", style: "extra" },
+    { title: "End offset", field: "end_offset" },
+    SIZE, RATE,
+    // A sum would mix the lags of different readers.
+    { ...LAG, cell: (p, list) => p !== list.total && LAG.cell?.(p, list) }],
+};
+
+/** @type {import("./table.js").Details} */
+export const TOPIC = {
+  parameter: "topic",
+  chart: "Lag of the slowest reader",
+  badges,
+  facts: (t) => [
+    ["Records", records(t)],
+    ["Size", bytes(t.bytes)],
+    ["Keys and values", t.key_bytes && `~${bytes(t.key_bytes)}`],
+    ["Appended per second", `${count(t.records_per_s)} records, ${bytes(t.bytes_per_s)}`],
+    ["Retention", retention(t)],
+    ["Timers", timerLine(t)],
+    ["Groups", count(t.groups)],
+    ["Consumers", count(t.consumers)]],
+  advice: (t, { groups }) => (groups.count < t.groups
+    ? "The cluster has too many offsets to list all groups here: see 'replog topic describe'."
+    : "For all settings, see 'replog topic describe' or 'replog log list'."),
+};

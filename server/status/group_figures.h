@@ -1,4 +1,4 @@
-/* group_figures.h: the groups of Kafka's clients, for the page and the metrics. server/kafka
+/* group_figures.h: the groups of Kafka's clients, for the page and the metrics. server/inventory
  * measures them. Thread-safe. */
 #ifndef SERVER_STATUS_GROUP_FIGURES_H
 #define SERVER_STATUS_GROUP_FIGURES_H

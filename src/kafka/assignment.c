@@ -18,7 +18,8 @@ static bool add_topic(struct assignments *all, struct cursor *c) {
         all->failed |= !ARRAY_GROW(all->items, all->n, all->capacity);
         if (all->failed || !take_number(c, &index)) return false;
         if (is_topic && index.value >= 0 && index.value < REPLOG_MAX_LOGS)
-            all->items[all->n++] = (struct assigned_partition){topic.name, (uint64_t)index.value};
+            all->items[all->n++] =
+                (struct assigned_partition){.topic = topic.name, .index = (uint64_t)index.value};
     }
     return true;
 }

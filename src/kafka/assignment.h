@@ -8,6 +8,7 @@
 struct assigned_partition {
     struct slice topic; /* points into an assignment */
     uint64_t index;
+    uint32_t member, client_at; /* for the caller, who may note the owner here */
 };
 
 /* The partitions of several assignments. Begins as zeros; the owner frees `items`. */

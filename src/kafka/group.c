@@ -115,8 +115,8 @@ static bool misses_partition(const struct kafka_group *g, count_partitions_fn *c
         struct subscription s = subscription_of(g, &g->members[i]);
         for (struct kafka_name topic; !misses && next_topic(&s, &topic);) {
             size_t n = count(user, topic.name);
-            misses =
-                n > 0 && !assignments_find(&all, (struct assigned_partition){topic.name, n - 1});
+            misses = n > 0 && !assignments_find(&all, (struct assigned_partition){
+                                                          .topic = topic.name, .index = n - 1});
         }
     }
     free(all.items);

@@ -19,10 +19,13 @@ struct partition_lag {
     struct slice log;
     int64_t offset; /* negative: none is committed */
     uint64_t end_offset, lag;
+    uint32_t member;     /* the number of its owner in the group, from 1 on; 0: none */
+    struct slice client; /* the instance id of that member, or else its client id */
 };
 struct group_lag {
     char name[GROUP_MAX_NAME_BYTES + 1];
     enum group_state state;
+    bool is_consumer_group; /* of KIP-848 */
     uint64_t n_members, lag;
     uint64_t position; /* the sum of its committed offsets */
 };
@@ -32,12 +35,13 @@ struct lag_walk {
     /* Describes a log. NOT_FOUND: it does not exist. */
     replog_status (*find_log)(void *user, struct slice name, struct lag_log *log,
                               replog_error *err);
-    void (*on_partition)(void *user, const struct partition_lag *partition); /* may be NULL */
+    /* Follows find_log for that partition. May be NULL. */
+    void (*on_partition)(void *user, const struct partition_lag *partition);
     void (*on_group)(void *user, const struct group_lag *group); /* follows its partitions */
     void *user;
 
     struct group_lag group;      /* whose entries are being read; an empty name: none */
-    struct buffer bytes;         /* of its assignments */
+    struct buffer bytes;         /* of its clients and assignments */
     struct assignments assigned; /* points into `bytes` */
     bool *is_counted;            /* for each assigned partition */
 

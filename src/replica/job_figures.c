@@ -117,6 +117,10 @@ static void count(struct job_meter *m, const struct shared *s) {
     }
     memcpy(c.name, s->consumer.name, sizeof c.name);
     memcpy(c.log, s->log.name, sizeof c.log);
+    c.sharing = (replog_sharing){.shared = true,
+                                 .ordered = s->consumer.is_ordered,
+                                 .lease_ms = s->consumer.lease_ms,
+                                 .attempts = s->consumer.attempts};
     c.n_dead_letters = s->consumer.letters.n_moved;
     c.is_paused = s->consumer.policy.is_paused;
     m->fresh.consumers[m->fresh.n++] = c;

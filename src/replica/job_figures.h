@@ -10,6 +10,7 @@ struct consumer_figures {
     uint64_t id, log_id; /* its placed_seq; 0 for the default log */
     char name[REPLOG_MAX_NAME_BYTES + 1], log[REPLOG_MAX_NAME_BYTES + 1];
     replog_job_counts jobs;
+    replog_sharing sharing;
     uint64_t n_dead_letters;
     /* It opens no further jobs, because too many are open or parked. The limit of leased jobs does
      * not count here: the store does not have their number. */

@@ -26,6 +26,7 @@ import loads
 import logs
 import pages
 import queues
+import status_page
 import upkeep
 import wal
 from figures import Figures, Results
@@ -38,7 +39,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs)
+                   costs, status_page)
     for group in module.GROUPS}
 
 

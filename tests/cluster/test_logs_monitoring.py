@@ -198,19 +198,19 @@ def test_the_page_has_a_table_of_named_logs(t: Test) -> None:
     logs = Logs(t, c[1])
     with browser(t, f"http://127.0.0.1:{c[1].http_port}/") as page:
         page.shows("#log", "First seq")
-        check("Named logs" not in page.text("main"), "a cluster without named logs has no table")
+        check("Topics and logs" not in page.text("main"), "a cluster without named logs has no table")
         log_id = lagging_log(logs, "orders")
         for name in ("x" * 128, *(f"tenant/{i}" for i in range(32))):
             logs.create(name)
         logs.fill("x" * 128, 100)
-        page.shows("#logs", "2 more")
+        page.shows(".pager", "1–10 of 34")
         page.shows("#logs tfoot", "103")
-        cells = page.text(f'#logs [data-key="{log_id}"]').split("\t")
+        cells = page.text(f'#logs [data-key="{log_id}"]').strip().split("\t")
         equal((cells[0], cells[3], cells[-1]), ("orders", "3", "2"), "name, records and lag")
         check(cells[2].startswith("~"), f"the keys are an estimate: {cells}")
         page.check_layout("named-logs")
 
-        check("Jobs" not in page.text("main"), "a cluster without shared consumers has no table")
+        check("Queues" not in page.text("main"), "a cluster without shared consumers has no table")
         odd = "@a.b-c_d:/+=#" + "W" * 115
         Jobs(logs, "orders", "senders").create().one()
         park_one(logs, "", "thumbnails", 1)

@@ -5,6 +5,7 @@ import copy
 import http.server
 import json
 import os
+import re
 import subprocess
 import threading
 import urllib.request
@@ -45,7 +46,7 @@ def next_update(page):
 
 
 def check_keyboard_and_mouse(page, c):
-    page.press(TAB, ENTER)
+    page.press(TAB, TAB, TAB, ENTER)
     page.shows(card(c[1]), "Applied up to")
     page.script("getSelection().selectAllChildren(document.querySelector('.member code'))")
     before = page.text(".member [open]")
@@ -116,7 +117,7 @@ def test_healthy_then_member_away_then_no_leader_then_no_answer(t):
         reaches(page, "no_answer", f"No answer from member {own.id}")
         c.start()
         reaches(page, "healthy", "3 of 3")
-        equal([line for line in page.console() if "status.json - Failed to load" not in line], [],
+        equal([line for line in page.console() if not re.search(r"\.json\S* - Failed", line)], [],
               "errors other than failed requests")
 
 
@@ -223,10 +224,10 @@ def test_groups_show_with_their_lag_and_their_names_stay_text(t):
     (k := connect(c).create("a")).write("a", numbered(10))
     with browser(t, url(c[1])) as page:
         page.shows(card(c[1]), c[1].address)
-        check(page.script("return document.getElementById('kafka').hidden"), "no groups yet")
+        check(not page.text("#groups"), "no groups yet")
         equal(Group(k, HOSTILE).enter().commit("a", {0: 4})
               + Group(k, "x" * 255).commit("a", {0: 9}), [0, 0], "the commits")
-        page.shows("#groups tfoot", "All 2\t1\t7")
+        page.shows("#groups tfoot", "All 2\t2\t1\t7")
         page.shows("#groups tbody", "<img src=x>")
         equal(page.script("return document.querySelectorAll('#groups img').length"), 0, "images")
         page.check_layout("groups")

@@ -3,9 +3,11 @@ runs the row's commands, provokes its refusals, and changes its model. The view 
 
 import contextlib
 import dataclasses
+import json
 
 import kafka_wire as wire
 from harness import becomes, checkpoint_of, equal, sound, wait
+from http_port import details, fetch
 from kafka_clusters import connect
 from kafka_groups import Group
 from kafka_wire import WAIT_S, Record, batch
@@ -343,6 +345,36 @@ def refuses_leases(row):
     fails(lambda: leader("Work", log=row.topic, consumer=Worker.NAME, take=1), "RESOURCE_EXHAUSTED")
     equal(row.readers[0].source.poll(1), None, "the job of the running worker, which waits")
     row.member.catch_up()
+
+
+# ---- The status page
+
+
+def page_has_its_consumer(row, node):
+    becomes(lambda: {c["name"]: c["lag"] > 0
+                     for c in json.loads(fetch(node, "/status.json"))["consumers"]},
+            {name: offset < row.log.end for name, offset in row.log.positions.items()},
+            SOON_S, "the consumers that lag")
+
+
+def page_has_its_lags(row, node):
+    def shown():
+        topic = details(node, "topic", row.topic)
+        return ({p["partition"]: (p["start_offset"], p["end_offset"], p["lag"])
+                 for p in topic["partitions"]["rows"]},
+                {g["name"]: g["lag"] for g in topic["groups"]["rows"]}, topic["item"]["timers"])
+
+    logs = row.partitions
+    partitions = {x.partition: (x.start, x.end, x.end - min(
+        *x.commits.values(), *x.positions.values(), *x.pending)) for x in logs}
+    groups = {name: sum(x.end - x.commits[name] for x in logs) for name in row.log.commits}
+    becomes(shown, (partitions, groups, len(row.log.timers)), SOON_S, "the topic on the page")
+
+
+def page_has_its_jobs(row, node):
+    page_has_its_lags(row, node)
+    becomes(lambda: [q["lag"] for q in details(node, "topic", row.topic)["queues"]["rows"]],
+            [row.log.end - row.log.positions[Worker.NAME] + len(row.log.pending)], SOON_S, "jobs")
 
 
 # ---- TLS and rights

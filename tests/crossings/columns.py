@@ -194,6 +194,18 @@ def read_at_followers(x):
     x.cross()
 
 
+def look_at_page(x):
+    """Each member lists the backlog of the readers, and then its end."""
+    for node in x.stage.c.nodes:
+        node.http_port = free_port()
+    x.stage.configure(*SMALL_WAL, "--http-log-names", "on")
+    x.begin()
+    for node in x.stage.c.nodes:
+        x.cross(node)
+    x.each("read")
+    x.cross(x.stage.c.leader())
+
+
 def upgrade(x):
     """Begins with the newest release, and ends with `replog upgrade`."""
     old = release(x.t, NEWEST)

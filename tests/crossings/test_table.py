@@ -96,6 +96,11 @@ TABLE = {
         "default keyed compressed keyless topic packed compacted queue timers groups":
             cells.all_clients_go_on,
     },
+    columns.look_at_page: {
+        "default": cells.page_has_its_consumer,
+        "keyed compressed keyless topic packed compacted timers groups": cells.page_has_its_lags,
+        "queue": cells.page_has_its_jobs,
+    },
     columns.upgrade: {
         "compressed": cells.compression_begins,
         "default keyed keyless topic packed compacted queue timers groups":

@@ -32,7 +32,6 @@ struct coordinator;
 struct entrance;
 struct fetch_session;
 struct first_use;
-struct group_meter;
 struct group_request;
 struct indexing;
 struct planning;
@@ -221,7 +220,6 @@ struct kafka_port {
     struct server *s;
     struct entrance *entrance; /* NULL: the option kafka_listen is not set */
     struct coordinator *coordinator;
-    struct group_meter *meter;
     struct steering steering;
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */

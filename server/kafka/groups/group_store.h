@@ -1,5 +1,4 @@
-/* group_store.h: reads the groups in the store of any member, and sums up their lags for the page
- * and the metrics. */
+/* group_store.h: reads the groups in the store of any member. */
 #ifndef SERVER_KAFKA_GROUPS_GROUP_STORE_H
 #define SERVER_KAFKA_GROUPS_GROUP_STORE_H
 
@@ -17,10 +16,5 @@ replog_status group_store_each(struct store *store,
 /* Calls group_record_decode, and explains a failure. */
 replog_status group_store_decode(struct slice key, struct slice value, struct kafka_arena *arena,
                                  struct group_record *record, replog_error *err);
-
-/* Renews the server's group_board every few seconds. Returns NULL if out of memory. */
-struct group_meter *group_meter_new(struct kafka_port *port);
-void group_meter_free(struct group_meter *meter);
-void group_meter_tick(struct group_meter *meter, uint64_t now_ms);
 
 #endif

@@ -1,0 +1,97 @@
+#include "server/inventory/meter.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "server/inventory/document.h"
+
+enum {
+    SLICE_MS = 5, /* of probes; then other reads get the worker */
+    PAUSE_MS = 1000,
+    COST_PER_MS = 8, /* a costly inventory lengthens the pause */
+    MAX_PAUSE_MS = 60000
+};
+
+struct inventory_meter {
+    struct task task; /* must be the first field */
+    struct server *s;
+    struct group_board board;
+    struct inventory *fresh; /* NULL: the task pauses */
+    size_t n_probed;
+
+    struct mutex lock; /* only the task changes the document, and reads it without the lock */
+    struct inventory_document document;
+};
+
+static replog_status begin(struct inventory_meter *m, replog_error *err) {
+    struct group_figures figures = {0};
+    struct store *store;
+    m->n_probed = 0;
+    replog_status status = replica_find_store(m->s->replica, &store, err);
+    if (!status) status = inventory_scan(m->fresh, store, &figures, err);
+    mutex_lock(&m->board.lock);
+    if (!status) m->board.figures = figures;
+    mutex_unlock(&m->board.lock);
+    return status;
+}
+
+/* After an error, the old inventory stays, and the page shows its age. */
+static void end(struct inventory_meter *m, replog_status status, replog_error *err) {
+    if (!status) status = inventory_finish(m->fresh, m->s->replica, err);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->s->replica, err);
+    if (status) {
+        inventory_free(m->fresh);
+    } else {
+        mutex_lock(&m->lock);
+        inventory_document_renew(&m->document, m->fresh);
+        mutex_unlock(&m->lock);
+    }
+    m->fresh = NULL;
+}
+
+/* Does a slice of the work, and returns the pause before the next one. */
+static uint64_t work(struct inventory_meter *m) {
+    uint64_t until_ms = clock_mono_ms() + SLICE_MS;
+    replog_status status = REPLOG_OK;
+    replog_error err;
+    if (!m->fresh) {
+        if (!(m->fresh = inventory_new(m->s->options.http_log_names))) return PAUSE_MS;
+        status = begin(m, &err);
+    }
+    struct inventory *v = m->fresh;
+    while (!status && m->n_probed < v->logs.n) {
+        if (clock_mono_ms() >= until_ms) return 0;
+        status = inventory_probe(v, &v->logs.items[m->n_probed++], m->document.inventory,
+                                 m->s->replica, &err);
+    }
+    uint64_t pause_ms = min_u64(PAUSE_MS + v->cost / COST_PER_MS, MAX_PAUSE_MS);
+    end(m, status, &err);
+    return pause_ms;
+}
+
+static void run(struct task *task) {
+    struct inventory_meter *m = (struct inventory_meter *)(void *)task;
+    if (replica_is_draining(m->s->replica)) return;
+    read_workers_push_later(replica_read_workers(m->s->replica, READ_BULK), task, work(m));
+}
+
+replog_status inventory_meter_start(struct server *s, replog_error *err) {
+    struct inventory_meter *m = calloc(1, sizeof *m);
+    if (!m) return error_no_memory(err, "the status page");
+    m->task.run = run;
+    m->s = s;
+    mutex_init(&m->lock);
+    mutex_init(&m->board.lock);
+    s->inventory = m;
+    s->group_board = &m->board;
+    read_workers_push(replica_read_workers(s->replica, READ_BULK), &m->task);
+    return REPLOG_OK;
+}
+
+void inventory_meter_put(struct inventory_meter *m, const struct listing_query *query,
+                         struct buffer *out) {
+    mutex_lock(&m->lock);
+    inventory_document_put(&m->document, query, out);
+    mutex_unlock(&m->lock);
+}
