@@ -65,6 +65,7 @@ enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct
 bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane) {
     uint64_t bound = x->connections[lane];
     x->connections[lane] = r->c->number;
+    x->may_seek_old_leader &= lane != LANE_OFFSETS;
     return bound == TXN_ANY_CONNECTION || bound == r->c->number;
 }
 
@@ -190,8 +191,12 @@ static void answer_offsets(struct request *r, enum kafka_error error) {
     ((struct kafka_add_offsets_to_txn_reply *)r->out)->error_code = error;
 }
 
+/* librdkafka, which sends version 0, remembers the coordinator of the group. If Metadata has omitted
+ * that member, its TxnOffsetCommit waits without a timeout, until any connection opens or closes. */
 static enum step serve_offsets(struct request *r, struct tables *all) {
     const struct kafka_add_offsets_to_txn_request *in = r->in;
+    const struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
+    if (x && x->may_seek_old_leader && r->version == 0) connection_close_soon(r->c);
     answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
     return STEP_DONE;
 }

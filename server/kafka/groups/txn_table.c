@@ -202,6 +202,7 @@ static bool load_id(struct txn_table *t, struct slice name, const struct kafka_s
     x->stored.offsets.n = 0;
     x->stored.used_ms = stored->used_ms < wall_ms() ? stored->used_ms : wall_ms();
     x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
+    x->may_seek_old_leader = true;
     if (stored->txn) note_open(t, x, now_ms);
     if ((uint64_t)stored->cluster_id != t->cluster_id) {
         renew_producer(x);
