@@ -87,6 +87,11 @@ void replog_extras_set_event_time(replog_extras *x, int64_t time_ms) {
     set_flag(x->draft, EXTRA_TIME, true);
 }
 
+void client_extras_clear_time(replog_extras *x) {
+    x->draft->fields.time_ms = 0;
+    set_flag(x->draft, EXTRA_TIME, false);
+}
+
 replog_status replog_extras_set_ttl(replog_extras *x, uint64_t ttl_ms, replog_error *err) {
     if (ttl_ms == 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT,

@@ -22,6 +22,9 @@ struct replog_extras {
     struct read_details received; /* only without a draft */
 };
 
+/* Removes the event time from extras of the application. */
+void client_extras_clear_time(replog_extras *x);
+
 /* The next three accept NULL. */
 
 /* Returns the fields. Of the headers, only the size may be used. */

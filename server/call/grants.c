@@ -150,7 +150,8 @@ static bool is_partition(struct slice log) {
 }
 
 static bool applies(const struct grant *g, struct slice name) {
-    if (is_among_partitions(g, name)) return is_partition(name);
+    if (is_among_partitions(g, name))
+        return is_partition(name) || topics_split_mark(name, &(struct slice){0});
     return name.size_bytes > 0 && (g->form == PREFIX || name.size_bytes == g->name.size_bytes) &&
            begins_with(name, g->name);
 }

@@ -17,7 +17,7 @@
  * these whether it may compress. */
 static const struct api apis[] = {
     API("Produce", 0, 12, 8, API_OVERLAPS, produce),
-    API("Fetch", 1, 12, 11, API_READS_STORE, fetch),
+    API("Fetch", 1, 12, 11, API_READS_STORE | API_BY_GRPC, fetch),
     API("ListOffsets", 2, 8, 5, API_READS_STORE | API_BY_GRPC, list_offsets),
     API("Metadata", 3, 12, 8, API_BY_GRPC, metadata),
     API("OffsetCommit", 8, 9, 7, API_BY_GRPC, offset_commit),

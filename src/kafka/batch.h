@@ -45,7 +45,8 @@ void kafka_batch_seal(uint8_t *batch, size_t size_bytes);
 struct kafka_intake {
     struct slice log;
     bool drops_times, needs_keys;
-    bool packs; /* the block may be packed, according to these settings of its log: */
+    uint64_t refused_bytes; /* a batch must be smaller; 0: no limit */
+    bool packs;             /* the block may be packed, according to these settings of its log: */
     bool no_kv;
     enum topic_compression compression;
     uint64_t txn; /* for a transactional batch; 0: such a batch is refused */
@@ -57,6 +58,8 @@ struct kafka_intake {
     size_t inflated_bytes;         /* also after an error */
     char text[200];                /* explains an error */
 };
+/* Returns an intake with the rules of a partition that has these settings. */
+struct kafka_intake kafka_intake_for(struct slice log, const uint64_t topic[TOPIC_SETTINGS]);
 /* Returns true if an unchecked batch is compressed or large, so that a cluster should begin to pack
  * blocks. Other batches gain too little to end the backups of version 0.6. */
 bool kafka_batch_wants_packs(struct slice batch);

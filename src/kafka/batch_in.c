@@ -147,6 +147,10 @@ static enum kafka_error finish_block(struct decoder *d) {
 
 static enum kafka_error check_header(struct slice batch, struct kafka_intake *in) {
     const uint8_t *h = batch.data;
+    if (in->refused_bytes && batch.size_bytes >= in->refused_bytes)
+        return refuse(in, KAFKA_MESSAGE_TOO_LARGE,
+                      "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
+                      batch.size_bytes, (unsigned long long)in->refused_bytes - 1);
     if (batch.size_bytes > KAFKA_AT_MAGIC && h[KAFKA_AT_MAGIC] != 2)
         return refuse(in, KAFKA_INVALID_RECORD,
                       "the batch has format %u, and only 2 is supported: use a client for Kafka "
@@ -178,6 +182,14 @@ static enum kafka_error check_header(struct slice batch, struct kafka_intake *in
     in->numbers =
         (struct producer_batch){(uint64_t)id, (uint32_t)sequence, (uint16_t)epoch, (uint16_t)n};
     return KAFKA_OK;
+}
+
+struct kafka_intake kafka_intake_for(struct slice log, const uint64_t topic[TOPIC_SETTINGS]) {
+    return (struct kafka_intake){.log = log,
+                                 .drops_times = topic[TOPIC_APPEND_TIME],
+                                 .needs_keys = topic[TOPIC_POLICY] != TOPIC_DELETES,
+                                 .refused_bytes = topic[TOPIC_MAX_BATCH_BYTES],
+                                 .compression = (enum topic_compression)topic[TOPIC_COMPRESSION]};
 }
 
 enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *in) {

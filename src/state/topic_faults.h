@@ -11,6 +11,7 @@ struct topic_faults {
     struct log_name log; /* of the first fault */
     /* false: that log is missing. true: it has records, but its topic has too few partitions. */
     bool is_stray;
+    bool is_copying; /* instead, that log is a TOPICS_COPY_MARK */
 };
 /* Reads all names of the table. */
 struct topic_faults topic_faults_find(const struct log_table *table);

@@ -107,6 +107,15 @@ def kafka_group(t, run):
     c.stop()
 
 
+def topic_records(c, run):
+    run("topic produce", "b", "k", "v")
+    run("topic produce", "b", "--file", "-", stdin=b"\xff\t\xfe")
+    run("topic consume", "b")
+    run("topic get", "b", "k")
+    run("topic get", "b", "\udcff")
+    run("topic copy", "again", "--from", c.endpoints, "--from-topic", "b")
+
+
 def job_settings(c, run) -> None:
     jobs = new_queue(c).named("host:1")
     run("consumer", *"set w --log q --time-limit 1h --backoff 1m --dead-letter b".split())
@@ -147,6 +156,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
         comparison.add(command, args[0] if args else None, objects)
 
     records(c, run)
+    topic_records(c, run)
     job_settings(c, run)
     kafka_group(t, run)
     members(t, c, run)

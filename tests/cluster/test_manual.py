@@ -39,7 +39,8 @@ def test_pages_contain_every_command_option_and_function(t):
     commands = re.findall(r'\{"([\w-]+)", cmd_', Path(ROOT, "client/cli/main.c").read_text())
     check(len(commands) >= 20, f"the commands of main.c: {commands}")
     pages = {"man8/replogd.8": [t.replogd], "man1/replog.1": [t.replog]}
-    for command in [*commands, "wal bench", "log copy"]:
+    for command in [*commands, "wal bench", "log copy", "topic produce", "topic consume",
+                    "topic get", "topic copy"]:
         pages[f"man1/replog-{command.replace(' ', '-')}.1"] = [t.replog, *command.split()]
     for page, argv in pages.items():
         source, text = output(t, *argv, "--help"), plain(man / page)

@@ -196,18 +196,22 @@ def copy_log(row, twins, name, *options):
     return twins[row].stage.cli("log", "copy", name, "--from", row.stage.c.endpoints, *options)
 
 
-def copied(row, twins):
-    """A copy has new seqs and append times, and neither consumers, groups nor timers."""
+def copied(row, twins, *options):
     for log in row.logs:
-        result = check_warning(row, copy_log(row, twins, log.name))
+        result = check_warning(row, copy_log(row, twins, log.name, *options))
         equal("timers" in result.text, bool(log.timers), f"a warning of timers in {result.text!r}")
+    expect_copy(row, twins)
+
+
+def expect_copy(row, twins):
+    """A copy has new seqs and append times, and neither consumers, groups nor timers."""
     twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[], timers=[],
                                            stamps={}, returned=[]) for log in row.logs])
 
 
-def copied_only_into_named_log(row, twins):
+def copied_only_into_named_log(row, twins, *options):
     check_usage_error(copy_log(row, twins, "", "--from-default-log"), "name")
-    copy_log(row, twins, "former", "--from-default-log").ok()
+    copy_log(row, twins, "former", "--from-default-log", *options).ok()
     source, log, target = row.log, Log("former", has_keys=True), twins[row].stage
     recent = source.records[source.first:]
     log.add(Record(*pair) for pair in source.keys() if pair[0] not in {r.key for r in recent})

@@ -84,6 +84,30 @@ def copy(x):
         x.each(lambda row: getattr(twins[row], step)())
 
 
+def copy_with_compression(x):
+    """Differs from a copy only in its cells."""
+    copy(x)
+
+
+def topic_copy(x):
+    """Likewise."""
+    copy(x)
+
+
+def topic_produce(x):
+    x.begin()
+    x.each("check")
+    x.cross()
+
+
+def topic_consume(x):
+    topic_produce(x)
+
+
+def topic_get(x):
+    topic_produce(x)
+
+
 def export_and_import(x):
     """Differs from a copy only in its cells."""
     copy(x)

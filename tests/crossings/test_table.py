@@ -10,6 +10,7 @@ import pytest
 import admin_cells
 import cells
 import columns
+import record_cells
 from crossing import Crossing
 from harness import equal
 from rows import ROWS, Row
@@ -67,6 +68,31 @@ TABLE = {
         "topic packed": cells.copied_into_existing_and_new_topic,
         "compacted": cells.copied_but_refuses_plain_target,
         "groups": cells.copy_refuses_group_log,
+    },
+    columns.copy_with_compression: {
+        "default": record_cells.compressed_in_named_log,
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            record_cells.copied_with_zstd,
+    },
+    columns.topic_copy: {
+        "default": record_cells.is_no_topic("copy"),
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            record_cells.copied_whole,
+    },
+    columns.topic_produce: {
+        "default": record_cells.is_no_topic("produce"),
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            record_cells.produced,
+    },
+    columns.topic_consume: {
+        "default": record_cells.is_no_topic("consume"),
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            record_cells.consumed,
+    },
+    columns.topic_get: {
+        "default": record_cells.is_no_topic("get"),
+        "keyed compressed keyless topic packed compacted queue timers groups":
+            record_cells.last_values_found,
     },
     columns.export_and_import: {
         "default keyed compressed compacted": cells.keys_and_records_imported,

@@ -5,6 +5,7 @@
 #include "base/json.h"
 #include "kafka/batch.h"
 #include "kafka/consumer_group.h"
+#include "kafka/fetched.h"
 #include "kafka/group.h"
 #include "kafka/group_lag.h"
 #include "kafka/member_id.h"
@@ -31,6 +32,13 @@ static void try_message(const struct kafka_type *type, int version, struct slice
     buffer_free(&twice);
 }
 
+static bool check_order(void *user, uint64_t offset, const struct kafka_record *record) {
+    uint64_t *next = user;
+    CHECK(offset >= *next && (record->extras.flags & EXTRA_TIME));
+    *next = offset + 1;
+    return true;
+}
+
 static void try_batch(struct fuzz *f) {
     uint8_t codec = fuzz_u8(f), n = fuzz_u8(f), at = fuzz_u8(f), change = fuzz_u8(f);
     struct slice records = fuzz_bytes(f, f->left);
@@ -42,6 +50,9 @@ static void try_batch(struct fuzz *f) {
     struct kafka_intake in = {.log = slice_of_text("a"), .needs_keys = codec & 16};
     enum kafka_error error = kafka_batch_take((struct slice){exact, batch.size_bytes}, &in);
     CHECK(error ? !in.block && in.text[0] : kafka_stage_survives(&in));
+    CHECK(!kafka_fetched_visit((struct slice){exact, batch.size_bytes}, &(uint64_t){0}, UINT64_MAX,
+                               check_order, &(uint64_t){0}) ||
+          error);
     blob_unref(in.block);
     free(exact);
     buffer_free(&batch);

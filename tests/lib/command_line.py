@@ -11,7 +11,8 @@ from harness import Test, equal, free_hundred, spawn
 
 def commands(t):
     text = t.run(t.replog, "--help").ok().out.decode()
-    return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench", "log copy"]
+    return [*re.findall(r"(?m)^  ([a-z]+)  ", text), "wal bench", "log copy",
+            "topic produce", "topic consume", "topic get", "topic copy"]
 
 
 def on_terminal(t: Test, *args: str) -> bytes:

@@ -185,6 +185,8 @@ void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_u
 /* Prints such an object, or KEY<TAB>VALUE, like cli_print. Overwrites `line`. */
 bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair,
                     uint64_t expires_us);
+/* Prints a value as a line, or else exactly its bytes. cli_finish_output reports a failure. */
+void cli_print_value(struct slice value, bool is_raw);
 
 /* Returns true if the directory is on a tmpfs, where a sync does nothing. */
 bool cli_is_in_memory(const char *dir);

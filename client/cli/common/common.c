@@ -413,6 +413,18 @@ bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pai
     return cli_print(line);
 }
 
+void cli_print_value(struct slice value, bool is_raw) {
+    struct buffer line = {0};
+    if (is_raw) {
+        terminal_release_stdout();
+        (void)cli_write(value.data, value.size_bytes);
+        return;
+    }
+    terminal_field(&line, value.data, value.size_bytes);
+    cli_print(&line);
+    buffer_free(&line);
+}
+
 bool cli_is_in_memory(const char *dir) {
     struct statfs fs;
     return statfs(dir, &fs) == 0 && fs.f_type == TMPFS_MAGIC;

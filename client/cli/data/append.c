@@ -156,17 +156,6 @@ static int run(struct append_cmd *cmd) {
 
 /* ---- The command line. Functions that return false have printed an error message. */
 
-static bool parse_format(const char *text, enum append_format *format) {
-    static const char *const names[] = {
-        [APPEND_TSV] = "tsv", [APPEND_JSON] = "json", [APPEND_BYTES] = "bytes"};
-    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
-        *format = (enum append_format)i;
-        if (strcmp(text, names[i]) == 0) return true;
-    }
-    cli_usage("append", "--format needs tsv, json or bytes, got '%s'", text);
-    return false;
-}
-
 static bool set_extra_option(struct append_cmd *cmd, int option) {
     if (option == 'H') return append_extras_take_header(&cmd->extras, optarg);
     if (option == 'T') append_extras_take_time(&cmd->extras, cmd->cli, optarg);
@@ -212,8 +201,7 @@ static bool set_option(struct append_cmd *cmd, int option) {
         return true;
     case 'F':
         cmd->file_option = "--format";
-        cmd->options.has_format = true;
-        return parse_format(optarg, &cmd->options.format);
+        return import_set_format(&cmd->options, optarg);
     default:
         return set_extra_option(cmd, option);
     }

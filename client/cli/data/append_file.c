@@ -7,6 +7,7 @@
 #include "base/error.h"
 
 enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
+enum { PLACED_BATCH_BYTES = 256 << 10 };
 
 /* Returns the line in which the current record begins. */
 static uint64_t first_line(const struct append_file *f) {
@@ -60,12 +61,6 @@ static replog_status note_log(struct append_file *f, replog_error *err) {
                : REPLOG_OK;
 }
 
-struct line_record {
-    struct slice key;
-    const struct slice *value; /* NULL: a DELETE */
-    const replog_extras *extras;
-};
-
 /* Adds the record of the current line to a batch, with its conditions. */
 static replog_status add_to(replog_batch *batch, const struct append_file *f, struct line_record r,
                             replog_error *err) {
@@ -102,9 +97,27 @@ static replog_status split_batch(struct append_file *f, struct line_record r, si
     return status ? status : add_to(f->batch, f, r, err);
 }
 
+static replog_status add_placed(struct append_file *f, struct line_record r, replog_error *err) {
+    if (f->parsed.n_conditions)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "a topic has no conditions: remove \"if\"");
+    replog_status status = f->placer->place(f->placer, &r, err);
+    if (status) return status;
+    size_t size_bytes =
+        r.key.size_bytes + (r.value ? r.value->size_bytes : 0) + replog_extras_bytes(r.extras);
+    if (replog_batch_bytes(f->batch) + size_bytes > PLACED_BATCH_BYTES ||
+        add_to(f->batch, f, r, NULL)) {
+        status = append_file_flush(f, err);
+        if (!status) status = add_to(f->batch, f, r, err);
+    }
+    f->may_be_rejected = true;
+    f->batch_last_line = f->lines;
+    return status;
+}
+
 static replog_status add_record(struct append_file *f, struct line_record r, replog_error *err) {
     if (!f->batch) f->batch = replog_batch_new();
     if (!f->batch) return error_no_memory(err, "a batch");
+    if (f->placer) return add_placed(f, r, err);
     size_t n_before = replog_batch_count(f->batch);
     f->has_conditions |= f->parsed.n_conditions > 0;
     f->has_timers |= f->parsed.has_timer;
@@ -146,6 +159,10 @@ static void advise(struct append_file *f, const char *text) {
     f->is_recognized = true;
 }
 
+static const char *command_of(const struct append_file *f) {
+    return f->placer ? "topic produce NAME" : "append";
+}
+
 static void warn_of_compression(struct append_file *f, struct slice text) {
     static const char *const formats[][3] = {{"\x1f\x8b", "gzip", "gzip -dc"},
                                              {"\x28\xb5\x2f\xfd", "zstd", "zstd -dc"},
@@ -156,9 +173,9 @@ static void warn_of_compression(struct append_file *f, struct slice text) {
         if (!begins_with(text, formats[i][0])) continue;
         char advice[200];
         snprintf(advice, sizeof advice,
-                 "input looks like %s, but is not unpacked: use %s FILE | replog append --file -, "
+                 "input looks like %s, but is not unpacked: use %s FILE | replog %s --file -, "
                  "or confirm with --format bytes",
-                 formats[i][1], formats[i][2]);
+                 formats[i][1], formats[i][2], command_of(f));
         advise(f, advice);
     }
 }
@@ -171,9 +188,9 @@ static void warn_of_csv(struct append_file *f, struct slice text) {
         char advice[300];
         snprintf(advice, sizeof advice,
                  "input looks like CSV, but each line becomes a value without a key: use "
-                 "sed 's/%c/\\t/' FILE | replog append --file - (which keeps quotes), or confirm "
+                 "sed 's/%c/\\t/' FILE | replog %s --file - (which keeps quotes), or confirm "
                  "with --format tsv",
-                 text.data[i]);
+                 text.data[i], command_of(f));
         advise(f, advice);
     }
 }
@@ -195,7 +212,8 @@ static void warn_of_bytes(struct append_file *f, struct slice text) {
 static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
     warn_of_bytes(f, text);
-    if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key"))
+    if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key") ||
+        begins_with(text, "{\"partition\":"))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
                   "use --format json, or confirm with --format tsv");
     else if (begins_with(text, "[{\"") ||
@@ -246,7 +264,7 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
     if (f->in_exported_batch && !line->has_ends_batch)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "record lacks \"ends_batch\", but the batch before it has not ended");
-    if (line->has_ends_batch && !line->ends_batch) {
+    if (line->has_ends_batch && !line->ends_batch && !f->placer) {
         replog_status status = append_file_flush(f, err);
         if (status) return status;
         f->in_exported_batch = true;
@@ -284,7 +302,7 @@ static replog_status skip_line(struct append_file *f, struct slice text, replog_
         f->is_skip_unclear = !is_sound || !line->has_ends_batch;
         if (!f->is_skip_unclear) f->in_skipped_batch = !line->ends_batch;
     }
-    if (f->lines < f->skip_lines || !f->in_skipped_batch) return REPLOG_OK;
+    if (f->lines < f->skip_lines || !f->in_skipped_batch || f->placer) return REPLOG_OK;
     if (f->is_skip_unclear) {
         advise(f, "--skip may divide an atomic batch: no skipped line ends the last one. The "
                   "import continues without its skipped records");

@@ -13,6 +13,19 @@ enum { APPEND_MAX_LINE_BYTES = 7 * 1024 * 1024 };
 
 enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
 
+struct line_record {
+    struct slice key;
+    const struct slice *value; /* NULL: a DELETE */
+    const replog_extras *extras;
+};
+
+/* Chooses the log of each record, for a topic. Batches then have no meaning for the user: any limit
+ * ends one, and only one is in flight. */
+struct placer {
+    /* Checks a record, and gives it extras that name its log, and last until the next call. */
+    replog_status (*place)(struct placer *self, struct line_record *r, replog_error *err);
+};
+
 struct append_file {
     enum append_format format;
     uint64_t batch_records, skip_lines;
@@ -21,6 +34,7 @@ struct append_file {
      * may be a transaction. */
     bool whole_batches;
     struct append_defaults defaults;
+    struct placer *placer; /* may be NULL */
     void *user;
     /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
      * Returns false to stop, which makes the calling function return CANCELLED. */

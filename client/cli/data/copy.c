@@ -74,9 +74,28 @@ static replog_status find_default_log(struct copy *c) {
     return copy_explain_end(c, c->source, status);
 }
 
-static replog_status open_source(struct copy *c) {
+bool copy_take_option(struct copy *c, int option) {
+    if (option == 'f') c->from = optarg;
+    if (option == 'l') c->from_log = optarg;
+    if (option == 'a') c->from_options.tls_ca = optarg;
+    if (option == 'c') c->from_options.tls_cert = optarg;
+    if (option == 'k') c->from_options.tls_key = optarg;
+    c->has_compression |= option == 'z';
+    return option == 'z' ? cli_compression(optarg, &c->compression) : option != '?';
+}
+
+replog_status copy_connect_source(struct copy *c, const struct cli *cli) {
+    const char *token = getenv("REPLOG_FROM_TOKEN");
+    c->from_options.token = token && *token ? token : NULL;
+    c->from_options.timeout_ms = cli->timeout_ms;
+    c->timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
     replog_status status = replog_client_open(c->from, &c->from_options, &c->source, &c->err);
-    if (status) return copy_explain(c, c->source, status);
+    return copy_explain(c, c->source, status);
+}
+
+static replog_status open_source(struct copy *c, const struct cli *cli) {
+    replog_status status = copy_connect_source(c, cli);
+    if (status) return status;
     if (!c->from_log) return find_default_log(c);
     client_use_log(c->source, c->from_log);
     status = copy_find_log(c, c->source, c->from_log, &c->original);
@@ -132,6 +151,7 @@ static uint64_t last_partition(const struct copy *c) {
     uint64_t index;
     if (!topics_split_name(c->name, &topic, &index) || index != p->index) return 0;
     if (index > 0 && p->n_partitions > 0) return index;
+    if (c->n_partitions) return c->n_partitions - 1;
     return strcmp(c->name, c->original.name) == 0 ? c->topic[TOPIC_LAST_PARTITION] : 0;
 }
 
@@ -156,7 +176,7 @@ static replog_status create_target(struct copy *c, const replog_log_settings *se
             client_create_copy(c->target, c->name, settings, c->topic, offset, &is_new, &c->err);
     }
     if (!status && is_new && !c->imports) c->counted_keys = start_of(&c->original) - offset;
-    if (c->compression) return status;
+    if (c->compression || c->n_partitions) return status;
     /* Without its policy, the retention of a compacted log would drop the last values. */
     if (!status || !offset || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS) return status;
     c->is_offset_refused = lacks_feature(&c->err);
@@ -202,6 +222,10 @@ static replog_status claim_target(struct copy *c) {
             "log %s has another compression: change it with 'replog log set', or omit --compression",
             c->name);
     status = copy_kept_prepare(c, &log);
+    if (!status && c->n_partitions && has_kept_records(c) && !c->imports)
+        return error_set(
+            &c->err, REPLOG_FAILED_PRECONDITION,
+            "the older records of a compacted topic would lose their offsets: repeat the copy when all members of both clusters run version 0.7 or later, without feature_level");
     if (!status && !c->imports) status = find_first_offset(c, c->source, &c->original, &offset);
     if (status) return status;
     c->defers_limit =
@@ -572,35 +596,62 @@ static replog_status finish_partition(struct copy *c) {
         c->unset.status =
             client_set_partition(c->target, &c->found, topic, (struct slice){0}, &c->unset);
     if (c->from_log) c->ungiven.status = copy_given(c, &c->ungiven);
+    if (c->n_partitions &&
+        (c->unset.status || (c->ungiven.status && !lacks_feature(&c->ungiven)))) {
+        c->err = c->unset.status ? c->unset : c->ungiven;
+        return copy_explain(c, c->target, c->err.status);
+    }
     return copy_explain(c, c->target,
                         partition_find(c->target, c->name, 0, &c->target_partition, &c->err));
 }
 
-/* Gives the target the size limit of the source, unless that would drop records. */
+/* Gives the target the size limit of the source, unless that would drop records. A whole topic
+ * may drop those that the source is about to drop, too. */
 static replog_status limit_target(struct copy *c) {
     const uint64_t *limit = &c->original.settings.retain_bytes;
-    if (c->size_bytes > *limit) return REPLOG_OK;
+    bool is_like_source =
+        c->size_bytes <= c->original.bytes || c->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+    if (c->size_bytes > *limit && !(c->n_partitions && is_like_source)) return REPLOG_OK;
     c->found.settings.retain_bytes = *limit;
     return copy_explain(c, c->target,
                         replog_set_log(c->target, c->name, NULL, limit, 0, NULL, &c->err));
 }
 
-replog_status copy_run(struct copy *c, const struct cli *cli) {
+static replog_status run_steps(struct copy *c, const struct cli *cli) {
     replog_status status =
-        c->batch && c->extras ? open_source(c) : error_no_memory(&c->err, "a batch");
+        c->batch && c->extras ? open_source(c, cli) : error_no_memory(&c->err, "a batch");
     if (!status) status = connect_target(c, cli);
     if (!status) status = claim_target(c);
     if (status) return status;
     if (c->imports) status = begin_compacted(c);
     if (!status) status = copy_keys(c);
+    if (!status && c->n_partitions && !has_same_offsets(c))
+        status = copy_refuse_target(c, "it begins at another offset than the source");
     if (!status) status = drop_key_records(c);
     if (!status) status = copy_records(c);
     if (!status) status = verify(c);
     if (!status && c->imports) status = copy_kept_verify(c);
     if (!status) status = finish_partition(c);
+    c->defers_limit |=
+        c->is_marked && c->original.settings.retain_bytes && !c->found.settings.retain_bytes;
     if (!status && c->defers_limit) status = limit_target(c);
     /* Names of sessions are limited, so only an unfinished copy keeps its own. */
     if (!status || (!c->window.sent && c->session.last_seq < c->found.id))
         (void)replog_delete_session(c->target, c->session.name, 0, NULL);
+    return status;
+}
+
+replog_status copy_run(struct copy *c, const struct cli *cli) {
+    c->batch = replog_batch_new();
+    c->extras = replog_extras_new();
+    mutex_init(&c->window.mu);
+    cond_init(&c->window.answer);
+    replog_status status = run_steps(c, cli);
+    replog_client_close(c->source);
+    replog_client_close(c->target);
+    cond_destroy(&c->window.answer);
+    mutex_destroy(&c->window.mu);
+    replog_batch_free(c->batch);
+    replog_extras_free(c->extras);
     return status;
 }

@@ -6,6 +6,12 @@
 
 void copy_show(struct copy *c, const char *step, uint64_t done, uint64_t total) {
     if (!progress_due(&c->progress)) return;
+    char text[100];
+    if (c->n_partitions) {
+        snprintf(text, sizeof text, "%" PRIu64 " of %" PRIu64 " partitions; %s", c->partition.index,
+                 c->n_partitions, step);
+        step = text;
+    }
     if (total && done <= total)
         progress_line("%s: %" PRIu64 " of %" PRIu64 " (%" PRIu64 "%%)", step, done, total,
                       done * 100 / total);
@@ -35,6 +41,7 @@ replog_status copy_explain_end(struct copy *c, const replog_client *client, repl
 }
 
 replog_status copy_refuse_target(struct copy *c, const char *reason) {
+    c->is_refused = true;
     return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
                      "log %s is not the beginning of a copy: %s. It has another writer, or one "
                      "of the logs has changed since the last run. Nothing was copied: " START_AGAIN,

@@ -30,7 +30,10 @@ struct copy {
     replog_client_options from_options;
     uint32_t timeout_ms;
     bool has_compression;
-    uint64_t compression; /* for a new target, instead of that of the source */
+    uint64_t compression;  /* for a new target, instead of that of the source */
+    uint64_t n_partitions; /* of a topic that is copied whole, with its offsets; 0: a single log */
+    bool is_marked;        /* the target topic has its TOPICS_COPY_MARK */
+    bool is_refused;       /* the target is not the beginning of a copy */
     replog_client *source, *target;
     replog_log_info original, found;      /* source and target at the start of this run */
     uint64_t topic[TOPIC_SETTINGS];       /* of the source */
@@ -78,6 +81,10 @@ static inline bool has_kept_records(const struct copy *c) {
 /* Returns the offset that the first record of the source has in the target. */
 static inline uint64_t start_of_copy(const struct copy *c) {
     return c->first_offset + (c->imports ? 0 : max_u64(c->old_keys, c->counted_keys));
+}
+
+static inline bool has_same_offsets(const struct copy *c) {
+    return c->from_log && start_of_copy(c) == start_of(&c->original);
 }
 
 /* Returns true if a log with these settings would drop records that consumers may still need. */

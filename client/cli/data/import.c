@@ -64,6 +64,18 @@ bool import_print_result(struct buffer *b, const replog_append_result *r, bool j
     return cli_print(b) && fflush(stdout) == 0;
 }
 
+bool import_set_format(struct import_options *options, const char *text) {
+    static const char *const names[] = {
+        [APPEND_TSV] = "tsv", [APPEND_JSON] = "json", [APPEND_BYTES] = "bytes"};
+    options->has_format = true;
+    for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
+        options->format = (enum append_format)i;
+        if (strcmp(text, names[i]) == 0) return true;
+    }
+    cli_usage(NULL, "--format needs tsv, json or bytes, got '%s'", text);
+    return false;
+}
+
 /* ---- Answers */
 
 static void print_answer(struct import *im, const replog_append_result *result) {
@@ -81,7 +93,7 @@ static void print_answer(struct import *im, const replog_append_result *result) 
 static void on_answer(void *user, replog_status status, const replog_append_result *result,
                       const replog_error *error) {
     struct import *im = user;
-    if (!status && im->cli->json) print_answer(im, result);
+    if (!status && im->cli->json && !im->options->placer) print_answer(im, result);
     mutex_lock(&im->mu);
     const struct ticket *ticket = &im->tickets[im->answered++ % REPLOG_MAX_INFLIGHT];
     replog_outcome outcome = status ? error->outcome : REPLOG_OUTCOME_APPLIED;
@@ -149,7 +161,7 @@ static void print_warning(const char *text) {
 
 /* Called for each batch. A pause has split a batch only if more records follow it. */
 static void warn_of_split(struct import *im) {
-    if (!im->has_paused || im->has_warned) return;
+    if (!im->has_paused || im->has_warned || im->options->placer) return;
     im->has_warned = true;
     print_warning("a pause in the input has split a batch: add --whole-batches if the lines of "
                   "each --batch must be atomic");
@@ -248,6 +260,14 @@ static const char *skip_caveat(const struct import *im, const struct append_file
 
 static int report_failure(const struct import *im, const replog_error *cause, const char *caveat) {
     const char *log = im->cli->log;
+    if (im->doubtful_line && im->options->placer)
+        return cli_failedf(
+            cause->status,
+            "outcome unknown from line %" PRIu64 " to line %" PRIu64
+            ": %s; the topic has all of these lines or none. When 'replog checkpoint' succeeds, look for them with 'replog topic consume %s'. If it has them, continue with --skip %" PRIu64
+            ", otherwise with --skip %" PRIu64 "%s",
+            im->safe_line + 1, im->doubtful_line, cause->text, im->options->defaults.log,
+            im->doubtful_line, im->safe_line, caveat);
     if (im->doubtful_line)
         return cli_failedf(
             cause->status,
@@ -263,12 +283,31 @@ static int report_failure(const struct import *im, const replog_error *cause, co
                        im->safe_line + 1, cause->text, im->safe_line, caveat);
 }
 
+static void print_summary(const struct import *im) {
+    const char *topic = im->options->defaults.log;
+    struct buffer line = {0};
+    if (!im->options->placer) {
+        buffer_printf(&line,
+                      "appended %" PRIu64 " records in %" PRIu64 " appends, seq %" PRIu64
+                      " to %" PRIu64,
+                      im->records, im->batches, im->first_seq, im->last_seq);
+    } else if (im->cli->json) {
+        buffer_u8(&line, '{');
+        json_number_member(&line, "records", im->records);
+        json_number_member(&line, "lines", im->safe_line);
+        buffer_u8(&line, '}');
+    } else {
+        buffer_printf(&line, "produced %" PRIu64 " records to topic %s", im->records, topic);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+}
+
 /* Prints the summary and returns the exit status. The client must be closed. */
 static int report(struct import *im, const replog_error *input_error, const char *caveat) {
-    if (!im->cli->json && im->batches) {
-        printf("appended %" PRIu64 " records in %" PRIu64 " appends, seq %" PRIu64 " to %" PRIu64
-               "\n",
-               im->records, im->batches, im->first_seq, im->last_seq);
+    bool is_empty_input = im->options->placer && !input_error->status && !im->sent;
+    if (((im->options->placer || !im->cli->json) && im->batches) || is_empty_input) {
+        print_summary(im);
         im->has_failed_output = fflush(stdout) != 0;
         if (im->has_failed_output && !im->cause.status)
             (void)error_errno(&im->cause, errno, "writing to standard output");
@@ -293,6 +332,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
                                .whole_batches = options->whole_batches,
                                .skips_blank = options->skips_blank,
                                .defaults = options->defaults,
+                               .placer = options->placer,
                                .user = &im,
                                .send = send_batch,
                                .await = await_batches,

@@ -13,7 +13,10 @@ struct import_options {
     uint64_t batch_records, skip_lines;
     replog_ack ack;
     struct append_defaults defaults;
+    struct placer *placer; /* for the topic defaults.log; may be NULL */
 };
+/* Takes the value of --format. Returns false after an error message. */
+bool import_set_format(struct import_options *options, const char *text);
 
 /* Appends the lines of `fd`, and returns the exit status. Opens and closes cli->client. After a
  * failure or a signal, reports the line from which it is safe to continue. */

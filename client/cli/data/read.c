@@ -9,7 +9,6 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/common/table.h"
-#include "client/cli/common/terminal.h"
 #include "replog/get_many.h"
 
 const char help_read[] =
@@ -303,7 +302,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     if (node) o.only_endpoint = cli->endpoints;
     cli->needs_no_leader = node;
     cli->if_compacted =
-        "this omits the records that compaction has passed; 'replog scan' has their values";
+        "this omits the records that compaction has passed; 'replog scan' has their values, and 'replog topic consume' shows them";
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
@@ -382,12 +381,8 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     if (cli->json) {
         cli_json_pair(&line, &(replog_pair){key, strlen(key), value, value_bytes, seq}, expires_us);
         cli_print(&line);
-    } else if (raw) {
-        terminal_release_stdout();
-        (void)cli_write(value, value_bytes); /* cli_finish_output reports a failure */
     } else {
-        terminal_field(&line, value, value_bytes);
-        cli_print(&line);
+        cli_print_value((struct slice){value, value_bytes}, raw);
     }
     buffer_free(&line);
     free(value);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/cli/common/verbs.h"
+#include "client/cli/topics/records.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_topic[] =
@@ -13,6 +14,10 @@ const char help_topic[] =
     "       replog topic list [PREFIX]\n"
     "       replog topic describe NAME\n"
     "       replog topic delete NAME\n"
+    "       replog topic produce NAME [KEY] VALUE [OPTION...]\n"
+    "       replog topic consume NAME [OPTION...]\n"
+    "       replog topic get NAME KEY [OPTION...]\n"
+    "       replog topic copy NAME --from LIST [OPTION...]\n"
     "\n"
     "Acts on all partitions of a topic, which are the logs orders, orders#1, and so on.\n"
     "A name has 1 to 122 letters, digits, and characters of .-_\n"
@@ -27,6 +32,10 @@ const char help_topic[] =
     "            the lag of its groups and consumers\n"
     "  delete    deletes its records, and the offsets of its groups. Also deletes partitions\n"
     "            that an unfinished command has left. This cannot be undone\n"
+    "  produce   appends a record, or a file. This and the next verbs have their own --help\n"
+    "  consume   prints its records, follows them, or shows the one at an offset\n"
+    "  get       prints the last value of a key\n"
+    "  copy      brings a topic from another cluster, or back from a backup\n"
     "\n"
     "      --partitions N      their total number (default 1), which can only rise. Most\n"
     "                          keys then get another partition\n"
@@ -80,7 +89,7 @@ static const struct option own[] = {{"partitions", required_argument, NULL, 'p'}
                                     {"reset", required_argument, NULL, 'r'},
                                     {0}};
 
-static const char verb_names[] = "create set list describe delete";
+static const char verb_names[] = "create set list describe delete produce consume get copy";
 static const struct verb {
     const char *options; /* their letters */
     replog_status (*run)(struct topic_cmd *cmd);
@@ -88,7 +97,8 @@ static const struct verb {
     int (*command)(struct cli *cli, int argc, char **argv);
 } verbs[] = {
     {"pc", topic_create, NULL}, {"pcr", topic_set, NULL}, {"", topic_list, NULL},
-    {"", topic_describe, NULL}, {"", topic_delete, NULL},
+    {"", topic_describe, NULL}, {"", topic_delete, NULL}, {.command = topic_produce},
+    {.command = topic_consume}, {.command = topic_get},   {.command = topic_copy},
 };
 
 /* Returns a value without its unit. The leader judges all other values. */

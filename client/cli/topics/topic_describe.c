@@ -4,6 +4,7 @@
 
 #include "client/cli/common/table.h"
 #include "client/cli/topics/group_view.h"
+#include "client/cli/topics/lookup.h"
 #include "client/cli/topics/topic.h"
 
 #define SUMMARY_TITLES "TOPIC\t>PARTITIONS\t>RECORDS\t>SIZE\tPOLICY\t>MAX-AGE\t>MAX-SIZE"
@@ -28,7 +29,11 @@ static struct settings summarize(struct topic_cmd *cmd, struct slice name) {
         size_bytes += size_of(log);
     }
     settings_add_given(&s, (struct slice){0});
-    if (s.n_partitions < n)
+    const struct listed_log *mark =
+        catalog_log(&cmd->catalog, slice_of_text(topics_log_name(name, TOPICS_COPY_MARK).text));
+    if (mark && mark->topic[TOPIC_LAST_PARTITION])
+        fprintf(stderr, "replog: warning: " LOOKUP_UNFINISHED "\n", topics_log_name(name, 0).text);
+    else if (s.n_partitions < n)
         fprintf(stderr,
                 "replog: warning: topic %s lacks %" PRIu64
                 " of its partitions, or the caller may not read them: see 'replog status'\n",

@@ -20,9 +20,10 @@ static void describe(struct request *r, struct brokers *m, const struct topic_lo
     out->topic_authorized_operations =
         rights_operations(r, in->include_topic_authorized_operations, RESOURCE_TOPIC, out->name);
     if (!KAFKA_FILL(&r->arena, out->partitions, topics_count_partitions(first))) return;
+    bool is_copying = topics_is_copying(r->topics, out->name);
     for (size_t i = 0; i < out->partitions.n; i++) {
         const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
-        int64_t leader = log ? m->leader : -1;
+        int64_t leader = log && !is_copying ? m->leader : -1;
         out->partitions.items[i] = (struct kafka_metadata_partition){
             .error_code = leader < 0 ? KAFKA_LEADER_NOT_AVAILABLE : KAFKA_OK,
             .partition_index = (int64_t)i,

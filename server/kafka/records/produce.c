@@ -185,22 +185,11 @@ static struct batch *decode(struct request *r, struct partition *p) {
     static const struct topic_log missing;
     if (!log) log = &missing;
     p->log_id = log->id;
-    struct kafka_intake intake = {.log = slice_of_text(p->log),
-                                  .drops_times = log->topic[TOPIC_APPEND_TIME],
-                                  .needs_keys = log->topic[TOPIC_POLICY] != TOPIC_DELETES,
-                                  .packs = ((const struct produce *)r->state)->packs,
-                                  .no_kv = log->no_kv,
-                                  .txn = txn_of(r->state, in->records),
-                                  .compression =
-                                      (enum topic_compression)log->topic[TOPIC_COMPRESSION]};
-    uint64_t limit_bytes = log->topic[TOPIC_MAX_BATCH_BYTES] - 1;
-    enum kafka_error error = KAFKA_MESSAGE_TOO_LARGE;
-    if (in->records.size_bytes <= limit_bytes)
-        error = kafka_batch_take(in->records, &intake);
-    else
-        (void)snprintf(intake.text, sizeof intake.text,
-                       "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
-                       in->records.size_bytes, (unsigned long long)limit_bytes);
+    struct kafka_intake intake = kafka_intake_for(slice_of_text(p->log), log->topic);
+    intake.packs = ((const struct produce *)r->state)->packs;
+    intake.no_kv = log->no_kv;
+    intake.txn = txn_of(r->state, in->records);
+    enum kafka_error error = kafka_batch_take(in->records, &intake);
     r->c->work_bytes += in->records.size_bytes + intake.inflated_bytes;
     ((struct kafka_produced_partition *)p->out)->log_start_offset =
         (int64_t)log->topic[TOPIC_START_OFFSET];

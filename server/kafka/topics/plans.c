@@ -93,6 +93,11 @@ bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size
                            "the cluster has %zu logs, limit %u, and each partition is one: use "
                            "fewer partitions, or delete some topics",
                            r->topics->n + plans->n_logs, REPLOG_MAX_LOGS);
+    if (topics_is_copying(r->topics, plan->topic))
+        return plan_refuse(
+            r, plan, KAFKA_POLICY_VIOLATION,
+            "the log %s marks an unfinished copy: repeat 'replog topic copy', or delete the topic or that log",
+            topics_log_name(plan->topic, TOPICS_COPY_MARK).text);
     if (logs_check_space(r->s, "topic", &err) != REPLOG_OK)
         return plan_refuse(r, plan, KAFKA_POLICY_VIOLATION, "%s", err.text);
     plan->record.change = LOG_CREATE;
@@ -248,6 +253,11 @@ static enum step run_round(struct request *r) {
             request_log_call(r, plan->topic);
         if (!plan->error && !x->does_lasts && plan->first + x->n_begun < plan->end) {
             begin(r, plan, plan->first + x->n_begun++, plan->record);
+            continue;
+        }
+        if (!plan->error && x->does_lasts && plan->last.change == LOG_DELETE && x->n_begun++ == 0 &&
+            topics_is_copying(r->topics, plan->topic)) {
+            begin(r, plan, TOPICS_COPY_MARK, plan->last);
             continue;
         }
         if (!plan->error && x->does_lasts && plan->last.change) begin(r, plan, 0, plan->last);

@@ -85,3 +85,9 @@ const struct topic_log *topics_partition(const struct topics *t, const struct to
                                          size_t index) {
     return topics_find(t, slice_of_text(topics_log_name(slice_of_text(first->name), index).text));
 }
+
+bool topics_is_copying(const struct topics *t, struct slice topic) {
+    const struct topic_log *mark =
+        topics_find(t, slice_of_text(topics_log_name(topic, TOPICS_COPY_MARK).text));
+    return mark && mark->topic[TOPIC_LAST_PARTITION] > 0;
+}

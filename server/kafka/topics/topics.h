@@ -35,6 +35,8 @@ const struct topic_log *topics_find(const struct topics *t, struct slice name);
 /* Returns the log of a partition, or NULL. `first` is partition 0 of its topic. */
 const struct topic_log *topics_partition(const struct topics *t, const struct topic_log *first,
                                          size_t index);
+/* Returns true if the topic with that valid name has its TOPICS_COPY_MARK. */
+bool topics_is_copying(const struct topics *t, struct slice topic);
 /* Returns partition 0 of the topic with that id, or NULL. */
 const struct topic_log *topics_find_id(const struct topics *t, struct kafka_uuid id);
 static inline struct kafka_uuid topics_id(const struct topic_log *first) {

@@ -1,0 +1,239 @@
+/* replog topic copy: copies each partition like `replog log copy`, under the TOPICS_COPY_MARK.
+ * Partition 0 is the first, so that an unfinished copy can be deleted like any topic. */
+#include "client/cli/data/copy.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "base/json.h"
+#include "client/cli/data/copy_warnings.h"
+#include "client/cli/topics/lookup.h"
+#include "client/cli/topics/records.h"
+
+static const char help[] =
+    "usage: replog topic copy NAME --from LIST [--from-topic NAME] [--compression CODEC]\n"
+    "                         [--from-tls-ca FILE] [--from-tls-cert FILE] [--from-tls-key FILE]\n"
+    "\n"
+    "Creates the topic NAME with the partitions, settings, records and offsets that it has in\n"
+    "another cluster, and verifies it. After an interruption, run the same command again. Until\n"
+    "the end, the log NAME#copy marks the topic as unfinished, and Kafka's clients wait for it.\n"
+    "A later run adds the source's new records, unless the copy has changed.\n"
+    "\n"
+    "To bring a deleted topic back from a backup, stop its programs. Then run the backup as a\n"
+    "cluster of its own, and copy soon, because its retention goes on:\n"
+    "\n"
+    "    replog restore replog.backup --dir restored --id 1\n"
+    "    replogd --id 1 --dir restored --cluster 1=127.0.0.1:7501 &\n"
+    "    replog topic copy orders --from 127.0.0.1:7501\n"
+    "\n"
+    "If the backup includes the deletion, restore it with --to-time. The offsets of groups go\n"
+    "with a deleted topic, and are not copied. Look them up, and set them for each partition:\n"
+    "\n"
+    "    replog -e 127.0.0.1:7501 group describe billing\n"
+    "    replog group seek billing --topic orders --partition 0 --to 4711\n"
+    "\n"
+    "Then stop that replogd, and delete its directory. Retention counts from the time of the copy.\n"
+    "\n"
+    "      --from LIST           members of the source cluster, which may be this one\n"
+    "      --from-topic NAME     the name of the topic there, if it is another one\n" COPY_OPTIONS_HELP
+    "\n"
+    "JSON:\n"
+    "One object, when the copy is complete.\n"
+    "  name                 the target topic\n"
+    "  partitions, records  their numbers\n";
+
+#define DELETE_TARGET                                                                              \
+    "delete it with 'replog topic delete', or copy to another NAME with --from-topic"
+
+struct topic_copy {
+    struct copy all; /* the options, the clients for the whole topic, and the error */
+    struct lookup source;
+    uint64_t mark_id; /* 0: the target has no mark */
+    uint64_t n_records;
+};
+
+/* The logs that exist among the partitions of a topic. */
+struct census {
+    uint64_t n_logs;
+    bool has_records;
+};
+
+static replog_status count_logs(struct copy *c, replog_client *client, const char *name,
+                                struct census *census) {
+    struct listed_log *logs = NULL;
+    size_t n = 0;
+    replog_status status = client_list_logs(client, name, 0, &logs, &n, &c->err);
+    *census = (struct census){0};
+    for (size_t i = 0; i < n; i++) {
+        struct slice topic;
+        uint64_t index;
+        if (!topics_split_name(logs[i].info.base.name, &topic, &index) ||
+            topic.size_bytes != strlen(name) || index >= c->n_partitions)
+            continue;
+        census->n_logs++;
+        census->has_records |= logs[i].info.base.appended_records > 0;
+    }
+    free(logs);
+    return copy_explain(c, client, status);
+}
+
+static replog_status check_source(struct topic_copy *t) {
+    struct copy *c = &t->all;
+    struct census census;
+    if (copy_explain(c, c->source, lookup_topic(c->source, &t->source, &c->err)))
+        return c->err.status;
+    c->n_partitions = t->source.n_partitions;
+    replog_status status = count_logs(c, c->source, c->from_log, &census);
+    if (status || census.n_logs == c->n_partitions) return status;
+    return error_set(
+        &c->err, REPLOG_FAILED_PRECONDITION,
+        "source: only %" PRIu64 " of the %" PRIu64
+        " partitions of topic %s exist and have a grant: restore an earlier moment, or add the grant",
+        census.n_logs, c->n_partitions, c->from_log);
+}
+
+/* Returns true if the existing target may be a copy of the source. The source's settings may have
+ * changed since an unfinished copy began. */
+static bool is_alike(const struct topic_copy *t) {
+    const struct copy *c = &t->all;
+    const struct listed_log *first = &t->source.first;
+    if (t->mark_id) return c->found_topic[TOPIC_LAST_PARTITION] < c->n_partitions;
+    for (unsigned i = 0; i < TOPIC_SETTINGS; i++)
+        if (i != TOPIC_START_OFFSET && i != TOPIC_COMPRESSION &&
+            c->found_topic[i] != first->topic[i])
+            return false;
+    return c->found.settings.retain_ms == first->info.base.settings.retain_ms;
+}
+
+/* Checks the target, and marks it unless it has records: a topic in use must stay available. */
+static replog_status claim_target(struct topic_copy *t) {
+    struct copy *c = &t->all;
+    struct census census;
+    if (copy_find_log(c, c->target, c->name, &c->found) ||
+        count_logs(c, c->target, c->name, &census) ||
+        copy_explain(c, c->target, lookup_mark(c->target, c->name, &t->mark_id, &c->err)))
+        return c->err.status;
+    if (c->found.id == t->source.first.info.base.id &&
+        replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
+        return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
+                         "source and target are the same topic: check --from and --endpoints");
+    if (c->found.id && !is_alike(t))
+        return error_set(
+            &c->err, REPLOG_ALREADY_EXISTS,
+            "topic %s exists with other partitions or settings. A running client may have created it: " DELETE_TARGET,
+            c->name);
+    if (t->mark_id || (c->found.id && census.has_records)) return REPLOG_OK;
+    const struct log_name name = lookup_log(c->name, TOPICS_COPY_MARK);
+    const struct log_record record = {
+        .change = LOG_CREATE, .flags = LOG_NO_KV, .topic[TOPIC_LAST_PARTITION] = 1};
+    replog_status status =
+        client_change_log(c->target, name.text, &record, 0, &(struct listed_log){0}, NULL, &c->err);
+    if (!status) status = lookup_mark(c->target, c->name, &t->mark_id, &c->err);
+    if (status == REPLOG_ALREADY_EXISTS || (!status && !t->mark_id))
+        return error_set(
+            &c->err, REPLOG_ALREADY_EXISTS,
+            "the copy needs the name of the log %s: delete that log, or copy to another NAME with --from-topic",
+            name.text);
+    return copy_explain(c, c->target, status);
+}
+
+/* Returns true if a refused partition may be deleted and copied again: it is empty or a part of this
+ * unfinished copy, and one of the clusters has dropped or compacted records since. */
+static bool is_outdated(const struct topic_copy *t, const struct copy *c) {
+    return t->mark_id && c->is_refused &&
+           (c->found.id > t->mark_id || !c->found.appended_records) &&
+           start_of(&c->found) != start_of(&c->original) &&
+           c->found.appended_records <= c->original.appended_records;
+}
+
+static replog_status copy_partition(struct topic_copy *t, const struct cli *cli, uint64_t index) {
+    const struct log_name name = lookup_log(t->all.name, index),
+                          from = lookup_log(t->all.from_log, index);
+    struct copy c;
+    replog_status status;
+    for (bool is_first = true;; is_first = false) {
+        c = t->all;
+        c.name = name.text;
+        c.from_log = from.text;
+        c.source = c.target = NULL;
+        c.found = (replog_log_info){0};
+        c.is_marked = t->mark_id != 0;
+        status = copy_run(&c, cli);
+        if (!status || !is_first || !is_outdated(t, &c)) break;
+        status = replog_delete_log(t->all.target, name.text, false, 0, &c.err);
+        if (status) break;
+    }
+    t->all.progress = c.progress;
+    if (status)
+        return error_set(&t->all.err, status, "partition %" PRIu64 ": %s", index, c.err.text);
+    t->n_records += c.kept_records + c.records.count;
+    progress_end(&c.progress);
+    copy_warn(&c);
+    if (c.progress.on)
+        progress_line("%" PRIu64 " of %" PRIu64 " partitions", index + 1, c.n_partitions);
+    return REPLOG_OK;
+}
+
+static replog_status run(struct topic_copy *t, const struct cli *cli) {
+    struct copy *c = &t->all;
+    if (copy_connect_source(c, cli) || check_source(t) || claim_target(t)) return c->err.status;
+    const struct log_name mark = lookup_log(c->name, TOPICS_COPY_MARK);
+    replog_status status = REPLOG_OK;
+    for (uint64_t i = 0; !status && i < c->n_partitions; i++) status = copy_partition(t, cli, i);
+    if (!t->mark_id) return status;
+    if (!status)
+        return copy_explain(c, c->target,
+                            replog_delete_log(c->target, mark.text, false, 0, &c->err));
+    /* A mark without a topic would only block the name. */
+    struct listed_log first;
+    if (!client_find_log(c->target, c->name, 0, &first, NULL) && !first.info.base.id)
+        (void)replog_delete_log(c->target, mark.text, false, 0, NULL);
+    return status;
+}
+
+static void print_result(const struct topic_copy *t, bool json) {
+    struct buffer line = {0};
+    if (json) {
+        buffer_u8(&line, '{');
+        json_text_member(&line, "name", t->all.name);
+        json_number_member(&line, "partitions", t->all.n_partitions);
+        json_number_member(&line, "records", t->n_records);
+        buffer_u8(&line, '}');
+    } else {
+        buffer_printf(
+            &line,
+            "topic %s copied and verified: %" PRIu64 " records in %" PRIu64
+            " partitions, at the same offsets\nThe offsets of groups are not copied: see 'replog topic copy --help'.",
+            t->all.name, t->n_records, t->all.n_partitions);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+}
+
+int topic_copy(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {
+        COPY_OPTIONS, {"from-topic", required_argument, NULL, 'l'}, {0}};
+    struct topic_copy t = {.source.partition = ALL_PARTITIONS};
+    struct copy *c = &t.all;
+    cli_set_command("topic copy");
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
+        if (!copy_take_option(c, option)) return CLI_USAGE;
+    if (cli->help) return topic_print_help(cli, help);
+    if (!lookup_take_name(&t.source, argc, argv, 0)) return CLI_USAGE;
+    if (!c->from) return cli_usage(NULL, "missing option: --from HOST:PORT,...");
+    c->name = t.source.name;
+    t.source.name = c->from_log = c->from_log ? c->from_log : c->name;
+    if (!topics_is_name(slice_of_text(c->from_log)))
+        return cli_usage(NULL, "--from-topic '%.200s' is invalid: " TOPICS_NAME_RULES, c->from_log);
+    int failed = cli_connect(cli, NULL);
+    if (failed) return failed;
+    c->target = cli->client;
+    progress_start(&c->progress);
+    replog_status status = run(&t, cli);
+    progress_end(&c->progress);
+    replog_client_close(c->source);
+    if (status) return cli_failed(status, c->err.text);
+    print_result(&t, cli->json);
+    return CLI_DONE;
+}

@@ -1,0 +1,237 @@
+/* replog topic produce. Records travel as appends over several logs, which are atomic. So the topic
+ * always has a prefix of a file, which the separate batches of a Produce request cannot ensure. */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <signal.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/json.h"
+#include "client/cli/data/append_extras.h"
+#include "client/cli/data/import.h"
+#include "client/cli/topics/lookup.h"
+#include "client/cli/topics/records.h"
+#include "client/lib/batch.h"
+#include "client/lib/probe.h"
+#include "client/lib/record_extras.h"
+#include "kafka/batch.h"
+
+static const char help[] =
+    "usage: replog topic produce NAME [KEY] VALUE [--partition N] [--header NAME=VALUE]...\n"
+    "                            [--time TIME]\n"
+    "       replog topic produce NAME --delete KEY\n"
+    "       replog topic produce NAME --file FILE|- [--format FORMAT] [--skip N] [--skip-blank]\n"
+    "\n"
+    "Appends records to an existing topic, with the checks of the Kafka port. A key goes to the\n"
+    "partition that Kafka's Java client chooses; records without a key go to any. Write '--'\n"
+    "before a KEY or VALUE that begins with '-'.\n"
+    "\n"
+    "      --partition N    writes to this partition instead\n"
+    "      --header NAME=VALUE  adds a header to each record; may be repeated\n"
+    "      --time TIME      of the event, like 2026-12-21T14:05:00Z or '1h ago' (default: now)\n"
+    "      --delete KEY     appends a tombstone, which deletes KEY in its partition\n"
+    "      --file FILE      appends each line of a file. '-' is standard input\n"
+    "      --format FORMAT  tsv (default), json or bytes: as for 'replog append'. tsv has\n"
+    "                       KEY<TAB>VALUE or VALUE; json also takes 'topic consume --json'\n"
+    "      --skip N         ignores the first N lines\n"
+    "      --skip-blank     ignores blank lines\n"
+    "\n"
+    "After a failure or Ctrl-C, --file names the --skip with which the same command continues.\n"
+    "Without that option, it appends its records again. Lines for several partitions share an\n"
+    "atomic batch, which compression.type does not compress.\n"
+    "\n"
+    "JSON:\n"
+    "  partition, offset  of a single record. The offset may be null after an open transaction\n"
+    "  records            with --file: the number that this run has appended\n"
+    "  lines              with --file: the lines up to this one are appended or skipped\n";
+
+enum {
+    READ_BACK_MS = 3000,
+    RENEW_MS = 2000,      /* a long input follows new partitions and settings */
+    STICKY_RECORDS = 1000 /* without a key, that go to one partition */
+};
+
+struct produce {
+    struct placer placer; /* must be the first field */
+    struct cli *cli;
+    struct lookup topic;
+    uint64_t renew_ms, n_keyless; /* n_keyless begins at a random number */
+    uint64_t index;               /* these two are those of the last record */
+    replog_extras *extras;
+    const char *file, *delete_key;
+    struct extra_options given;
+    struct import_options options;
+};
+
+/* Lets the checks of the port judge a batch with only this record. */
+static replog_status check_record(const struct line_record *r, struct kafka_intake *rules,
+                                  replog_error *err) {
+    struct block_builder block;
+    struct kafka_batches batch = {0};
+    replog_record record;
+    block_begin(&block);
+    replog_status status =
+        block_add_with(&block, r->value ? REPLOG_OP_PUT : REPLOG_OP_DELETE, r->key,
+                       r->value ? *r->value : (struct slice){0}, &r->extras->draft->fields, err);
+    if (!status) {
+        (void)block_read_record(block.blob->data + BLOCK_HEADER_BYTES, &record);
+        if (!kafka_batches_add(&batch, &record, 0, 0, SIZE_MAX))
+            status = error_no_memory(err, "a record");
+    }
+    kafka_batches_finish(&batch);
+    if (!status &&
+        kafka_batch_take((struct slice){batch.bytes.data, batch.bytes.size_bytes}, rules))
+        status = error_set(err, REPLOG_INVALID_ARGUMENT, "topic %s refuses the record: %s",
+                           (const char *)rules->log.data, rules->text);
+    blob_unref(rules->block);
+    buffer_free(&batch.bytes);
+    block_builder_free(&block);
+    return status;
+}
+
+static replog_status place(struct placer *placer, struct line_record *r, replog_error *err) {
+    struct produce *p = (struct produce *)(void *)placer;
+    struct lookup *t = &p->topic;
+    if (client_extras_route(r->extras) || replog_extras_ttl(r->extras))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "a topic's records have no log, TTL or delay of their own: remove that field, or use 'replog append'");
+    replog_status status = replog_extras_copy(p->extras, r->extras, err);
+    if (!status && clock_mono_ms() >= p->renew_ms) {
+        status = lookup_topic(p->cli->client, t, err);
+        p->renew_ms = clock_mono_ms() + RENEW_MS;
+    }
+    if (status) return status;
+    struct kafka_intake rules = kafka_intake_for(slice_of_text(t->name), t->first.topic);
+    r->extras = p->extras;
+    if (rules.drops_times)
+        client_extras_clear_time(p->extras);
+    else if (!replog_extras_event_time(p->extras, &(int64_t){0}))
+        replog_extras_set_event_time(p->extras, (int64_t)(clock_wall_us() / 1000));
+    if (t->partition != ALL_PARTITIONS)
+        p->index = t->partition;
+    else if (r->key.size_bytes || replog_extras_empty_key(p->extras))
+        p->index = lookup_partition_of(t, r->key);
+    else
+        p->index = p->n_keyless++ / STICKY_RECORDS % t->n_partitions;
+    status = check_record(r, &rules, err);
+    return status ? status
+                  : replog_extras_set_log(p->extras, lookup_log(t->name, p->index).text, err);
+}
+
+/* Prints the place of the record at `seq`. Only a read returns its offset. */
+static void print_place(const struct produce *p, uint64_t seq) {
+    const replog_read_options range = {.from_seq = seq, .to_seq = seq};
+    replog_reader *reader = NULL;
+    struct buffer line = {0};
+    uint64_t offset = 0;
+    client_use_log(p->cli->client, lookup_log(p->topic.name, p->index).text);
+    bool is_known = !replog_reader_open(p->cli->client, &range, &reader, NULL) &&
+                    !replog_reader_next(reader, READ_BACK_MS, &(replog_entry){0}, NULL) &&
+                    replog_reader_offset(reader, &offset);
+    replog_reader_close(reader);
+    if (p->cli->json) {
+        buffer_u8(&line, '{');
+        json_number_member(&line, "partition", p->index);
+        json_optional_member(&line, "offset", is_known, offset);
+        buffer_u8(&line, '}');
+    } else {
+        buffer_printf(&line, "produced to partition %" PRIu64, p->index);
+        if (is_known) buffer_printf(&line, " at offset %" PRIu64, offset);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+}
+
+/* Appends a PUT, or a tombstone if `value` is NULL. */
+static int produce_one(struct produce *p, const char *key, const char *value) {
+    const struct slice bytes = slice_of_text(value ? value : "");
+    struct line_record r = {slice_of_text(key), value ? &bytes : NULL, p->options.defaults.all};
+    replog_append_result result;
+    replog_error err;
+    int failed = cli_connect(p->cli, NULL);
+    if (failed) return failed;
+    replog_batch *batch = replog_batch_new();
+    replog_status status = batch ? place(&p->placer, &r, &err) : error_no_memory(&err, "a batch");
+    if (!status)
+        status = client_batch_add(batch, value ? REPLOG_OP_PUT : REPLOG_OP_DELETE, r.key, bytes,
+                                  r.extras, &err);
+    if (!status)
+        status = replog_append(p->cli->client, batch, &(replog_append_options){.single = true},
+                               &result, &err);
+    replog_batch_free(batch);
+    if (status) return cli_failed(status, err.text);
+    print_place(p, result.first_seq);
+    if (cli_flush()) return CLI_DONE;
+    return cli_failed(REPLOG_UNAVAILABLE,
+                      "produced the record, but cannot write to standard output");
+}
+
+static int produce_file(struct produce *p) {
+    replog_error err;
+    int status = cli_connect(p->cli, NULL);
+    if (status) return status;
+    if (lookup_topic(p->cli->client, &p->topic, &err)) return cli_failed(err.status, err.text);
+    replog_client_close(p->cli->client); /* the import opens a client with its own window */
+    p->cli->client = NULL;
+    int fd = strcmp(p->file, "-") == 0 ? dup(STDIN_FILENO) : open(p->file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) return cli_failed(error_errno(&err, errno, "%s", p->file), err.text);
+    status = import_run(p->cli, &p->options, fd);
+    close(fd);
+    return status;
+}
+
+static bool take_option(struct produce *p, int option) {
+    if (option == 'p') return lookup_take_partition(&p->topic, optarg);
+    if (option == 'H') return append_extras_take_header(&p->given, optarg);
+    if (option == 'F') return import_set_format(&p->options, optarg);
+    if (option == 'k') return cli_number("--skip", optarg, 0, INT64_MAX, &p->options.skip_lines);
+    if (option == 'B') p->options.skips_blank = true;
+    if (option == 'T') p->given.time = optarg;
+    if (option == 'd') p->delete_key = optarg;
+    if (option == 'f') p->file = optarg;
+    return option != '?';
+}
+
+static int run(struct produce *p, int n, char **words) {
+    struct import_options *o = &p->options;
+    if (!p->file && (o->has_format || o->skip_lines || o->skips_blank))
+        return cli_usage(NULL, "--format, --skip and --skip-blank need --file");
+    if ((p->file != NULL) + (p->delete_key != NULL) + (n > 0) != 1)
+        return cli_usage(NULL, "expected one of [KEY] VALUE, --delete KEY and --file FILE");
+    o->placer = &p->placer;
+    o->defaults = (struct append_defaults){.log = p->topic.name, .clock_us = clock_wall_us};
+    if (!append_extras_parse(&p->given, p->cli, true, &o->defaults)) return CLI_USAGE;
+    p->n_keyless = random_u64() % UINT32_MAX * STICKY_RECORDS;
+    p->extras = replog_extras_new();
+    if (!p->extras) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    (void)signal(SIGPIPE, SIG_IGN); /* the outcome must be reported even if the output is closed */
+    if (p->file) return produce_file(p);
+    if (p->delete_key) return produce_one(p, p->delete_key, NULL);
+    return produce_one(p, n == 2 ? words[0] : "", words[n - 1]);
+}
+
+int topic_produce(struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {{"partition", required_argument, NULL, 'p'},
+                                        {"header", required_argument, NULL, 'H'},
+                                        {"time", required_argument, NULL, 'T'},
+                                        {"delete", required_argument, NULL, 'd'},
+                                        {"file", required_argument, NULL, 'f'},
+                                        {"format", required_argument, NULL, 'F'},
+                                        {"skip", required_argument, NULL, 'k'},
+                                        {"skip-blank", no_argument, NULL, 'B'},
+                                        {0}};
+    struct produce p = {.placer.place = place, .cli = cli, .topic.partition = ALL_PARTITIONS};
+    cli_set_command("topic produce");
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
+        if (!take_option(&p, option)) return CLI_USAGE;
+    if (cli->help) return topic_print_help(cli, help);
+    if (!lookup_take_name(&p.topic, argc, argv, 2)) return CLI_USAGE;
+    int status = run(&p, argc - optind, argv + optind);
+    replog_extras_free(p.extras);
+    replog_extras_free(p.options.defaults.all);
+    replog_extras_free(p.options.defaults.immediate);
+    return status;
+}

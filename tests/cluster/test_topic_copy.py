@@ -1,0 +1,123 @@
+"""Tests `replog topic copy`."""
+
+import pathlib
+import re
+
+from certificates import Certificates
+from harness import becomes, check, equal, free_port, spawn, wait
+from kafka_clusters import connect, kafka_cluster
+from kafka_groups import Group
+from kafka_messages import call
+from kafka_wire import EARLIEST, numbered
+from small_disks import healthy_disk
+from topic_commands import compact, consume, fetch_all, produce_lines, start
+
+
+def view(c, topic):
+    k = connect(c)
+    return (fetch_all(k, topic), k.settings(topic),
+            [(k.offset(topic, EARLIEST, p), k.offset(topic, partition=p))
+             for p in range(k.topics([topic])[topic][1])])
+
+
+def copy(c, name, source="a"):
+    return c.cli("topic", "copy", name, "--from", c.endpoints, "--from-topic", source)
+
+
+def leaders(k, topic):
+    (found,) = call(k, "Metadata", 8, topics=[{"name": topic}]).topics
+    return {p.leader_id for p in found.partitions}
+
+
+def test_the_steps_of_the_help_bring_a_deleted_topic_back(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("orders", 3, retention_bytes=10_000_000, segment_ms=3_600_000)
+    produce_lines(c, "orders", (f"{i}\tv" for i in range(15_000))).ok()
+    compact(c, "orders#1")
+    equal(k.cut("orders", 7, 2), (0, 7), "DeleteRecords")
+    becomes(lambda: Group(k, "billing").commit("orders", {0: 4711}), [0], 10, "the commit")
+    before = view(c, "orders"), Group(k, "billing").fetch()
+    c.cli("backup", f"{t.dir}/replog.backup").ok()
+    equal(k.delete("orders"), 0, "DeleteTopics")
+    text = t.run(t.replog, "topic", "copy", "--help").ok().out.decode()
+    restore, serve, *others = (line.split() for line in re.findall(
+        r"(?m)^    replogd? ([^&\n]*)", text.replace("7501", str(free_port()))))
+    t.run(t.replog, *restore, cwd=t.dir).ok()
+    member = spawn([t.replogd, *serve], cwd=t.dir)
+    results = [c.cli(*args).ok() for args in others]
+    member.terminate()
+    equal(member.wait(20), 0, "exit status of the restored member")
+    check(b"4711" in results[1].out, f"the offset in the backup: {results[1]}")
+    equal((view(c, "orders"), Group(k, "billing").fetch()), before, "the topic and its group")
+
+
+def test_a_new_cluster_gets_the_settings_and_kept_records(t):
+    c, target = kafka_cluster(t), kafka_cluster(t, name="target")
+    k = connect(c).create("a", 2, cleanup_policy="compact", compression_type="lz4", segment_ms=9999)
+    produce_lines(c, "a", (f"{i % 9}\t{i}" for i in range(50))).ok()
+    compact(c, "a")
+    becomes(lambda: len(fetch_all(k, "a")), 9, 20, "the kept records")
+    equal(target.cli("topic", "copy", "a", "--from", c.endpoints).ok().text, "", "the warnings")
+    equal(view(target, "a"), view(c, "a"), "the copy")
+
+
+def test_an_interrupted_copy_is_marked_until_it_is_repeated_or_deleted(t):
+    healthy_disk(t)
+    c = kafka_cluster(t)
+    k = connect(c).create("a", 100, retention_bytes=1_000_000)
+    for p in range(100):
+        k.write("a", numbered(300, partitions=100)[p::100])
+    for name in "bc":
+        process = start(c, "copy", name, "--from", c.endpoints, "--from-topic", "a")
+        wait(lambda: k.offset(name, partition=1) == (0, 3), 20, "the first partitions", 0.001)
+        process.kill()
+        process.wait()
+        equal(leaders(k, name), {-1}, "the leaders of an unfinished copy")
+    for args in (("consume", "b"), ("get", "b", "k0"), ("produce", "b", "v")):
+        c.cli("topic", *args).fails("unfinished copy")
+    check("unfinished copy" in c.cli("topic", "describe", "b").ok().text, "the warning")
+    copy(c, "d", "b").fails("unfinished copy")
+    wait(lambda: "b#copy" in c.status()["health"]["advice"], 20, "the health names the copy")
+    equal(k.delete("c"), 0, "DeleteTopics")
+    equal(c.cli("log", "list", "c#copy").ok().json, [], "the mark of a deleted topic")
+    equal(k.cut("a", 3), (0, 3), "DeleteRecords")
+    becomes(lambda: c.cli("log", "list", "a").json[0]["records"], 0, 20, "the source's drop")
+    equal(copy(c, "b").ok().json, [{"name": "b", "partitions": 100, "records": 297}], "the result")
+    equal((view(c, "b"), leaders(k, "b")), (view(c, "a"), {1}), "the copy")
+    equal({log["retain_bytes"] for log in c.cli("log", "list", "b").json}, {1_000_000}, "limits")
+
+
+def test_a_refused_copy_leaves_its_target_as_it_is(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", 2).create("narrow").create("used", 2).create("empty", 2)
+    k.write("a", numbered(4))
+    c.cli("topic", "produce", "used", "v", "--partition", 0).ok()
+    c.cli("log", "create", "empty#copy").ok()
+    for name, text in {"a": "same topic", "narrow": "topic delete", "used": "differs",
+                       "empty": "empty#copy"}.items():
+        before = view(c, name)
+        copy(c, name).fails(text)
+        equal((view(c, name), leaders(k, name)), (before, {1}), name)
+    c.cli("log", "delete", "a#1").ok()
+    copy(c, "b").fails("1 of the 2 partitions")
+    equal(c.cli("log", "copy", "#kafka", "--from", c.endpoints, "--from-log", "a").rc, 2,
+          "exit status of a copy into the log of groups")
+
+
+def test_grants_for_topics_suffice_and_are_needed(t):
+    keys, access = Certificates(t).for_cluster(), pathlib.Path(t.dir, "access.conf")
+    keys.tls("client", "ann", "--role", "logs").ok()
+    access.write_text("[logs]\nann = read topic a, admin topic b, read half\n")
+    c = t.cluster(1, ["--access", str(access)], tls=keys)
+    for name in ("a", "half"):
+        c.cli("topic", "create", name, "--partitions", 2).ok()
+        c.cli("topic", "produce", name, "k", "v", "--partition", 1).ok()
+    c.cli_options = keys.options("ann")
+    source = ["--from", c.endpoints, "--from-topic", "a",
+              *(word.replace("--tls", "--from-tls") for word in c.cli_options)]
+    c.cli("topic", "copy", "b", *source).ok()
+    equal(consume(c, "b"), consume(c, "a"), "the copy")
+    c.cli("topic", "produce", "b", "v").ok()
+    for args in (("produce", "a", "v"), ("consume", "half"), ("get", "half", "k"),
+                 ("copy", "c", *source)):
+        c.cli("topic", *args).fails("PERMISSION_DENIED")

@@ -1,0 +1,62 @@
+"""The cells for the commands that move the records of whole topics, and for compressed copies."""
+
+import cells
+from harness import equal
+from kafka_wire import PAST, Record
+from topic_commands import bytes_of, consume, produce_lines
+
+
+def is_no_topic(verb):
+    return lambda row, *_: cells.check_usage_error(row.stage.cli("topic", verb, ""), "name")
+
+
+def produced(row):
+    """The queue's worker finishes jobs with this key."""
+    options = ("--time", PAST, "--header", "a=b")
+    (place,) = row.stage.cli("topic", "produce", row.topic, "fine", "1", *options).ok().json
+    log = row.partitions[place["partition"]]
+    equal(place["offset"], log.end, "the offset")
+    produce_lines(row.stage, row.topic, ["fine\t2", "fine\t3"], *options).ok()
+    log.add(Record(b"fine", b"%d" % n, (("a", b"b"),)) for n in (1, 2, 3))
+
+
+def consumed(row):
+    got = consume(row.stage, row.topic)
+    for log in row.partitions:
+        log.check_fetched([r for r in got if r.partition == log.partition], log.start, log.end,
+                          "`topic consume`")
+
+
+def last_values_found(row):
+    """Keys outlast their records only in a log that keeps keys."""
+    last = [r for log in row.partitions
+            for r in {r.key: r for r in log.records[0 if log.has_keys else log.start:]}.values()]
+    for key in {r.key for r in last if r.key and b"\0" not in r.key}:
+        result = row.stage.cli("topic", "get", row.topic, key.decode())
+        if found := [r for r in last if r.key == key and r.value is not None]:
+            equal(bytes_of(result.ok().json[0], "value"), max(found, key=lambda r: r.time).value,
+                  f"the value of {key}")
+        else:
+            result.fails("NOT_FOUND")
+
+
+def copied_whole(row, twins):
+    for topic in sorted({log.topic for log in row.logs}):
+        twins[row].stage.cli("topic", "copy", topic, "--from", row.stage.c.endpoints).ok()
+    cells.expect_copy(row, twins)
+
+
+def check_zstd(stage, topic):
+    equal({info.compression for info in stage.admin.logs(topic)}, {"zstd"}, "the compression")
+
+
+def copied_with_zstd(row, twins):
+    cells.copied(row, twins, "--compression", "zstd")
+    check_zstd(twins[row].stage, row.topic)
+    if row.name == "compressed":  # its view expects its own codec
+        twins[row].compress()
+
+
+def compressed_in_named_log(row, twins):
+    cells.copied_only_into_named_log(row, twins, "--compression", "zstd")
+    check_zstd(twins[row].stage, "former")
