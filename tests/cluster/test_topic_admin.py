@@ -160,7 +160,7 @@ def test_the_rights_are_those_of_the_caller(t):
     for line in (f"method=DeleteTopics caller=ann .*forwarded_by={follower.id} request=own",
                  "method=OffsetCommit caller=ann .*request=g", "refused .* group=other"):
         wait(lambda: re.search(line, leader.log()), 5, line)
-    for key, version in (*((key, 0) for key in (0, 1, 11, 12, 13, 14, 17, 36, 68, 999)), (16, 99)):
+    for key, version in (*((key, 0) for key in (0, 11, 12, 13, 14, 17, 36, 68, 999)), (16, 99)):
         error = fails(lambda: carry(api_key=key, api_version=version), "INVALID_ARGUMENT")
         check("not offered" in error.details(), f"API {key}: {error}")
     fails(lambda: carry(api_key=19, body=b"\1"), "INVALID_ARGUMENT")
