@@ -3,7 +3,7 @@ exceptions. A failed comparison of replies leaves all requests in oracle.out."""
 
 import pytest
 
-from comparison import accepted, admin, broker, groups, layouts, records, schemas
+from comparison import accepted, admin, broker, groups, layouts, records, schemas, transactions
 from comparison.pair import Pair
 from harness import equal
 from kafka_clusters import kafka_cluster
@@ -11,7 +11,9 @@ from kafka_messages import served_apis
 
 SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, admin.Tools: 2,
              admin.Topics: 16, admin.Settings: 24, groups.Offsets: 6, groups.Classic: 20,
-             groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Patterns: 1}
+             groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Patterns: 1,
+             transactions.Transactions: 16, transactions.Timeouts: 1, transactions.OfClassic: 4,
+             transactions.OfConsumers: 4, transactions.Overtaken: 1}
 
 
 def expect_none(differences):

@@ -3,6 +3,6 @@
     schemas, broker         Kafka's layouts, and a real broker
     layouts                 compares the port's table with these layouts
     pair, replies           send one request to both servers, and compare their replies
-    sequence                the base of the random sequences in records, admin and groups
+    sequence                the base of those in records, admin, groups and transactions
     accepted                reads differences.txt
 """

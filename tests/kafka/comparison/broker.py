@@ -13,6 +13,7 @@ PROPERTIES = [
     "offsets.topic.replication.factor=1", "log.cleaner.dedupe.buffer.size=2000000",
     "transaction.state.log.replication.factor=1", "transaction.state.log.min.isr=1",
     "transaction.state.log.num.partitions=1",
+    "transaction.abort.timed.out.transaction.cleanup.interval.ms=100",
     # Requests take effect in the order of their arrival, and at once.
     "num.network.threads=1", "num.io.threads=1", "group.coordinator.threads=1",
     "controller.quorum.append.linger.ms=0", "group.coordinator.append.linger.ms=0",

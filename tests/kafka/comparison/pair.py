@@ -16,7 +16,7 @@ from kafka_wire import TOPIC, Connection
 
 IDS = {"topic_id", "member_id", "leader", "session_id"}
 EPOCHS = {"leader_epoch", "current_leader_epoch", "committed_leader_epoch"}
-OFFSETS_TOPIC = "__consumer_offsets"
+INTERNAL = OFFSETS_TOPIC, _ = "__consumer_offsets", "__transaction_state"
 TIMEOUT_MS = 30_000
 CHANGE_TOPICS = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
                  "IncrementalAlterConfigs", "Metadata"}
@@ -62,7 +62,7 @@ class Server:
         topics = self.call("Metadata", 12).topics
         self.epochs = {(t.name, p.partition_index): p.leader_epoch
                        for t in topics for p in t.partitions}
-        return {t.name: t for t in topics if t.name != OFFSETS_TOPIC}
+        return {t.name: t for t in topics if t.name not in INTERNAL}
 
     def own_value(self, name, value, place):
         value = getattr(value, self.name) if isinstance(value, Both) else value
@@ -134,9 +134,12 @@ class Pair:
         self.replog.look_at_topics()
         self.offered = {names[a.api_key]: schemas.versions(names[a.api_key], a.max_version)
                         for a in self.replog.call("ApiVersions", 0).api_keys}
+        self.replog.call("InitProducerId", 0, transactional_id="t", transaction_timeout_ms=1)
         wait(lambda: not self.kafka.call("FindCoordinator", 0, key="g").error_code
              and not self.kafka.call("OffsetFetch", 2, group_id="g").error_code
-             and not self.kafka.call("InitProducerId", 0).error_code, 60, "the coordinators")
+             and not self.kafka.call("FindCoordinator", 1, key="t", key_type=1).error_code
+             and not self.kafka.call("InitProducerId", 0, transactional_id="t",
+                                     transaction_timeout_ms=1).error_code, 60, "the coordinators")
 
     def alias(self, *ids):
         """Returns the common name of two ids. An id keeps its first alias."""
@@ -202,7 +205,7 @@ class Pair:
             check(not is_unanswered, f"{x.api} {x.version} ({x.case}) lacks a reply: {both}")
             if has_differed and x.api in WRITES:
                 raise Diverged
-        if self.kafka.epochs.keys() - {(OFFSETS_TOPIC, 0)} != self.replog.epochs.keys():
+        if self.kafka.epochs.keys() - {(name, 0) for name in INTERNAL} != self.replog.epochs.keys():
             check(has_differed, "equal replies have left different partitions: see oracle.out")
             raise Diverged
         return received

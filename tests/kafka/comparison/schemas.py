@@ -14,11 +14,12 @@ KINDS = {"bool": "INT8", "records": "BYTES", "float64": "INT64"}
 SYNONYMS = {"name": ("topic", "topic_name"),
             "partition_index": ("index", "partition", "partition_id"),
             "partitions": ("partition_data", "partition_responses", "partition_indexes",
-                           "partition_result")}
+                           "partition_result", "results_by_partition"),
+            "error_code": ("partition_error_code",)}
 
 
 def usual_name(name):
-    name = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name).lower()
+    name = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name.replace("V3AndBelow", "")).lower()
     return next((usual for usual, others in SYNONYMS.items() if name in others), name)
 
 
