@@ -4,7 +4,7 @@
 
 #include "kafka/records.h"
 
-/* Receives a record with its time, also if that is the time of its append. Returns false to stop. */
+/* Receives a record with its time, also if that is its append time. Returns false to stop. */
 typedef bool kafka_fetched_fn(void *user, uint64_t offset, const struct kafka_record *record);
 
 /* Visits the records from *offset up to end_offset, which is excluded. Moves *offset past them, and

@@ -37,7 +37,8 @@ def test_produce_has_the_rules_of_the_port(t):
     c.cli("topic", "produce", "a", "v").fails("needs a key")
     produce_lines(c, "a", ["k\t" + "v" * 32]).fails("line 1", "max.message.bytes", "--skip 0")
     for field in ('"log":"b"', '"ttl_ms":5', '"delay_ms":5', '"if":{"key":"k","seq":0}'):
-        produce_lines(c, "a", ['{"key":"k","value":"",%s}' % field], "--format=json").fails("remove")
+        line = '{"key":"k","value":"",%s}' % field
+        produce_lines(c, "a", [line], "--format=json").fails("remove")
     c.cli("topic", "produce", "a", "k", "v", "--partition", 2).fails("no partition 2")
     c.cli("topic", "produce", "b", "v").fails("no topic b")
     equal(len(fetch_all(k, "a")), 2, "the accepted records")

@@ -138,7 +138,7 @@ static replog_status claim_target(struct topic_copy *t) {
     return copy_explain(c, c->target, status);
 }
 
-/* Returns true if a refused partition may be deleted and copied again: it is empty or a part of this
+/* Returns true if a refused partition may be deleted and copied again: it is empty or part of this
  * unfinished copy, and one of the clusters has dropped or compacted records since. */
 static bool is_outdated(const struct topic_copy *t, const struct copy *c) {
     return t->mark_id && c->is_refused &&

@@ -1,4 +1,4 @@
-/* replog topic get. The times of records decide among partitions, because a copy changes the seqs. */
+/* replog topic get. The times of records decide among partitions, because a copy changes seqs. */
 #include <inttypes.h>
 #include <stdlib.h>
 

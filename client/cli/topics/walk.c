@@ -1,4 +1,4 @@
-/* A fetch never waits in the leader, which carries only a few requests at a time. A walk without new
+/* A fetch never waits in the leader, which carries only few requests at a time. A walk without new
  * records pauses instead. */
 #include "client/cli/topics/walk.h"
 

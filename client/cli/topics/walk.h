@@ -32,9 +32,9 @@ struct walk {
 
 /* Connects, and finds the topic. Returns CLI_DONE, or the exit status after an error message. */
 int walk_open(struct walk *w, struct cli *cli);
-/* Gives each included partition the span from a time in ms, or WALK_EARLIEST, to its present end. */
+/* Gives each included partition the span from a time in ms, or WALK_EARLIEST, to its end. */
 replog_status walk_locate(struct walk *w, int64_t from);
-/* Visits the records of the spans. Warns of dropped ones, and goes on. CANCELLED: cli_interrupted. */
+/* Visits the records of the spans. Only warns of dropped ones. CANCELLED: cli_interrupted. */
 replog_status walk_run(struct walk *w);
 void walk_close(struct walk *w);
 
