@@ -47,7 +47,8 @@ class Help:
             children = [(block.tag, block.text) for block in self.body if block.kind == "item"]
         else:
             children = [(word, "") for word in self.subcommands
-                        if f"{word} [OPTION...]" in self.usages]
+                        if any(usage.startswith(f"{word} ") and usage.endswith("[OPTION...]")
+                               for usage in self.usages)]
         self.children = [Help(program, (*words, word), text) for word, text in children]
 
     def walk(self):
