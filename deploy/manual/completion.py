@@ -46,6 +46,8 @@ def table(program):
             name = f"{command.name} {word}".strip()
             usages = [usage for usage in command.usages if subcommand(usage) == word]
             options = common | options_of(command, usages or command.usages)
+            if word and command is program:
+                options = common
             if command.name.split()[-1] in takes_log:
                 options["--log"] = "<any>"
             rows[f"{name}:options"] = " ".join(sorted(options))
