@@ -23,6 +23,29 @@ def test_help_and_version_are_commands(t: Test) -> None:
     check("Backups and repairs:\n  backup  " in output(t, "help"), "commands are in groups")
 
 
+def test_a_wrong_word_suggests_the_right_one(t: Test) -> None:
+    for line, right in (("stauts", "status"), ("STATUS", "status"), ("checkp", "checkpoint"),
+                        ("produce", "topic produce"), ("consume", "topic consume"),
+                        ("prodcue", "topic produce"), ("topics", "topic"), ("logs", "log"),
+                        ("rm", "log delete"), ("del", "topic delete"), ("list", "group list"),
+                        ("put k v", "append"), ("hlep", "help"), ("help membr", "member"),
+                        ("help log rm", "log delete"), ("member rm 1", "member remove"),
+                        ("timer delete 1", "timer cancel"), ("topic alter a", "topic set"),
+                        ("backup check a", "backup verify"), ("tls ls", "tls show"),
+                        ("nonsense", ""), ("x" * 99, ""), ("consumer re", ""), ("log", "")):
+        got = t.run(t.replog, *line.split())
+        suggested = re.findall("'replog (.*?)'", got.text)
+        check(got.rc == 2 and not got.out and (right in suggested if right else not suggested), got)
+
+
+def test_each_command_corrects_a_typo_in_its_verbs(t: Test) -> None:
+    for command in commands(t):
+        usages = output(t, f"help {command}").split("\n\n")[0]
+        for verb in re.findall(f" replog {command} ([a-z]+)", usages)[-1:]:
+            got = t.run(t.replog, command, verb + "q", "1")
+            check(got.rc == 2 and f"try 'replog {command} {verb}'" in got.text, got)
+
+
 def check_table(text: str, titles: str) -> None:
     """Checks that each cell begins or ends in the same column as its title."""
     lines = text.replace("\u65e5", "xx").replace("\u0301", "").splitlines()  # two places, and none

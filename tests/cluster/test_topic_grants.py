@@ -24,6 +24,8 @@ def test_it_covers_all_partitions_on_both_ports_and_nothing_else(t: Test) -> Non
     equal([log["name"] for log in t.run(*replog, "log", "list").ok().json],
           ["orders", "orders#1", "orders#2"], "the listed logs")
     equal(ann.topics(), {"orders": (0, 3)}, "the listed topics")
+    t.run(*replog, "topic", "set", "orders", "--config", "retention.ms=86400000").ok()
+    t.run(*replog, "topic", "create", "new").fails('"admin topic new"')
     equal(ann.try_create("new", 2), (DENIED, 'this needs the grant "admin topic new"'), "a refusal")
 
     for name in ("orders", "orders#1"):
