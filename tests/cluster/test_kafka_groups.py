@@ -143,9 +143,10 @@ def test_operators_see_groups_and_their_names_stay_text(t):
           [{"member": g.id, "client_b64": encoded, "host": "/127.0.0.1"},
            {"log": "a", "offset": 4, "end": 10, "lag": 6}], "the group")
     c.cli("group", "show", "absent").fails("NOT_FOUND", "group list")
-    for args, tabs in ((["list"], [3, 3]), (["show", HOSTILE], [3, 4])):
+    for args, cells in ((["list"], [4, 4, 4]), (["show", HOSTILE], [3, 3, 4, 4])):
         out = on_terminal(t.replog, "-e", c.endpoints, "group", *args)
-        equal([line.count("\t") for line in out.splitlines()], tabs, f"the columns of {out!r}")
+        equal([len(re.split(r"\t|  +", line.strip())) for line in out.splitlines() if line], cells,
+              f"the columns of {out!r}")
         sound("\x1b" not in out + c[1].log(), f"an escape character in the log or in {out!r}")
 
     def figures():
