@@ -145,7 +145,7 @@ static bool put_details(struct buffer *out, const struct inventory_document *d,
     return true;
 }
 
-/* Returns the id of the topic that has a log with this id or name, or 0. Alerts name single logs. */
+/* Returns the id of the topic that has a log with this id or name, or 0. Alerts name logs. */
 static uint64_t find_topic_of(const struct inventory *v, const char *search) {
     uint64_t id = listing_number(search, 0);
     for (size_t i = 0; search && i < v->logs.n; i++) {

@@ -229,7 +229,7 @@ static void add_group(void *user, const struct group_lag *g) {
     for (size_t i = 1; i <= min_u64(g->n_members, GROUP_MAX_MEMBERS); i++) x->clients[i] = NULL;
 }
 
-/* Scans the logs after the scan of the groups has begun, so that no commit is newer than its log. */
+/* Scans the logs after the scan of the groups has begun. So no commit is newer than its log. */
 static replog_status take_entry(void *user, struct slice key, struct slice value,
                                 replog_error *err) {
     struct scanning *x = user;

@@ -1,4 +1,4 @@
-// Small live charts, drawn by uPlot. The history of the activity begins when the page is opened.
+// Small live charts, drawn by uPlot. Those of the activity begin when the page is opened.
 import { byId, el, update } from "./dom.js";
 import { bytes, clock, count, duration, micros, shortCount } from "./format.js";
 

@@ -198,7 +198,7 @@ def test_the_page_has_a_table_of_named_logs(t: Test) -> None:
     logs = Logs(t, c[1])
     with browser(t, f"http://127.0.0.1:{c[1].http_port}/") as page:
         page.shows("#log", "First seq")
-        check("Topics and logs" not in page.text("main"), "a cluster without named logs has no table")
+        check("Topics and logs" not in page.text("main"), "no table without named logs")
         log_id = lagging_log(logs, "orders")
         for name in ("x" * 128, *(f"tenant/{i}" for i in range(32))):
             logs.create(name)
