@@ -191,8 +191,8 @@ static void answer_offsets(struct request *r, enum kafka_error error) {
     ((struct kafka_add_offsets_to_txn_reply *)r->out)->error_code = error;
 }
 
-/* librdkafka, which sends version 0, remembers the coordinator of the group. If Metadata has omitted
- * that member, its TxnOffsetCommit waits without a timeout, until any connection opens or closes. */
+/* librdkafka sends version 0, and remembers the group's coordinator. If Metadata has omitted that
+ * member, its TxnOffsetCommit waits without a timeout, until any connection opens or closes. */
 static enum step serve_offsets(struct request *r, struct tables *all) {
     const struct kafka_add_offsets_to_txn_request *in = r->in;
     const struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
