@@ -49,6 +49,8 @@ func option(name, value string) kgo.Opt {
 		return kgo.ConsumeResetOffset(kgo.NewOffset().AtStart())
 	case name == "auto.offset.reset" && value == "latest":
 		return kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd())
+	case name == "isolation.level" && value == "read_committed":
+		return kgo.FetchIsolationLevel(kgo.ReadCommitted())
 	case name == "debug":
 		return logger(kgo.LogLevelDebug)
 	}
@@ -61,9 +63,11 @@ func logger(level kgo.LogLevel) kgo.Opt {
 	}))
 }
 
+// By default, franz-go suspects wrong settings, and gives up, if a member is killed before its first
+// reply on a connection.
 func dial(options ...kgo.Opt) *kgo.Client {
 	options = append(options, kgo.SeedBrokers(strings.Split(os.Args[2], ",")...),
-		logger(kgo.LogLevelWarn))
+		logger(kgo.LogLevelWarn), kgo.AlwaysRetryEOF())
 	for _, arg := range os.Args[4:] {
 		if name, value, isSetting := strings.Cut(arg, "="); isSetting {
 			options = append(options, option(name, value))
