@@ -223,11 +223,3 @@ def test_each_client_reads_across_the_gaps_of_compaction(t):
     becomes(lambda: connect(c).read("a"), kept, 20, "the last record of each key")
     for kind in CLIENTS:
         equal(kind(c).read("a", len(kept)), kept, f"the records of {kind.__name__}")
-
-
-@pytest.mark.parametrize("kind", [KafkaPython, Franz])  # KafkaJS hides the reason
-def test_a_transaction_ends_with_a_refusal(t, kind):
-    c, reference = start(t)
-    reference.create("a")
-    check_text(kind(c).refused_transaction("a"), "(?i)transactional.?id.?authorization|no transact")
-    equal(reference.ends("a"), [0], "the end")

@@ -197,5 +197,3 @@ def test_clients_report_what_is_refused(t):
           "the next record")
     equal([reference.refusal(lambda n=name: reference.create(n)) for name in ("x" * 249, "a/b")],
           ["TOPIC_EXCEPTION"] * 2, "the names")
-    equal(reference.refusal(lambda: reference.producer(transactional_id="t").init_transactions(
-        LIMIT_S)), "TRANSACTIONAL_ID_AUTHORIZATION_FAILED", "a transaction")

@@ -11,11 +11,12 @@ import urllib.request
 import pytest
 
 import clients
-from drivers import Confluent, background, equal_records, finish, properties, start
+from drivers import Confluent, background, equal_records, finish, properties, start, text_of
 from harness import Loss, becomes, equal, free_port, sound, wait
 from kafka_clusters import ODD, bootstrap, connect, lines
 from kafka_groups import Group
-from kafka_wire import Connection, Record, numbered
+from kafka_messages import call
+from kafka_wire import LATEST, Connection, Record, numbered
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a program installs it
 RECIPE = clients.HERE.parents[1] / "docs/examples/mirror-maker.properties"
@@ -30,6 +31,14 @@ def restart_members(c):
 def committed(c, group):
     """Returns the sum of its offsets. librdkafka's admin client may time out after restarts."""
     return sum(found[0] for found in Group(connect(c), group).fetch()[1].values())
+
+
+def is_undecided(c, topic):
+    """Returns true if the first partition has records of an open transaction."""
+    k, places = connect(c), [{"name": topic, "partitions": [{"timestamp": LATEST}]}]
+    end, stable = (call(k, "ListOffsets", 2, isolation_level=level, topics=places)
+                   .topics[0].partitions[0].offset for level in (0, 1))
+    return 0 <= stable < end
 
 
 def put(url, settings):
@@ -117,16 +126,84 @@ def test_streams_counts_through_restarts_and_restores_its_state(t):
     check_counts()
 
 
-def test_streams_reports_that_exactly_once_is_refused(t):
+def kill_leader(c):
+    (leader := c.leader()).kill()
+    leader.start()
+    c.ready()
+
+
+def test_streams_counts_exactly_once_through_kills_of_itself_and_the_members(t):
+    """Without a cache, each word has an output. So its counts must be 1, 2, 3 and so on."""
     c, reference = start(t)
-    reference.write(reference.create("lines"), numbered(1))
-    reference.create("counts")
-    word_count(c, "state", "processing.guarantee=exactly_once_v2")
-    # Its producer and its consumer race for the first refusal.
-    refusals = ("TransactionalIdAuthorizationException", "does not support [RequireStable]")
-    log = pathlib.Path(t.dir, "streams.log")
-    wait(lambda: any(text in log.read_text() for text in refusals), 40, "the refusal", 0.2)
-    equal(reference.ends("counts"), [0], "the output")
+    reference.create("lines", 2)
+    consumer = reference.consumer(reference.create("counts", 2), isolation_level="read_committed")
+    counts, wanted, processes = collections.Counter(), collections.Counter(), []
+
+    def newest():
+        for r in reference.poll(consumer, 1000):
+            counts[r.key] += 1
+            sound(int(r.value) == counts[r.key], f"output {counts[r.key]} of its word is {r}")
+        return counts
+
+    def has_undecided_output():
+        text = [b"w%d w%d all" % (i % 7, i % 3) for i in range(10)]
+        reference.write("lines", [Record(None, v, partition=i % 2) for i, v in enumerate(text)],
+                        enable_idempotence=True)
+        wanted.update(b" ".join(text).split())
+        return is_undecided(c, "counts")
+
+    def restart_streams(state):
+        for process in processes:
+            process.kill()
+            process.wait()
+        processes.append(word_count(c, state, "processing.guarantee=exactly_once_v2",
+                                    "statestore.cache.max.bytes=0", "commit.interval.ms=2000"))
+
+    restart_streams("first")
+    for fault in (lambda: kill_leader(c), lambda: restart_streams("first"),
+                  lambda: restart_members(c), lambda: restart_streams("second")):
+        wait(has_undecided_output, 90, "an open transaction", 0.3)
+        fault()
+        becomes(newest, wanted, 90, "the counts")
+        changelog = next(name for name in connect(c).topics() if name.endswith("-changelog"))
+        equal(connect(c).set(changelog, max_compaction_lag_ms=1), 0, "the change of the changelog")
+    becomes(lambda: committed(c, "words") >= wanted[b"all"] * 4, True, 20, "the commits")
+
+
+def test_a_source_of_connect_writes_each_line_once_through_kills(t):
+    c, reference = start(t)
+    consumer = reference.consumer(reference.create("a"), isolation_level="read_committed")
+    rest, source, got = f"http://127.0.0.1:{free_port()}", pathlib.Path(t.dir, "in"), []
+    converter = "org.apache.kafka.connect.storage.StringConverter"
+    command = *clients.connect("cli.ConnectDistributed"), properties(
+        t, "worker", bootstrap_servers=bootstrap(c), listeners=rest, key_converter=converter,
+        value_converter=converter, group_id="workers", plugin_discovery="service_load",
+        exactly_once_source_support="enabled", scheduled_rebalance_max_delay_ms=0,
+        **{f"{kind}_storage_topic": kind for kind in ("config", "offset", "status")})
+
+    def copy():
+        got.extend(reference.poll(consumer, 1000))
+        return text_of(got)
+
+    def has_undecided_output():
+        with open(source, "a") as file:
+            file.write(lines(10, len(source.read_text().splitlines())))
+        return is_undecided(c, "a")
+
+    def restart_worker():
+        worker.kill()
+        worker.wait()
+        background(t, "connect", *command)
+
+    worker = background(t, "connect", *command)
+    wait(lambda: put(f"{rest}/connectors/source/config", {
+        "connector.class": "FileStreamSource", "file": "in", "topic": "a",
+        "exactly.once.support": "required", "transaction.boundary": "interval",
+        "transaction.boundary.interval.ms": 3000}), 120, "the worker", 0.5)
+    for fault in (lambda: kill_leader(c), lambda: restart_members(c), restart_worker):
+        wait(has_undecided_output, 90, "an open transaction", 0.3)
+        fault()
+        becomes(copy, source.read_text(), 120, "the committed lines")
 
 
 def real_kafka(t):

@@ -68,6 +68,5 @@ async function administer() {
     groups.map((g) => g.groupId)];
 }
 
-const transact = () => kafka.producer({ transactionalId: job.Topic }).transaction();
-const work = job.Admin ? administer : job.Transaction ? transact : job.Count ? read : write;
+const work = job.Admin ? administer : job.Count ? read : write;
 work().then((result) => process.stdout.write(JSON.stringify(result), () => process.exit()));

@@ -62,7 +62,6 @@ func main() {
 		Records      []record
 		Count        int
 		Lossy        bool
-		Transaction  bool
 	}
 	must(json.NewDecoder(os.Stdin).Decode(&job))
 	ctx := context.Background()
@@ -79,7 +78,6 @@ func main() {
 	add(job.Codec != "", kgo.ProducerBatchCompression(codecs[job.Codec]))
 	add(job.Count > 0, kgo.ConsumeTopics(job.Topic))
 	add(job.Group != "", kgo.ConsumerGroup(job.Group))
-	add(job.Transaction, kgo.TransactionalID(job.Topic))
 	dial := func(_ context.Context, network, host string) (net.Conn, error) {
 		conn, err := net.Dial(network, host)
 		return &lossy{Conn: conn}, err
@@ -88,9 +86,6 @@ func main() {
 	client, err := kgo.NewClient(options...)
 	must(err)
 	defer client.Close()
-	if job.Transaction {
-		must(client.BeginTransaction())
-	}
 
 	var records []*kgo.Record
 	for _, r := range job.Records {

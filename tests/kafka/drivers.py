@@ -148,16 +148,6 @@ class KafkaPython(Client):
         consumer.close()
         return records
 
-    def refused_transaction(self, topic):
-        """Returns the text of the error."""
-        kafka = clients.module("kafka")
-        try:
-            kafka.KafkaProducer(bootstrap_servers=bootstrap(self.c),
-                                transactional_id=topic).init_transactions()
-        except kafka.errors.KafkaError as e:
-            return repr(e)
-        raise Loss("the transaction was not refused")
-
 
 class Program(Client):
     """A client in another language. Its `command` reads a job, and prints records, as JSON."""
@@ -167,9 +157,6 @@ class Program(Client):
                **{name.title(): value for name, value in job.items()}}
         text = json.dumps(job, default=lambda value: base64.b64encode(value).decode())
         return self.c.test.run(*self.command(), stdin=text.encode())
-
-    def refused_transaction(self, topic):
-        return self.run(topic, transaction=True).fails().text
 
     def call(self, topic, **job):
         def data(text):
