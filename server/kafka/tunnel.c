@@ -33,11 +33,12 @@ struct tunnel {
     struct carriage carriage;
     struct buffer in, out; /* one frame each */
     size_t read_bytes;
+    atomic_bool is_abandoned; /* the stream has ended, so that a handler stops waiting */
 
     /* Under the port's tunnel_lock. */
     LIST_ENTRY(tunnel) link;
     struct rpc_call *call; /* that waits; NULL: none */
-    uint64_t due_ms;       /* of the answer to that call, or else of the end of a closed tunnel */
+    uint64_t due_ms;       /* of the answer to that call, or else of the next call */
     size_t held_bytes;
     bool is_closed;
     replog_error failure;
@@ -107,6 +108,8 @@ void tunnels_tick(struct kafka_port *port, uint64_t now_ms) {
             answer_locked(t, 0);
         else if (t->is_closed)
             remove_locked(t);
+        else if (!atomic_exchange(&t->is_abandoned, true))
+            connection_wake(t->c);
     }
     mutex_unlock(&port->tunnel_lock);
 }
@@ -118,7 +121,7 @@ static ssize_t on_read(struct byte_stream *stream, void *bytes, size_t capacity)
     size_t n = min_u64(t->in.size_bytes - t->read_bytes, capacity);
     memcpy(bytes, t->in.data + t->read_bytes, n);
     t->read_bytes += n;
-    return n ? (ssize_t)n : STREAM_AGAIN;
+    return n ? (ssize_t)n : t->is_abandoned ? STREAM_FAILED : STREAM_AGAIN;
 }
 
 static bool has_reply(const struct tunnel *t) {

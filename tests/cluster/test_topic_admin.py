@@ -1,5 +1,6 @@
 """Tests the verbs of `replog topic` and `replog group` that administer, and Admin.Kafka."""
 
+import concurrent.futures
 import os
 import pathlib
 import pty
@@ -10,8 +11,8 @@ from harness import check, equal, spawn, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_consumers import Consumer, settle
 from kafka_groups import HOSTILE, Group, assignment, subscription
-from kafka_wire import PAST, Record, pack
-from stock_grpc import T, fails, messages_of, tls_channel
+from kafka_wire import PAST, Record, fetch_body, pack
+from stock_grpc import T, Stub, fails, messages_of, tls_channel
 
 DAY_MS = 86_400_000
 NOTE = "n" * 4096
@@ -192,6 +193,19 @@ def test_a_large_reply_comes_in_parts_and_only_to_its_caller(t):
     equal(len(carry(ticket=ticket, offset=1).body), 1 << 20, "a further part")
     fails(lambda: [fetch() for _ in range(20)], "RESOURCE_EXHAUSTED")
     wait(lambda: runner(c)("group describe g").rc == 0, 30, "abandoned replies expire", 1)
+
+
+def test_abandoned_requests_give_up_their_places(t):
+    def wait_for_records(_=None):
+        return carry(api_key=1, api_version=5, body=fetch_body("a", {0: 0}, 500_000)).ticket
+
+    c = t.cluster(1)
+    run, carry = runner(c), carrier(t, Stub(t, c[1]).channel)
+    run("topic create a").ok()
+    with concurrent.futures.ThreadPoolExecutor(64) as pool:
+        equal(len(set(pool.map(wait_for_records, range(128)))), 128, "the tickets")
+    fails(wait_for_records, "RESOURCE_EXHAUSTED")
+    wait(lambda: run("topic describe a").rc == 0, 15, "a free place", 1)
 
 
 def test_an_interrupted_creation_of_10000_partitions_is_finished(t):
