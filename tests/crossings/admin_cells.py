@@ -37,8 +37,17 @@ def described(row):
           sum(log.end - log.start for log in row.partitions), "the listed records")
 
 
+def deleted(row):
+    if row.name == "queue":
+        topic(row, "delete").fails("FAILED_PRECONDITION", "holds")
+        row.stage.cli("consumer", "delete", Worker.NAME, log=row.topic).ok()
+    for name in dict.fromkeys(log.topic for log in row.logs):
+        row.stage.cli("topic", "delete", name).ok()
+    create_again(row)
+
+
 def widened(row, *options):
-    """Then deletes the topic, because the row's clients know only its usual partitions."""
+    """Then creates the topic again, for a new member: the model has only the usual partitions."""
     n = len(row.partitions)
     topic(row, "set", "--partitions", n + 1, *options).ok()
     new = dataclasses.replace(row.LOGS[0], partition=n, retain_ms=row.log.retain_ms)
@@ -46,12 +55,11 @@ def widened(row, *options):
         log.check_native(row.stage.admin)
         log.check_kafka(row.stage.kafka())
     row.check_settings(row.stage.kafka())
-    if row.name == "queue":
-        topic(row, "delete").fails("FAILED_PRECONDITION", "holds")
-        row.stage.cli("consumer", "delete", Worker.NAME, log=row.topic).ok()
-    for name in dict.fromkeys(log.topic for log in row.logs):
-        row.stage.cli("topic", "delete", name).ok()
-    create_again(row)
+    all_clients_go_on(row)
+    row.member.client.close()
+    row.member = None
+    deleted(row)
+    row.start_member()
 
 
 def widened_with_new_retention(row):

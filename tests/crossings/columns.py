@@ -52,7 +52,11 @@ def delete_group(x):
     describe(x)
 
 
-def set_and_delete_topic(x):
+def set_topic(x):
+    delete_topic(x)
+
+
+def delete_topic(x):
     x.begin()
     x.each("read")
     x.cross()

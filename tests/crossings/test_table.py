@@ -32,7 +32,11 @@ TABLE = {
         "keyed compressed keyless topic packed compacted queue timers groups":
             admin_cells.created_only_once,
     },
-    columns.set_and_delete_topic: {
+    columns.delete_topic: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed keyless topic packed compacted queue timers groups": admin_cells.deleted,
+    },
+    columns.set_topic: {
         "default": admin_cells.is_no_topic,
         "keyed compressed keyless topic packed queue timers groups":
             admin_cells.widened_with_new_retention,
