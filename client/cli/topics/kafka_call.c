@@ -71,8 +71,7 @@ static replog_status judge(struct kafka_caller *k, struct kafka_api api, const v
     kafka_each_error(api.reply, (int)api.version, reply, keep_first, k);
     if (!k->code) return REPLOG_OK;
     while (m->code && m->code != k->code) m++;
-    if (!*reason) reason = m->text;
-    if (!reason) return kafka_call_fail(k, m->status, "refused with Kafka's error %d", k->code);
+    if (!*reason) reason = m->text ? m->text : kafka_error_name(k->code);
     return kafka_call_fail(k, m->status, "%s", reason);
 }
 
