@@ -239,7 +239,8 @@ static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, rep
     t->c->client = (struct access_client){.role = t->caller.role, .grants = grants};
     memcpy(t->c->client.name, t->caller.name, sizeof t->c->client.name);
     /* The time sets the tickets of this leader apart from those of earlier ones. */
-    t->ticket = t->port->last_ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
+    t->ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
+    t->port->last_ticket = t->ticket;
     hold_locked(t, call);
     LIST_INSERT_HEAD(&t->port->tunnels, t, link);
     return REPLOG_OK;

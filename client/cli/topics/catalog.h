@@ -14,7 +14,7 @@ struct catalog {
 };
 /* Lists the logs whose names begin with `prefix`, which may be NULL. */
 replog_status catalog_load(struct catalog *c, struct kafka_caller *k, const char *prefix);
-/* These two return NULL if the catalog lacks the log. */
+/* Returns NULL if the catalog lacks the log, as does the next function. */
 const struct listed_log *catalog_log(const struct catalog *c, struct slice name);
 const struct listed_log *catalog_partition(const struct catalog *c, struct slice topic,
                                            uint64_t index);

@@ -31,7 +31,7 @@ struct kafka_api {
     const struct kafka_type *request, *reply;
 };
 /* Sends a request, and decodes the reply. Repeats the request after a change of the leader. Prints
- * progress and the leader's warnings. An error code in the reply also fails the call, with a fitting
+ * progress and the leader's warnings. An error code in the reply also fails the call, with a
  * status and the reason in k->err. UNIMPLEMENTED: a member is older than version 0.7. */
 replog_status kafka_call(struct kafka_caller *k, struct kafka_api api, const void *request,
                          void *reply);

@@ -16,7 +16,7 @@ struct rows {
 /* Begins a list. In a pipe, its lines begin with `label`, which may be empty. For `titles`, see
  * table_begin. */
 void rows_list(struct rows *r, const char *label, const char *titles);
-/* Does the same for the details of the first row, in place of that row's rows_end. In JSON, they are
+/* Does the same for the details of the first row, in place of its rows_end. In JSON, they are
  * its member `name`. */
 void rows_details(struct rows *r, const char *name, const char *label, const char *titles);
 void rows_end(struct rows *r);
@@ -27,7 +27,7 @@ void rows_close(struct rows *r);
 void rows_bytes(struct rows *r, const char *name, struct slice text);
 void rows_text(struct rows *r, const char *name, const char *text);
 void rows_number(struct rows *r, const char *name, int64_t value);
-/* A negative value becomes null, or "-". A terminal shows sizes and durations with a unit. */
+/* Adds null or "-" for a negative value. A terminal shows sizes and durations with a unit. */
 void rows_quantity(struct rows *r, const char *name, int64_t value, enum quantity_unit unit);
 
 #endif
