@@ -133,7 +133,8 @@ def test_a_stuck_group_is_moved_past_one_record(t):
 
 def test_the_rights_are_those_of_the_caller(t):
     def ann(line):
-        return t.run(t.replog, "-e", follower.address, "--json", *keys.options("ann"), *line.split())
+        return t.run(t.replog, "-e", follower.address, "--json", *keys.options("ann"),
+                     *line.split())
 
     keys, access = Certificates(t).for_cluster(), pathlib.Path(t.dir, "access.conf")
     keys.tls("client", "ann", "--role", "append").ok()
@@ -149,7 +150,8 @@ def test_the_rights_are_those_of_the_caller(t):
     for line in ("topic create more", "topic describe secret", "topic describe absent",
                  "topic delete shared", "topic delete half", "topic set shared --partitions 2",
                  "topic set half --config retention.ms=1d", "group describe other",
-                 "group seek other --to end", "group seek g --topic secret --to 0", "group delete g"):
+                 "group seek other --to end", "group seek g --topic secret --to 0",
+                 "group delete g"):
         ann(line).fails("PERMISSION_DENIED", "needs the grant")
     equal(columns(ann("topic describe shared").ok().json[0]["readers"], "name"), [("g",)], "groups")
     equal(columns(ann("group describe g").ok().json[0]["partitions"], "topic"), [("shared",)],

@@ -31,7 +31,7 @@ def described(row):
     equal([(p["start"], p["end"]) for p in shown["partitions"]],
           [(log.start, log.end) for log in row.partitions], "the partitions")
     lag = sum(log.end - log.commits[row.group] for log in row.partitions)
-    equal([r["lag"] for r in shown["readers"] if r["name"] == row.group], [lag], "the topic's group")
+    equal([r["lag"] for r in shown["readers"] if r["name"] == row.group], [lag], "its group")
     equal(group(row, "describe").ok().json[0]["lag"], lag, "the group's lag")
     equal(topic(row, "list").ok().json[0]["records"],
           sum(log.end - log.start for log in row.partitions), "the listed records")

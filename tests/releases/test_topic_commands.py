@@ -18,6 +18,6 @@ def topic_commands_need_a_new_leader(t, old):
     change(c, "lead", new.id)
     c.cli("topic", "create", "a", "--partitions", 2, at=new).ok()
     c.cli("group", "seek", "g", "--topic", "a", "--to", "end", at=new).ok()
-    equal([x["partition_count"] for x in c.cli("topic", "list", at=c.others(new)[0]).ok().json], [2],
-          "the topic at an older member")
+    equal([x["partition_count"] for x in c.cli("topic", "list", at=c.others(new)[0]).ok().json],
+          [2], "the topic at an older member")
     c.cli("verify").ok()
