@@ -91,8 +91,8 @@ bool kafka_batches_add(struct kafka_batches *b, const replog_record *record, uin
  * gets the timestamp of its block. */
 void kafka_batches_add_whole(struct kafka_batches *b, struct slice batch, uint64_t offset,
                              uint64_t timestamp_us);
-/* Adds a *filler*: the marker of a commit without records. It moves a consumer past `offset`, and so
- * past omitted records. An empty batch would stop KafkaJS and kafka-go. */
+/* Adds a *filler*: the marker of a commit without records. It moves a consumer past `offset`, and
+ * so past omitted records. An empty batch would stop KafkaJS and kafka-go. */
 void kafka_batches_add_filler(struct kafka_batches *b, uint64_t offset, uint64_t timestamp_us);
 /* Completes the last batch. */
 void kafka_batches_finish(struct kafka_batches *b);

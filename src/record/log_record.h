@@ -49,8 +49,8 @@ enum log_change {
     /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it
      * had compacted them already. `kept` has their records, whose seqs are not used. */
     LOG_IMPORT = 7,
-    /* By the leader: the view of the log with `id` moves from mark.data_seq to `seq`. `kept` has the
-     * blocks in between, without the aborted ones. */
+    /* By the leader: the view of the log with `id` moves from mark.data_seq to `seq`. `kept` has
+     * the blocks in between, without the aborted ones. */
     LOG_SETTLE = 8
 };
 enum log_flag {

@@ -215,8 +215,8 @@ replog_status read_source_unpack(struct read_source *s, struct source_block *blo
     return kafka_unpack(&block->bytes, &block->header, &s->unpacked, err);
 }
 
-/* Turns a block at or after the stable place into the end, and an aborted block into a gap. The last
- * look has followed the snapshot, so it knows the transactions of all blocks in that. */
+/* Turns a block at or after the stable place into the end, and an aborted block into a gap. The
+ * last look has followed the snapshot, so it knows the transactions of all blocks in that. */
 static replog_status hide_uncommitted(struct read_source *s, struct source_block *block,
                                       replog_error *err) {
     uint64_t decided_seq = log_state_cap_seq(&s->log, UINT64_MAX);

@@ -19,8 +19,9 @@ struct buffer *journal_key(struct journal *j);
 struct buffer *journal_value(struct journal *j);
 uint64_t journal_end(struct journal *j);
 
-/* Make the records between these two calls one part of a block, which begins or ends a transaction.
- * There must be at least one, and at most 2 MiB. Pass the result of the first to the second. */
+/* Makes the records up to journal_close_part one part of a block, which begins or ends a
+ * transaction. There must be at least one, and at most 2 MiB. Returns the argument for that
+ * function. */
 size_t journal_open_part(struct journal *j, enum part_kind kind, uint64_t txn);
 void journal_close_part(struct journal *j, size_t at);
 

@@ -58,7 +58,7 @@ static inline void catalog_wake_by(struct named_log *log, uint64_t due_us) {
 /* Returns a transaction whose BEGIN is committed, and whose end is not in the log; otherwise NULL.
  * The coordinator appends one block at a time, so an end never follows an uncommitted block. */
 const struct open_txn *catalog_find_txn(const struct core *c, uint64_t txn);
-/* These three also count uncommitted records. `log` is from catalog_find. */
+/* Return true also because of uncommitted records. `log` is from catalog_find. */
 bool catalog_has_open_txns(const struct core *c);
 bool catalog_has_timers(const struct core *c, const struct named_log *log);
 static inline bool catalog_has_had_txns(const struct named_log *log) {

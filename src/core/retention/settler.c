@@ -1,5 +1,5 @@
-/* A round begins when the leader's store has applied the last one. Rounds pause, so that each covers
- * several transactions, unless a read waits or blocks are left. */
+/* A round begins when the leader's store has applied the last one. Rounds pause, so that each
+ * covers several transactions, unless a read waits or blocks are left. */
 #include "core/retention/settler.h"
 
 #include <stdlib.h>
