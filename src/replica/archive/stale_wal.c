@@ -10,17 +10,33 @@ static bool carries_dropped(const struct log_table *table, const replog_record *
            carry.part.records && carry.after_seq < log_table_default(table)->state.dropped.data_seq;
 }
 
+static bool is_dropped(const struct log_table *table, struct slice name, uint64_t seq) {
+    const struct named_log *log = log_table_find(table, name);
+    return !log || seq < log->state.first_seq;
+}
+
+static bool settles_dropped(const struct log_table *table, struct slice name,
+                            const replog_record *r) {
+    struct log_record change;
+    struct block_header first;
+    return r->op == REPLOG_OP_LOG &&
+           !log_record_decode((struct slice){r->value, r->value_bytes}, &change, NULL) &&
+           change.change == LOG_SETTLE &&
+           !block_peek(change.kept.data, change.kept.size_bytes, &first, NULL) &&
+           is_dropped(table, name, first.first_seq);
+}
+
 static bool is_stale(const struct log_table *table, const struct block_header *h,
                      const uint8_t *bytes) {
     replog_record r;
     if (!(h->flags & BLOCK_LOG)) return false;
     if (h->flags & BLOCK_CONTROL)
-        return block_next(bytes, h, &(struct block_walk){0}, &r) && carries_dropped(table, &r);
+        return block_next(bytes, h, &(struct block_walk){0}, &r) &&
+               (carries_dropped(table, &r) ||
+                settles_dropped(table, block_log_name(bytes, h->length), &r));
     struct part part;
-    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);) {
-        const struct named_log *log = log_table_find(table, part.log);
-        if (!log || part.first_seq < log->state.first_seq) return true;
-    }
+    for (struct part_walk at = {0}; parts_next(bytes, h, &at, &part);)
+        if (is_dropped(table, part.log, part.first_seq)) return true;
     return false;
 }
 
