@@ -95,7 +95,6 @@ static replog_status next_block(struct walk *w, uint64_t seq, struct source_bloc
         return error_set(&f->error, status, "seq %" PRIu64 " was dropped", seq);
     if (b->bytes && !block_data_seq(&b->header)) b->bytes = NULL;
     w->is_pending = b->is_pending;
-    f->has_aborted |= b->is_aborted;
     w->passed_bytes += BLOCK_HEADER_BYTES + b->header.length;
     return status == REPLOG_ABORTED ? REPLOG_OK : status;
 }
@@ -177,6 +176,7 @@ static replog_status read_new(struct walk *w) {
            (f->kind != FETCH_FIND || f->next_seq == f->from_seq)) {
         if (count_piece(w)) continue;
         status = next_block(w, f->next_seq, &b);
+        f->has_aborted |= b.is_aborted;
         if (b.bytes && b.header.first_seq > f->upto_seq)
             b = (struct source_block){.last_seq = f->upto_seq};
         if (status == REPLOG_OK) status = take_new(w, &b);

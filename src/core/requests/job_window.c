@@ -408,7 +408,8 @@ bool job_window_write(struct job_window *w, struct buffer *out) {
         min_u64(oldest ? oldest->state.seq : w->fetch_seq, first_seq(w, SET_PARKED));
     const struct job_letters letters = update_letters(w, position);
     CHECK_MEMORY(!w->changes.failed && !w->pieces.failed);
-    if (!w->has_passed_aborted && w->changes.size_bytes + w->pieces.size_bytes == 0 &&
+    bool frees_aborted = w->has_passed_aborted && tally.next_seq > old->next_seq;
+    if (!frees_aborted && w->changes.size_bytes + w->pieces.size_bytes == 0 &&
         memcmp(&letters, &w->written_letters, sizeof letters) == 0 &&
         tally.oldest_us == old->oldest_us && tally.counted_seq == old->counted_seq &&
         tally.n_open == old->n_open && tally.n_parked == old->n_parked)
