@@ -230,14 +230,14 @@ def fuzz(steps, seconds=2):
 def from_simulator(line):
     if found := re.match(r"seed (\d+): \d+ nodes", line):
         return f"ok seed {found[1]}"
-    if re.match(r"faults: |excuses: |\d+ seeds passed", line):
+    if re.match(r"faults: |transactions: |excuses: |\d+ seeds passed", line):
         return None
     return line.replace(": the process ended with", ": [crash] the process ended with")
 
 
 def seeds(steps):
     """Each test is a seed, or a range A..B."""
-    for test in steps.tests or ["1001..1200"]:
+    for test in steps.tests or ["1001..1200", "6000..6040"]:
         numbers = test if ".." in test else f"{test}..{test}"
         steps.suite(9000, ["build/bin/replog-sim", "--seeds", numbers, "--jobs", "2", "--results"],
                     from_simulator, FEWER_PAGE_FAULTS)

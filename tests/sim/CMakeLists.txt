@@ -28,7 +28,8 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_jobs.c sim_jobs_work.c sim_jobs_library.c sim_restore.c sim_archive.c
                sim_archive_requests.c sim_logs_produce.c sim_logs_parts.c sim_extras.c
                sim_timers.c sim_kafka.c sim_kafka_call.c sim_kafka_produce.c sim_kafka_settings.c
-               sim_kafka_groups.c sim_kafka_consumers.c sim_kafka_session.c sim_kafka_epochs.c)
+               sim_kafka_groups.c sim_kafka_consumers.c sim_kafka_session.c sim_kafka_epochs.c
+               sim_kafka_txns.c sim_kafka_outcomes.c)
 target_link_libraries(replog-sim PRIVATE sim_oracle sim_world replog_client replog_options)
 
 file(GLOB oracle_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim_oracle*.c)
@@ -52,7 +53,11 @@ endforeach()
 # Labels: sim.
 add_test(NAME sim_same_trace COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.sh 1..4
                                      $<TARGET_FILE:replog-sim>)
-add_test(NAME sim_seeds COMMAND replog-sim --seeds 1..24 --jobs 1)
+add_test(NAME sim_seeds COMMAND replog-sim --seeds 5..24 --jobs 1)
+# The output must also show that each counted kind of event has happened.
+add_test(NAME sim_transactions COMMAND replog-sim --seeds 6014..6016 --nodes 3 --ms 8000)
+set_tests_properties(sim_transactions PROPERTIES LABELS sim TIMEOUT 300
+                     FAIL_REGULAR_EXPRESSION "transactions:[^\n]* 0 ")
 add_test(NAME sim_old_seeds COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/seeds.sh $<TARGET_FILE:replog-sim>)
 # Uses a separate build with the deliberate bugs, the same as tests/run.sh.
 add_test(NAME sim_shrink COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/mutants.py --shrink

@@ -27,6 +27,7 @@ from mutant_build import ROOT, build, read_list
 # A change of the traffic gives other runs to the same seeds. A bug that one run in 30 finds then
 # escapes all of these with a chance below one in a million. A rarer bug needs a scenario.
 SEEDS = 500
+FIRST_TXN_SEED = 6000  # for the bugs named TXN_...: these seeds have transactions (sim_shape.c)
 SCENARIO_CPU_SECONDS = 60  # far more than any takes
 SEED_SECONDS = 1200  # real time for one seed or scenario, also with the lowest priority
 HUNT_SECONDS = 30000
@@ -37,6 +38,10 @@ CRASHES = CHECKED, ENDED, ALARM = "[crash: CHECK]", "[crash: other end]", "[cras
 def run(command, seconds, **environment):
     return subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                           errors="replace", timeout=seconds, env={**os.environ, **environment})
+
+
+def first_seed(mutant):
+    return FIRST_TXN_SEED if mutant.startswith("TXN_") else 1
 
 
 def manner(what, out):
@@ -100,8 +105,9 @@ class Simulator:
     def hunt(self, mutant):
         """(seeds that were needed or None, by which rule or crash, the sentence or why it does not
         count)"""
+        first = first_seed(mutant)
         try:
-            out = self.run("--seeds", f"1..{SEEDS}", "--max-failures", "1",
+            out = self.run("--seeds", f"{first}..{first + SEEDS - 1}", "--max-failures", "1",
                            seconds=HUNT_SECONDS, mutant=mutant).stdout
         except subprocess.TimeoutExpired:
             return None, "", f"{SEEDS} seeds take more than {HUNT_SECONDS} s"
@@ -111,10 +117,11 @@ class Simulator:
         seed = int(failure.group(1))
         if not self.is_sound(seed):
             return None, "", f"seed {seed} fails without the bug as well"
-        return seed, *manner(failure.group(2), out)
+        return seed - first + 1, *manner(failure.group(2), out)
 
-    def shrink(self, mutant, seed, rule):
+    def shrink(self, mutant, seeds, rule):
         """The smaller run in a sentence; raises ValueError when it is none."""
+        seed = first_seed(mutant) + seeds - 1
         out = self.run("--seed", str(seed), "--shrink", seconds=SHRINK_SECONDS,
                        mutant=mutant).stdout
         figures = re.search(r"^(\d+) of (\d+) faults and (\d+) of (\d+) ms remain", out, re.M)

@@ -262,7 +262,7 @@ void sim_clients_start(struct sim *sim) {
     sim_names_begin(sim);
     struct sim_client *verifier = client_new(sim, true);
     sim_thread_start(&verifier->process, verifier_main, verifier);
-    uint64_t n = pick(verifier, 1, MAX_WRITERS);
+    uint64_t n = pick(verifier, 1, sim->has_txns ? 1 : MAX_WRITERS);
     for (uint64_t i = 0; i < n; i++) {
         struct sim_client *c = client_new(sim, false);
         sim_thread_start(&c->process, client_main, c);

@@ -54,6 +54,7 @@ struct sim {
     uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */
     int64_t highest_epoch;              /* that a client of Kafka has seen */
     bool wants_topics;                  /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
+    bool wants_txns;                    /* or of LEVEL_TXNS */
     bool no_init;                       /* nobody runs `replog init` when members start */
     bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
@@ -81,6 +82,7 @@ struct sim {
     bool has_extras;       /* both also use extras, parts, timers and first offsets */
     bool has_kafka;        /* another client uses the same logs with Kafka's protocol */
     bool has_compaction;   /* only that client creates the last log, as a compacted topic */
+    bool has_txns;         /* that client also uses transactions */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

@@ -107,6 +107,8 @@ static void check_log(const struct log_state *s, uint64_t commit_seq) {
             s->end.bytes);
     ORDERED("dropped, archived and local records add up", s->dropped.records, local.records,
             s->end.records);
+    ORDERED("only decided records are settled, and only settled ones are dropped",
+            s->dropped.data_seq, log_state_final_seq(s), log_state_decided_seq(s), s->last_seq);
     ALWAYS("timers have a size and a floor",
            !s->timers.n == !s->timers.bytes && !s->timers.n == !s->timers.bound.due_us);
     if (s->timers.bound.seq)

@@ -7,7 +7,7 @@
 #include "sim_oracle_kafka.h"
 #include "sim_port.h"
 
-enum { LOOK_US = 100000, WAKES_MS = 3000, LATEST = -1, EARLIEST = -2 };
+enum { LOOK_US = 100000, WAKES_MS = 3000, BACKLOG = 300, LATEST = -1, EARLIEST = -2 };
 
 unsigned sim_kafka_draw_topic(struct sim_tenant *t) {
     return sim_tenant_one_in(t, t->sim->has_compaction ? 2 : 4) ? SIM_OTHER_TOPIC
@@ -15,7 +15,14 @@ unsigned sim_kafka_draw_topic(struct sim_tenant *t) {
 }
 
 static struct sim_partition question(struct sim *sim, unsigned log) {
-    return (struct sim_partition){log, sim_oracle_log_end(sim), KAFKA_OK, -1, -1, -1, {0}, -1};
+    return (struct sim_partition){log,  sim_oracle_log_end(sim), KAFKA_OK, -1, -1, -1, {0}, -1, -1,
+                                  false};
+}
+
+static struct sim_partition draw_question(struct sim_tenant *t, unsigned log) {
+    struct sim_partition a = question(t->sim, log);
+    a.reads_committed = t->sim->has_txns && !sim_tenant_one_in(t, 3);
+    return a;
 }
 
 /* ---- Metadata */
@@ -49,6 +56,10 @@ static void create_compacted(struct sim_tenant *t) {
         {slice_of_text("max.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "300")},
         {slice_of_text("delete.retention.ms"),
          slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")}};
+    if (t->sim->has_txns && sim_tenant_one_in(t, 4)) {
+        settings[0].value = slice_of_text("compact,delete");
+        settings[1] = (struct kafka_config){slice_of_text("retention.ms"), slice_of_text("1000")};
+    }
     struct kafka_creatable_topic topic = {
         slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 4}};
     struct sim_kafka k;
@@ -72,6 +83,7 @@ static void send_fetch(struct sim_kafka *k, const struct sim_partition *a, uint3
     const struct site site = sim_port_site(k->t->sim, k->member); /* so the member serves it */
     const struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
                                                 .min_bytes = 1,
+                                                .isolation_level = a->reads_committed,
                                                 .max_bytes = 1 << 20,
                                                 .session_epoch = -1,
                                                 .topics = {&topic, 1},
@@ -88,6 +100,7 @@ static void take_fetch(struct sim_kafka *k, struct sim_partition *a, uint32_t ti
         got->preferred_read_replica < 0 ? (enum kafka_error)got->error_code : KAFKA_NOT_LEADER;
     a->start_offset = got->log_start_offset;
     a->end_offset = got->high_watermark;
+    a->stable_offset = got->last_stable_offset;
     a->batches = got->records;
     sim_oracle_partition(k->t->sim, a);
 }
@@ -100,7 +113,7 @@ int64_t sim_kafka_draw_offset(struct sim_tenant *t, unsigned log) {
 }
 
 static enum kafka_error fetch(struct sim_kafka *k, unsigned log) {
-    struct sim_partition a = question(k->t->sim, log);
+    struct sim_partition a = draw_question(k->t, log);
     a.offset = sim_kafka_draw_offset(k->t, log);
     send_fetch(k, &a, sim_tenant_one_in(k->t, 2) ? 0 : 300);
     take_fetch(k, &a, 1500);
@@ -111,18 +124,20 @@ static enum kafka_error fetch(struct sim_kafka *k, unsigned log) {
 
 static enum kafka_error list_offsets(struct sim_kafka *k, unsigned log) {
     struct sim_tenant *t = k->t;
-    struct sim_partition a = question(t->sim, log);
+    struct sim_partition a = draw_question(t, log);
     struct kafka_list_partition partition = {.timestamp = -(int64_t)sim_tenant_pick(t, 0, 2)};
     struct kafka_list_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
     if (partition.timestamp == 0)
         partition.timestamp = a.time_ms =
             (int64_t)(sim_node_wall_us(t->sim, 1) / 1000 + sim_tenant_pick(t, 0, 15000) - 5000);
-    const struct kafka_list_offsets_reply *reply = sim_kafka_call(
-        k, "ListOffsets", &(struct kafka_list_offsets_request){.topics = {&topic, 1}});
+    const struct kafka_list_offsets_reply *reply =
+        sim_kafka_call(k, "ListOffsets",
+                       &(struct kafka_list_offsets_request){.isolation_level = a.reads_committed,
+                                                            .topics = {&topic, 1}});
     if (!reply) return KAFKA_TIMED_OUT;
     const struct kafka_listed_partition *got = reply->topics.items->partitions.items;
     a.error = (enum kafka_error)got->error_code;
-    *(partition.timestamp == LATEST     ? &a.end_offset
+    *(partition.timestamp == LATEST     ? (a.reads_committed ? &a.stable_offset : &a.end_offset)
       : partition.timestamp == EARLIEST ? &a.start_offset
                                         : &a.offset) = got->offset;
     sim_oracle_partition(t->sim, &a);
@@ -210,15 +225,36 @@ static void verify_progress(struct sim_tenant *t) {
     sim_kafka_free(&reader);
 }
 
-void sim_kafka_main(void *arg) {
-    struct sim_client *c = arg;
-    struct sim_tenant t;
-    c->doing = "using Kafka's protocol";
-    sim_tenant_start(c, sim_kafka_produce, 200000);
-    sim_tenant_start(c, sim_kafka_produce, 200000);
-    sim_tenant_start(c, read_topics, 100000);
-    sim_tenant_start(c, read_topics, 100000);
-    sim_tenant_start(c, sim_kafka_follow, 60000);
+/* Checks that a consumer with read_committed passes all aborted records, and reaches the end. */
+static void verify_backlog(struct sim_tenant *t, unsigned log) {
+    struct sim *sim = t->sim;
+    const struct sim_log known = sim_oracle_log(sim, log);
+    int64_t end = (int64_t)known.next_offset, offset = end > BACKLOG ? end - BACKLOG : 0;
+    struct sim_kafka k;
+    sim_kafka_init(&k, t, SIM_ADMIN);
+    for (int left = 50;
+         offset < end && sim_logs_must_settle(sim) && sim_oracle_log(sim, log).id == known.id;) {
+        struct sim_partition a = question(sim, log);
+        a.offset = offset;
+        a.reads_committed = true;
+        sim_logs_put_off_end(sim, 2000 * (uint64_t)WAKES_MS);
+        if (sim_kafka_find_leader(&k)) send_fetch(&k, &a, 300);
+        take_fetch(&k, &a, WAKES_MS);
+        offset = sim_kafka_offset_after(a.batches, offset);
+        if (a.error == KAFKA_OFFSET_OUT_OF_RANGE) offset += (end - offset + 1) / 2;
+        if (offset > a.offset) continue;
+        if (--left == 0)
+            sim_fail(sim,
+                     "[progress] the faults have ended, but topic '%s' ends at offset %" PRId64,
+                     sim_log_name(log), offset);
+        sim_kafka_close(&k);
+        sim_thread_sleep(LOOK_US);
+    }
+    sim_kafka_free(&k);
+}
+
+/* Runs with transactions omit these threads, which saves time. */
+static void start_others(struct sim_client *c) {
     sim_tenant_start(c, sim_kafka_seek_absent, 100000);
     sim_tenant_start(c, sim_kafka_validate, 200000);
     sim_kafka_start_administrators(c);
@@ -227,6 +263,24 @@ void sim_kafka_main(void *arg) {
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_beat, 400000);
     sim_tenant_start(c, sim_kafka_beat_alone, 600000);
+}
+
+void sim_kafka_main(void *arg) {
+    struct sim_client *c = arg;
+    struct sim_tenant t;
+    c->doing = "using Kafka's protocol";
+    sim_tenant_start(c, sim_kafka_produce, c->sim->has_txns ? 2000000 : 200000);
+    if (!c->sim->has_txns) sim_tenant_start(c, sim_kafka_produce, 200000);
+    sim_tenant_start(c, read_topics, 100000);
+    sim_tenant_start(c, read_topics, 100000);
+    sim_tenant_start(c, sim_kafka_follow, 60000);
+    if (c->sim->has_txns) {
+        for (int i = 0; i < SIM_TXN_IDS; i++) sim_tenant_start(c, sim_kafka_transact, 120000);
+        sim_tenant_start(c, sim_kafka_look_up_late, 100000);
+        sim_tenant_start(c, sim_kafka_consume, 300000);
+    } else {
+        start_others(c);
+    }
     if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
     sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
     while (c->n_tasks > 0) {
@@ -234,6 +288,11 @@ void sim_kafka_main(void *arg) {
         sim_thread_sleep(LOOK_US);
     }
     sim_tenant_init(&t, c);
+    if (c->sim->has_txns) {
+        sim_kafka_verify_txns(&t);
+        verify_backlog(&t, SIM_OTHER_TOPIC);
+        verify_backlog(&t, SIM_LASTING_TOPIC);
+    }
     if (c->sim->counters.batches > 0) { /* else a member may be too old */
         verify_progress(&t);
         sim_kafka_verify_session(&t);

@@ -21,6 +21,14 @@ int64_t sim_kafka_draw_offset(struct sim_tenant *t, unsigned log);
 /* Connects to the leader that Metadata names, unless the connection is open. */
 bool sim_kafka_find_leader(struct sim_kafka *k);
 
+/* Draws a batch of n records. */
+struct sim_append sim_kafka_plan(struct sim_tenant *t, unsigned log, uint32_t n);
+/* Encodes that batch for a producer. The caller frees the result. */
+struct buffer sim_kafka_encode(struct sim *sim, uint32_t append, int64_t id, int64_t epoch,
+                               uint32_t sequence);
+/* Returns the offset after fetched batches, or `offset` if there are none. */
+int64_t sim_kafka_offset_after(struct slice batches, int64_t offset);
+
 /* Runs one producer, until it gives up or the run ends. */
 void sim_kafka_produce(struct sim_tenant *t);
 /* Sends one batch without a producer id. Returns its error; TIMED_OUT without a reply. */
@@ -47,5 +55,13 @@ void sim_kafka_beat(struct sim_tenant *t);
 void sim_kafka_beat_alone(struct sim_tenant *t);
 /* Checks that a new member gets an assignment, and can commit. */
 void sim_kafka_verify_group(struct sim_tenant *t);
+
+enum { SIM_TXN_IDS = 3 };
+/* Runs one transactional producer, until it is fenced or stops (sim_kafka_txns.c). */
+void sim_kafka_transact(struct sim_tenant *t);
+/* Checks that all transactions end, and that a new one commits. */
+void sim_kafka_verify_txns(struct sim_tenant *t);
+/* Checks the outcome of one aborted block in a store (sim_kafka_outcomes.c). */
+void sim_kafka_look_up_late(struct sim_tenant *t);
 
 #endif

@@ -7,7 +7,7 @@
 #include "server/kafka/apis.h"
 #include "sim_port.h"
 
-enum { CONNECT_MS = 400, CALL_MS = 1500 };
+enum { CONNECT_MS = 400, CALL_MS = 1500, AT_CORRELATION = 8 };
 
 void sim_kafka_init(struct sim_kafka *k, struct sim_tenant *t, const char *units) {
     *k = (struct sim_kafka){.t = t, .units = units, .arena.limit_bytes = 1 << 20};
@@ -26,6 +26,7 @@ void sim_kafka_close(struct sim_kafka *k) {
 void sim_kafka_free(struct sim_kafka *k) {
     sim_kafka_close(k);
     buffer_free(&k->reply);
+    buffer_free(&k->held);
     kafka_arena_free(&k->arena);
     cond_destroy(&k->changed);
     mutex_destroy(&k->lock);
@@ -89,19 +90,27 @@ static const struct api *find_api(const char *name) {
 
 void sim_kafka_send(struct sim_kafka *k, const char *name, const void *request) {
     const struct api *api = find_api(name);
-    const struct kafka_header header = {api->key, api->highest_version, k->n_sent++, {0}};
+    int version = k->version ? k->version : api->highest_version;
+    const struct kafka_header header = {api->key, version, 0, {0}};
     struct buffer frame = {0};
     buffer_u32(&frame, 0);
     kafka_encode(&kafka_header_type, 0, &header, &frame);
-    if (kafka_is_flexible(api->request, api->highest_version)) buffer_u8(&frame, 0);
-    kafka_encode(api->request, api->highest_version, request, &frame);
+    if (kafka_is_flexible(api->request, version)) buffer_u8(&frame, 0);
+    kafka_encode(api->request, version, request, &frame);
     kafka_put(frame.data, 4, (int64_t)frame.size_bytes - 4);
-    if (k->conn) sim_conn_send(k->conn, frame.data, frame.size_bytes);
-    buffer_free(&frame);
+    k->held = frame;
+    if (!k->holds_back) sim_kafka_release(k);
+}
+
+void sim_kafka_release(struct sim_kafka *k) {
+    kafka_put(k->held.data + AT_CORRELATION, 4, k->n_sent++);
+    if (k->conn) sim_conn_send(k->conn, k->held.data, k->held.size_bytes);
+    buffer_free(&k->held);
 }
 
 const void *sim_kafka_receive(struct sim_kafka *k, const char *name, uint32_t timeout_ms) {
     const struct api *api = find_api(name);
+    int version = k->version ? k->version : api->highest_version;
     if (!await(k, has_reply, timeout_ms)) return NULL;
     size_t size_bytes = 4 + (size_t)kafka_get(k->in.data, 4);
     buffer_clear(&k->reply);
@@ -114,8 +123,8 @@ const void *sim_kafka_receive(struct sim_kafka *k, const char *name, uint32_t ti
     struct cursor in = {.data = k->reply.data + 8, .size_bytes = size_bytes - 8};
     kafka_arena_free(&k->arena);
     void *reply = kafka_allocate(&k->arena, 1, api->reply->size_bytes);
-    CHECK(!apis_reply_has_tags(api, api->highest_version) || kafka_skip_tags(&in));
-    CHECK(kafka_decode(api->reply, api->highest_version, &in, &k->arena, reply));
+    CHECK(!apis_reply_has_tags(api, version) || kafka_skip_tags(&in));
+    CHECK(kafka_decode(api->reply, version, &in, &k->arena, reply));
     CHECK(in.offset == in.size_bytes);
     return reply;
 }

@@ -14,8 +14,10 @@ struct sim_kafka {
     uint64_t member;       /* 0: the next connection goes to any */
     struct sim_conn *conn; /* NULL: it is closed */
     bool is_open;
+    int version;     /* of requests and replies; 0: the highest */
+    bool holds_back; /* the next request waits in `held` for sim_kafka_release */
     int64_t n_sent, n_taken;
-    struct buffer in, reply;
+    struct buffer in, reply, held;
     struct kafka_arena arena; /* of the last reply */
     struct mutex lock;
     struct cond changed;
@@ -28,8 +30,9 @@ bool sim_kafka_connect(struct sim_kafka *k);
 /* Closes the connection. The next one goes to any member. */
 void sim_kafka_close(struct sim_kafka *k);
 
-/* Sends a request in the highest version, if the connection is open. */
+/* Sends a request, if the connection is open. */
 void sim_kafka_send(struct sim_kafka *k, const char *api, const void *request);
+void sim_kafka_release(struct sim_kafka *k);
 /* Returns the next reply, which is valid until the one after it. After the timeout or the end of
  * the connection, closes that and returns NULL. */
 const void *sim_kafka_receive(struct sim_kafka *k, const char *api, uint32_t timeout_ms);

@@ -27,20 +27,24 @@ struct kafka_producer {
     size_t n;
 };
 
-static void add_batch(struct kafka_producer *p) {
-    struct sim_tenant *t = p->k->t;
-    uint32_t n = (uint32_t)sim_tenant_pick(t, 1, 6);
+struct sim_append sim_kafka_plan(struct sim_tenant *t, unsigned log, uint32_t n) {
     uint64_t now_ms = sim_node_wall_us(t->sim, 1) / 1000;
-    const struct sim_append plan = {
-        .log = p->log,
+    return (struct sim_append){
+        .log = log,
         .single = n == 1,
         .n_records = n,
         .value_max = sim_tenant_one_in(t, 10) ? 3000 : 40,
-        .percent_keyed = p->log == SIM_OTHER_TOPIC ? 97 : 70,
+        .percent_keyed = log == SIM_OTHER_TOPIC ? 97 : 70,
         .percent_deletes = 20,
         .has_extras = true,
-        .batch_ms = now_ms + (sim_tenant_one_in(t, 8) ? sim_tenant_pick(t, 0, MOST_SKEW_MS) : 0),
-        .follows = p->id >= 0 ? p->last_append : 0};
+        .batch_ms = now_ms + (sim_tenant_one_in(t, 8) ? sim_tenant_pick(t, 0, MOST_SKEW_MS) : 0)};
+}
+
+static void add_batch(struct kafka_producer *p) {
+    struct sim_tenant *t = p->k->t;
+    uint32_t n = (uint32_t)sim_tenant_pick(t, 1, 6);
+    struct sim_append plan = sim_kafka_plan(t, p->log, n);
+    plan.follows = p->id >= 0 ? p->last_append : 0;
     uint32_t append = sim_oracle_part(t->sim, &plan);
     p->window[p->n++] = (struct batch){.append = append, .first_sequence = p->next_sequence};
     p->next_sequence += n;
@@ -48,17 +52,17 @@ static void add_batch(struct kafka_producer *p) {
 }
 
 /* Uses the encoder for consumers, and adds the producer. Some clients omit the latest time. */
-static struct buffer encode(const struct kafka_producer *p, const struct batch *batch) {
-    struct sim *sim = p->k->t->sim;
+struct buffer sim_kafka_encode(struct sim *sim, uint32_t append, int64_t id, int64_t epoch,
+                               uint32_t sequence) {
     struct block_builder builder;
     struct block_header h = {0};
     struct kafka_batches out = {0};
     struct slice key, value;
     replog_record r;
     block_begin(&builder);
-    for (uint32_t i = 0; i < sim_oracle_plan(sim, batch->append)->n_records; i++) {
-        const struct extras extras = sim_oracle_extras(sim, batch->append, i);
-        replog_op op = sim_oracle_record(sim, batch->append, i, &key, &value);
+    for (uint32_t i = 0; i < sim_oracle_plan(sim, append)->n_records; i++) {
+        const struct extras extras = sim_oracle_extras(sim, append, i);
+        replog_op op = sim_oracle_record(sim, append, i, &key, &value);
         CHECK(!block_add_with(&builder, op, key, value, &extras, NULL));
     }
     struct blob *block = block_finish(&builder, &h.n_records, &h.flags);
@@ -66,22 +70,25 @@ static struct buffer encode(const struct kafka_producer *p, const struct batch *
         CHECK(kafka_batches_add(&out, &r, at.index, 0, SIZE_MAX));
     blob_unref(block);
     kafka_batches_finish(&out);
-    kafka_put(out.bytes.data + KAFKA_AT_PRODUCER, 8, p->id);
-    kafka_put(out.bytes.data + KAFKA_AT_EPOCH, 2, p->epoch);
-    kafka_put(out.bytes.data + KAFKA_AT_SEQUENCE, 4, batch->first_sequence);
-    if (batch->append % 5 == 0) kafka_put(out.bytes.data + KAFKA_AT_LATEST_TIME, 8, -1);
+    kafka_put(out.bytes.data + KAFKA_AT_PRODUCER, 8, id);
+    kafka_put(out.bytes.data + KAFKA_AT_EPOCH, 2, epoch);
+    kafka_put(out.bytes.data + KAFKA_AT_SEQUENCE, 4, sequence);
+    if (sim_oracle_plan(sim, append)->attempt)
+        out.bytes.data[KAFKA_AT_ATTRIBUTES + 1] |= KAFKA_TRANSACTIONAL;
+    if (append % 5 == 0) kafka_put(out.bytes.data + KAFKA_AT_LATEST_TIME, 8, -1);
     kafka_batch_seal(out.bytes.data, out.bytes.size_bytes);
-    if (batch->append % 3 == 0) return out.bytes;
+    if (append % 3 == 0) return out.bytes;
     struct buffer compressed = {0};
     kafka_batch_compress((struct slice){out.bytes.data, out.bytes.size_bytes},
-                         KAFKA_GZIP + batch->append % 4, &compressed);
+                         KAFKA_GZIP + append % 4, &compressed);
     buffer_free(&out.bytes);
     return compressed;
 }
 
 static void send_batch(struct kafka_producer *p, const struct batch *b) {
     if (!b->may_be_logged) sim_oracle_batch_refused(p->k->t->sim, b->append);
-    struct buffer bytes = encode(p, b);
+    struct buffer bytes =
+        sim_kafka_encode(p->k->t->sim, b->append, p->id, p->epoch, b->first_sequence);
     struct kafka_produce_partition partition = {0, {bytes.data, bytes.size_bytes}};
     struct kafka_produce_topic topic = {slice_of_text(sim_log_name(p->log)), {&partition, 1}};
     const struct kafka_produce_request request = {.acks = sim_tenant_one_in(p->k->t, 3) ? 1 : -1,
@@ -163,7 +170,8 @@ void sim_kafka_produce(struct sim_tenant *t) {
     struct sim_kafka k;
     struct kafka_producer p = {.k = &k, .log = sim_kafka_draw_topic(t), .id = -1};
     sim_kafka_init(&k, t, SIM_ADMIN);
-    if (p.log == SIM_LASTING_TOPIC && !sim_tenant_one_in(t, 4))
+    bool leaves_slots = t->sim->has_txns && t->sim->core_options.max_producers;
+    if (p.log == SIM_LASTING_TOPIC && !leaves_slots && !sim_tenant_one_in(t, 4))
         p.id = (int64_t)(rng_next(&t->rng) >> 1);
     if (p.id >= 0 && sim_tenant_one_in(t, 3)) /* as after an earlier topic with this name */
         p.next_sequence = (uint32_t)sim_tenant_pick(t, 1, 1000);

@@ -16,6 +16,7 @@ struct position {
     bool is_wanted, is_in_session;
     int64_t offset, sent_offset;
     int64_t start_offset, end_offset; /* of the last answer; -1: the next reply must have one */
+    int64_t stable_offset;
 };
 
 struct session_reader {
@@ -23,6 +24,7 @@ struct session_reader {
     struct site site; /* whose rack it names */
     int64_t session, epoch, max_bytes;
     struct position positions[N_TOPICS];
+    bool reads_committed;
     /* Of the last fetch */
     uint64_t floor, next_member;
     struct replica_view before; /* of its member; term 0: that did not run */
@@ -49,6 +51,7 @@ static void send_fetch(struct session_reader *x, uint32_t wait_ms) {
     struct kafka_index first = {0};
     struct kafka_fetch_request request = {.max_wait_ms = wait_ms,
                                           .min_bytes = 1,
+                                          .isolation_level = x->reads_committed,
                                           .max_bytes = x->max_bytes,
                                           .session_id = x->session,
                                           .session_epoch = x->epoch,
@@ -111,7 +114,7 @@ static void check_role(const struct session_reader *x, const struct kafka_fetche
             "sends a consumer to an absent member");
 }
 
-static int64_t offset_after(struct slice batches, int64_t offset) {
+int64_t sim_kafka_offset_after(struct slice batches, int64_t offset) {
     for (size_t at = 0; at < batches.size_bytes;) {
         const uint8_t *batch = batches.data + at;
         offset = kafka_get(batch, 8) + kafka_get(batch + KAFKA_AT_LAST_DELTA, 4) + 1;
@@ -130,7 +133,9 @@ static void take_answer(struct session_reader *x, size_t i,
                                     .end_offset = got->high_watermark,
                                     .offset = p->offset,
                                     .batches = got->records,
-                                    .time_ms = -1};
+                                    .time_ms = -1,
+                                    .stable_offset = got->last_stable_offset,
+                                    .reads_committed = x->reads_committed};
     require(x, p->is_in_session, "kafka-session", "answers for a forgotten partition");
     check_role(x, got);
     if (got->preferred_read_replica < 0) sim_oracle_partition(x->k.t->sim, &a);
@@ -138,7 +143,8 @@ static void take_answer(struct session_reader *x, size_t i,
     if (got->error_code == KAFKA_NOT_LEADER) x->next_member = 0;
     p->start_offset = got->log_start_offset;
     p->end_offset = got->high_watermark;
-    p->offset = offset_after(got->records, p->offset);
+    p->stable_offset = got->last_stable_offset;
+    p->offset = sim_kafka_offset_after(got->records, p->offset);
     if (got->high_watermark < 0)
         p->offset = (int64_t)sim_oracle_log(x->k.t->sim, logs[i]).next_offset;
 }
@@ -148,6 +154,7 @@ static void check_omitted(struct session_reader *x, size_t i, bool has_records) 
     const struct position *p = &x->positions[i];
     const struct kafka_fetched_partition same = {.log_start_offset = p->start_offset,
                                                  .high_watermark = p->end_offset,
+                                                 .last_stable_offset = p->stable_offset,
                                                  .preferred_read_replica = -1};
     if (!p->is_in_session) return;
     require(x, p->end_offset >= 0, "kafka-session",
@@ -181,6 +188,7 @@ static bool take_fetch(struct session_reader *x) {
 static void begin(struct session_reader *x, struct sim_tenant *t) {
     *x = (struct session_reader){.max_bytes = sim_tenant_one_in(t, 4) ? 1 : 1 << 20};
     sim_kafka_init(&x->k, t, SIM_ADMIN);
+    x->reads_committed = t->sim->has_txns && !sim_tenant_one_in(t, 3);
     x->site = sim_port_site(t->sim, sim_tenant_pick(t, 0, sim_n_nodes(t->sim)));
     for (size_t i = 0; i < N_TOPICS; i++)
         x->positions[i] =

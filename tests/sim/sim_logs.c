@@ -102,6 +102,7 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
         r.retain_ms =
             sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
     if (what == LOG_CREATE && sim_tenant_one_in(t, 3)) r.flags = LOG_NO_KV;
+    if (what == LOG_CREATE && t->sim->has_txns && log == 1) r.flags = LOG_NO_KV;
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
     if (what == LOG_CREATE && t->sim->has_extras && sim_tenant_one_in(t, 3)) {
         r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);
@@ -259,7 +260,7 @@ void sim_logs_main(void *arg) {
     sim_tenant_init(&t, c);
     if (sim_logs_must_settle(sim)) sim_logs_verify_follow(&t, 1);
     while (c->n_tasks > 0) sim_thread_sleep(LOOK_US);
-    fill_wal(&t);
+    if (!sim->has_txns) fill_wal(&t);
     sim_caller_free(&t.caller);
     verify_retention(sim);
     c->finished = true;

@@ -9,6 +9,7 @@
 #include "sim_extras.h"
 #include "sim_impl.h"
 #include "sim_logs.h"
+#include "sim_oracle_txns.h"
 #include "sim_rpc.h"
 #include "wire/consumer.h"
 #include "wire/get_many.h"
@@ -179,6 +180,7 @@ void sim_logs_verify_follow(struct sim_tenant *t, unsigned log) {
     sim_caller_init(&writer.caller, t->sim, t->caller.who);
     uint64_t seq = t->caller.is_over ? 0 : sim_logs_append_one(&writer, log, 0);
     sim_caller_free(&writer.caller);
+    if (seq > sim_oracle_stable_seq(t->sim, log)) seq = 0;
     if (seq) sim_thread_sleep(WAKES_US);
     const struct blob *last =
         t->caller.n_replies ? t->caller.replies[t->caller.n_replies - 1] : NULL;

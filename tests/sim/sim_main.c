@@ -140,6 +140,14 @@ static void print_jobs(const struct sim_counters *c) {
            c->late_uses, c->doubts, c->lone_jobs, c->dead_letters, c->returned_jobs);
 }
 
+static void print_txns(const struct sim_counters *c) {
+    printf("transactions: %" PRIu64 " commits, %" PRIu64 " with offsets, %" PRIu64
+           " aborts, %" PRIu64 " timeouts, %" PRIu64 " delayed requests, %" PRIu64
+           " fillers, %" PRIu64 " SETTLE, %" PRIu64 " TRIM\n",
+           c->txn_commits, c->txn_inputs, c->txn_aborts, c->txn_timeouts, c->txn_delays, c->fillers,
+           c->settles, c->txn_trims);
+}
+
 static void print_result(const struct result *r) {
     printf("seed %" PRIu64 ": %u nodes, %" PRIu64 " virtual s, %" PRIu64 " events, %" PRIu64
            " appends acknowledged, %" PRIu64 " leaders, faults: ",
@@ -326,6 +334,7 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
     printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);
+    print_txns(&t.counters);
     print_excuses(t.counters.excuses, t.excused, t.runs);
     return t.failed ? 1 : 0;
 }

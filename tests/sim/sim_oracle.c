@@ -323,6 +323,8 @@ static void check_condition(struct oracle *o, const struct block_header *h, uint
     if (p->log && !log)
         sim_fail(o->sim, "[no-log] append %" PRIu32 " is logged without the log of its condition",
                  number);
+    oracle_txn_require(o, !log || !log->first_txn_seq, "no-kv",
+                       "has a condition after transactions");
     uint64_t actual_seq = log ? log->data_seq : o->last_data_seq;
     if (p->condition_key != SIM_ANY_KEY) {
         const struct oracle_key *k = &(log ? log->keys : o->keys)[p->condition_key];
@@ -379,7 +381,9 @@ static void add_append(struct oracle *o, const struct block_header *h, const uin
                  h->first_seq);
     if (b->append == ORACLE_PROBE) return;
     struct oracle_append *a = &o->appends[b->append];
-    if (a->log_first_seq)
+    a->is_repeated = a->plan.attempt && a->log_first_seq &&
+                     a->log_first_seq < sim_oracle_log(o->sim, a->plan.log).id;
+    if (a->log_first_seq && !a->is_repeated)
         sim_fail(o->sim,
                  "[exactly-once] append %" PRIu32 " (%s%s) is in the log twice, at %" PRIu64 " "
                  "and %" PRIu64,

@@ -64,6 +64,7 @@ struct sim_append {
     /* A batch of Kafka's protocol: each record has a time soon after this one. 0: it is none. */
     uint64_t batch_ms;
     uint32_t follows; /* the number of the batch that must be logged before it, plus 1; 0: none */
+    uint32_t attempt; /* see sim_oracle_txns.h; 0: it is not transactional */
 };
 /* Makes up an append, and returns its number. The appends of a lane must be made up in the order in
  * which they are submitted. */

@@ -56,7 +56,8 @@ static void check_lag(const struct oracle *o, const struct oracle_log *log, unsi
 }
 
 void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uint64_t seq) {
-    if (log->records && oracle_is_compacted(log, log->records - 1))
+    if (log->records && oracle_is_compacted(log, log->records - 1) &&
+        !oracle_is_aborted(log, log->records - 1))
         sim_fail(o->sim, "[compaction] seq %" PRIu64 " removes the last record of a log", seq);
     for (unsigned key = 0; key < o->n_keys; key++) {
         const struct oracle_key *k = &log->keys[key];
@@ -106,6 +107,8 @@ static const char *add_entry(struct oracle *o, struct oracle_log *log, const str
             !oracle_matches(o, b->append, index, r.op, (struct slice){r.key, r.key_bytes},
                             (struct slice){r.value, r.value_bytes}))
             why = "changes a record";
+        if (oracle_is_aborted(log, k.offset) || b->first_seq >= oracle_stable_seq(log))
+            why = "keeps an aborted or undecided record";
         log->kept.data[k.offset] |= HAS_RECORD;
     }
     kept_list_free(&list);
@@ -140,11 +143,21 @@ void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct 
     oracle_check_kept(o, log, seq);
 }
 
+/* With a minimum lag, a pass may not know the age of an untrimmed write. It then removes a record
+ * only if a later one is kept. Returns true if the writes from index i on permit that delay. */
+static bool awaits_trim(const struct oracle_log *log, const struct oracle_key *k, size_t i) {
+    if (!log->min_lag_ms) return false;
+    for (; i < k->n && k->writes[i].seq <= log->lost_seq; i++)
+        if (is_kept(log, offset_of(log, &k->writes[i]))) return false;
+    return i < k->n;
+}
+
 bool oracle_keeps_too_much(const struct oracle_log *log) {
     for (const struct oracle_key *k = log->keys; log->compacts && k < log->keys + ORACLE_MAX_KEYS;
          k++)
         for (size_t i = 1; i < k->n && k->writes[i].seq <= log->lost_seq; i++)
-            if (!k->writes[i - 1].deleted && is_kept(log, offset_of(log, &k->writes[i - 1])))
+            if (!k->writes[i - 1].deleted && is_kept(log, offset_of(log, &k->writes[i - 1])) &&
+                !awaits_trim(log, k, i))
                 return true;
     return false;
 }

@@ -2,10 +2,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "kafka/group_record.h"
+#include "kafka/txn_record.h"
 #include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "sim_oracle_kafka.h"
+#include "sim_oracle_txns.h"
 
 enum { MAX_KEYS = 32, MAX_OWNED = 2 };
 
@@ -66,10 +67,14 @@ static void note_group(struct oracle *o, struct group_key *k, uint64_t seq,
     k->assignments_hash = sum;
 }
 
-/* The metadata of an offset has the generation of its committer. */
-static void note_offset(struct oracle *o, uint64_t seq, const struct group_record *r) {
+/* The metadata of an offset has the generation of its committer, or its attempt. */
+static void note_offset(struct oracle *o, const struct part *part, uint64_t seq,
+                        const struct group_record *r) {
     int64_t generation = kafka_get(r->offset.metadata.data, 4);
-    if (generation < find_key(o->groups, key_hash(r->name, (struct slice){0}))->assigned_generation)
+    if (slice_compare(r->name, slice_of_text(SIM_TXN_GROUP)) == 0)
+        oracle_txn_offset(o, part, r->offset.offset, (uint32_t)generation);
+    else if (generation <
+             find_key(o->groups, key_hash(r->name, (struct slice){0}))->assigned_generation)
         sim_fail(o->sim,
                  "[group] seq %" PRIu64 " commits an offset of generation %" PRId64
                  ", after the assignment of a later one",
@@ -105,25 +110,28 @@ static void note_consumer(struct oracle *o, struct group_key *k, uint64_t seq,
     }
 }
 
-static void note_record(struct oracle *o, struct oracle_log *log, const replog_record *record) {
+static void note_record(struct oracle *o, struct oracle_log *log, const struct part *part,
+                        const replog_record *record) {
     const struct slice key = {record->key, record->key_bytes};
     const struct slice value = {record->value, record->value_bytes};
     struct kafka_arena arena = {0};
-    struct group_record r;
-    bool is_put = group_record_decode(key, value, &arena, &r);
-    CHECK(is_put == (record->op == REPLOG_OP_PUT));
+    struct group_record r = {.name = key};
+    bool is_put = record->op == REPLOG_OP_PUT, is_of_txn = txn_record_has_key(key);
+    CHECK(is_of_txn || is_put == group_record_decode(key, value, &arena, &r));
     bool has_type = r.kind >= RECORD_CONSUMER_GROUP;
     struct group_key *k = find_key(o->groups, key_hash(r.name, has_type ? key : r.log));
     log->content -= k->content;
     k->content = is_put ? oracle_entry_hash('k', log->id, key, record->seq, value) : 0;
     log->content += k->content;
-    if (has_type) {
+    if (is_of_txn) {
+        oracle_txn_id(o, part, key, value);
+    } else if (has_type) {
         note_consumer(o, k, record->seq, &r);
     } else if (!is_put) {
         k->assigned_generation = 0;
         add_fact(o->groups, (struct fact){record->seq, k->hash, 0, -1, 0});
     } else if (r.log.size_bytes) {
-        note_offset(o, record->seq, &r);
+        note_offset(o, part, record->seq, &r);
     } else {
         note_group(o, k, record->seq, &r.group);
     }
@@ -132,16 +140,21 @@ static void note_record(struct oracle *o, struct oracle_log *log, const replog_r
 
 bool oracle_note_groups(struct oracle *o, const struct block_header *h, const uint8_t *bytes) {
     replog_record r;
-    if (!(h->flags & BLOCK_LOG) || (h->flags & BLOCK_CONTROL) ||
-        oracle_log_number(o, block_log_name(bytes, h->length)) != SIM_GROUP_LOG)
+    struct part_walk parts = {0};
+    struct part part;
+    if ((h->flags & BLOCK_CONTROL) || !parts_next(bytes, h, &parts, &part) ||
+        oracle_log_number(o, part.log) != SIM_GROUP_LOG)
         return false;
     struct oracle_log *log = oracle_find_log(o, SIM_GROUP_LOG);
-    const struct oracle_block b = oracle_block_of(h, REPLOG_OP_PUT);
     if (!o->groups) o->groups = calloc(1, sizeof *o->groups);
     CHECK(log && o->groups);
-    oracle_add_part(log, &b);
-    for (struct block_walk at = {0}; block_next(bytes, h, &at, &r);)
-        if (r.op != REPLOG_OP_COMMIT) note_record(o, log, &r);
+    do {
+        const struct oracle_block b = oracle_stored_block(h, &part);
+        oracle_add_part(log, &b);
+        for (struct block_walk at = {0}; part_next_record(&part, &at, &r);)
+            if (r.op != REPLOG_OP_COMMIT) note_record(o, log, &part, &r);
+        if (part.kind >= PART_COMMIT) oracle_txn_end(o, &part);
+    } while (parts_next(bytes, h, &parts, &part));
     return true;
 }
 

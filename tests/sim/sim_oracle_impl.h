@@ -38,6 +38,7 @@ struct oracle_append {
                                            error's text */
     uint64_t log_first_seq, log_last_seq, log_term; /* in the committed log; 0: not there */
     struct rejected_record rejected; /* from the log or from the answer, whichever came first */
+    bool is_repeated; /* a later topic with the same name has taken this batch again */
 };
 
 /* A block of the committed log. If it has parts, only those in the named logs have its records. */
@@ -95,9 +96,11 @@ struct oracle_consumer {
 /* A block that the stores have, or had. */
 struct oracle_part {
     struct oracle_block block;
-    uint64_t bytes, records; /* of its log, up to its end */
-    uint64_t dropped_at;     /* the seq of the record that dropped it; UINT64_MAX: none */
-    uint64_t piece_seq;      /* the end of its piece in the archive; 0: it was not moved there */
+    uint64_t bytes, records;  /* of its log, up to its end */
+    uint64_t dropped_at;      /* the seq of the record that dropped it; UINT64_MAX: none */
+    uint64_t piece_seq;       /* the end of its piece in the archive; 0: it was not moved there */
+    uint64_t txn, decided_at; /* the seq of the end; UINT64_MAX: it is open. Both 0: it is plain */
+    bool is_aborted, has_entry; /* has_entry: the last block of an abort that the stores know */
 };
 
 /* A consumer of a named log, after the record at `seq`. */
@@ -133,6 +136,9 @@ struct oracle_log {
     size_t n_timers, timers_capacity;
     struct oracle_key keys[ORACLE_MAX_KEYS];
     uint64_t content, key_content[ORACLE_MAX_KEYS]; /* see sim_logs_model */
+    /* All 0 until its first transactional batch */
+    uint64_t first_txn_seq, settled_seq, n_aborted;
+    size_t n_stable, n_settled; /* of its parts */
 };
 
 struct oracle_carry {
@@ -198,6 +204,7 @@ struct oracle {
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */
     struct oracle_groups *groups;   /* NULL: none was stored yet */
     struct oracle_archive *archive; /* NULL: it has no archive */
+    struct oracle_txns *txns;       /* NULL: there was no transactional id yet */
     struct oracle_node nodes[SIM_MAX_NODES + 1];
 };
 
@@ -224,6 +231,8 @@ bool oracle_has_ttl(struct oracle *o, uint32_t append);
 
 /* ---- sim_oracle_parts.c */
 void oracle_need_extras_level(const struct oracle *o, const char *what);
+/* Returns the block that the stores must have for a part. */
+struct oracle_block oracle_stored_block(const struct block_header *h, const struct part *part);
 /* Checks and notes the records of a client's block. */
 void oracle_add_records(struct oracle *o, const struct block_header *h, const uint8_t *bytes,
                         uint32_t append);
@@ -299,6 +308,39 @@ bool oracle_keeps_too_much(const struct oracle_log *log);
 /* Checks and notes a block with data if it belongs to the log of the groups. Returns true if so. */
 bool oracle_note_groups(struct oracle *o, const struct block_header *h, const uint8_t *bytes);
 void oracle_groups_free(struct oracle *o);
+
+/* ---- sim_oracle_txns.c. `part` belongs to the block that is being committed. */
+void oracle_txns_free(struct oracle *o);
+/* Returns the part of the open transactions in the content of a store. */
+uint64_t oracle_txns_content(const struct oracle *o);
+/* Fails with that fault of the block, unless the rule holds. */
+void oracle_txn_require(const struct oracle *o, bool holds, const char *rule, const char *fault);
+/* Check and note any batch, the record of an id, an offset of SIM_TXN_GROUP, and then an end. */
+void oracle_txn_batch(struct oracle *o, const struct part *part, uint32_t append);
+void oracle_txn_id(struct oracle *o, const struct part *part, struct slice key, struct slice value);
+void oracle_txn_offset(struct oracle *o, const struct part *part, int64_t offset, uint32_t attempt);
+void oracle_txn_end(struct oracle *o, const struct part *part);
+
+/* ---- sim_oracle_txns_logs.c */
+/* Returns the seq of the stable place; UINT64_MAX: no transaction is open. `log` may be NULL. */
+uint64_t oracle_stable_seq(const struct oracle_log *log);
+/* Returns the last stable offset after the record at `seq`. */
+uint64_t oracle_stable_offset(const struct oracle_log *log, uint64_t seq);
+/* Returns the seq up to which a call after `seq` must see the log. */
+uint64_t oracle_owed_seq(const struct oracle_log *log, uint64_t seq);
+bool oracle_is_aborted(const struct oracle_log *log, uint64_t offset);
+/* Returns the oracle_entry_hash of an entry of a transaction. */
+uint64_t oracle_txn_entry(char kind, uint64_t id, uint64_t txn, uint64_t seq, struct slice value);
+/* Returns the part of a log's open transactions and their state in the content of a store. */
+uint64_t oracle_log_txns_content(const struct oracle *o, const struct oracle_log *log);
+/* Adds the first transactional block of a log, or any later block. */
+void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
+                          uint64_t txn);
+void oracle_decide(struct oracle *o, struct oracle_log *log, const struct part *end);
+void oracle_settle(struct oracle *o, struct oracle_log *log, const struct log_record *r);
+/* Checks and notes a TRIM that is about to drop the first n parts. */
+void oracle_trim_txns(struct oracle *o, struct oracle_log *log, size_t n,
+                      const struct log_record *r);
 
 /* ---- sim_oracle_logs_read.c */
 /* Returns the next log from `log` on that had the name at `floor` or later, or NULL. */

@@ -7,6 +7,7 @@
 
 #include "record/levels.h"
 #include "sim_oracle_jobs_impl.h"
+#include "sim_oracle_txns.h"
 
 enum {
     PARKED_TIMES = REPLOG_MAX_PARKED_JOBS / REPLOG_MAX_OPEN_JOBS,
@@ -134,6 +135,10 @@ static void add_jobs(struct oracle_queue *q, const struct oracle_block *b, uint6
         q->jobs[q->n++] =
             (struct oracle_job){.seq = seq, .time_us = b->time_us, .stage = STAGE_WAITING};
     }
+    for (; q->n_opened < q->n && q->jobs[q->n_opened].seq < q->first_seq; q->n_opened++) {
+        q->jobs[q->n_opened].stage = STAGE_ENDED; /* their dead letters may return */
+        q->first_unfinished += q->first_unfinished == q->n_opened;
+    }
 }
 
 void oracle_jobs_end(struct oracle *o, unsigned log) {
@@ -154,6 +159,7 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing,
                                .id = id,
                                .ended_seq = UINT64_MAX,
                                .changed_seq = id,
+                               .first_seq = position,
                                .sharing = sharing,
                                .policy = *policy};
     o->jobs->newest = o->jobs->present[log] = q;
@@ -161,9 +167,10 @@ static void place(struct oracle *o, unsigned log, replog_sharing sharing,
     for (uint64_t seq = position; (b = oracle_block_at(o, seq, &hint)); seq = b->last_seq + 1)
         if (!log && !b->is_foreign) add_jobs(q, b, position);
     const struct oracle_log *named = oracle_find_log(o, log);
-    for (size_t i = 0; named && i < named->n; i++) add_jobs(q, &named->parts[i].block, 0);
-    for (; q->n_opened < q->n && q->jobs[q->n_opened].seq < position; q->first_unfinished++)
-        q->jobs[q->n_opened++].stage = STAGE_ENDED; /* their dead letters may return */
+    for (size_t i = 0; named && i < named->n; i++)
+        if (!named->parts[i].is_aborted &&
+            named->parts[i].block.first_seq < oracle_stable_seq(named))
+            add_jobs(q, &named->parts[i].block, 0);
     set_tally(q, (struct oracle_tally){.next_seq = position,
                                        .passed = log ? 0 : o->n_counted - (id - position),
                                        .counted_seq = log ? id : position});
@@ -427,6 +434,8 @@ static const char *judge_tally(const struct oracle *o, const struct oracle_queue
     if ((q->n_opened > 0 && t->next_seq <= q->jobs[q->n_opened - 1].seq) ||
         t->next_seq > (q->n_opened < q->n ? q->jobs[q->n_opened].seq : o->end_seq + 1))
         return "next seq";
+    if (t->next_seq > max_u64(q->first_seq, sim_oracle_stable_seq(o->sim, q->log)))
+        return "next seq, which passes the stable place";
     if ((t->oldest_us || q->n_open) && (oldest == q->n || t->oldest_us != q->jobs[oldest].time_us))
         return "time of the oldest job";
     if (q->log) return NULL;
@@ -461,8 +470,10 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
     t.n_skipped = t.n_parked & HAS_SKIPPED ? cursor_u32(&c) : 0;
     t.n_parked &= ~HAS_SKIPPED;
     CHECK(cursor_u8(&c) == strlen(SIM_SHARED_NAME) && cursor_bytes(&c, strlen(SIM_SHARED_NAME)));
-    if (c.offset == c.size_bytes && !is_useful(&q->tally, &t) && !pieces.size_bytes &&
-        memcmp(&letters, &q->letters, sizeof letters) == 0)
+    uint64_t aborted_seq = sim_oracle_aborted_block(o->sim, log, q->tally.next_seq).first_seq;
+    bool passes_aborted = aborted_seq && t.next_seq > q->tally.next_seq;
+    if (c.offset == c.size_bytes && !passes_aborted && !is_useful(&q->tally, &t) &&
+        !pieces.size_bytes && memcmp(&letters, &q->letters, sizeof letters) == 0)
         sim_fail(o->sim, "[idle-work] the WORK at %" PRIu64 " changes nothing", r->seq);
     while (c.offset < c.size_bytes) change_job(o, q, &c, &letters);
     oracle_take_letters(o, q, &letters, pieces);
@@ -522,6 +533,7 @@ struct sim_queue sim_oracle_queue(struct sim *sim, unsigned log) {
                               .floor = o->end_seq,
                               .id = q->id,
                               .changed_seq = q->changed_seq,
+                              .stable_seq = sim_oracle_stable_seq(sim, log),
                               .n_jobs = q->n,
                               .n_opened = q->n_opened,
                               .first_unfinished = q->first_unfinished,

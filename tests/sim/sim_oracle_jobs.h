@@ -18,6 +18,7 @@ void sim_oracle_jobs_begin(struct sim *sim, uint32_t max_open);
 /* ---- The committed state (sim_oracle_jobs.c) */
 
 struct sim_queue {
+    uint64_t stable_seq; /* see sim_oracle_stable_seq */
     unsigned log;
     uint64_t floor;       /* the end of the log */
     uint64_t id;          /* 0: there is no shared consumer, and the other fields are 0 */

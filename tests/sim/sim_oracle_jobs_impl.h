@@ -51,6 +51,7 @@ struct oracle_queue {
     unsigned log;
     uint64_t id, ended_seq; /* ended_seq UINT64_MAX: it exists */
     uint64_t changed_seq;
+    uint64_t first_seq;   /* its first position */
     uint64_t managed_seq; /* of its last SET, or seek without effect */
     replog_sharing sharing;
     struct job_policy policy;

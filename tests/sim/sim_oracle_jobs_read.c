@@ -207,7 +207,7 @@ void sim_oracle_change_answered(struct sim *sim, const struct sim_queue *before,
     const struct oracle_job *job = oracle_find_job(q, seq);
     if (job && job->returned_seq > before->floor) return;
     if (status == REPLOG_NOT_FOUND && is_skip && q->log && job && seq <= before->floor &&
-        !oracle_is_finished(job))
+        seq < before->stable_seq && !oracle_is_finished(job))
         sim_fail(sim, "[job-skip] job %" PRIu64 " is not finished, but is not found", seq);
     if (status != REPLOG_OK) return;
     for (size_t i = q->first_unfinished; !seq && i < q->n_opened; i++)
@@ -260,8 +260,9 @@ void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
     const struct oracle_log *log = q->log ? oracle_find_log(oracle_of(sim), q->log) : NULL;
     bool is_exact =
         !log || before->n_opened == q->n || q->jobs[before->n_opened].seq > log->moved_seq;
+    bool counts_aborted = log && log->first_txn_seq;
     if ((is_exact && c->jobs.waiting + q->n_opened + q->n_skipped < before->n_jobs) ||
-        (is_exact && before->is_counted &&
+        (is_exact && before->is_counted && !counts_aborted &&
          c->jobs.waiting > q->n - before->n_opened - before->n_skipped) ||
         (is_same && (c->jobs.open != q->tally.n_open || c->jobs.parked != q->tally.n_parked)))
         sim_fail(sim,

@@ -39,7 +39,7 @@ void sim_oracle_batch_acked(struct sim *sim, uint32_t append, uint64_t offset) {
     if (sim_has_lost(sim) || (!o->appends[append].log_first_seq && !oracle_catch_up(o))) return;
     const struct oracle_append *a = &o->appends[append];
     const struct oracle_part *p = oracle_part_at(o, a->log_first_seq);
-    if (!p || p->records - a->plan.n_records != offset)
+    if (!p || (p->records - a->plan.n_records != offset && !a->is_repeated))
         sim_fail(sim,
                  "[kafka-acked] batch %" PRIu32 " was acknowledged at offset %" PRIu64
                  ", but is %s",
@@ -88,16 +88,36 @@ static bool is_sealed(struct slice batch) {
     return is_same;
 }
 
+static bool is_omitted(const struct oracle_log *log, const struct sim_partition *a,
+                       int64_t offset) {
+    return oracle_is_compacted(log, (uint64_t)offset) ||
+           (a->reads_committed && oracle_is_aborted(log, (uint64_t)offset));
+}
+
+/* Returns true if a filler passes only omitted records, and moves *offset behind them. */
+static bool is_filler(const struct oracle_log *log, const struct sim_partition *a,
+                      struct slice batch, int64_t *offset) {
+    int64_t last = kafka_get(batch.data, 8);
+    if (!log->first_txn_seq || *offset > last || !is_sealed(batch)) return false;
+    while (*offset <= last && is_omitted(log, a, *offset)) ++*offset;
+    return *offset > last;
+}
+
 /* Returns true if the batch has the records from *offset on, and moves *offset behind them. */
-static bool is_batch(struct oracle *o, const struct oracle_log *log, struct slice batch,
-                     int64_t *offset) {
+static bool is_batch(struct oracle *o, const struct oracle_log *log, const struct sim_partition *a,
+                     struct slice batch, int64_t *offset) {
     struct kafka_records records = {0};
     int64_t first = kafka_get(batch.data, 8);
+    if (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_CONTROL) {
+        sim_counters(o->sim)->fillers++;
+        return is_filler(log, a, batch, offset);
+    }
     bool is_right = is_sealed(batch) && !kafka_records_open(&records, batch);
     for (struct kafka_record r; is_right && records.n_left > 0; ++*offset) {
         int64_t own = kafka_records_next(&records, &r) ? -1 : first + r.delta;
-        while (*offset < own && oracle_is_compacted(log, (uint64_t)*offset)) ++*offset;
-        is_right = *offset == own && own < (int64_t)log->records && !records.is_unusual;
+        while (*offset < own && is_omitted(log, a, *offset)) ++*offset;
+        is_right = *offset == own && own < (int64_t)log->records && !records.is_unusual &&
+                   !(a->reads_committed && oracle_is_aborted(log, (uint64_t)own));
         if (!is_right) break;
         if (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME)
             r.extras.time_ms = kafka_get(batch.data + KAFKA_AT_LATEST_TIME, 8);
@@ -116,10 +136,12 @@ static const char *explain_fetch(struct oracle *o, const struct oracle_log *log,
     if (offset < start_at(log, a->floor) || offset > a->end_offset) return "it is out of range";
     for (struct slice rest = a->batches; rest.size_bytes > 0;) {
         size_t n = KAFKA_AT_LEADER_EPOCH + (size_t)kafka_get(rest.data + KAFKA_AT_LENGTH, 4);
-        if (n > rest.size_bytes || !is_batch(o, log, (struct slice){rest.data, n}, &offset))
+        if (n > rest.size_bytes || !is_batch(o, log, a, (struct slice){rest.data, n}, &offset))
             return "it skips a record, or returns a wrong one";
         rest = (struct slice){rest.data + n, rest.size_bytes - n};
     }
+    if (a->reads_committed && offset > a->offset && offset > a->stable_offset)
+        return "it returns records after its stable offset";
     return offset > a->end_offset ? "it returns records after its end" : NULL;
 }
 
@@ -129,10 +151,13 @@ static const char *explain_search(struct oracle *o, const struct oracle_log *log
         (a->offset < start_at(log, a->floor) || a->offset >= (int64_t)log->records ||
          seen_at(o, log, a->offset).extras.time_ms < a->time_ms))
         return "no record with such a time is there";
+    if (a->offset >= 0 && a->reads_committed &&
+        (oracle_is_aborted(log, (uint64_t)a->offset) ||
+         a->offset >= (int64_t)oracle_stable_offset(log, o->end_seq)))
+        return "that record is aborted or undecided";
     for (int64_t offset = start_at(log, UINT64_MAX);
          offset < (a->offset >= 0 ? a->offset : least_end); offset++)
-        if (seen_at(o, log, offset).extras.time_ms >= a->time_ms &&
-            !oracle_is_compacted(log, (uint64_t)offset))
+        if (seen_at(o, log, offset).extras.time_ms >= a->time_ms && !is_omitted(log, a, offset))
             return "an earlier record has such a time";
     return NULL;
 }
@@ -148,7 +173,14 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
     if (a->start_offset > most_start) return "its start is too high";
     if (a->start_offset >= 0 && a->start_offset < start_at(log, a->floor))
         return "its start is stale";
-    if (a->time_ms >= 0) return explain_search(o, log, a, least_end);
+    int64_t least_stable = (int64_t)oracle_stable_offset(log, a->floor);
+    if (a->stable_offset > most_start &&
+        a->stable_offset > (int64_t)oracle_stable_offset(log, o->end_seq))
+        return "its stable offset passes an open transaction";
+    if (a->stable_offset >= 0 && a->stable_offset < least_stable)
+        return "its stable offset is stale";
+    if (a->time_ms >= 0)
+        return explain_search(o, log, a, a->reads_committed ? least_stable : least_end);
     return a->batches.data ? explain_fetch(o, log, a) : NULL;
 }
 

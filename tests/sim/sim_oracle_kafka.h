@@ -22,6 +22,8 @@ struct sim_partition {
     int64_t offset;       /* at which Fetch was to begin, or that ListOffsets has found */
     struct slice batches; /* of Fetch */
     int64_t time_ms;      /* for which ListOffsets has searched */
+    int64_t stable_offset;
+    bool reads_committed;
 };
 void sim_oracle_partition(struct sim *sim, const struct sim_partition *answer);
 

@@ -52,6 +52,7 @@ void oracle_logs_free(struct oracle *o) {
     free(o->carries);
     oracle_archive_free(o);
     oracle_groups_free(o);
+    oracle_txns_free(o);
 }
 
 /* ---- The content of the stores */
@@ -80,9 +81,9 @@ static uint64_t stored_content(const struct oracle_log *log, const struct oracle
 
 static uint64_t content(struct sim *sim) {
     const struct oracle *o = oracle_of(sim);
-    uint64_t sum = o->carried.content + oracle_jobs_content(o);
+    uint64_t sum = o->carried.content + oracle_jobs_content(o) + oracle_txns_content(o);
     for (const struct oracle_log *log = o->logs; log; log = log->earlier)
-        if (log->deleted_seq == UINT64_MAX) sum += log->content;
+        if (log->deleted_seq == UINT64_MAX) sum += log->content + oracle_log_txns_content(o, log);
     return sum;
 }
 
@@ -90,7 +91,8 @@ void oracle_add_part(struct oracle_log *log, const struct oracle_block *b) {
     log->parts = oracle_grow(log->parts, log->n, &log->capacity, sizeof *log->parts);
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
-    log->parts[log->n++] = (struct oracle_part){*b, log->bytes, log->records, UINT64_MAX, 0};
+    log->parts[log->n++] =
+        (struct oracle_part){*b, log->bytes, log->records, .dropped_at = UINT64_MAX};
     log->content += stored_content(log, &log->parts[log->n - 1]);
     if (b->data_seq) log->data_seq = b->data_seq;
 }
@@ -178,7 +180,7 @@ static const char *judge(struct oracle *o, uint32_t number, const struct rejecte
         const struct oracle_log *target = oracle_find_log(o, a[i].plan.log);
         if (r->condition == REJECTED_NO_LOG && may_lack(o, a[i].plan.log, a)) return NULL;
         if (p->log && !target) return "its log does not exist";
-        if (target && target->no_kv && oracle_has_ttl(o, number + i))
+        if (target && (target->no_kv || target->first_txn_seq) && oracle_has_ttl(o, number + i))
             return r->condition == REJECTED_NO_KV ? NULL : "it has a TTL in a log without keys";
     }
     unsigned name = p->condition_log ? p->condition_log : p->log;
@@ -188,7 +190,8 @@ static const char *judge(struct oracle *o, uint32_t number, const struct rejecte
     if (lacks_lease != (r->condition == REJECTED_NO_LEASE)) return "that contradicts its lease";
     if (lacks_lease) return NULL;
     if (name && !log) return "the log of its condition does not exist";
-    bool lacks_kv = log && log->no_kv && p->has_condition && p->condition_key != SIM_ANY_KEY;
+    bool lacks_kv = log && p->has_condition &&
+                    (log->first_txn_seq || (log->no_kv && p->condition_key != SIM_ANY_KEY));
     if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
     if (lacks_kv) return NULL;
     if (!p->has_condition || r->actual_seq == p->condition_seq) return "its condition holds";
@@ -354,6 +357,7 @@ static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
                  "its retention nor a truncation permits",
                  seq, last->block.data_seq, sim_log_name(log->name));
     if (last->block.data_seq >= held_seq(log)) return;
+    if (log->first_txn_seq) oracle_trim_txns(o, log, n, r);
     drop_parts(log, r->seq, seq);
     if (log->compacts) oracle_check_kept(o, log, seq);
     sim_counters(o->sim)->trims++;
@@ -428,6 +432,7 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;
     if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;
     if (r.change == LOG_TRUNCATE && r.seq > log->drop_upto) log->drop_upto = r.seq;
+    if (r.change == LOG_SETTLE && r.id == log->id) oracle_settle(o, log, &r);
     if (r.change == LOG_KEEP && r.id == log->id) oracle_keep(o, log, record->seq, r.kept);
     if (r.change == LOG_TRIM && r.id == log->id) trim(o, log, record->seq, &r);
     if (r.change == LOG_DELETE && r.id == log->id) delete_log(o, log, record->seq);

@@ -64,6 +64,11 @@ static inline uint64_t sim_entry_hash(struct slice key, uint64_t seq, struct sli
     return hash64(parts, sizeof parts);
 }
 
+/* Hashes the transactions in the state of a log. */
+static inline uint64_t sim_txns_hash(uint64_t id, const struct log_txns *txns) {
+    return txns->owed_seq ? hash64(txns, sizeof *txns) ^ id : 0;
+}
+
 /* Adds the next header of a record to the hash of its extras. */
 static inline uint64_t sim_header_hash(uint64_t hash, struct record_header h) {
     return sim_entry_hash(h.name, hash + h.is_null, h.value);

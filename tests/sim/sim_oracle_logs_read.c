@@ -105,7 +105,8 @@ bool sim_oracle_log_error(struct sim *sim, unsigned name, uint64_t floor, replog
     if (!is_known(o, 0)) return is_absent || lacks_kv;
     if (is_absent) check_absent(o, name, floor, text);
     const struct oracle_log *log = oracle_candidate(o->logs, name, floor);
-    while (log && !log->no_kv) log = oracle_candidate(log->earlier, name, floor);
+    while (log && !log->no_kv && !log->first_txn_seq)
+        log = oracle_candidate(log->earlier, name, floor);
     if (lacks_kv && !log && !sim_is_ahead(sim))
         sim_fail(sim, "[no-kv] log '%s' keeps keys, but a call fails: %s", sim_log_name(name),
                  text);
@@ -174,6 +175,12 @@ static bool shows(struct oracle *o, const struct oracle_log *log, const struct o
     return true;
 }
 
+/* Returns true if a call after `floor` may see the keys as of that seq. */
+static bool has_view(const struct oracle_log *log, uint64_t floor, uint64_t seq) {
+    return log && !log->no_kv && seq >= oracle_owed_seq(log, floor) &&
+           (!log->settled_seq || seq <= log->settled_seq);
+}
+
 void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g) {
     struct oracle *o = oracle_of(sim);
     const char *why = "no log with keys had this name";
@@ -183,7 +190,10 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
         const struct oracle_key *k = &log->keys[g->key];
         if (log->no_kv) continue;
         if (!g->found && may_be_hidden(o, log, k, g->floor)) return;
-        why = oracle_impossible(k, g->found, g->seq, g->floor);
+        uint64_t owed_seq = oracle_owed_seq(log, g->floor);
+        why = has_view(log, g->floor, max_u64(owed_seq, g->seq))
+                  ? oracle_impossible(k, g->found, g->seq, owed_seq)
+                  : "it precedes its SETTLE";
         if (why) continue;
         if (!g->found || shows(o, log, oracle_value_at(k, g->seq), g->floor,
                                (struct get_reply){{0}, g->value, g->seq, g->expires_us}))
@@ -202,7 +212,7 @@ void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
     if (!is_known(o, g->as_of_seq)) return;
     while (log && log->id > g->as_of_seq)
         log = oracle_candidate(log->earlier, g->log, g->as_of_seq);
-    bool is_right = log && !log->no_kv && g->as_of_seq >= g->floor;
+    bool is_right = has_view(log, g->floor, g->as_of_seq);
     for (unsigned i = 0; is_right && i < g->n; i++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[g->keys[i]], g->as_of_seq);
         is_right = shows(o, log, w, g->floor,
@@ -222,7 +232,7 @@ void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_
     size_t at = 0;
     if (!is_known(o, as_of_seq)) return;
     while (log && log->id > as_of_seq) log = oracle_candidate(log->earlier, name, as_of_seq);
-    bool is_right = log && !log->no_kv && as_of_seq >= floor;
+    bool is_right = has_view(log, floor, as_of_seq);
     for (unsigned key = 0; is_right && key < o->n_keys; key++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[key], as_of_seq);
         bool is_listed = at < n && oracle_key_number(o, pairs[at].key) == key;
@@ -241,6 +251,7 @@ void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_
 static uint64_t next_record(const struct oracle_log *log, uint64_t seq, bool markers) {
     for (size_t i = oracle_find_part(log, seq); i < log->n; i++) {
         const struct oracle_block *b = &log->parts[i].block;
+        if (log->parts[i].is_aborted) continue;
         if (markers || seq <= b->data_seq) return seq > b->first_seq ? seq : b->first_seq;
     }
     return UINT64_MAX;
@@ -299,6 +310,7 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
         if (e->seq != next_record(log, seq, read->markers) || (read->to && e->seq > read->to))
             return "it skips a record, or returns a foreign one";
         const struct oracle_part *p = &log->parts[oracle_find_part(log, e->seq)];
+        if (e->seq >= oracle_stable_seq(log)) return "it passes the stable place";
         if (p->dropped_at <= read->floor) return "it returns a record that was dropped before";
         if (!oracle_is_entry(o, &p->block, e)) return "a record has another content";
         oracle_check_details(o, e->seq, &read->details[i]);
@@ -307,7 +319,8 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
     uint64_t due = next_record(log, seq, read->markers);
     if (read->to && due > read->to) due = UINT64_MAX;
     if (due < read->next_seq) return "its position has passed a record";
-    if (read->status == REPLOG_OK && due <= (read->to ? read->to : read->floor))
+    if (read->status == REPLOG_OK &&
+        due <= (read->to ? read->to : oracle_owed_seq(log, read->floor)))
         return "it ends before the last record";
     if (read->status == REPLOG_OUT_OF_RANGE && read->next_seq > log->lost_seq)
         return "it is in the range";

@@ -61,10 +61,9 @@ static void write_keys(struct oracle *o, struct oracle_key *keys, const struct b
     }
 }
 
-/* Returns the header of the block that the stores must have for a part. */
-static struct block_header stored_header(const struct block_header *h, const struct part *part) {
+struct oracle_block oracle_stored_block(const struct block_header *h, const struct part *part) {
     struct buffer bytes = {0};
-    if (!(h->flags & BLOCK_PARTS)) return *h;
+    if (!(h->flags & BLOCK_PARTS)) return oracle_block_of(h, REPLOG_OP_PUT);
     CHECK(buffer_extend(&bytes, BLOCK_HEADER_BYTES));
     buffer_append(&bytes, part->records.data, part->records.size_bytes);
     buffer_append(&bytes, part->log.data, part->log.size_bytes);
@@ -76,16 +75,24 @@ static struct block_header stored_header(const struct block_header *h, const str
                                .term = h->term,
                                .timestamp_us = h->timestamp_us,
                                .prev_chain = h->hash};
+    if (part->kind == PART_TXN_PRODUCED) {
+        own.flags |= BLOCK_TXN;
+        own.session_seq = part->txn;
+    }
     (void)block_seal(bytes.data, &own);
     buffer_free(&bytes);
-    return own;
+    return oracle_block_of(&own, REPLOG_OP_PUT);
 }
 
 static void enter_log(struct oracle *o, struct oracle_log *log, const struct block_header *h,
                       const struct part *part, uint32_t append) {
-    const struct block_header own = stored_header(h, part);
-    struct oracle_block b = oracle_block_of(&own, REPLOG_OP_PUT);
+    struct oracle_block b = oracle_stored_block(h, part);
     b.append = append;
+    oracle_txn_batch(o, part, append);
+    if (part->txn || log->first_txn_seq) {
+        oracle_add_undecided(o, log, &b, part->txn);
+        return;
+    }
     const struct part plain = plain_part(o, *part);
     write_keys(o, log->keys, h, &plain, append);
     oracle_log_add(o, log, &b, &plain);
@@ -100,7 +107,7 @@ static void add_requested(struct oracle *o, const struct block_header *h, const 
         sim_fail(o->sim, "[log-name] append %" PRIu32 " to log '%s' is in another log, at %" PRIu64,
                  append, sim_log_name(p->log), part->first_seq);
     check_content(o, part, append);
-    if (log && log->no_kv && oracle_has_ttl(o, append))
+    if (log && (log->no_kv || log->first_txn_seq) && oracle_has_ttl(o, append))
         sim_fail(o->sim, "[no-kv] append %" PRIu32 " has a TTL in a log without keys", append);
     if (!log)
         write_keys(o, o->keys, h, part, append);

@@ -88,12 +88,30 @@ static replog_status check_group_record(void *table, const struct group_record *
     return REPLOG_OK;
 }
 
-static replog_status check_group_entry(void *table, struct slice key, struct slice value,
+/* No transaction may commit across the adoption, which may have cut it in half. */
+static replog_status check_txn_entry(const struct txn_table *table, struct slice key,
+                                     struct slice value, replog_error *err) {
+    struct kafka_arena arena = {0};
+    struct kafka_stored_txn old;
+    struct slice name;
+    CHECK(txn_record_decode(key, value, &arena, &name, &old));
+    kafka_arena_free(&arena);
+    const struct kafka_stored_txn *now = &txn_table_find(table, name)->stored;
+    if (now->producer_id == old.producer_id || now->previous_id >= 0)
+        return error_set(err, REPLOG_INTERNAL, "a producer of the old cluster is not fenced");
+    if (old.txn && (now->txn || now->outcome != TXN_ABORTED || !table->journal->ends_bytes))
+        return error_set(err, REPLOG_INTERNAL, "a transaction of the old cluster is not aborted");
+    return REPLOG_OK;
+}
+
+static replog_status check_group_entry(void *tables, struct slice key, struct slice value,
                                        replog_error *err) {
     struct kafka_arena arena = {0};
     struct group_record r;
+    struct tables *all = tables;
+    if (txn_record_has_key(key)) return check_txn_entry(&all->txns, key, value, err);
     replog_status status = group_store_decode(key, value, &arena, &r, err);
-    if (status == REPLOG_OK) status = check_group_record(table, &r, err);
+    if (status == REPLOG_OK) status = check_group_record(&all->groups, &r, err);
     kafka_arena_free(&arena);
     return status;
 }
@@ -104,8 +122,7 @@ static void check_groups(struct sim *sim, struct store *store) {
     CHECK(all);
     replog_error err;
     replog_status status = tables_load(all, store, 1, &err);
-    if (status == REPLOG_OK)
-        status = group_store_each(store, check_group_entry, &all->groups, &err);
+    if (status == REPLOG_OK) status = group_store_each(store, check_group_entry, all, &err);
     tables_free(all);
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND)
         sim_fail(sim, "[restore] in the restored groups, %s", err.text);

@@ -97,7 +97,8 @@ static bool has_all(const struct sim *sim) {
 static void draw_jobs(struct sim *sim) {
     static const uint32_t windows[] = {1, 2, 4, 8, 8, 16, 64, REPLOG_MAX_OPEN_JOBS};
     uint64_t rng = sim_fork_rng(sim, "jobs");
-    sim->has_jobs = sim->options.seed % 7 == 1 || has_all(sim);
+    sim->has_jobs =
+        sim->options.seed % 7 == 1 || has_all(sim) || (sim->has_txns && sim->options.seed % 5 == 0);
     if (sim->has_jobs) sim->core_options.max_open_jobs = windows[rng_between(&rng, 0, 7)];
 }
 
@@ -105,7 +106,7 @@ static void draw_jobs(struct sim *sim) {
  * these often fill the WAL. They must not count for the retention of the default log. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
-    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs || has_all(sim);
+    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs || has_all(sim) || sim->has_txns;
     if (!sim->has_logs) return;
     if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
     if (rng_between(&rng, 1, 3) > 1) return;
@@ -134,7 +135,7 @@ static void draw_extras(struct sim *sim) {
 /* Lets further runs with named logs use Kafka's protocol. Some fill the table of producers. */
 static void draw_kafka(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "kafka");
-    sim->has_kafka = sim->has_logs && sim->options.seed % 13 < 3;
+    sim->has_kafka = sim->has_txns || (sim->has_logs && sim->options.seed % 13 < 3);
     sim->has_compression = sim->has_logs && sim->options.seed % 19 < (sim->has_kafka ? 9 : 3);
     sim->has_compaction = sim->has_kafka && sim->options.seed % 13 > 0;
     if (!sim->has_kafka || rng_between(&rng, 1, 6) > 1) return;
@@ -145,6 +146,7 @@ static void draw_kafka(struct sim *sim) {
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     unsigned n_nodes = draw_n_nodes(rng);
     sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
+    sim->has_txns = sim->options.seed / 1000 % 10 == 6; /* such as the seeds 6000 to 6999 */
     draw_options(sim, rng);
     draw_spares(sim);
     draw_slices(sim);

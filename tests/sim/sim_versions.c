@@ -17,12 +17,14 @@ void sim_versions_start(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "first versions");
     bool is_new = rng_between(&rng, 1, 4) == 1;
     uint32_t older = rng_between(&rng, 0, 1) ? LEVEL_LAST : LEVEL_NAMES;
+    if (sim->has_txns && older == LEVEL_NAMES) older = LEVEL_TXNS - 1;
     if (sim->has_extras && older == LEVEL_NAMES) older = LEVEL_REWRITES;
     if (sim->has_jobs && older == LEVEL_NAMES)
         older = sim->options.seed % 2 ? LEVEL_ARCHIVE : LEVEL_LOGS;
     for (uint64_t id = 1; id <= sim->n_nodes && sim->has_versions; id++)
         sim_member(sim, id)->level = is_new || rng_between(&rng, 0, 1) ? LEVEL_TEST : older;
-    if (!sim->has_kafka || sim->has_compression || sim->has_versions || rng_between(&rng, 0, 1))
+    if (!sim->has_kafka || sim->has_txns || sim->has_compression || sim->has_versions ||
+        rng_between(&rng, 0, 1))
         return;
     for (uint64_t id = 1; id <= sim->n_nodes; id++)
         sim_member(sim, id)->level = LEVEL_PACKS - 1; /* the port unpacks all batches */

@@ -6,6 +6,7 @@
 #include "replica/inside.h"
 #include "base/check.h"
 #include "base/hash.h"
+#include "core/common/state.h"
 #include "sim_watch_impl.h"
 #include "state/history.h"
 
@@ -115,10 +116,12 @@ uint64_t watch_logs_content(struct store *store, uint64_t *rest) {
             sum += sim_entry_hash(e.key, offset, (struct slice){e.value.data + 16, 8});
             e.value.size_bytes = 16;
         }
-        bool is_modelled = strchr("jkntu", e.key.data[0]) != NULL;
+        bool is_modelled = strchr("jknqtuvw", e.key.data[0]) != NULL;
         *(is_modelled ? &sum : rest) += sim_entry_hash(e.key, e.seq, e.value);
     }
     store->ops->scan_close(scan);
+    for (size_t i = 0; i < counts.n; i++)
+        sum += sim_txns_hash(counts.logs[i].id, &counts.logs[i].txns);
     return status == REPLOG_NOT_FOUND && are_all_counted(&counts) ? sum : UINT64_MAX;
 }
 
@@ -128,6 +131,29 @@ static uint64_t logs_of(const struct sim_member *m, uint64_t *rest) {
     uint64_t sum = watch_logs_content(replica_any_store(m->replica), rest);
     sim_member_observe(m, false);
     return sum;
+}
+
+static uint64_t hash_txns(const struct log_table *table) {
+    const struct open_txns *open = log_table_txns(table);
+    const struct named_log *log;
+    uint64_t sum = 0;
+    for (size_t i = 0; i < open->n; i++) sum += open->items[i].txn * open->items[i].begin_seq;
+    for (size_t i = 0; (log = log_table_at(table, i)); i++) {
+        sum += sim_txns_hash(log->state.id, &log->state.txns);
+        if (log->shares.n)
+            sum += hash64(log->shares.items, log->shares.n * sizeof *log->shares.items);
+    }
+    return sum;
+}
+
+static void check_tables(const struct sim_member *m) {
+    const struct applier *applier = replica_applier(m->replica);
+    const struct core *c = m->node;
+    if (c && c->raft && !c->seeding.is_needed && raft_commit(c->raft) == apply_seq(applier) &&
+        hash_txns(c->catalog.table) != hash_txns(apply_logs(applier)))
+        sim_fail(m->sim,
+                 "[txn-tables] the core and the store of member %" PRIu64 " differ at seq %" PRIu64,
+                 m->id, apply_seq(applier));
 }
 
 void watch_check_store(struct sim_member *m) {
@@ -164,6 +190,7 @@ void watch_check_store(struct sim_member *m) {
                  " at seq %" PRIu64 " differ from those of another member",
                  m->id, applied);
     w->truth[at].meta = meta.sum | 1;
+    check_tables(m);
     sim->counters.log_checks++;
 }
 

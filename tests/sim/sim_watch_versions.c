@@ -29,6 +29,7 @@ static uint32_t level_of(const uint8_t *bytes, const struct block_header *h) {
     if (h->flags & (BLOCK_EXTRAS | BLOCK_PARTS)) level = LEVEL_EXTRAS;
     if (h->flags & BLOCK_PRODUCER) level = LEVEL_TOPICS;
     if (h->flags & BLOCK_PACKED) level = LEVEL_PACKS;
+    if (h->flags & BLOCK_TXN) level = LEVEL_TXNS;
     if (config_find_in_block(bytes, h, &config) && config.level > level) level = config.level;
     while (h->flags & BLOCK_CONTROL && block_next(bytes, h, &walk, &r))
         if (level_of_record(&r) > level) level = level_of_record(&r);
@@ -63,7 +64,8 @@ void watch_check_version(const struct sim_member *m) {
 
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
-    uint32_t wanted = sim->wants_topics     ? LEVEL_EPOCHS
+    uint32_t wanted = sim->wants_txns       ? LEVEL_TXNS
+                      : sim->wants_topics   ? LEVEL_EPOCHS
                       : sim->wants_expiries ? LEVEL_EXPIRIES
                       : sim->wants_extras   ? LEVEL_EXTRAS
                       : sim->wants_details  ? LEVEL_JOBS
