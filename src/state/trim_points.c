@@ -95,6 +95,18 @@ void trim_point_find(struct store *store, struct trim_point *point) {
     point->error.status = status;
 }
 
+/* A store that lacks the last TRIM still has the transactions which that TRIM has forgotten. A
+ * second TRIM with these would lower their count again. */
+static replog_status list_forgotten(struct store *store, struct trim_point *point) {
+    struct log_state stored = point->log;
+    replog_status status = history_refresh(store, &stored, &point->error);
+    if (status) return status;
+    if (stored.dropped.records < point->log.dropped.records)
+        return error_set(&point->error, REPLOG_ABORTED, "the store lacks the last TRIM");
+    return txn_store_list_trimmed(store, stored.id, point->place.seq, &point->forgotten,
+                                  &point->error);
+}
+
 void trim_point_find_for_leader(struct store *store, struct trim_point *point,
                                 struct compaction_budget *budget) {
     replog_error *err = &point->error;
@@ -115,6 +127,5 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     point->is_partial = !err->status && point->place.before.records < end_offset;
     if (!err->status && point->log.txns.n_aborted &&
         point->place.before.records > point->log.dropped.records)
-        err->status =
-            txn_store_list_trimmed(store, point->log.id, point->place.seq, &point->forgotten, err);
+        err->status = list_forgotten(store, point);
 }
