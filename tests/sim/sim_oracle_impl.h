@@ -315,7 +315,7 @@ void oracle_txns_free(struct oracle *o);
 uint64_t oracle_txns_content(const struct oracle *o);
 /* Fails with that fault of the block, unless the rule holds. */
 void oracle_txn_require(const struct oracle *o, bool holds, const char *rule, const char *fault);
-/* Check and note any batch, the record of an id, an offset of SIM_TXN_GROUP, and then an end. */
+/* Checks and notes a batch. The others take an id, an offset of SIM_TXN_GROUP, and an end. */
 void oracle_txn_batch(struct oracle *o, const struct part *part, uint32_t append);
 void oracle_txn_id(struct oracle *o, const struct part *part, struct slice key, struct slice value);
 void oracle_txn_offset(struct oracle *o, const struct part *part, int64_t offset, uint32_t attempt);

@@ -1,5 +1,5 @@
 /* sim_oracle_txns_logs.c: the model of a log with transactions. A block that is not aborted becomes
- * jobs and writes when the stable place passes it. A SETTLE then brings it into the stores' view. */
+ * jobs and writes when the stable place passes it. A SETTLE then brings it into the view. */
 #include "sim_oracle_impl.h"
 #include "sim_oracle_txns.h"
 
