@@ -84,6 +84,13 @@ def events() -> list[str]:
     } for i in range(POOL_BYTES // 1024))]
 
 
+def kcat(s: systems.Peer, values: list[str], *options: str, times: int = 10**6) -> list[str]:
+    path = s.configure(0, *(f"{i}\t{value}" for i, value in enumerate(values)))
+    return ["bash", "-c", 'for ((i = 0; i < $1; i++)); do cat "$0" || exit; done | kcat "${@:2}"',
+            path, str(times), "-P", "-b", s.endpoints(), "-t", s.first_log(), "-K", "\t",
+            "-X", "acks=all", *options]
+
+
 def send_events(s: systems.Peer, codec: str, seconds: float, *args: object) -> Report:
     """Sends batches that were compressed in advance, over one connection."""
     return s.run(seconds, "--prepared", s.configure(0, *events()), "--codec", codec,

@@ -18,8 +18,9 @@ from typing import NamedTuple
 
 import install
 import kafka_costs as costs
+import kafka_txns as txns
 import systems
-from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Replog, Unpacking, events, letters,
+from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Replog, Unpacking, events, kcat, letters,
                      new_topic, scaled, send_events)
 from cluster import MIB, NODES, Cluster, Load
 from figures import Figure, Figures
@@ -69,7 +70,7 @@ class Goal(NamedTuple):
 
 class Row(NamedTuple):
     title: str
-    unit: str
+    unit: str | dict[str, str]  # or that of each part
     values: Callable[[systems.Peer], Iterator[float] | Iterator[tuple[str, float]]]
     goals: tuple[Goal, ...] = ()
     parts: tuple[str, ...] = ()  # one load for several rows: each value comes with one of these
@@ -83,14 +84,8 @@ class Row(NamedTuple):
     def measure(self, s: systems.Peer) -> Figures:
         for value in self.values(s):
             part, value = value if self.parts else ("", value)
-            yield Figure(TABLE, self.title.format(part), value, self.unit)
-
-
-def kcat(s: systems.Peer, values: list[str], *options: str, times: int = 10**6) -> list[str]:
-    path = s.configure(0, *(f"{i}\t{value}" for i, value in enumerate(values)))
-    return ["bash", "-c", 'for ((i = 0; i < $1; i++)); do cat "$0" || exit; done | kcat "${@:2}"',
-            path, str(times), "-P", "-b", s.endpoints(), "-t", s.first_log(), "-K", "\t",
-            "-X", "acks=all", *options]
+            yield Figure(TABLE, self.title.format(part), value,
+                         self.unit if isinstance(self.unit, str) else self.unit[part])
 
 
 def perf_test(s: systems.Peer, values: list[str]) -> list[str]:
@@ -426,6 +421,20 @@ ROWS = {
                 kinds=PAIR),
     "join": Row("a member joins a KIP-848 group of 100 with 1,000 partitions: {}", " ms", joining,
                 (Goal(1, NO_FSYNC, True, tuple(JOINING)[:1]),), tuple(JOINING), kinds=PAIR),
+    **{f"transactions-{n}": Row(
+        f"transactions over 3 partitions with offsets, {n} producer{'s' * (n > 1)}", "/s",
+        partial(txns.small, n), (Goal(4, FSYNC), Goal(2, NO_FSYNC))) for n in (16, 1)},
+    "commit-latency": Row("p99 from a commit to a consumer with `read_committed`", " ms",
+                          txns.latency, (Goal(0.25, FSYNC, is_upper=True),)),
+    "streams": Row("Streams with `exactly_once_v2` and a store", "/s",
+                   partial(txns.streams, clients.jars), (Goal(1.5, FSYNC),)),
+    "aborted": Row("backlog of transactions, {}", "/s", txns.backlog,
+                   (Goal(0.8, parts=("a tenth aborted",), base="none aborted"),),
+                   tuple(txns.BACKLOGS), kinds=PAIR),
+    "new-ids": Row("a million transactions with new ids: {}", txns.GROWTH, txns.new_ids, tuple(
+        Goal(limit, is_upper=True, parts=(f"{what} in quarter 4",), base=f"{what} in quarter 2")
+        for what, limit in (("memory", 1.2), ("disk", 1.2), ("failover", 2))),
+        tuple(txns.GROWTH), is_default=False, kinds=ALONE),
     # These are last, because a restarted Java is slow.
     "rolling": Row("pause in a rolling restart: {}", " ms", rolling, (Goal(500, is_upper=True),),
                    tuple(ROLLING), kinds=PAIR),

@@ -57,6 +57,11 @@ func encodeBatch(lines [][]byte, first int) []byte {
 		FirstTimestamp: *firstMs + int64(first), MaxTimestamp: *firstMs + int64(first+*batch-1),
 		PartitionLeaderEpoch: -1, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1}
 	b.Attributes, b.Records = compress(records)
+	return seal(b)
+}
+
+// Encodes a batch, with its length and its checksum.
+func seal(b kmsg.RecordBatch) []byte {
 	b.Length = int32(recordsAt - epochAt + len(b.Records))
 	data := b.AppendTo(nil)
 	binary.BigEndian.PutUint32(data[crcAt:], crc32.Checksum(data[attributesAt:], crc32.MakeTable(crc32.Castagnoli)))

@@ -20,6 +20,7 @@ var (
 	isCrowd     = flag.Bool("crowd", false, "Kafka: each topic has a client that writes and reads it")
 	isCompacted = flag.Bool("compacted", false, "Kafka: new topics are compacted")
 	lagMs       = flag.String("lag-ms", "", "Kafka: their max.compaction.lag.ms")
+	retentionMs = flag.String("retention-ms", "", "Kafka: retention.ms of new topics")
 )
 
 // A log is a topic, and workers are a share group.
@@ -43,6 +44,9 @@ func newKafka() system {
 	}
 	if *lagMs != "" {
 		settings["max.compaction.lag.ms"] = lagMs
+	}
+	if *retentionMs != "" {
+		settings["retention.ms"] = retentionMs
 	}
 	retry(attempt, func() error {
 		topics, err := k.admin.ListTopics(ctx)

@@ -273,6 +273,8 @@ func main() {
 		result["leader"] = s.leader() + 1
 	case *isHeld:
 		result["held"] = s.held()
+	case *nTransactors > 0:
+		s.(kafka).transactions()
 	case *nJoins > 0:
 		s.(kafka).joins()
 	case *nMembers > 0:
