@@ -1,0 +1,82 @@
+/* Tests the trim points of a log with transactions, in a store that lags behind its leader. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <cmocka.h>
+
+#include "state/trim_points.h"
+#include "state/txn_store.h"
+#include "store_mem.h"
+
+enum { ID = 1, FIRST_SEQ = 10, BLOCKS = 3, LAST_SEQ = FIRST_SEQ + BLOCKS - 1 };
+
+/* Adds a block with one record, and the abort of its transaction. */
+static void add_aborted(struct store_batch *batch, struct log_state *log, uint64_t seq) {
+    const struct txn_share share = {seq, log->end.records, seq, seq - BLOCKS};
+    struct block_header h = {.first_seq = seq, .term = 1, .session_seq = share.txn};
+    struct block_builder b;
+    block_begin(&b);
+    assert_int_equal(block_add(&b, REPLOG_OP_PUT, slice_of_text("k"), slice_of_text("v"), NULL),
+                     REPLOG_OK);
+    block_set_log(&b, slice_of_text(log->name));
+    struct blob *block = block_finish(&b, &h.n_records, &h.flags);
+    h.flags |= BLOCK_TXN;
+    h.length = (uint32_t)block->size_bytes;
+    (void)block_seal(block->data, &h);
+    history_put_block_key(store_batch_key(batch, STORE_LOG_PUT, log->end.data_seq), ID, seq);
+    history_put_block(store_batch_value(batch), log->end, (struct slice){block->data, h.length});
+    txn_store_end_share(batch, ID, &share, false);
+    log_state_add(log, seq, seq, log_mark_of(&h), share.txn);
+    log->txns.n_aborted++;
+    blob_unref(block);
+}
+
+/* Searches the point that drops all blocks. The leader has committed a TRIM of the first n_trimmed
+ * ones, and a SETTLE of all. The store has no TRIM, and is settled up to settled_seq. */
+static struct trim_point search(uint64_t n_trimmed, uint64_t settled_seq) {
+    struct log_state log = {
+        .name = "a", .id = ID, .txns = {.owed_seq = ID, .settled_seq = settled_seq}};
+    struct store *store = store_mem_new();
+    struct store_batch batch = {0};
+    struct log_mark dropped = {0};
+    for (uint64_t i = 0; i < BLOCKS; i++) {
+        if (i == n_trimmed) dropped = log.end;
+        add_aborted(&batch, &log, FIRST_SEQ + i);
+    }
+    history_put_name(store_batch_key(&batch, STORE_LOG_PUT, 0), slice_of_text(log.name), NULL);
+    history_put_state(store_batch_value(&batch), &log);
+    assert_int_equal(store_batch_write(&batch, store, LAST_SEQ, NULL), REPLOG_OK);
+    log.first_seq += n_trimmed;
+    log.dropped = dropped;
+    log.txns.n_aborted -= n_trimmed;
+    log.txns.settled_seq = LAST_SEQ;
+    struct trim_point point = {
+        .log = log,
+        .facts = {.requested_seq = LAST_SEQ, .hold_seq = LAST_SEQ, .limit_seq = LAST_SEQ}};
+    trim_point_find_for_leader(store, &point, &(struct compaction_budget){0});
+    store_batch_free(&batch);
+    store_close(store);
+    return point;
+}
+
+static void a_trim_ends_at_the_settled_seq(void **state) {
+    (void)state;
+    struct trim_point point = search(0, FIRST_SEQ + 1);
+    assert_int_equal(point.error.status, REPLOG_OK);
+    assert_int_equal(point.place.before.data_seq, FIRST_SEQ + 1);
+    assert_int_equal(point.forgotten.size_bytes, 2 * sizeof(uint64_t));
+    buffer_free(&point.forgotten);
+}
+
+static void no_abort_is_forgotten_twice(void **state) {
+    (void)state;
+    const struct trim_point point = search(1, LAST_SEQ);
+    assert_int_equal(point.error.status, REPLOG_ABORTED);
+    assert_int_equal(point.forgotten.size_bytes, 0);
+}
+
+int main(void) {
+    const struct CMUnitTest tests[] = {cmocka_unit_test(a_trim_ends_at_the_settled_seq),
+                                       cmocka_unit_test(no_abort_is_forgotten_twice)};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
