@@ -41,6 +41,8 @@ static void end(struct inventory_meter *m, replog_status status, replog_error *e
     if (!status) status = inventory_finish(m->fresh, m->s->replica, err);
     if (status == REPLOG_DATA_LOSS) replica_report_store_damage(m->s->replica, err);
     if (status) {
+        if (status != REPLOG_UNAVAILABLE)
+            log_problem(&m->s->log, LOG_WARN, "inventory_failed", log_text("error", err->text));
         inventory_free(m->fresh);
     } else {
         mutex_lock(&m->lock);

@@ -12,7 +12,7 @@
 #include "server/kafka/dispatch.h"
 
 enum {
-    /* Callers without the role admin get half of the first two. */
+    /* Callers without the role admin get half of the first two, and each of them a quarter. */
     MAX_TUNNELS = 128,
     HELD_BYTES = 64 << 20, /* of all requests and finished replies; the last one may exceed it */
     PART_BYTES = 1 << 20,
@@ -47,10 +47,13 @@ struct tunnel {
 /* ---- Answers */
 
 static bool has_room_locked(const struct tunnel *t) {
-    size_t n = 0, held_bytes = 0, divisor = t->caller.role >= ROLE_ADMIN ? 1 : 2;
+    bool is_admin = t->caller.role >= ROLE_ADMIN;
+    size_t n = 0, held_bytes = 0, divisor = is_admin ? 1 : 2;
     for (const struct tunnel *o = LIST_FIRST(&t->port->tunnels); o; o = LIST_NEXT(o, link)) {
-        n += o != t;
-        held_bytes += o != t ? o->held_bytes : 0;
+        if (o == t) continue;
+        size_t weight = !is_admin && strcmp(o->caller.name, t->caller.name) == 0 ? 2 : 1;
+        n += weight;
+        held_bytes += weight * o->held_bytes;
     }
     return n < MAX_TUNNELS / divisor && held_bytes < HELD_BYTES / divisor;
 }

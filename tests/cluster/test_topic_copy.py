@@ -8,7 +8,7 @@ from harness import becomes, check, equal, free_port, spawn, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_groups import Group
 from kafka_messages import call
-from kafka_wire import EARLIEST, numbered
+from kafka_wire import EARLIEST, UNKNOWN_TOPIC, batch, numbered
 from small_disks import healthy_disk
 from topic_commands import compact, consume, fetch_all, produce_lines, start
 
@@ -73,6 +73,7 @@ def test_an_interrupted_copy_is_marked_until_it_is_repeated_or_deleted(t):
         process.kill()
         process.wait()
         equal(leaders(k, name), {-1}, "the leaders of an unfinished copy")
+        equal(k.produce(name, batch(numbered(1))), (UNKNOWN_TOPIC, -1), "a batch for it")
     for args in (("consume", "b"), ("get", "b", "k0"), ("produce", "b", "v")):
         c.cli("topic", *args).fails("unfinished copy")
     check("unfinished copy" in c.cli("topic", "describe", "b").ok().text, "the warning")

@@ -37,7 +37,8 @@ static void refuse(struct request *r, struct partition *p, enum kafka_error erro
 static enum step after(struct request *r, enum read_result result) {
     struct search *x = r->state;
     bool goes_on = result == READ_AGAIN || result == READ_PENDING;
-    if (goes_on && r->c->now_ms < r->began_ms + SEARCH_MS && !r->c->closing_ms) {
+    if (goes_on && r->c->now_ms < r->began_ms + SEARCH_MS && !r->c->closing_ms &&
+        !r->c->has_ended) {
         r->due_ms = r->c->now_ms + ARCHIVE_MS;
         return result == READ_AGAIN ? STEP_AGAIN : STEP_WAIT;
     }

@@ -183,7 +183,7 @@ static struct batch *decode(struct request *r, struct partition *p) {
     const struct kafka_produce_partition *in = p->in;
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
     static const struct topic_log missing;
-    if (!log) log = &missing;
+    if (!log || topics_is_copying(r->topics, p->topic)) log = &missing;
     p->log_id = log->id;
     struct kafka_intake intake = kafka_intake_for(slice_of_text(p->log), log->topic);
     intake.packs = ((const struct produce *)r->state)->packs;
