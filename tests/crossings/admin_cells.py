@@ -47,7 +47,8 @@ def deleted(row):
 
 
 def widened(row, *options):
-    """Then creates the topic again, for a new member: the model has only the usual partitions."""
+    """Then creates the topic again, because the model has only the usual partitions. It needs a new
+    member: after a rebalance, librdkafka 2.0 begins at the cached start of the deleted topic."""
     n = len(row.partitions)
     topic(row, "set", "--partitions", n + 1, *options).ok()
     new = dataclasses.replace(row.LOGS[0], partition=n, retain_ms=row.log.retain_ms)
