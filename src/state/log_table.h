@@ -184,6 +184,8 @@ struct named_log {
     struct log_trimming {
         uint64_t term, settled_hash, settled_seq, wanted_seq;
         uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
+        /* txns.settled_seq was view_seq at the seq view_at. All scans see least_view_seq. */
+        uint64_t view_seq, view_at, least_view_seq;
     } trimming;
     /* compactor.c: the results of the last pass over the kept records by the leader of `term`.
      * Until the log is trimmed beyond seen_seq, another pass has no replaced record to remove.

@@ -60,6 +60,38 @@ static void prepare_default(struct core *c, const struct log_state *s, struct tr
         .upto_bytes = keep_bytes && s->end.bytes > rest_bytes ? s->end.bytes - rest_bytes : 0};
 }
 
+static struct log_trimming *trimming_of(const struct core *c, struct named_log *log) {
+    uint64_t term = raft_term(c->raft);
+    if (log->trimming.term != term) log->trimming = (struct log_trimming){.term = term};
+    return &log->trimming;
+}
+
+/* Returns a seq that the stores of all present and future scans have applied. */
+static uint64_t least_scanned_seq(struct core *c) {
+    const struct config *config = &c->members.current.config;
+    uint64_t seq = min_u64(holds_limit(c, HOLD_LOGS), c->replay.applied_seq);
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const struct core_peer *p = core_find_peer(c, config->members[i].incarnation);
+        if (p && config_votes(&config->members[i]) && core_silence_ms(c, p) < HOLDS_LINGER_MS)
+            seq = min_u64(seq, p->report.applied_seq);
+    }
+    return seq;
+}
+
+/* Returns the seq up to which transactions permit a trim. Their view lags behind the store, so the
+ * read after a scan begins before the scan's hold. */
+static uint64_t txn_limit_seq(struct core *c, struct named_log *log) {
+    uint64_t settled_seq = log->state.txns.settled_seq;
+    if (!settled_seq) return log_state_final_seq(&log->state);
+    struct log_trimming *t = trimming_of(c, log);
+    while (t->least_view_seq != settled_seq && t->view_at <= least_scanned_seq(c)) {
+        t->least_view_seq = t->view_seq;
+        t->view_seq = settled_seq;
+        t->view_at = log->released_seq ? log->released_seq : raft_commit(c->raft);
+    }
+    return t->least_view_seq;
+}
+
 /* Prepares the search for a log's trim point. No member or scan needs the records up to
  * unneeded_seq. The verdict still ignores the size, whose seq only the store knows. Returns false
  * if no record has to go. */
@@ -71,15 +103,9 @@ static bool prepare(struct core *c, struct named_log *log, uint64_t unneeded_seq
         trim_point_prepare(s, log->consumers, &c->times.ages, c->now_ms, point);
     else
         prepare_default(c, s, point);
-    point->facts.limit_seq = min_u64(unneeded_seq, log_state_final_seq(s));
+    point->facts.limit_seq = min_u64(unneeded_seq, txn_limit_seq(c, log));
     point->verdict = retention_decide(point->settings, point->facts);
     return point->verdict.wanted_seq >= s->first_seq || point->upto_bytes > s->dropped.bytes;
-}
-
-static struct log_trimming *trimming_of(const struct core *c, struct named_log *log) {
-    uint64_t term = raft_term(c->raft);
-    if (log->trimming.term != term) log->trimming = (struct log_trimming){.term = term};
-    return &log->trimming;
 }
 
 enum selection {
