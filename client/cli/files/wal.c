@@ -43,7 +43,8 @@ const char help_wal[] =
     "leases. The last record of a batch that finishes a job has a field with that job.\n"
     "An ARCHIVE record changes the list of objects in the archive. Headers and the like\n"
     "follow extras= as JSON. A record for later appears twice: with timer=set, and with\n"
-    "timer=fired when it enters its log.\n"
+    "timer=fired when it enters its log. A record with txn_step=write counts only if a later\n"
+    "one has txn_step=commit and the same txn. One with txn_step=hidden never counts.\n"
     "      --from SEQ  first record\n"
     "      --follow    waits for new records at the end of the log, until interrupted\n"
     "If the log is damaged, verify and dump end with DATA_LOSS and exit status 1; dump\n"
@@ -274,9 +275,9 @@ static void add_number(struct dump *d, const char *name, uint64_t value) {
 
 static replog_status add_change(struct dump *d, const replog_record *record, replog_error *err) {
     static const char *const names[] = {
-        [LOG_CREATE] = "create",     [LOG_SET] = "set",   [LOG_DELETE] = "delete",
-        [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim", [LOG_KEEP] = "keep",
-        [LOG_IMPORT] = "import"};
+        [LOG_CREATE] = "create",     [LOG_SET] = "set",      [LOG_DELETE] = "delete",
+        [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim",    [LOG_KEEP] = "keep",
+        [LOG_IMPORT] = "import",     [LOG_SETTLE] = "settle"};
     static const char *const settings[TOPIC_COMPRESSION] = {
         "last_partition",  "start_offset", "policy",     "append_time",
         "max_batch_bytes", "tombstone_ms", "min_lag_ms", "max_lag_ms"};
@@ -459,6 +460,17 @@ static void add_producer(struct dump *d, struct producer p) {
     add_number(d, "offset", p.offsets[0]);
 }
 
+static void add_transaction(struct dump *d, const struct part *part) {
+    static const char *const steps[] = {[PART_TXN_PRODUCED] = "write",
+                                        [PART_VOID] = "hidden",
+                                        [PART_BEGIN] = "begin",
+                                        [PART_COMMIT] = "commit",
+                                        [PART_ABORT] = "abort"};
+    begin_field(d);
+    add_text(d, "txn_step", steps[part->kind]);
+    if (part->txn != TXN_VOID) add_number(d, "txn", part->txn);
+}
+
 static void add_job(struct dump *d, struct block_job job) {
     begin_field(d);
     add_number(d, "job_seq", job.seq);
@@ -487,6 +499,7 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
     if (!status && (header->flags & BLOCK_EXTRAS))
         status = add_extras(d, block_extras_of(record), err);
     if (part_has_timer(part)) add_timer(d, header, part);
+    if (part->txn) add_transaction(d, part);
     if (part->producer && record->seq == part->first_seq)
         add_producer(d, producer_decode(part->producer));
     if ((header->flags & BLOCK_JOB) && record->seq == block_last_seq(header))
