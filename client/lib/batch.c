@@ -234,6 +234,14 @@ replog_status replog_batch_delete_with(replog_batch *batch, const void *key, siz
                             (struct slice){0}, extras, err);
 }
 
+replog_status client_batch_hide(replog_batch *b, uint64_t n, replog_error *err) {
+    append_encode_hidden(&b->bytes);
+    b->has_extras = true;
+    replog_status status = REPLOG_OK;
+    while (!status && b->count < n) status = replog_batch_put(b, NULL, 0, NULL, 0, err);
+    return status;
+}
+
 /* ---- Conditions */
 
 static replog_status too_many_conditions(uint64_t n, replog_error *err) {

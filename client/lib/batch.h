@@ -13,6 +13,8 @@ bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_by
 /* Implements replog_batch_put_with and replog_batch_delete_with. */
 replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
                                const replog_extras *extras, replog_error *err);
+/* Fills an empty batch with n records that only take offsets. No other record may follow. */
+replog_status client_batch_hide(replog_batch *b, uint64_t n, replog_error *err);
 /* Returns true if a record has extras, or a condition names its log. */
 bool client_batch_has_extras(const replog_batch *b);
 /* Checks an append of a batch through a handle with the name *log; "": the client itself. Sets *log

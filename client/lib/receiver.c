@@ -1,5 +1,6 @@
 #include "client/lib/receiver.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +29,7 @@ struct receiver_call {
     bool paused, closed, is_checked, has_reply;
     replog_status status;
     replog_cause cause;
-    uint64_t closed_ms;
+    uint64_t cause_number, closed_ms;
     char text[400];
 };
 
@@ -90,9 +91,10 @@ static void on_closed(struct rpc_call *rpc, replog_status status, const char *te
     replog_client *c = call->client;
     mutex_lock(&c->mu);
     bool has_others = !call->receiver || call->receiver->only < 0;
-    replog_cause cause = rpc_call_cause(rpc, status, text).code;
-    if (has_others) status = client_call_status_locked(c, call->endpoint, rpc, status, cause);
-    if (!call->closed) call->cause = cause;
+    const struct cause cause = rpc_call_cause(rpc, status, text);
+    if (has_others) status = client_call_status_locked(c, call->endpoint, rpc, status, cause.code);
+    if (!call->closed) call->cause = cause.code;
+    call->cause_number = cause.number;
     if (!call->closed) end_call_locked(call, status, text);
     unref_locked(call);
     mutex_unlock(&c->mu);
@@ -128,19 +130,22 @@ static bool forwards_locked(const struct client_receiver *r) {
 
 static void start_locked(struct client_receiver *r) {
     replog_client *c = r->client;
-    int endpoint = r->only >= 0 ? r->only : client_endpoint_other_locked(c, r->last_endpoint);
+    int endpoint = r->is_held ? r->last_endpoint : r->only;
+    if (endpoint < 0) endpoint = client_endpoint_other_locked(c, r->last_endpoint);
     struct rpc_channel *channel = client_channel_locked(c, endpoint, PATH_MAIN);
     struct receiver_call *call = calloc(1, sizeof *call);
     struct buffer message = {0};
     r->options.put_request(r->options.user, &message);
     request_encode_log(&message, slice_of_text(r->log));
-    char path[48];
+    char path[48], awaited[24];
+    snprintf(awaited, sizeof awaited, "%" PRIu64, r->awaited_seq);
     snprintf(path, sizeof path, "/replog.v1.%s/%s", r->log[0] ? "Logs" : "Log", r->options.method);
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
-        struct rpc_header headers[2] = {{"replog-forward", forwards_locked(r) ? "brief" : "no"}};
+        struct rpc_header headers[3] = {{"replog-forward", forwards_locked(r) ? "brief" : "no"}};
         size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
+        if (r->log[0]) headers[n_headers++] = (struct rpc_header){"replog-awaited", awaited};
         mutex_unlock(&c->mu);
         rpc = rpc_start_with(channel, path, 0, &handlers, call, headers, n_headers);
         if (rpc) {
@@ -215,7 +220,12 @@ static bool is_final(struct client_receiver *r, const struct receiver_call *call
 static void ended_locked(struct client_receiver *r) {
     replog_client *c = r->client;
     struct receiver_call *call = r->call;
-    if (!is_final(r, call)) {
+    r->is_held = call->cause == REPLOG_CAUSE_OPEN_TRANSACTION;
+    if (r->is_held) {
+        r->awaited_seq = call->cause_number;
+        (void)error_caused(&r->end, call->status, call->cause, "%s", call->text);
+        retry_later_locked(r);
+    } else if (!is_final(r, call)) {
         if (r->only >= 0) c->keep_failure_until_ms = 0; /* other members are irrelevant */
         client_note_failure_locked(c, call->endpoint, call->status, call->cause, call->text);
         if (r->n_failed < c->n_given) r->n_failed++;
@@ -274,6 +284,7 @@ static void take_chunk_locked(struct client_receiver *r) {
     r->queued_bytes -= chunk->size_bytes;
     r->current = chunk;
     r->has_received = true;
+    r->is_held = false;
     r->backoff.ms = 0;
     r->damaged = 0;
     r->n_failed = 0;
@@ -291,6 +302,7 @@ static void take_chunk_locked(struct client_receiver *r) {
 static replog_status overdue_locked(struct client_receiver *r, uint32_t limit_ms,
                                     replog_error *err) {
     replog_client *c = r->client;
+    if (r->is_held) return error_copy(err, &r->end);
     bool is_full = r->n_failed && c->last_failure_code == REPLOG_CAUSE_TOO_MANY_READERS;
     replog_cause cause = is_full ? c->last_failure_code : REPLOG_CAUSE_NONE;
     if (r->call && rpc_channel_connected(c->endpoints[r->call->endpoint].channels[PATH_MAIN])) {
@@ -394,6 +406,8 @@ void client_receiver_restart(struct client_receiver *r) {
     mutex_lock(&r->client->mu);
     leave_call_locked(r);
     mutex_unlock(&r->client->mu);
+    r->is_held = false;
+    r->awaited_seq = 0;
     drop_queue(r);
     client_receiver_drop(r);
 }

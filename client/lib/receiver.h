@@ -49,11 +49,13 @@ struct client_receiver {
     struct client_backoff backoff;
     uint64_t retry_at_ms;
     int last_endpoint;
-    bool has_received;   /* a message */
-    uint64_t damaged;    /* a bit for each endpoint that reported damage since the last message */
-    int n_failed;        /* calls since the last message, up to the number of given endpoints */
-    uint64_t too_old;    /* the same for those that have ignored a feature */
-    replog_status ended; /* final status; OK: there may be more */
+    bool has_received;    /* a message */
+    uint64_t damaged;     /* a bit for each endpoint that reported damage since the last message */
+    int n_failed;         /* calls since the last message, up to the number of given endpoints */
+    uint64_t too_old;     /* the same for those that have ignored a feature */
+    uint64_t awaited_seq; /* for the metadata replog-awaited */
+    bool is_held;         /* an open transaction has ended the last call, and `end` names it */
+    replog_status ended;  /* final status; OK: there may be more */
     replog_error end;
 };
 

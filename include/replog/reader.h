@@ -92,6 +92,7 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
  *     UNAVAILABLE         no member could be reached in time, or the cluster has no leader
  *
  * They have REPLOG_CAUSE_TOO_MANY_READERS while members refuse the reader (max_readers).
+ * REPLOG_CAUSE_OPEN_TRANSACTION: a read without `follow` waits for a transaction of the Kafka port.
  * All other errors end the read:
  *
  *     NOT_FOUND           the end of a bounded read

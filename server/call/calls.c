@@ -11,8 +11,13 @@
 
 enum { DEADLINE_MARGIN_MS = 30 };
 
-/* Returns 0 for a call without a deadline. */
-static uint64_t replica_deadline_ms(const struct rpc_call *call) {
+bool server_find_awaited(const struct rpc_call *call, uint64_t *seq) {
+    const char *text = rpc_call_metadata(call, "replog-awaited");
+    *seq = text ? strtoull(text, NULL, 10) : 0;
+    return text != NULL;
+}
+
+uint64_t server_deadline_ms(const struct rpc_call *call) {
     uint64_t at = rpc_call_deadline_ms(call), now = clock_mono_ms();
     if (at == UINT64_MAX) return 0;
     if (at <= now) return now;
@@ -23,7 +28,7 @@ static uint64_t replica_deadline_ms(const struct rpc_call *call) {
 replog_status server_ask(struct server *s, struct replica_request *request,
                          const struct core_event *question, const struct rpc_call *call,
                          replog_error *err) {
-    return replica_ask(s->replica, request, question, replica_deadline_ms(call), err);
+    return replica_ask(s->replica, request, question, server_deadline_ms(call), err);
 }
 
 void server_answer(struct rpc_call *call, struct buffer *reply) {

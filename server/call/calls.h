@@ -10,6 +10,10 @@
 replog_status server_ask(struct server *s, struct replica_request *request,
                          const struct core_event *question, const struct rpc_call *call,
                          replog_error *err);
+/* Returns that deadline; 0: the call has none. */
+uint64_t server_deadline_ms(const struct rpc_call *call);
+/* Reads the metadata replog-awaited (replog.proto). Returns false, and sets 0, without it. */
+bool server_find_awaited(const struct rpc_call *call, uint64_t *seq);
 /* Sends the reply of a unary call, ends the call and frees the buffer. */
 void server_answer(struct rpc_call *call, struct buffer *reply);
 

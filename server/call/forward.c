@@ -292,6 +292,8 @@ static void fill_headers(const struct call_context *p, struct headers *h) {
         access_find_grants(s, p->call, h->grants);
         if (h->grants[0]) add_header(h, "replog-grants", h->grants);
     }
+    const char *awaited = rpc_call_metadata(p->call, "replog-awaited");
+    if (awaited && h->n < RPC_MAX_HEADERS) add_header(h, "replog-awaited", awaited);
 }
 
 static void send_locked(struct call_context *p, uint64_t now_ms) {

@@ -245,6 +245,7 @@ static void measure_all(struct task *task) {
         }
         struct listed_log log = {.info = logs[i].info, .timers = logs[i].timers};
         memcpy(log.topic, logs[i].log.topic, sizeof log.topic);
+        log.unstable_records = logs[i].log.end.records - log_state_stable_offset(&logs[i].log);
         list_logs_encode(&out, &log);
     }
     list_logs_encode_end(&out, n > limit, (struct slice){listing->given, listing->given_bytes});

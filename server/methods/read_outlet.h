@@ -40,4 +40,14 @@ static inline bool read_outlet_is_full(const struct read_outlet *o) {
     return atomic_load(&o->n_writable) < o->needs_writable;
 }
 
+/* Returns what a read needs while this member has records for it. */
+static inline enum need read_own_need(const struct read_request *ask) {
+    return ask->local && !ask->log.size_bytes ? NEED_OWN_LOG : NEED_COPY;
+}
+
+/* Returns what a read needs to get the newest records. */
+static inline enum need read_current_need(const struct read_request *ask) {
+    return ask->log.size_bytes ? NEED_STORE : NEED_LOG;
+}
+
 #endif

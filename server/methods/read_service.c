@@ -39,6 +39,9 @@ struct read {
     struct read *next, **at;                  /* in reads.all, under its lock */
     struct buffer key_prefix;                 /* the bytes of ask.key_prefix */
     char consumer[REPLOG_MAX_NAME_BYTES + 1]; /* empty: none */
+    bool is_repeated;                         /* both from server_find_awaited */
+    uint64_t awaited_seq;
+    bool repeats_search; /* for a time. The same position again would renew the client's timeout */
 
     struct mutex lock; /* guards the fields up to `index_error` */
     enum run_state state;
@@ -301,6 +304,7 @@ static uint64_t own_index(const struct read *r) {
 static uint64_t end_at(const struct read *r, uint64_t index) {
     const struct log_state *log = &r->source.log;
     uint64_t owed_seq = r->live.out.ask.local ? 0 : min_u64(log->txns.owed_seq, index);
+    if (r->awaited_seq) owed_seq = min_u64(owed_seq, r->awaited_seq);
     return max_u64(log_state_cap_seq(log, index), owed_seq);
 }
 
@@ -491,16 +495,6 @@ static enum run_result failed(struct read *r, replog_status st, replog_error *er
                                      : finish(r, st, cause_of_error(err), err->text);
 }
 
-/* Returns what a read needs while this member has records for it. */
-static enum need own_need(const struct read_request *ask) {
-    return ask->local && !ask->log.size_bytes ? NEED_OWN_LOG : NEED_COPY;
-}
-
-/* Returns what a read needs to get the newest records. */
-static enum need current_need(const struct read_request *ask) {
-    return ask->log.size_bytes ? NEED_STORE : NEED_LOG;
-}
-
 /* Stops serving a stream that was ended or forwarded. */
 static enum run_result give_up(struct read *r) {
     r->over = true;
@@ -511,13 +505,12 @@ static enum run_result give_up(struct read *r) {
 /* Called at the end of this member's log. */
 static enum run_result caught_up(struct read *r) {
     const struct read_outlet *o = &r->live.out;
-    enum need need = current_need(&o->ask);
+    enum need need = read_current_need(&o->ask);
     bool may_stay = o->ask.local || (o->ask.follow ? needs_follow(r->s, o->call, need,
                                                                   o->ask.since_us ? 0 : o->next_seq)
                                                    : needs_require(r->s, o->call, need));
     if (!may_stay) return give_up(r);
-    if (!o->ask.follow && !o->ask.local &&
-        log_state_cap_seq(&r->source.log, o->to_seq) < o->to_seq) {
+    if (!o->ask.follow && log_state_cap_seq(&r->source.log, o->to_seq) < o->to_seq) {
         ask_index(r);
         return RUN_PARK;
     }
@@ -547,7 +540,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
         if (o->next_seq <= o->to_seq && o->next_seq <= readable)
             st = gather(r, readable, &pass, &is_end, &err);
         if (pass.is_full) return RUN_PARK;
-        bool at_end = is_end || o->next_seq > o->to_seq;
+        bool at_end = (is_end && !r->repeats_search) || o->next_seq > o->to_seq;
         if (at_end && r->may_lack_time) warn_of_truncation(r, clock_wall_us());
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
@@ -572,6 +565,9 @@ static enum run_result run_once(struct read *r, bool indexed) {
     }
     if (!indexed) return RUN_PARK;
     if (r->index_error.status != REPLOG_OK) {
+        const struct cause held = {REPLOG_CAUSE_OPEN_TRANSACTION, o->to_seq};
+        if (replog_error_cause(&r->index_error) == held.code)
+            return finish(r, r->index_error.status, held, r->index_error.text);
         if (r->index_error.status != REPLOG_UNAVAILABLE || o->ask.local || r->started ||
             !forward_instead(o->call, &r->index_error))
             server_refuse(s, o->call, &r->index_error, r->index_leader);
@@ -582,7 +578,7 @@ static enum run_result run_once(struct read *r, bool indexed) {
         limit_queues(s);
         return RUN_PARK;
     }
-    if (!needs_require(s, o->call, own_need(&o->ask))) return give_up(r);
+    if (!needs_require(s, o->call, read_own_need(&o->ask))) return give_up(r);
     if (o->ask.has_from_offset && !o->ask.from_seq) return find_offset(r);
     if (!r->started && !start(r)) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
@@ -662,6 +658,7 @@ static void ask_index(struct read *r) {
     if (r->started) { /* an open transaction lies before the end of the read */
         ev.read_index.log_hash = log_name_hash(r->live.out.ask.log);
         ev.read_index.decided_seq = r->live.out.to_seq;
+        ev.read_index.is_repeated = r->is_repeated;
     }
     replog_status st = server_ask(r->s, &q->request, &ev, r->live.out.call, &err);
     if (st == REPLOG_OK) return;
@@ -680,6 +677,8 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     r->s = r->live.out.s = s;
     r->live.out.ask = *ask;
     r->live.asks_for_quiet = rpc_call_metadata(call, "replog-quiet") != NULL;
+    r->is_repeated = server_find_awaited(call, &r->awaited_seq);
+    r->repeats_search = r->awaited_seq && ask->since_us;
     r->refs = 1;
     r->moved_ms = clock_mono_ms();
     r->live.out.sent_ms = r->moved_ms;
@@ -756,7 +755,8 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     }
     bool asks = needs_index(s, &ask);
     bool is_behind = !ask.local && replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND;
-    if (!needs_admit(s, call, asks || is_behind ? current_need(&ask) : own_need(&ask))) return;
+    if (!needs_admit(s, call, asks || is_behind ? read_current_need(&ask) : read_own_need(&ask)))
+        return;
     struct read *r = read_new(s, call, &ask, asks);
     if (!r) {
         refuse_read(s, call);

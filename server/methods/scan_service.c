@@ -37,6 +37,9 @@ struct scan {
     bool is_stale, is_reversed;
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
     struct question hold, index;
+    uint64_t deadline_ms; /* of both; 0: the default */
+    bool is_repeated;     /* both from server_find_awaited; a failure of `index` renews the seq */
+    uint64_t awaited_seq;
     struct buffer from, to; /* the range of keys; `to` empty: no end */
 
     /* guarded by scans.lock */
@@ -145,23 +148,28 @@ static void ask(struct scan *scan, struct question *question, const struct core_
                 void (*done)(struct replica_request *, const struct replica_reply *)) {
     replog_error err;
     *question = (struct question){.request.done = done, .scan = scan};
-    replog_status status = replica_ask(scan->s->replica, &question->request, event, 0, &err);
+    replog_status status =
+        replica_ask(scan->s->replica, &question->request, event, scan->deadline_ms, &err);
     if (status != REPLOG_OK) settle(scan, &err);
 }
 
 static void indexed(struct replica_request *request, const struct replica_reply *reply) {
     struct scan *scan = ((struct question *)(void *)request)->scan;
     if (reply->status == REPLOG_OK) scan->filter.now_us = reply->read_index.time_us;
+    if (reply->status != REPLOG_OK) scan->awaited_seq = reply->error.cause.number;
     settle_reply(scan, reply);
 }
 
 /* Continues after the hold: the store must have everything that was acknowledged before. */
 static void held(struct replica_request *request, const struct replica_reply *reply) {
     struct scan *scan = ((struct question *)(void *)request)->scan;
+    struct core_event *question = KEYS_INDEX(scan->log);
+    question->read_index.is_repeated = scan->is_repeated;
+    question->read_index.view_seq = scan->awaited_seq;
     if (reply->status != REPLOG_OK || scan->is_stale)
         settle_reply(scan, reply);
     else
-        ask(scan, &scan->index, KEYS_INDEX(scan->log), indexed);
+        ask(scan, &scan->index, question, indexed);
 }
 
 /* ---- The transfer */
@@ -240,6 +248,12 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
         leave(scan);
         return TRANSFER_PARKS;
     }
+    if (status && replog_error_cause(err) == REPLOG_CAUSE_OPEN_TRANSACTION) {
+        rpc_finish_caused(call, status,
+                          (struct cause){REPLOG_CAUSE_OPEN_TRANSACTION, scan->awaited_seq},
+                          err->text);
+        return TRANSFER_PARKS;
+    }
     if (status == REPLOG_OK && replica_is_draining(r))
         status = error_set(err, REPLOG_UNAVAILABLE,
                            "this member is stopping: start the scan again at another one");
@@ -303,6 +317,8 @@ static struct scan *scan_new(struct server *s, struct rpc_call *call,
                           .call = call,
                           .refs = 2,
                           .patience_ms = STALL_MS};
+    scan->deadline_ms = min_u64(server_deadline_ms(call), scan->started_ms + STALL_MS);
+    scan->is_repeated = server_find_awaited(call, &scan->awaited_seq);
     set_range(scan, request);
     if (log.size_bytes) memcpy(scan->log, log.data, log.size_bytes);
     mutex_lock(&s->scans->lock);

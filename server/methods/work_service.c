@@ -222,7 +222,8 @@ static void read_letters(struct task *task) {
     unary_fail(u, &err);
 }
 
-static replog_status plan_letters(struct unary *u, const struct replica_reply *reply,
+/* Sets *is_held if an open transaction precedes some of the letters. */
+static replog_status plan_letters(struct unary *u, const struct replica_reply *reply, bool *is_held,
                                   replog_error *err) {
     const struct log_table *logs = reply->read_index.logs;
     const struct letters_ask *q = &letters_of(u)->ask;
@@ -243,6 +244,8 @@ static replog_status plan_letters(struct unary *u, const struct replica_reply *r
                             .upto_seq = min_u64(reply->read_index.seq, log->state.last_seq),
                             .max_new = LETTERS_AT_ONCE};
     if (q->to_seq) f->upto_seq = min_u64(f->upto_seq, q->to_seq);
+    if (log->state.txns.owed_seq) f->upto_seq = min_u64(f->upto_seq, log->state.txns.owed_seq);
+    *is_held = log_state_cap_seq(&log->state, f->upto_seq) < f->upto_seq;
     letters_of(u)->moves_mark =
         !q->is_again || from_seq <= max_u64(consumer->letters.next_seq, log->state.first_seq);
     memcpy(f->log, name, sizeof f->log);
@@ -251,13 +254,21 @@ static replog_status plan_letters(struct unary *u, const struct replica_reply *r
 
 static void letters_indexed(struct replica_request *request, const struct replica_reply *reply) {
     struct unary *u = (struct unary *)(void *)request;
+    struct letters_call *l = letters_of(u);
     replog_error err;
+    bool is_held = false;
     if (unary_is_refused(u, reply)) return;
     buffer_u8(&u->items, 0); /* makes it a long read, which delays no gets */
-    if (plan_letters(u, reply, &err) == REPLOG_OK)
-        unary_read_store(u, read_letters);
-    else
+    if (plan_letters(u, reply, &is_held, &err) != REPLOG_OK) {
         unary_fail(u, &err);
+    } else if (is_held) {
+        struct core_event *question = KEYS_INDEX(l->fetch.log);
+        question->read_index.needs_names = true;
+        question->read_index.decided_seq = l->ask.to_seq = l->fetch.upto_seq;
+        unary_ask(u, question);
+    } else {
+        unary_read_store(u, read_letters);
+    }
 }
 
 static void letters_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {

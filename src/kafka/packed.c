@@ -89,7 +89,7 @@ replog_status kafka_unpack(const uint8_t **bytes, struct block_header *h, struct
 
 int64_t kafka_latest_ms(const uint8_t *bytes, const struct block_header *h) {
     int64_t own_ms = (int64_t)(h->timestamp_us / 1000), latest_ms = INT64_MIN;
-    if (!(h->flags & BLOCK_EXTRAS)) return own_ms;
+    if (!(h->flags & BLOCK_EXTRAS)) return block_txn(h) == TXN_VOID ? 0 : own_ms;
     if (h->flags & BLOCK_PACKED) {
         const struct packing p = block_packing(bytes);
         latest_ms = kafka_get(p.batch.data + KAFKA_AT_LATEST_TIME, 8);

@@ -36,6 +36,10 @@ void append_encode_condition_of(struct buffer *out, struct slice log, struct sli
     pb_end(out, condition);
 }
 
+void append_encode_hidden(struct buffer *out) {
+    pb_put_varint(out, PB_APPEND_REQUEST_HIDDEN, true);
+}
+
 void append_encode_job(struct buffer *out, const struct block_job *job) {
     size_t content = pb_begin(out, PB_APPEND_REQUEST_JOB);
     pb_put_varint(out, PB_JOB_LEASE_SEQ, job->seq);
@@ -137,6 +141,9 @@ static bool take_field(const struct pb_field *f, struct append_request *request,
     case PB_APPEND_REQUEST_JOB:
         request->has_job = true;
         return true;
+    case PB_APPEND_REQUEST_HIDDEN:
+        request->has_later_field = true;
+        return pb_get_bool(f, &request->is_hidden);
     case REQUEST_RESERVED_FIELD:
         return false;
     default:
@@ -249,6 +256,7 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     if (status == REPLOG_OK && request->has_later_field)
         status = refuse_bundle((struct slice){bytes, size_bytes}, err);
     if (status == REPLOG_OK) status = check(request, &sink, err);
+    if (status == REPLOG_OK && request->is_hidden) status = record_sink_hide(&sink, err);
     if (status == REPLOG_OK && request->has_job)
         status = log ? append_find_job((struct slice){bytes, size_bytes}, &job, err)
                      : error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_JOBS_TEXT);

@@ -18,7 +18,7 @@ struct append_request {
     replog_ack ack;
     bool batch;            /* add a COMMIT record even if there is a single record */
     uint32_t n_conditions; /* only set by the decoder, like the next ones */
-    bool has_job;
+    bool has_job, is_hidden;
     bool has_later_field; /* it has an unknown field, or one that the default log lacks */
 };
 
@@ -48,6 +48,8 @@ void append_decode_conditions(const uint8_t *bytes, size_t size_bytes,
  * The name may be invalid. */
 bool append_next_log(struct pb_reader *at, struct slice *log, bool *is_of_condition);
 
+/* Makes the records of a request a PART_VOID. */
+void append_encode_hidden(struct buffer *out);
 /* Appends the job that the append finishes. */
 void append_encode_job(struct buffer *out, const struct block_job *job);
 /* Finds the job of any request, whose names point into it. NOT_FOUND: it has none, without an error

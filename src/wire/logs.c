@@ -62,7 +62,8 @@ static void encode_info(struct buffer *out, uint32_t number, const struct listed
         .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
         .archived_bytes = all->archived_bytes, .timers = log->timers.n,
         .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms,
-        .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic,
+        .unstable_records = log->unstable_records, .n_topic_settings = count_settings(log->topic),
+        .topic_settings = (uint64_t *)log->topic,
         .compression = (Replog__V1__Compression)(log->topic[TOPIC_COMPRESSION] + 1));
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
@@ -82,6 +83,7 @@ static bool decode_listed(const struct pb_field *field, struct listed_log *log) 
                                 .held_bytes = m->held_bytes,
                                 .archived_bytes = m->archived_bytes};
     log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
+    log->unstable_records = m->unstable_records;
     for (size_t i = 0; i < PASSED_SETTINGS; i++)
         log->topic[i] = i < m->n_topic_settings ? m->topic_settings[i] : 0;
     log->topic[TOPIC_COMPRESSION] = m->compression ? (uint32_t)m->compression - 1 : TOPIC_AS_SENT;

@@ -62,6 +62,7 @@ void write_record_encode(struct buffer *out, replog_op op, struct slice key, str
 struct routed_records {
     struct route route; /* with the name of its log */
     struct block_builder block;
+    bool is_void;
 };
 
 static replog_status open_part(struct record_sink *s, const struct route *route,
@@ -72,7 +73,7 @@ static replog_status open_part(struct record_sink *s, const struct route *route,
                                   &(struct part){0}, err);
     if (status != REPLOG_OK) return status;
     if (!ARRAY_GROW(s->parts, s->n_parts, s->capacity)) return error_no_memory(err, "a part");
-    s->parts[s->n_parts] = (struct routed_records){*route, s->block};
+    s->parts[s->n_parts] = (struct routed_records){*route, s->block, false};
     if (s->n_parts > 0) block_begin(&s->parts[s->n_parts].block);
     s->block = (struct block_builder){0};
     s->n_parts++;
@@ -95,11 +96,23 @@ static replog_status find_part(struct record_sink *s, struct route route, struct
     return status;
 }
 
+replog_status record_sink_hide(struct record_sink *s, replog_error *err) {
+    if (!s->log.size_bytes || s->n_parts || s->block.flags ||
+        s->block.payload_bytes > (size_t)s->block.n_records * BLOCK_RECORD_HEADER_BYTES)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "`hidden` needs a named log, and records without any field");
+    replog_status status = open_part(s, &(struct route){.log = s->log}, err);
+    if (status == REPLOG_OK) s->parts->is_void = true;
+    return status;
+}
+
 static struct part part_of(const struct routed_records *r) {
     const struct blob *blob = r->block.blob;
-    enum part_kind at_or_plain = r->route.at_ms ? PART_AT : PART_PLAIN;
+    enum part_kind kind = r->is_void ? PART_VOID : PART_PLAIN;
+    if (r->route.at_ms) kind = PART_AT;
     return (struct part){
-        .kind = r->route.delay_ms ? PART_AFTER : at_or_plain,
+        .kind = r->route.delay_ms ? PART_AFTER : kind,
+        .txn = r->is_void ? TXN_VOID : 0,
         .flags = r->block.flags,
         .n_records = r->block.n_records,
         .records = {blob->data + BLOCK_HEADER_BYTES, blob->size_bytes - BLOCK_HEADER_BYTES},

@@ -31,6 +31,8 @@ struct record_sink {
 };
 /* Decodes an untrusted WriteRecord. Has the errors of block_add_with and route_check. */
 replog_status record_sink_add(struct record_sink *sink, struct slice record, replog_error *err);
+/* Makes a PART_VOID of all records. INVALID_ARGUMENT: one has a field, or the log is not named. */
+replog_status record_sink_hide(struct record_sink *sink, replog_error *err);
 static inline bool record_sink_is_empty(const struct record_sink *sink) {
     return sink->block.n_records == 0 && sink->n_parts == 0;
 }

@@ -7,6 +7,7 @@
 #include "base/json.h"
 #include "client/cli/admin/confirm.h"
 #include "client/cli/common/cli.h"
+#include "client/lib/logs.h"
 
 const char help_truncate[] =
     "usage: replog truncate --upto SEQ [--yes]\n"
@@ -119,6 +120,15 @@ static int confirm(const struct cli *cli, uint64_t upto) {
     return cli_failed(REPLOG_CANCELLED, "nothing was truncated: answer y, or use --yes");
 }
 
+static void warn_of_transaction(const struct cli *cli) {
+    struct listed_log log;
+    if (!client_find_log(cli->client, cli->log, cli->timeout_ms, &log, NULL) &&
+        log.unstable_records && log.unstable_records == log.info.base.records)
+        fputs(
+            "replog: warning: the rest waits for an open transaction: see 'replog transaction list'\n",
+            stderr);
+}
+
 int cmd_truncate(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {
         {"upto", required_argument, NULL, 'u'}, {"yes", no_argument, NULL, 'y'}, {0}};
@@ -140,6 +150,7 @@ int cmd_truncate(struct cli *cli, int argc, char **argv) {
     replog_error err;
     replog_status outcome = replog_truncate(cli->client, upto, cli->timeout_ms, &r, &err);
     if (outcome) return cli_failed(outcome, err.text);
+    if (cli->log && r.first_seq <= upto) warn_of_transaction(cli);
     struct buffer b = {0};
     if (cli->json) {
         buffer_printf(&b, "{\"requested\":%" PRIu64 ",\"first_seq\":%" PRIu64, r.requested,

@@ -54,7 +54,8 @@ function resultOf({ log = "", jobSeq = 0n }: Pending, reply: Replies["AppendStre
   if (reply.noLease) return new LeaseLost(jobSeq);
   if (reply.noKv) {
     return new ReplogError("FAILED_PRECONDITION",
-      `log ${log} keeps no keys (noKv): use only a condition with an empty key, and no ttlMs`,
+      `log ${log} keeps no keys (noKv): use only a condition with an empty key, and no ttlMs; `
+        + "or it has had transactions, and takes no condition or ttlMs",
       "not-applied", { code: "no-kv" });
   }
   if (reply.failedCondition) return new ConditionFailed(reply.failedCondition - 1, reply.actualSeq);

@@ -103,7 +103,7 @@ export class Cluster {
    */
   async start(
     service: Service, method: Method, deadlineMs = Infinity, member = this.preferred(),
-    kind: Kind = "short", isQuiet = false,
+    kind: Kind = "short", isQuiet = false, awaitedSeq = 0n,
   ): Promise<Call> {
     const checkOpen = () => kind === "lasting" || this.checkOpen();
     checkOpen();
@@ -121,6 +121,7 @@ export class Cluster {
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
     const forwards = this.forwards || (isRead && this.members.length === 1);
     metadata.set("replog-forward", forwards ? "brief" : "no");
+    if (isRead && service === "Logs") metadata.set("replog-awaited", `${awaitedSeq}`);
     if (isQuiet) metadata.set("replog-quiet", "yes");
     if (method === "AppendStream") metadata.set("replog-bundles", `${BUNDLE_BYTES}`);
     const startMs = performance.now(), leftMs = isRead ? Infinity : deadlineMs - startMs;
@@ -192,7 +193,8 @@ export class Cluster {
         if (error instanceof MemberError && error.status === "ABORTED") throw error;
         // A session that was opened and has ended already keeps its MemberError.
         if (error.outcome === "unknown" && outcome === "unknown" && isRefusal(error)) throw error;
-        if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED")
+        if (isRefusal(error) || error.status === "RESOURCE_EXHAUSTED"
+          || error.code === "open-transaction")
           throw new ReplogError(error.status, error.message, outcome, error);
         this.lastFailure = error;
         await backoff.pause(deadlineMs);

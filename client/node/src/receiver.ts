@@ -42,6 +42,7 @@ class Outage {
   readonly #damaged = new Set<string>();
   #patience?: Patience;
   #crowded?: ReplogError;
+  #held?: ReplogError; // names an open transaction
 
   constructor(readonly cluster: Cluster) {}
 
@@ -63,6 +64,8 @@ class Outage {
     cluster.checkOpen();
     if (failure.status === "DATA_LOSS") this.#damaged.add(address);
     if (failure.code === "too-many-readers") this.#crowded = failure;
+    if (failure.code === "open-transaction") this.#held = failure;
+    else if (failure.status !== "DEADLINE_EXCEEDED") this.#held = undefined;
     // A missing consumer has the same status as in the C library.
     const lacksConsumer = failure.status === "NOT_FOUND" && failure.code !== "no-log";
     const status = lacksConsumer ? "FAILED_PRECONDITION" : failure.status;
@@ -72,6 +75,8 @@ class Outage {
     this.#patience ??= new Patience(cluster.timeoutMs);
     const spreadMs = Math.min(cluster.readers / RETRIES_PER_MS, cluster.timeoutMs / 4);
     if (this.leftMs > 0) return this.#backoff.pause(this.#patience.deadlineMs, spreadMs);
+    const held = this.#held;
+    if (held) throw new ReplogError(held.status, held.message, "not-applied", held);
     const cause = this.#crowded ?? failure;
     throw new ReplogError("UNAVAILABLE", `no member could be read from within ${cluster.timeoutMs} `
       + `ms; last failure: ${cause.message}`, "not-applied", cause);
@@ -103,7 +108,7 @@ class Outage {
   end(): void {
     if (!this.#patience) return;
     this.#patience.end();
-    this.#patience = this.#crowded = this.refusal = undefined;
+    this.#patience = this.#crowded = this.#held = this.refusal = undefined;
     this.#backoff.reset();
     this.#damaged.clear();
     this.tried.clear();
@@ -119,6 +124,7 @@ export async function* receive<M extends "Read" | "Scan">(
   { follow, signal, ignored }: Options<Replies[M]>,
 ): AsyncGenerator<Replies[M]> {
   let call: Call | undefined, failure: ReplogError | undefined;
+  let awaitedSeq: bigint | undefined; // keeps the end of a call that waits for a transaction
   const outage = new Outage(cluster), leave = admit(cluster, signal);
   const unlisten = onAbort(signal, () => call?.cancel());
   const limitMs = () =>
@@ -131,7 +137,8 @@ export async function* receive<M extends "Read" | "Scan">(
       const member = cluster.untried(outage.tried), connectByMs = performance.now() + limitMs();
       try {
         const service = serviceOf(method, fields), isQuiet = cluster.readers > QUIET_READERS;
-        call = await cluster.start(service, method, connectByMs, member, "long", isQuiet);
+        call = await cluster.start(service, method, connectByMs, member, "long", isQuiet,
+          awaitedSeq);
         call.stream.end(message);
         for (let isFirst = true; !signal.aborted; isFirst = false) {
           const stop = follow && outage.leftMs < Infinity ? outage.probe(member, fields) : undefined;
@@ -146,6 +153,7 @@ export async function* receive<M extends "Read" | "Scan">(
       } catch (error) {
         call?.cancel();
         failure = expected(error);
+        if (failure.code === "open-transaction") awaitedSeq = failure.number;
         if (failure.code === "unknown-field" && fields.fromOffset !== undefined)
           failure = outage.noteOld("reads with fromOffset", member, failure);
         if (!signal.aborted) await outage.note(failure, member.address);

@@ -100,7 +100,9 @@ def lease_lost_error(seq: int) -> LeaseLost:
 
 def copy_of(error: ReplogError, outcome: Outcome) -> ReplogError:
     """Returns the same error with another outcome."""
-    return type(error)(error.status, error.text, outcome, error.cause)
+    copy = type(error)(error.status, error.text, outcome, error.cause)
+    copy._cause_number = error._cause_number
+    return copy
 
 
 def closed_error(outcome: Outcome = "not-applied") -> ReplogError:

@@ -196,7 +196,8 @@ class Members:
     async def start(self, method: str, requests: bytes | Requests, forward: bool,
                     timeout_s: float | None = None, avoid: Collection[str] = (), *,
                     is_named: bool, in_task: bool = False, is_long: bool = False,
-                    is_quiet: bool = False, choice_s: float = CHOICE_S) -> Call:
+                    is_quiet: bool = False, choice_s: float = CHOICE_S,
+                    awaited_seq: int = 0) -> Call:
         """Starts a call, if possible at an address that is not in `avoid`.
 
         Waits only to find a near member. A request with the name of a log needs `is_named`: in the
@@ -216,6 +217,8 @@ class Members:
         metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
         if method == "AppendStream":
             metadata.append(("replog-bundles", str(BUNDLE_BYTES)))
+        if is_named and method in ("Read", "Scan"):
+            metadata.append(("replog-awaited", str(awaited_seq)))
         if is_quiet:
             metadata.append(("replog-quiet", "yes"))
         if self._cluster:
@@ -353,7 +356,7 @@ class Members:
                     return ReplogError("UNAUTHENTICATED", f"{text}; {_tls.advice(self._tls)}"
                                        + self._proxy_advice(member), outcome)
             if (member is self._current and status not in ("CANCELLED", "RESOURCE_EXHAUSTED")
-                    and call.outcome != "applied" and not is_known):
+                    and call.outcome != "applied" and not is_known and cause != "open-transaction"):
                 self._move_locked(trailers.get("replog-leader", "").partition(" ")[2])
         # gRPC names the address that it has tried. Newer versions exempt more hosts from a proxy.
         if (status in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and not is_from_member

@@ -63,6 +63,7 @@ class Receiver:
         self._full_since = inf
         self._failures = 0
         self._retry_at = 0.0
+        self._awaited_seq = 0  # keeps the end of a call that waits for a transaction
         members.readers.add(self._wake)
 
     async def receive(self, request: Callable[[], bytes], accept: Callable[[bytes], None],
@@ -144,7 +145,8 @@ class Receiver:
         self._asks_for_quiet = len(self._members.readers) > QUIET_READERS
         call = self._call = await self._members.start(
             self._method, request, True, avoid=self._tried, is_named=self._is_named, is_long=True,
-            is_quiet=self._asks_for_quiet, choice_s=max(deadline - monotonic(), MIN_CHOICE_S))
+            is_quiet=self._asks_for_quiet, choice_s=max(deadline - monotonic(), MIN_CHOICE_S),
+            awaited_seq=self._awaited_seq)
         if self.ended:
             call.cancel()
         return call
@@ -160,6 +162,8 @@ class Receiver:
         text = self._members.explain(f"no reply to {self._method} within {timeout_s:g} s", failure)
         if (call := self._call) and call.link.may_queue() and self._is_first:
             text += "; the call may be waiting because of a low max_calls of the member"
+        if failure and failure.cause == "open-transaction":
+            return copy_of(failure, "not-applied")
         if not failure:
             return ReplogError("DEADLINE_EXCEEDED", text)
         return ReplogError("DATA_LOSS" if failure.status == "DATA_LOSS" else "UNAVAILABLE", text,
@@ -168,7 +172,7 @@ class Receiver:
     def restart(self) -> None:
         """Drops the call and its replies. The next `receive` starts another one."""
         self.close()
-        self._call, self.ended = None, False
+        self._call, self.ended, self._awaited_seq = None, False, 0
         self._members.readers.add(self._wake)
 
     def close(self) -> None:
@@ -195,6 +199,8 @@ class Receiver:
         self._call, self.failure = None, failure
         self._failures += 1
         self._pause()
+        if failure and failure.cause == "open-transaction":
+            self._awaited_seq = failure._cause_number
         if failure and failure.cause == "too-many-readers":
             self._refusal = failure
         if failure and failure.cause == "unknown-field" and self.new_feature:

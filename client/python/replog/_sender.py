@@ -435,7 +435,8 @@ def _result_of(append: Append, reply: pb.AppendReply) -> Appended | ReplogError:
     if reply.no_kv:
         return ReplogError("FAILED_PRECONDITION", f"log {append.log} was created with no_kv, and "
                                                   "keeps no keys: use a condition without a key, "
-                                                  "and no ttl", cause="no-kv")
+                                                  "and no ttl; or it has had transactions, and "
+                                                  "takes no condition or ttl", cause="no-kv")
     if reply.failed_condition:
         condition = pb.AppendRequest.FromString(append.body).conditions[reply.failed_condition - 1]
         failure = ConditionFailed(condition.key, reply.actual_seq)

@@ -73,13 +73,14 @@ class AppendReply(_message.Message):
     def __init__(self, first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., term: _Optional[int] = ..., durable_on: _Optional[_Iterable[int]] = ..., sequence: _Optional[int] = ..., failed_condition: _Optional[int] = ..., actual_seq: _Optional[int] = ..., no_log: bool = ..., no_kv: bool = ..., no_lease: bool = ..., bundle_bytes: _Optional[int] = ..., further_seqs: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class AppendRequest(_message.Message):
-    __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "job", "log", "records", "sequence", "session"]
+    __slots__ = ["ack", "acked_below", "batch", "bundle", "cluster_id", "conditions", "hidden", "job", "log", "records", "sequence", "session"]
     ACKED_BELOW_FIELD_NUMBER: _ClassVar[int]
     ACK_FIELD_NUMBER: _ClassVar[int]
     BATCH_FIELD_NUMBER: _ClassVar[int]
     BUNDLE_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONDITIONS_FIELD_NUMBER: _ClassVar[int]
+    HIDDEN_FIELD_NUMBER: _ClassVar[int]
     JOB_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
@@ -91,12 +92,13 @@ class AppendRequest(_message.Message):
     bundle: _containers.RepeatedScalarFieldContainer[bytes]
     cluster_id: int
     conditions: _containers.RepeatedCompositeFieldContainer[Condition]
+    hidden: bool
     job: JobLease
     log: str
     records: _containers.RepeatedCompositeFieldContainer[WriteRecord]
     sequence: int
     session: int
-    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., bundle: _Optional[_Iterable[bytes]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, session: _Optional[int] = ..., sequence: _Optional[int] = ..., acked_below: _Optional[int] = ..., ack: _Optional[_Union[Ack, str]] = ..., batch: bool = ..., records: _Optional[_Iterable[_Union[WriteRecord, _Mapping]]] = ..., conditions: _Optional[_Iterable[_Union[Condition, _Mapping]]] = ..., job: _Optional[_Union[JobLease, _Mapping]] = ..., hidden: bool = ..., bundle: _Optional[_Iterable[bytes]] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class ArchiveReply(_message.Message):
     __slots__ = ["archived_bytes", "base_bytes", "base_time_us", "check_id", "checked_bytes", "checked_objects", "checking", "condition", "faults", "findings", "first_seq", "first_time_us", "inherited_clusters", "keep_ms", "lag_ms", "last_seq", "local_bytes", "location", "logs", "marker", "problem", "warning"]
@@ -703,7 +705,7 @@ class ListTimersRequest(_message.Message):
     def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings", "unstable_records"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -728,6 +730,7 @@ class LogInfo(_message.Message):
     TIMER_BYTES_FIELD_NUMBER: _ClassVar[int]
     TIMER_LATE_MS_FIELD_NUMBER: _ClassVar[int]
     TOPIC_SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    UNSTABLE_RECORDS_FIELD_NUMBER: _ClassVar[int]
     appended_bytes: int
     appended_records: int
     archived_bytes: int
@@ -752,7 +755,8 @@ class LogInfo(_message.Message):
     timer_late_ms: int
     timers: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ...) -> None: ...
+    unstable_records: int
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., unstable_records: _Optional[int] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]

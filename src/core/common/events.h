@@ -463,6 +463,8 @@ struct core_event {
             /* For a log with transactions, by its log_name_hash; 0: none. Waits until its records
              * up to decided_seq are decided, or if that is 0, until its view has all commits. */
             uint64_t log_hash, decided_seq;
+            uint64_t view_seq; /* later commits need not be in the view; 0: no limit */
+            bool is_repeated;  /* the client asks again, so an open transaction fails it early */
         } read_index;
         struct {
             uint64_t upto;

@@ -513,7 +513,7 @@ static void demand_level(struct core *c, struct core_effects *fx) {
         if (d->state != DELAYED_WAITS || !awaits_level(c, &d->event.append)) continue;
         struct wait w = wait_of(c, &d->event);
         w.started_ms = d->started_ms;
-        if (targets_gate(c, w.token, &w, fx) != GATE_REFUSED) continue;
+        if (targets_gate(c, &d->event, &w, fx) != GATE_REFUSED) continue;
         unlink_delayed(c, d);
         free_delayed(d);
     }

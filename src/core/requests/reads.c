@@ -28,6 +28,8 @@
 enum {
     MAX_READS = 32768,
     ASK_AGAIN_MS = 150,
+    REPEATED_MS = 100,       /* a read that its client repeats waits this long for a transaction */
+    BLAME_MARGIN_MS = 250,   /* for the transaction's name to arrive before the client gives up */
     LEADERLESS_ELECTIONS = 4 /* time without a leader after which reads fail, in units of
                                 election_ms; a follower campaigns after one to two of them */
 };
@@ -44,6 +46,7 @@ struct read_wait {
     uint64_t deadline_ms;
     uint64_t time_us; /* at its index: a later time could end a key whose renewal the index lacks */
     uint64_t log_hash, awaited_seq; /* for READS_DECIDING */
+    uint64_t blame_ms;              /* from then on, an open transaction fails the read */
     bool wait_applied, needs_names, outlasts_lag, awaits_view;
 };
 
@@ -152,6 +155,11 @@ void reads_request(struct core *c, const struct core_event *event, struct core_e
     r->log_hash = event->read_index.log_hash;
     r->awaited_seq = event->read_index.decided_seq;
     r->awaits_view = !r->awaited_seq;
+    if (r->awaits_view) r->awaited_seq = event->read_index.view_seq;
+    uint64_t left_ms = max_u64(r->deadline_ms, c->now_ms) - c->now_ms;
+    left_ms -= min_u64(left_ms / 4, BLAME_MARGIN_MS);
+    r->blame_ms =
+        c->now_ms + (event->read_index.is_repeated ? min_u64(left_ms, REPEATED_MS) : left_ms);
 }
 
 void reads_refuse(struct core *c, const struct core_event *event, const struct refusal *why,
@@ -295,8 +303,6 @@ void reads_settle(struct core *c, struct core_effects *fx) {
     review_deciding(c);
     while ((r = dequeue(c, READS_COMMITTING, raft_commit(c->raft)))) {
         if (awaits_txn(c, r)) {
-            /* The error with the transaction's name has to arrive before the client gives up. */
-            r->deadline_ms -= (max_u64(r->deadline_ms, c->now_ms) - c->now_ms) / 8;
             enqueue(c, READS_DECIDING, r);
         } else if (r->wait_applied) {
             enqueue(c, READS_APPLYING, r);
@@ -346,17 +352,18 @@ static bool blame_txn(struct core *c, const struct read_wait *r, struct core_eff
     (void)snprintf(name, sizeof name, "%.*s", (int)x->name->size_bytes,
                    (const char *)x->name->data);
     visible_copy(shown, sizeof shown, name);
-    fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED,
-            "the open transaction \"%s\" holds back the records from offset %" PRIu64
-            " on: retry, or see 'replog transaction list'",
-            shown, log->state.txns.stable_offset);
+    fx_fail_caused(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED,
+                   (struct cause){REPLOG_CAUSE_OPEN_TRANSACTION, r->awaited_seq},
+                   "the open transaction \"%s\" holds back the records from offset %" PRIu64
+                   " on: retry, or see 'replog transaction list'",
+                   shown, log->state.txns.stable_offset);
     return true;
 }
 
 static bool end_late(struct core *c, enum read_stage stage, const struct read_wait *r,
                      struct core_effects *fx) {
+    if (stage == READS_DECIDING && r->blame_ms <= c->now_ms && blame_txn(c, r, fx)) return true;
     if (r->deadline_ms > c->now_ms) return false;
-    if (stage == READS_DECIDING && blame_txn(c, r, fx)) return true;
     fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",
             is_refusal(r) ? "this member could not confirm in time that it leads; the request "
                             "was not accepted, retry with the same sequence"

@@ -18,8 +18,12 @@ uint32_t targets_rejection(struct core *c, const struct core_append *a) {
     return 0;
 }
 
+static uint32_t needed_level(const struct core_append *a) {
+    return a->flags & BLOCK_TXN ? LEVEL_TXNS : LEVEL_EXTRAS;
+}
+
 bool targets_lack_level(struct core *c, const struct core_append *a) {
-    return !upgrade_has_level(c, LEVEL_EXTRAS) && !targets_rejection(c, a);
+    return !upgrade_has_level(c, needed_level(a)) && !targets_rejection(c, a);
 }
 
 bool targets_invite(struct core *c, const struct core_append *a) {
@@ -27,11 +31,14 @@ bool targets_invite(struct core *c, const struct core_append *a) {
            !targets_rejection(c, a) && upgrade_invite(c, LEVEL_EXPIRIES);
 }
 
-enum upgrade_gate targets_gate(struct core *c, uint64_t token, const struct wait *w,
+enum upgrade_gate targets_gate(struct core *c, const struct core_event *event, const struct wait *w,
                                struct core_effects *fx) {
-    return upgrade_gate(c, LEVEL_EXTRAS,
-                        "the first header, event time, timer or batch over several logs", token, w,
-                        fx);
+    uint32_t level = needed_level(&event->append);
+    return upgrade_gate(c, level,
+                        level == LEVEL_TXNS
+                            ? "the first gap for aborted records"
+                            : "the first header, event time, timer or batch over several logs",
+                        event->token, w, fx);
 }
 
 bool targets_refuse(struct core *c, const struct core_event *event, struct core_effects *fx) {
@@ -39,7 +46,7 @@ bool targets_refuse(struct core *c, const struct core_event *event, struct core_
     const struct block_header h = core_append_header(a);
     struct part part;
     if (targets_apply_to(a) && targets_lack_level(c, a))
-        return targets_gate(c, event->token, NULL, fx) != GATE_OPEN;
+        return targets_gate(c, event, NULL, fx) != GATE_OPEN;
     for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
         bool has_timer = timer_is_changed_by(&part);
         const struct named_log *log =

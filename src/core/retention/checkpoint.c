@@ -252,7 +252,7 @@ static void maybe_flush(struct core *c, struct core_effects *fx) {
 
 /* Returns true if all records up to `upto` have gone, except for records that are held. */
 static bool is_truncated(struct core *c, const struct named_log *log, uint64_t upto) {
-    if (log->state.id) upto = min_u64(upto, log->state.last_seq);
+    if (log->state.id) upto = min_u64(upto, log_state_decided_seq(&log->state));
     if (online_checkpoint(c) < upto) return false;
     uint64_t possible = min_u64(upto, consumer_table_limit(log->consumers));
     if (log->state.id)

@@ -1,0 +1,96 @@
+"""Tests that backups, the archive and the offline commands keep the outcomes of transactions."""
+
+import pathlib
+import random
+import struct
+
+import archives
+from harness import equal, wait
+from kafka_clusters import connect, kafka_cluster
+from kafka_transactions import Producer
+from kafka_wire import Record
+from many_logs import carry
+from named_logs import SMALL_WAL, Logs
+from operations import restored
+from test_gaps import without
+from test_transaction_readers import held
+
+
+def values(c, command, log="a"):
+    return "".join(r.get("value", "")[:1] for r in c.cli("--log", log, command).ok().json)
+
+
+def test_a_dump_and_a_salvage_mark_each_record_of_a_transaction(t):
+    c, _, _ = held(t, cleanup_policy="compact")
+    wait(lambda: c.cli("--log", "a", "get", "k", "--stale").rc == 0, 10, "the first key")
+    c.stop()
+    t.run(t.replog, "wal", "salvage", c[1].dir, copy := f"{t.dir}/salvaged").ok()
+    for directory in (c[1].dir, copy):
+        lines = t.run(t.replog, "--json", "wal", "dump", directory).ok().json
+        steps = {r["txn"]: r["txn_step"] for r in lines if "txn" in r}
+        equal([steps[r["txn"]] for r in lines if (r.get("log"), r["op"]) == ("a", "PUT")],
+              ["commit", "abort", "write", "commit"], "the last steps")
+        equal({r["change"] for r in lines if r.get("log") == "a" and "change" in r},
+              {"create", "settle"}, "the changes of the log")
+
+
+def test_a_restore_or_recovery_without_the_port_aborts_a_cut_transaction(t):
+    c, late, _ = held(t, cleanup_policy="compact")
+    c.cli("backup", path := f"{t.dir}/backup").ok()
+    cuts = {c.status()["commit_seq"]: "03"}
+    late.write("a", "n=4")
+    cuts[c.status()["commit_seq"]] = "03"
+    late.commit()
+    cuts[c.status()["commit_seq"]] = "0234"
+    c.cli("backup", path).ok()
+    for seq, wanted in cuts.items():
+        new, _ = restored(t, path, f"restored{seq}", "--to-seq", seq)
+        equal((values(new, "read"), values(new, "scan")), (wanted, wanted), f"a cut at {seq}")
+        new.stop()
+    late.write("a", "k=5")
+    Logs(t, c[1]).put("a", b"o", b"6")
+    c[1].kill()
+    c[1].extra = []
+    t.run(t.replog, "recover", c[1].dir).ok()
+    c.start().ready()
+    equal((values(c, "read"), values(c, "scan")), ("02346",) * 2, "the recovered cluster")
+
+
+def test_a_transaction_may_end_after_its_records_were_archived(t):
+    where = archives.place(t)
+    c = kafka_cluster(t, 1, archives.options(where))
+    c.cli("archive", "enable", "--keep-ms", "20s").ok()
+    k, logs = connect(c).create("a"), Logs(t, c[1])
+    producers = [Producer(k, name).init() for name in "012"]
+    for p in producers * 4:
+        p.write("a", [Record(b"k", (p.name + random.randbytes(150_000).hex()).encode())])
+    wait(lambda: logs.info("a").archived_bytes > 900_000, 20, "archived records")
+    equal(values(c, "read"), "", "the undecided records")
+    producers[0].abort()
+    producers[1].commit()
+    equal([r.offset for r in logs.read("a", local=True)][1:], [], "records after the open one")
+    archives.await_backup(c)
+    producers[2].commit()
+    equal(values(c, "read"), "12" * 4, "the committed records")
+    seq = logs.info("a").last_seq
+    c[1].kill()
+    equal(values(archives.restored(t, where, "cut", "--to-seq", seq), "read"), "", "a cut")
+
+
+def test_a_lost_abort_is_found_in_a_backup_and_by_the_scrub(t):
+    c, path = kafka_cluster(t, 1, SMALL_WAL), pathlib.Path(t.dir, "backup")
+    Producer(connect(c).create("a")).init().write("a", "k=0").abort()
+    (logs := Logs(t, c[1])).create("busy")
+    carry(logs, c[1], logs.put("", b"k"))
+    c.cli("backup", path).ok()
+    path = without(path, b"q" + struct.pack(">Q", logs.info("a").id))
+    error = ("DATA_LOSS", "wrong number of transactions for log a")
+    t.run(t.replog, "backup", "verify", path).fails(*error)
+    t.run(t.replog, "restore", path, "--dir", f"{t.dir}/no", "--id", 1).fails(*error)
+    new, _ = restored(t, path, "restored", "--accept-gaps")
+    new[1].stop()
+    new[1].extra = ["--scrub-start-ms", "100"]
+    new.start().ready()
+    wait(lambda: error[1] in new[1].log(), 10, "the scrub finds the loss")
+    equal(new.cli("--log", "a", "read").fails(*error).json, [], "the records")
+    new.cli("verify").fails()
