@@ -4,8 +4,9 @@ from harness import becomes, check, equal
 from kafka_clusters import add_port, connect, kafka_cluster, restart_with_port
 from kafka_codecs import LZ4
 from kafka_wire import numbered
-from operations import LAST_LEVEL, restored
+from operations import restored
 from test_extras import check_refusal
+from test_kafka_level import WRITTEN_LEVEL
 from versions import current, for_releases, install
 
 LAST_WITHOUT_PACKS = 10
@@ -63,7 +64,7 @@ def the_level_alone_keeps_the_backups_of(t, old):
     k = connect(c).create("a", segment_ms=5)
     for r in numbered(100, size=1000):
         k.write("a", [r])
-    becomes(lambda: c.status()["feature_level"], LAST_LEVEL, 10, "the level")
+    becomes(lambda: c.status()["feature_level"], WRITTEN_LEVEL, 10, "the level")
     old.client_of(c).cli("backup", path).ok()
     t.run(old.replog, "backup", "verify", path).ok()
     check_read(copy := restored(t, path, "restored")[0], "a")

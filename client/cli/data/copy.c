@@ -9,6 +9,8 @@
  * many records as the target has ever had, and appends the others. A named session ends the appends
  * of earlier runs before that.
  *
+ * Hidden records take the offsets of the source's aborted ones.
+ *
  * A compacted partition begins with its kept records instead of these PUTs (copy_kept.h). */
 #include "client/cli/data/copy.h"
 
@@ -20,6 +22,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/cli/data/copy_kept.h"
+#include "client/lib/batch.h"
 #include "client/lib/halt.h"
 #include "client/lib/probe.h"
 #include "replog/logs.h"
@@ -27,6 +30,7 @@
 enum {
     WINDOW_BYTES = 8 << 20,
     KEY_BATCH_BYTES = 256 << 10, /* also keeps a batch below REPLOG_MAX_BATCH_RECORDS */
+    GAP_RECORDS = 16384,         /* in one append */
     CHECK_MS = 500,              /* interval of the search for other writers */
     SCAN_HOLD_MS = 12000,        /* a finished scan still delays the truncation of all logs */
     ATTEMPTS = 5, /* to begin the read before the source has compacted its first records */
@@ -35,16 +39,20 @@ enum {
 
 static void digest_add(struct digest *d, uint64_t kind, const void *key, size_t key_bytes,
                        const void *value, size_t value_bytes) {
-    const uint64_t parts[] = {d->hash, kind, hash64(key, key_bytes), hash64(value, value_bytes)};
-    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts)};
+    const uint64_t parts[] = {d->hash, d->span, kind, hash64(key, key_bytes),
+                              hash64(value, value_bytes)};
+    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts), d->span};
 }
 
 static void digest_pair(struct digest *d, const replog_pair *p) {
     digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
 }
 
-/* Adds the last record of a reader, without its TTL. */
-static void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e) {
+/* Adds the last record of a reader, without its TTL. Its log begins at the offset `start`. */
+static void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e,
+                         uint64_t start) {
+    uint64_t offset;
+    d->span = 1 + (replog_reader_offset(reader, &offset) ? offset - start : d->span);
     const replog_extras *extras = replog_reader_extras(reader);
     digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
     if (!extras) return;
@@ -366,11 +374,10 @@ static replog_status append_key(struct copy *c, const replog_pair *p) {
     return replog_batch_put(c->batch, p->key, p->key_bytes, p->value, p->value_bytes, &c->err);
 }
 
-/* Copies the old keys, unless kept records have brought them. Fixes the seq as of which the source
- * is copied. */
+/* Copies the old keys, unless kept records have brought them. Fixes the seq as of which a source
+ * with keys is copied. */
 static replog_status copy_keys(struct copy *c) {
-    if (c->original.settings.no_kv)
-        return copy_explain(c, c->source, replog_committed(c->source, 0, &c->as_of_seq, &c->err));
+    if (c->original.settings.no_kv) return REPLOG_OK;
     struct follower follower = {0};
     replog_scan *scan = NULL;
     replog_pair pair;
@@ -430,19 +437,51 @@ static replog_status read_target(struct copy *c, const replog_log_info *log,
     return replog_reader_open(c->target, &options, reader, &c->err);
 }
 
+static replog_status next_found(struct copy *c, replog_reader **reader, replog_entry *entry) {
+    replog_status status = *reader ? REPLOG_OK : read_target(c, &c->found, reader);
+    return status ? status : replog_reader_next(*reader, 0, entry, &c->err);
+}
+
 /* Adds the next record of the target to `seen`, which must then equal the digest of the source. */
 static replog_status compare_record(struct copy *c, replog_reader **reader, struct digest *seen) {
     replog_entry entry;
-    replog_status status = *reader ? REPLOG_OK : read_target(c, &c->found, reader);
-    if (!status) status = replog_reader_next(*reader, 0, &entry, &c->err);
+    replog_status status = next_found(c, reader, &entry);
+    if (status == REPLOG_NOT_FOUND) return copy_refuse_target(c, "it lacks records of the source");
     if (status) return copy_explain(c, c->target, status);
-    digest_entry(seen, *reader, &entry);
-    copy_show(c, "comparing records", seen->count, found_records(c));
+    digest_entry(seen, *reader, &entry, start_of_copy(c));
+    c->found_records = seen->count;
+    copy_show(c, "comparing records", seen->span, found_span(c));
     if (seen->hash == c->records.hash) return REPLOG_OK;
     char reason[80];
     snprintf(reason, sizeof reason, "its record at seq %" PRIu64 " differs from the source",
              entry.seq);
     return copy_refuse_target(c, reason);
+}
+
+/* Passes the aborted records between two spans. The target must have the same gap, or gets it. */
+static replog_status copy_gap(struct copy *c, replog_reader **reader, uint64_t from, uint64_t to) {
+    replog_status status = REPLOG_OK;
+    if (from < found_span(c)) {
+        if (to >= found_span(c)) status = next_found(c, reader, &(replog_entry){0});
+        if (!status) return copy_refuse_target(c, "it has more records than the source");
+        status = copy_explain_end(c, c->target, status);
+        from = found_span(c);
+    }
+    if (from >= to || status) return status;
+    /* A refusal must not fail earlier appends, and a rising feature level delays later ones. */
+    bool is_first = !c->has_gaps;
+    c->has_gaps = true;
+    if (is_first && await_answers(c, 0)) return c->err.status;
+    for (; !status && from < to; from += GAP_RECORDS) {
+        status = client_batch_hide(c->batch, min_u64(to - from, GAP_RECORDS), &c->err);
+        if (!status) status = send_batch(c, false);
+        if (!status && is_first) status = await_answers(c, 0);
+    }
+    if (!status || replog_error_cause(&c->window.failure) != REPLOG_CAUSE_UNKNOWN_FIELD)
+        return status;
+    return error_set(
+        &c->err, REPLOG_FAILED_PRECONDITION,
+        "target: the offsets of aborted records need version 0.7: upgrade all members, and run the same command again");
 }
 
 /* Omits the TTL: if it has ended, the source also has its DELETE. */
@@ -459,34 +498,42 @@ static replog_status append_record(struct copy *c, const replog_entry *e,
             : replog_batch_put_with(c->batch, e->key, e->key_bytes, e->value, e->value_bytes,
                                     extras, &c->err);
     if (status || !e->ends_batch) return status;
-    copy_show(c, "copying records", c->records.count, c->original.records);
+    copy_show(c, "copying records", c->records.span, c->original.records);
     return send_batch(c, replog_batch_count(c->batch) == 1);
 }
 
-/* Copies the records up to as_of_seq. A second call adds those that have come since the first. */
-static replog_status copy_records(struct copy *c) {
+/* Copies the records up to as_of_seq, or up to the present end, which then becomes as_of_seq. Both
+ * include all records that were stable in c->original. A second call adds later records. */
+static replog_status copy_records(struct copy *c, bool finds_end) {
     const replog_read_options range = {.from_seq = max_u64(c->next_seq, c->original.first_seq),
-                                       .to_seq = c->as_of_seq};
+                                       .to_seq = finds_end ? 0 : c->as_of_seq};
     replog_reader *reader = NULL, *target = NULL;
     replog_entry entry;
     struct digest seen = c->records;
     replog_status status = REPLOG_OK, end = REPLOG_NOT_FOUND;
-    if (range.from_seq <= range.to_seq)
+    if (finds_end || range.from_seq <= range.to_seq)
         end = replog_reader_open(c->source, &range, &reader, &c->err);
     while (!status && !end) {
         end = replog_reader_next(reader, 0, &entry, &c->err);
         if (end) break;
-        digest_entry(&c->records, reader, &entry);
-        status = seen.count < found_records(c)
-                     ? compare_record(c, &target, &seen)
-                     : append_record(c, &entry, replog_reader_extras(reader));
+        uint64_t span = c->records.span;
+        digest_entry(&c->records, reader, &entry, start_of(&c->original));
+        if (c->records.span <= found_span(c))
+            status = compare_record(c, &target, &seen);
+        else if (!(status = copy_gap(c, &target, span, c->records.span - 1)))
+            status = append_record(c, &entry, replog_reader_extras(reader));
+    }
+    uint64_t stable_span = c->original.records - c->unstable_records;
+    if (!status) status = copy_explain_end(c, c->source, end);
+    if (!status) status = copy_gap(c, &target, c->records.span, stable_span);
+    if (!status) {
+        c->records.span = max_u64(c->records.span, stable_span);
+        if (finds_end) c->as_of_seq = replog_reader_position(reader).next_seq - 1;
+        c->next_seq = c->as_of_seq + 1;
     }
     replog_reader_close(reader);
     replog_reader_close(target);
-    if (!status) status = copy_explain_end(c, c->source, end);
-    if (!status) c->next_seq = range.to_seq + 1;
-    if (status || seen.count >= found_records(c)) return status;
-    return copy_refuse_target(c, "it has more records than the source");
+    return status;
 }
 
 /* ---- Verifying */
@@ -498,8 +545,8 @@ static replog_status digest_target_records(struct copy *c, const replog_log_info
     replog_status status = read_target(c, log, &reader);
     while (!status) {
         status = replog_reader_next(reader, 0, &entry, &c->err);
-        if (!status) digest_entry(d, reader, &entry);
-        copy_show(c, "verifying records", d->count, log->records);
+        if (!status) digest_entry(d, reader, &entry, start_of_copy(c));
+        copy_show(c, "verifying records", d->span, log->records);
     }
     replog_reader_close(reader);
     return status == REPLOG_OUT_OF_RANGE ? REPLOG_OK : copy_explain_end(c, c->target, status);
@@ -523,15 +570,14 @@ static replog_status verify(struct copy *c) {
     struct digest records = {0}, keys = {0};
     replog_log_info log;
     replog_status status = check_target(c, &log);
-    if (!status && log.records && log.records == c->records.count)
+    if (!status && log.records && log.records == c->records.span)
         status = digest_target_records(c, &log, &records);
     if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
     if (!status) status = check_target(c, &log);
     if (status) return status;
     c->size_bytes = log.bytes;
     c->dropped_records = start_of(&log) - start_of_copy(c);
-    bool has_records = c->records.count >= c->original.records &&
-                       log.appended_records == start_of_copy(c) + c->records.count &&
+    bool has_records = log.appended_records == start_of_copy(c) + c->records.span &&
                        (c->dropped_records || records.hash == c->records.hash);
     if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
     if (has_records && c->timers && keys.count > c->keys.count)
@@ -558,10 +604,7 @@ static replog_status begin_compacted(struct copy *c) {
     replog_status status = REPLOG_OUT_OF_RANGE;
     for (int i = 0; i < ATTEMPTS && status == REPLOG_OUT_OF_RANGE && !c->records.count; i++) {
         status = copy_kept_records(c);
-        if (!status)
-            status =
-                copy_explain(c, c->source, replog_committed(c->source, 0, &c->as_of_seq, &c->err));
-        if (!status) status = copy_records(c);
+        if (!status) status = copy_records(c, true);
     }
     return status;
 }
@@ -628,7 +671,7 @@ static replog_status run_steps(struct copy *c, const struct cli *cli) {
     if (!status && c->n_partitions && !has_same_offsets(c))
         status = copy_refuse_target(c, "it begins at another offset than the source");
     if (!status) status = drop_key_records(c);
-    if (!status) status = copy_records(c);
+    if (!status) status = copy_records(c, c->original.settings.no_kv);
     if (!status) status = verify(c);
     if (!status && c->imports) status = copy_kept_verify(c);
     if (!status) status = finish_partition(c);

@@ -14,6 +14,7 @@
 /* The number and the hash of a sequence of records or keys. */
 struct digest {
     uint64_t count, hash;
+    uint64_t span; /* the offsets from the start of the log to the end of the last record */
 };
 
 /* The appends in flight. They have no deadlines, which could leave a gap (halt.h). */
@@ -38,6 +39,9 @@ struct copy {
     replog_log_info original, found;      /* source and target at the start of this run */
     uint64_t topic[TOPIC_SETTINGS];       /* of the source */
     uint64_t found_topic[TOPIC_SETTINGS]; /* of the target */
+    uint64_t unstable_records;            /* of `original`: an open transaction holds them back */
+    uint64_t found_records; /* the records of the source that the target had before this run */
+    bool has_gaps;          /* this run has appended hidden records */
     struct partition partition, target_partition;
     bool imports;          /* the kept records of the source are copied */
     uint64_t kept_records; /* their number */
@@ -92,8 +96,8 @@ static inline bool exceeds(const struct copy *c, const replog_log_settings *sett
     return settings->retain_bytes && c->original.bytes > settings->retain_bytes;
 }
 
-/* Returns the number of the source's records that the target had before this run. */
-static inline uint64_t found_records(const struct copy *c) {
+/* Returns the number of the source's offsets that the target had before this run. */
+static inline uint64_t found_span(const struct copy *c) {
     return max_u64(c->found.appended_records, start_of_copy(c)) - start_of_copy(c);
 }
 
@@ -105,7 +109,8 @@ replog_status copy_explain(struct copy *c, const replog_client *client, replog_s
 replog_status copy_explain_end(struct copy *c, const replog_client *client, replog_status status);
 replog_status copy_refuse_target(struct copy *c, const char *reason);
 replog_status copy_report_writer(struct copy *c);
-/* Returns a log in *info, whose id is 0 if it does not exist. Also sets `topic` or found_topic. */
+/* Returns a log in *info, whose id is 0 if it does not exist. Also sets `topic` and
+ * unstable_records, or found_topic. */
 replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,
                             replog_log_info *info);
 

@@ -81,6 +81,10 @@ void copy_warn(const struct copy *c) {
         warn(
             "the copy lacks the compression of the source, which 'replog log set' can add later: %s",
             c->uncompressed.text);
+    if (c->records.span < c->original.records)
+        warn("the copy of log %s ends before offset %" PRIu64
+             ", where a transaction was open: run the same command again after its end",
+             c->from_log, start_of(&c->original) + c->records.span);
     if (c->timers)
         warn("the waiting timers of the source (%" PRIu64 ") were not copied: "
              "the copy lacks its records for later, and no key expires there",

@@ -14,7 +14,8 @@ static const char help[] =
     "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
     "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
     "get new seqs and times, but keep their offsets, headers and event times. Consumers,\n"
-    "timers and TTLs are not copied. The source is only read.\n"
+    "timers and TTLs are not copied. The source is only read. Aborted records of Kafka's\n"
+    "transactions leave gaps in the offsets, and the copy ends before an open transaction.\n"
     "\n"
     "For all partitions of a topic, use 'replog topic copy' instead. The older records of\n"
     "a compacted partition keep their order, offsets and tombstones. They need a new or a\n"
@@ -50,7 +51,7 @@ static int print_result(const struct copy *c, bool json) {
         json_number_member(&line, "keys", c->keys.count);
         json_number_member(&line, "old_keys", c->old_keys);
         json_number_member(&line, "kept_records", c->kept_records);
-        json_number_member(&line, "found_records", found_records(c));
+        json_number_member(&line, "found_records", c->found_records);
         json_number_member(&line, "dropped_records", c->dropped_records);
         buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
         buffer_u8(&line, '}');
@@ -59,8 +60,8 @@ static int print_result(const struct copy *c, bool json) {
                       "log %s copied and verified: %" PRIu64 " records and %" PRIu64
                       " keys, as of seq %" PRIu64 " of the source",
                       c->name, c->kept_records + c->records.count, c->keys.count, c->as_of_seq);
-        if (found_records(c))
-            buffer_printf(&line, "; it already had %" PRIu64 " of the records", found_records(c));
+        if (c->found_records)
+            buffer_printf(&line, "; it already had %" PRIu64 " of the records", c->found_records);
     }
     cli_print(&line);
     buffer_free(&line);
