@@ -183,6 +183,9 @@ def refused_without_force(row, rows):
 
 
 def all_groups_begin_again(row, rows):
+    for other in filter(lambda r: r.log.undecided, rows):
+        row.stage.cli("log", "delete", GROUP_LOG).fails("FAILED_PRECONDITION", "open transactions")
+        other.commit()
     row.stage.cli("log", "delete", GROUP_LOG).ok()
     for other in rows:
         for log in other.logs:
@@ -206,7 +209,8 @@ def copied(row, twins, *options):
 def expect_copy(row, twins):
     """A copy has new seqs and append times, and neither consumers, groups nor timers."""
     twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[], timers=[],
-                                           stamps={}, returned=[]) for log in row.logs])
+                                           stamps={}, returned=[], undecided=[],
+                                           records=log.records[:log.stable]) for log in row.logs])
 
 
 def copied_only_into_named_log(row, twins, *options):
@@ -231,7 +235,7 @@ def copied_into_existing_and_new_topic(row, twins):
 
 
 def copied_but_refuses_plain_target(row, twins):
-    plain, target = Log("plain", has_keys=True), twins[row].stage
+    plain, target = Log(f"plain-{row.name}", has_keys=True), twins[row].stage
     target.admin.create_log(plain.name)
     copy_log(row, twins, plain.name, "--from-log", row.topic).fails("FAILED_PRECONDITION")
     plain.check_native(target.admin)
@@ -263,7 +267,7 @@ def records_imported(row, twins, with_keys=False):
             pipe(row, twins, log.name, "scan").ok()
             new.add(Record(*pair, time=None) for pair in log.keys())
         pipe(row, twins, log.name, "read").ok()
-        new.add(log.records[log.first:])
+        new.add(log.visible(log.first))
 
 
 def keys_and_records_imported(row, twins):
@@ -340,6 +344,11 @@ def only_reads(row):
 
 def only_reads_with_new_member(row):
     row.start_member()
+    only_reads(row)
+
+
+def commits_and_reads(row):
+    row.commit()
     only_reads(row)
 
 

@@ -4,6 +4,7 @@ import dataclasses
 import itertools
 
 from harness import becomes, equal, sound
+from kafka_transactions import FILLER_KEY, read_isolated
 from kafka_wire import EARLIEST, OUT_OF_RANGE
 from stage import refused
 
@@ -37,6 +38,8 @@ class Log:
     is_compacted: bool = False
     retain_ms: int = 0
     records: list = empty(list)  # each kafka_wire.Record ever written. time None: of the append
+    aborted: list = empty(list)  # records of such transactions
+    undecided: list = empty(list)  # those of the open one
     first: int = 0  # of replog's readers
     start: int = 0  # of Kafka's clients
     positions: dict = empty(dict)  # of consumers
@@ -54,6 +57,16 @@ class Log:
     def end(self):
         return len(self.records)
 
+    @property
+    def stable(self):
+        return min(self.undecided, default=self.end)
+
+    def visible(self, offset=0, end=None):
+        return [r for r in self.records[:self.stable][offset:end] if r.offset not in self.aborted]
+
+    def next_visible(self, offset):
+        return next((r.offset for r in self.visible(offset)), max(offset, self.stable))
+
     def on(self, client):
         return client.log(self.name) if self.name else client
 
@@ -64,9 +77,13 @@ class Log:
         self.records += added
         return added
 
+    def decide(self, commits):
+        self.aborted += [] if commits else self.undecided
+        self.undecided = []
+
     def drop_before(self, offset):
         """Applies a truncation or retention, which keeps unfinished jobs and compacted records."""
-        self.first = min([offset, *self.pending])
+        self.first = min([offset, *self.pending, *self.undecided])
         if not self.is_compacted:
             self.start = max(self.start, self.first)
 
@@ -74,19 +91,19 @@ class Log:
         return self.stamps[offset][0]
 
     def keys(self):
-        last = {r.key: r.value for r in self.records if r.key}
+        last = {r.key: r.value for r in self.visible() if r.key}
         return sorted((key, value) for key, value in last.items() if value is not None)
 
     def native(self, offset):
         """Returns the records from an offset on, as replog's readers get them."""
         return [(r.offset if self.name else None, "DELETE" if r.key and r.value is None else "PUT",
-                 r.key or b"", r.value or b"", r.headers, r.time) for r in self.records[offset:]]
+                 r.key or b"", r.value or b"", r.headers, r.time) for r in self.visible(offset)]
 
     def check_fetched(self, got, offset, end, what):
         """Compares the records of a Kafka client. Compaction may remove old, replaced records."""
-        stays = {*{r.key: r.offset for r in self.records}.values(), *(r.offset for r in got)}
+        stays = {*{r.key: r.offset for r in self.visible()}.values(), *(r.offset for r in got)}
         wanted = [r._replace(time=r.time or self.stamps[r.offset][1] // 1000)
-                  for r in self.records[max(offset, self.start):end]
+                  for r in self.visible(max(offset, self.start), end)
                   if r.offset >= self.first or r.offset in stays]
         equal_records(got, wanted, f"the records of {what} in {self.name}")
 
@@ -108,7 +125,8 @@ class Log:
         handle, name = self.on(client), self.name or "the default log"
         got = list(handle.read())
         equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
-        for offset, r in enumerate(got, self.first):
+        offsets = [*(r.offset for r in self.visible(self.first)), self.stable]
+        for offset, r in zip(offsets, got):
             stamp = (r.seq, r.time_us)
             equal(stamp, self.stamps.setdefault(offset, stamp), f"seq and time {offset} of {name}")
         if self.has_keys:
@@ -116,9 +134,9 @@ class Log:
         else:
             with refused("FAILED_PRECONDITION", "no-kv"):
                 handle.get("any")
-        equal({c.name: (self.first + sum(r.seq < c.next_seq for r in got), c.lost)
+        equal({c.name: (offsets[sum(r.seq < c.next_seq for r in got)], c.lost)
                for c in handle.list_consumers()},
-              {consumer: (min([offset, *self.pending]), False)
+              {consumer: (min([self.next_visible(offset), *self.pending]), False)
                for consumer, offset in self.positions.items()}, f"the consumers of {name}")
         if self.name:
             equal(self.info(client).retain_ms, self.retain_ms, f"the retention of {name}")
@@ -134,7 +152,11 @@ class Log:
             more = [r for r in reply.records if r.offset >= offset]
             sound(more, f"a fetch from offset {offset} of {self.name} has no record: {reply}")
             got, offset = got + more, more[-1].offset + 1
-        self.check_fetched(got, self.start, self.end, "a fetch")
+        got, hidden = [r for r in got if r.key != FILLER_KEY], self.aborted + self.undecided
+        self.check_fetched([r for r in got if r.offset not in hidden], 0, self.end, "a fetch")
+        if hidden:
+            self.check_fetched(read_isolated(k, topic, p, offset=self.start), 0, self.end,
+                               "a fetch of committed records")
         if self.start:
             equal(k.fetch(topic, self.start - 1, p).error, OUT_OF_RANGE, "a fetch before the start")
         self.check_searches(k, got)

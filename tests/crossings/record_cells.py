@@ -15,7 +15,7 @@ def produced(row):
     options = ("--time", PAST, "--header", "a=b")
     (place,) = row.stage.cli("topic", "produce", row.topic, "fine", "1", *options).ok().json
     log = row.partitions[place["partition"]]
-    equal(place["offset"], log.end, "the offset")
+    equal(place["offset"], None if log.undecided else log.end, "the offset")
     produce_lines(row.stage, row.topic, ["fine\t2", "fine\t3"], *options).ok()
     log.add(Record(b"fine", b"%d" % n, (("a", b"b"),)) for n in (1, 2, 3))
 
@@ -30,7 +30,7 @@ def consumed(row):
 def last_values_found(row):
     """Keys outlast their records only in a log that keeps keys."""
     last = [r for log in row.partitions
-            for r in {r.key: r for r in log.records[0 if log.has_keys else log.start:]}.values()]
+            for r in {r.key: r for r in log.visible(0 if log.has_keys else log.start)}.values()]
     for key in {r.key for r in last if r.key and b"\0" not in r.key}:
         result = row.stage.cli("topic", "get", row.topic, key.decode())
         if found := [r for r in last if r.key == key and r.value is not None]:

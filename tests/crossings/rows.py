@@ -13,9 +13,10 @@ from kafka_consumers import Consumer, settle
 from kafka_epochs import epoch_end, leader_epoch
 from kafka_groups import UNKNOWN_MEMBER, Group
 from kafka_messages import call
+from kafka_transactions import PRODUCER_FENCED, UNKNOWN_ID
 from kafka_wire import PAST, Record
 from model import DAY_MS, SOON_S, Log
-from running import Follower, Member, Producer, Worker, append
+from running import Follower, Member, Producer, Transaction, Worker, append
 from stage import replog
 
 HOUR_MS = 3_600_000
@@ -276,6 +277,68 @@ class Compacted(Topic):
         equal(k.set(self.topic, max_compaction_lag_ms=HOUR_MS), 0, "ending the compaction")
 
 
+class Committed(Compacted):
+    """Each transaction changes keys of both partitions."""
+
+    name = "committed"
+    LOGS = [Log("stocks", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
+
+    def write(self):
+        if not self.stage.packs:  # the first transaction would end the upgrade
+            super().write()
+            return
+        transaction = Transaction(self.stage, self.name)
+        for log in self.logs:
+            transaction.write(log, mixture())
+        transaction.end(True)
+
+
+class Aborted(Compacted):
+    """Aborted records would replace, delete and add keys."""
+
+    name = "aborted"
+    LOGS = [Log("quotes", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
+
+    def write(self):
+        for log in self.logs:
+            append(self.client, log, mixture())
+        if self.stage.packs:
+            Transaction(self.stage, self.name).write(self.log, records("same", "-again", "never")
+                                                     ).end(False)
+        self.producer.write(self.log, records("plain"))
+
+
+class Open(Row):
+    """A transaction stays open at the end of the log, until a later record waits for it."""
+
+    name = "open"
+    LOGS = [Log("transfers", retain_ms=3 * DAY_MS)]
+    transaction, cluster_id = None, None
+
+    def write(self):
+        append(self.client, self.log, mixture())
+        self.commit()
+        if self.stage.packs:
+            self.transaction = Transaction(self.stage, self.name).write(self.log, mixture())
+
+    def commit(self):
+        if self.log.undecided:
+            self.transaction.end(True)
+
+    def check(self):
+        """A new cluster aborts the transaction, and fences its producer."""
+        before, self.cluster_id = self.cluster_id, call(
+            k := self.stage.kafka(), "Metadata", 4, topics=[]).cluster_id
+        if before not in (None, self.cluster_id):
+            (old := self.transaction.producer).k = k
+            becomes(lambda: old.try_end(True) in (UNKNOWN_ID, PRODUCER_FENCED),
+                    True, SOON_S, "the refusal of the commit")
+            self.log.decide(False)
+        if self.log.end - 1 not in self.log.undecided:
+            self.commit()
+        super().check()
+
+
 class Queue(Row):
     """Has finished, pending and waiting jobs, dead letters, and jobs that have returned."""
 
@@ -377,4 +440,5 @@ class Groups(Topic):
                if g["name"] == self.IDLE], [("Empty", sum(lags))] if lags else [], "`group list`")
 
 
-ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Queue, Timers, Groups]
+ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Committed, Aborted, Open,
+        Queue, Timers, Groups]

@@ -4,7 +4,8 @@
 import importlib.util
 import logging
 
-from harness import Loss, check, equal, needs, sound, wait
+import kafka_transactions
+from harness import Loss, becomes, check, equal, needs, sound, wait
 from kafka_clusters import bootstrap
 from kafka_wire import WAIT_S, Record, dotted
 from model import equal_records, fields_of
@@ -42,7 +43,7 @@ class Follower:
         equal_records(got, wanted, f"the records of the running reader of {self.log.name!r}")
         self.source.commit()
         self.source.flush()
-        self.log.positions[self.NAME] = self.log.end
+        self.log.positions[self.NAME] = self.log.stable
 
 
 class Worker:
@@ -99,6 +100,35 @@ class Worker:
             (job := self.take_returned(offset := self.dead.pop(0), 1)).fail("busy")
             log.returned.append((offset, job.seq))
             log.pending = sorted([*log.pending, offset])
+
+
+class Transaction:
+    """One transaction on the wire. It repeats each request until a leader accepts it."""
+
+    def __init__(self, stage, name):
+        self.stage, self.producer, self.logs = stage, kafka_transactions.Producer(None, name), []
+        self.repeat(self.producer.try_init)
+
+    def repeat(self, request, *args):
+        def error():
+            self.producer.k = self.stage.kafka()
+            try:
+                return request(*args)
+            except OSError as failure:
+                return failure
+
+        becomes(error, 0, 30, f"the error of {request.__name__}")
+
+    def write(self, log, records):
+        self.repeat(self.producer.try_produce, log.topic, records, log.partition)
+        log.undecided += [r.offset for r in log.add(records)]
+        self.logs.append(log)
+        return self
+
+    def end(self, commits):
+        self.repeat(self.producer.try_end, commits)
+        for log in self.logs:
+            log.decide(commits)
 
 
 # ---- librdkafka
@@ -195,7 +225,7 @@ class Member:
                 log.check_fetched(got, log.commits.get(self.group, 0), end, "the running member")
                 log.commits[self.group] = end
                 self.uncommitted = [r for r in self.uncommitted if r.partition != log.partition]
-        return all(log.commits.get(self.group, log.start) == log.end for log in self.logs)
+        return all(log.commits.get(self.group, log.start) == log.stable for log in self.logs)
 
     def catch_up(self):
         wait(self.has_caught_up, 15, f"the member of {self.group} commits all records", 0,

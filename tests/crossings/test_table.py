@@ -18,136 +18,140 @@ from rows import ROWS, Row
 TABLE = {
     columns.set_retention: {
         "default": cells.set_refuses_empty_name,
-        "keyed compressed keyless topic packed queue timers": cells.set_by_both_protocols,
-        "compacted": cells.set_refuses_other_policy,
+        "keyed compressed keyless topic packed queue timers open": cells.set_by_both_protocols,
+        "compacted committed aborted": cells.set_refuses_other_policy,
         "groups": cells.set_keeps_groups,
     },
     columns.describe: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            admin_cells.described,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": admin_cells.described,
     },
     columns.create_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            admin_cells.created_only_once,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": admin_cells.created_only_once,
     },
     columns.delete_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted queue timers groups": admin_cells.deleted,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": admin_cells.deleted,
     },
     columns.set_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed queue timers groups":
+        "keyed compressed keyless topic packed queue timers groups open":
             admin_cells.widened_with_new_retention,
-        "compacted": admin_cells.widened,
+        "compacted committed aborted": admin_cells.widened,
     },
     columns.seek_group: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            admin_cells.skips_one_record,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": admin_cells.skips_one_record,
     },
     columns.delete_group: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            admin_cells.reads_from_the_start,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": admin_cells.reads_from_the_start,
     },
     columns.truncate: {
         "default": cells.drops_read_records,
         "keyed compressed keyless topic packed timers": cells.drops_by_both_protocols,
-        "compacted": cells.compacts_and_refuses_delete_records,
+        "open": cells.drops_read_records,
+        "compacted committed aborted": cells.compacts_and_refuses_delete_records,
         "queue": cells.pending_job_holds_records,
         "groups": cells.truncate_keeps_groups,
     },
     columns.delete_and_create: {
         "default": cells.delete_refuses_empty_name,
-        "keyed compressed keyless timers": cells.begins_empty,
-        "topic packed compacted": cells.unhealthy_until_deleted_whole,
+        "keyed compressed keyless timers open": cells.begins_empty,
+        "topic packed compacted committed aborted": cells.unhealthy_until_deleted_whole,
         "queue": cells.refused_without_force,
         "groups": cells.all_groups_begin_again,
     },
     columns.copy: {
         "default": cells.copied_only_into_named_log,
-        "keyed compressed keyless queue timers": cells.copied,
+        "keyed compressed keyless queue timers open": cells.copied,
         "topic packed": cells.copied_into_existing_and_new_topic,
-        "compacted": cells.copied_but_refuses_plain_target,
+        "compacted committed aborted": cells.copied_but_refuses_plain_target,
         "groups": cells.copy_refuses_group_log,
     },
     columns.copy_with_compression: {
         "default": record_cells.compressed_in_named_log,
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            record_cells.copied_with_zstd,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": record_cells.copied_with_zstd,
     },
     columns.topic_copy: {
         "default": record_cells.is_no_topic("copy"),
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            record_cells.copied_whole,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": record_cells.copied_whole,
     },
     columns.topic_produce: {
         "default": record_cells.is_no_topic("produce"),
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            record_cells.produced,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": record_cells.produced,
     },
     columns.topic_consume: {
         "default": record_cells.is_no_topic("consume"),
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            record_cells.consumed,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": record_cells.consumed,
     },
     columns.topic_get: {
         "default": record_cells.is_no_topic("get"),
-        "keyed compressed keyless topic packed compacted queue timers groups":
-            record_cells.last_values_found,
+        "keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": record_cells.last_values_found,
     },
     columns.export_and_import: {
-        "default keyed compressed compacted": cells.keys_and_records_imported,
-        "keyless topic packed queue": cells.records_imported,
+        "default keyed compressed compacted committed aborted": cells.keys_and_records_imported,
+        "keyless topic packed queue open": cells.records_imported,
         "timers": cells.only_expiries_imported,
         "groups": cells.import_refuses_group_log,
     },
     columns.backup_and_restore: {
-        "default keyed compressed keyless topic packed compacted queue timers groups":
-            cells.only_kafka_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.only_kafka_clients_go_on,
     },
     columns.recover: {
-        "default keyed compressed keyless topic packed compacted queue timers groups":
-            cells.only_kafka_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.only_kafka_clients_go_on,
     },
     columns.archive: {
         "default": cells.default_records_move,
-        "keyed compressed keyless topic packed timers groups": cells.records_move,
+        "keyed compressed keyless topic packed timers groups open": cells.records_move,
         "queue": cells.waiting_jobs_move,
-        "compacted": cells.records_stay_local,
+        "compacted committed aborted": cells.records_stay_local,
     },
     columns.replace_member: {
-        "default keyed compressed keyless topic packed compacted queue timers groups":
-            cells.all_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.all_clients_go_on,
     },
     columns.read_at_followers: {
-        "default keyed compressed keyless topic packed compacted queue timers groups":
-            cells.all_clients_go_on,
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.all_clients_go_on,
     },
     columns.look_at_page: {
         "default": cells.page_has_its_consumer,
-        "keyed compressed keyless topic packed compacted timers groups": cells.page_has_its_lags,
+        "keyed compressed keyless topic packed compacted timers groups committed aborted open":
+            cells.page_has_its_lags,
         "queue": cells.page_has_its_jobs,
     },
     columns.upgrade: {
         "compressed": cells.compression_begins,
-        "default keyed keyless topic packed compacted queue timers groups":
+        "default keyed keyless topic packed compacted queue timers groups committed aborted open":
             cells.all_clients_go_on,
     },
     columns.fill_disks: {
-        "default keyed compressed keyless compacted timers": cells.only_reads,
+        "default keyed compressed keyless compacted timers committed aborted": cells.only_reads,
+        "open": cells.commits_and_reads,
         "topic packed groups": cells.only_reads_with_new_member,
         "queue": cells.refuses_leases,
     },
     columns.turn_on_tls: {
-        "default keyed compressed keyless topic packed compacted queue timers groups":
-            cells.refuses_strangers,
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.refuses_strangers,
     },
     columns.revoke_right: {
-        "default keyed compressed keyless queue timers": cells.denies_log,
-        "topic packed compacted": cells.denies_one_partition,
+        "default keyed compressed keyless queue timers open": cells.denies_log,
+        "topic packed compacted committed aborted": cells.denies_one_partition,
         "groups": cells.denies_group,
     },
 }
