@@ -436,8 +436,9 @@ class Groups(Topic):
             self.check_consumer(self.stage.kafka())
         self.check_group(self.stage.kafka(), self.IDLE, self.NOTE)
         lags = [log.end - log.commits[self.IDLE] for log in self.logs if self.IDLE in log.commits]
-        equal([(g["state"], g["lag"]) for g in self.stage.cli("group", "list").ok().json
-               if g["name"] == self.IDLE], [("Empty", sum(lags))] if lags else [], "`group list`")
+        becomes(lambda: [(g["state"], g["lag"]) for g in self.stage.cli("group", "list").ok().json
+                         if g["name"] == self.IDLE], [("Empty", sum(lags))] if lags else [],
+                0 if lags else 5, "`group list`")  # the leader drops void offsets once a second
 
 
 ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Committed, Aborted, Open,
