@@ -254,6 +254,7 @@ void sim_logs_main(void *arg) {
     sim_tenant_start(c, sim_logs_append, 400000);
     sim_tenant_start(c, sim_logs_read, 200000);
     sim_tenant_start(c, sim_logs_consume, 400000);
+    if (sim->has_txns) sim_tenant_start(c, sim_logs_read_view, 100000);
     if (sim->has_bulk) sim_tenant_start(c, sim_logs_produce, 400000);
     sim_thread_sleep(sim->healed_us - sim->now_us);
     struct sim_tenant t;

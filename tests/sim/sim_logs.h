@@ -49,6 +49,8 @@ void sim_logs_produce(struct sim_tenant *t);
 void sim_logs_append(struct sim_tenant *t);
 void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);
+/* Gets keys of the last log, whose view may have to wait for transactions. */
+void sim_logs_read_view(struct sim_tenant *t);
 
 enum { SIM_NEAR_MS = 2000 }; /* the longest delay or TTL that is meant to end within the run */
 /* Gives extras to the records of an append, in a run with has_extras. */

@@ -261,8 +261,7 @@ void sim_logs_reader(void *arg) {
 
 /* ---- Keys */
 
-static void get_key(struct sim_tenant *t) {
-    unsigned log = draw_log(t);
+static void get_key(struct sim_tenant *t, unsigned log) {
     struct sim_get get = {.stale = sim_tenant_one_in(t, 4)};
     struct buffer request = {0};
     struct get_reply reply = {0};
@@ -288,8 +287,8 @@ static void get_key(struct sim_tenant *t) {
     sim_oracle_log_get(t->sim, log, &get);
 }
 
-static void get_many(struct sim_tenant *t) {
-    struct sim_get_many get = {.log = draw_log(t)};
+static void get_many(struct sim_tenant *t, unsigned log) {
+    struct sim_get_many get = {.log = log};
     struct buffer request = {0};
     bool is_stale = sim_tenant_one_in(t, 4);
     get.floor = is_stale ? 0 : sim_oracle_log_end(t->sim);
@@ -341,11 +340,15 @@ void sim_logs_read(struct sim_tenant *t) {
     else if (kind == 1 && t->scans)
         scan_keys(t);
     else if (kind <= 3 && t->sim->has_bulk)
-        get_many(t);
+        get_many(t, draw_log(t));
     else if (kind <= 4)
-        get_key(t);
+        get_key(t, draw_log(t));
     else
         read_named(t);
+}
+
+void sim_logs_read_view(struct sim_tenant *t) {
+    (sim_tenant_one_in(t, 2) ? get_key : get_many)(t, SIM_N_LOGS);
 }
 
 /* ---- Consumers */

@@ -181,6 +181,11 @@ static bool has_view(const struct oracle_log *log, uint64_t floor, uint64_t seq)
            (!log->settled_seq || seq <= log->settled_seq);
 }
 
+/* Returns true if a SETTLE up to that seq may be committed, although the oracle has not seen it. */
+static bool may_lack_settle(struct sim *sim, const struct oracle_log *log, uint64_t seq) {
+    return log && log->settled_seq && seq > log->settled_seq && sim_is_ahead(sim);
+}
+
 void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g) {
     struct oracle *o = oracle_of(sim);
     const char *why = "no log with keys had this name";
@@ -191,6 +196,7 @@ void sim_oracle_log_get(struct sim *sim, unsigned name, const struct sim_get *g)
         if (log->no_kv) continue;
         if (!g->found && may_be_hidden(o, log, k, g->floor)) return;
         uint64_t owed_seq = oracle_owed_seq(log, g->floor);
+        if (may_lack_settle(sim, log, max_u64(owed_seq, g->seq))) return;
         why = has_view(log, g->floor, max_u64(owed_seq, g->seq))
                   ? oracle_impossible(k, g->found, g->seq, owed_seq)
                   : "it precedes its SETTLE";
@@ -212,6 +218,7 @@ void sim_oracle_log_get_many(struct sim *sim, const struct sim_get_many *g) {
     if (!is_known(o, g->as_of_seq)) return;
     while (log && log->id > g->as_of_seq)
         log = oracle_candidate(log->earlier, g->log, g->as_of_seq);
+    if (may_lack_settle(sim, log, g->as_of_seq)) return;
     bool is_right = has_view(log, g->floor, g->as_of_seq);
     for (unsigned i = 0; is_right && i < g->n; i++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[g->keys[i]], g->as_of_seq);
@@ -232,6 +239,7 @@ void sim_oracle_log_scan(struct sim *sim, unsigned name, uint64_t floor, uint64_
     size_t at = 0;
     if (!is_known(o, as_of_seq)) return;
     while (log && log->id > as_of_seq) log = oracle_candidate(log->earlier, name, as_of_seq);
+    if (may_lack_settle(sim, log, as_of_seq)) return;
     bool is_right = has_view(log, floor, as_of_seq);
     for (unsigned key = 0; is_right && key < o->n_keys; key++) {
         const struct oracle_write *w = oracle_value_at(&log->keys[key], as_of_seq);
@@ -330,6 +338,8 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
 void sim_oracle_log_read(struct sim *sim, const struct sim_log_read *read) {
     struct oracle *o = oracle_of(sim);
     const char *why = "no log had this name";
+    uint64_t stable_seq = oracle_stable_seq(oracle_find_log(o, read->log));
+    if (read->next_seq > stable_seq && sim_is_ahead(sim)) return; /* its end may be unknown here */
     bool is_refused = read->status == REPLOG_OUT_OF_RANGE;
     sim_counters(sim)->reads += read->n;
     if ((!read->next_seq && !is_refused) || (is_refused && sim_is_ahead(sim)) ||
