@@ -176,6 +176,7 @@ static replog_status decode_fields(struct pb_reader *r, bool takes_log, struct r
             replog_status status = count_condition(f.bytes, sink, request, err);
             if (status != REPLOG_OK) return status;
         } else if (!take_field(&f, request, &ack)) {
+            if (f.number == PB_APPEND_REQUEST_HIDDEN && !takes_log) continue; /* see frozen_check */
             if (f.number == REQUEST_RESERVED_FIELD && takes_log) continue;
             if (f.number == REQUEST_RESERVED_FIELD)
                 return error_set(err, REPLOG_INVALID_ARGUMENT, REQUEST_RESERVED_TEXT);
