@@ -43,7 +43,8 @@ def only_committed_records_reach_the_clients_of(t, old):
     equal(lines_of(t.run("node", program, c.endpoints)), ["0", "2"], "the values in Node")
     cli("--log", "a", "append", "m", "4").ok()
     cli("--log", "a", "get", "m", call_ms=1000).fails('transaction "t"')
-    cli("--log", "a", "read", call_ms=11000).fails('transaction "t"')
+    reason = "DEADLINE_EXCEEDED" if old.name == "0_4" else 'transaction "t"'  # 0.4 omits failures
+    cli("--log", "a", "read", call_ms=11000).fails(reason)
     p.abort()
     cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("differ")
 
