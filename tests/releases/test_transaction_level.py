@@ -46,7 +46,8 @@ def only_committed_records_reach_the_clients_of(t, old):
     reason = "DEADLINE_EXCEEDED" if old.name == "0_4" else 'transaction "t"'  # 0.4 omits failures
     cli("--log", "a", "read", call_ms=11000).fails(reason)
     p.abort()
-    cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("differ")
+    if old.name != "0_4":  # which cannot copy
+        cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("differ")
 
 
 @for_releases(min_level=10, max_level=LEVEL - 1)
