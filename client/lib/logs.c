@@ -275,13 +275,18 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
     uint64_t deadline_ms = client_deadline_ms(client, timeout_ms);
     replog_status status = client_find_log(client, name, timeout_ms, &log, err);
     if (status) return status;
-    const struct log_record record = {.change = LOG_DELETE,
-                                      .id = log.info.base.id ? log.info.base.id : NO_ID};
+    return client_delete_log(client, name, log.info.base.id, force, client_left_ms(deadline_ms),
+                             err);
+}
+
+replog_status client_delete_log(replog_client *client, const char *name, uint64_t id, bool force,
+                                uint32_t timeout_ms, replog_error *err) {
+    const struct log_record record = {.change = LOG_DELETE, .id = id ? id : NO_ID};
     struct buffer request = {0};
     struct client_reply reply = {0};
     change_log_encode_request(&request, &record, force);
-    status = client_unary_in(client, name, "DeleteLog", &request, client_left_ms(deadline_ms),
-                             false, &reply, err);
+    replog_status status =
+        client_unary_in(client, name, "DeleteLog", &request, timeout_ms, false, &reply, err);
     buffer_free(&request);
     if (!status) blob_unref(reply.message);
     if (status != REPLOG_NOT_FOUND) return status;

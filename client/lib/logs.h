@@ -19,6 +19,9 @@ replog_status client_list_logs(replog_client *client, const char *prefix, uint32
  * grant for it. */
 replog_status client_find_log(replog_client *client, const char *name, uint32_t timeout_ms,
                               struct listed_log *log, replog_error *err);
+/* Does the same as replog_delete_log, but only to the log with that id. */
+replog_status client_delete_log(replog_client *client, const char *name, uint64_t id, bool force,
+                                uint32_t timeout_ms, replog_error *err);
 /* Does the same as replog_create_log_at, with the settings of a topic, which may all be 0. */
 replog_status client_create_copy(replog_client *client, const char *name,
                                  const replog_log_settings *settings, const uint64_t *topic,

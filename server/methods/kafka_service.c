@@ -15,8 +15,12 @@ static void kafka_message(struct rpc_call *call, const uint8_t *bytes, size_t si
         server_refuse_write(s, call, REPLOG_RESOURCE_EXHAUSTED, "out of memory", 0,
                             REPLOG_OUTCOME_NOT_APPLIED);
     else if (view.role != RAFT_LEADER || !s->kafka)
-        server_refuse_write(s, call, REPLOG_UNAVAILABLE, "this member is not the leader",
-                            view.leader, REPLOG_OUTCOME_NOT_APPLIED);
+        server_refuse_write(
+            s, call, REPLOG_UNAVAILABLE,
+            view.bootstrap == WAL_BOOTSTRAPPED
+                ? "this member is not the leader"
+                : "this member belongs to no cluster yet: create one with 'replog init'",
+            view.leader, REPLOG_OUTCOME_NOT_APPLIED);
     else
         s->carry(s->kafka, call, &request, (struct slice){body.data, body.size_bytes});
     buffer_free(&body);

@@ -6,6 +6,7 @@
 
 #include "base/error.h"
 #include "record/given.h"
+#include "record/topic_names.h"
 #include "replica/log_figures.h"
 #include "server/call/access.h"
 #include "server/call/unary.h"
@@ -252,12 +253,21 @@ static void measure_all(struct task *task) {
     unary_answer(u, &out);
 }
 
+/* Whoever has a grant for partition 0 may ask for a topic's TOPICS_COPY_MARK by its name. */
+static bool is_asked_mark(const struct log_state *log, const char *grants, const char *prefix) {
+    struct slice topic;
+    return log->topic[TOPIC_LAST_PARTITION] && strcmp(log->name, prefix) == 0 &&
+           topics_split_mark(slice_of_text(prefix), &topic) &&
+           grants_level(grants, topic) != ROLE_NONE;
+}
+
 /* Returns the first log from *at on to which a grant applies, and moves *at there. NULL: none. */
 static const struct named_log *find_granted(const struct log_table *table, const char *grants,
-                                            size_t *at) {
+                                            const char *prefix, size_t *at) {
     for (const struct named_log *log; (log = log_table_at(table, *at));) {
         struct slice name = slice_of_text(log->state.name), next;
-        if (grants_level(grants, name) != ROLE_NONE) return log;
+        if (grants_level(grants, name) != ROLE_NONE || is_asked_mark(&log->state, grants, prefix))
+            return log;
         if (!grants_next(grants, name, &next)) break;
         *at = max_u64(*at + 1, log_table_lower_bound(table, next));
     }
@@ -275,7 +285,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
     access_find_grants(u->s, u->call, grants);
     size_t at = log_table_lower_bound(
         table, slice_of_text(strcmp(q->after, q->prefix) > 0 ? q->after : q->prefix));
-    for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, &at)); at++) {
+    for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, q->prefix, &at)); at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
         if (log->given && strcmp(log->state.name, q->prefix) == 0) {

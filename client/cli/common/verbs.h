@@ -13,6 +13,11 @@ enum { VERB_BYTES = 32 };
 int verb_find(const char *word, const char *verbs);
 /* Does the same, but prints nothing. */
 int verb_index(const char *word, const char *verbs);
+/* Returns true after that error message if a command's first argument is neither a verb nor an
+ * option. Call it before parsing the options, which may belong to the wrong verb. */
+static inline bool verb_is_wrong(const char *word, const char *verbs) {
+    return word && *word != '-' && verb_find(word, verbs) < 0;
+}
 /* Writes the verb of a list that means about the same as `word`. Returns false if there is none. */
 bool verb_synonym(const char *word, const char *verbs, char found[VERB_BYTES]);
 /* Writes the word of a list that `word` resembles most: in other capitals, with a typo, or as its

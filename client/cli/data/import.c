@@ -344,6 +344,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
     client_halt_at_failure(cli->client);
     cli_catch_signals();
     progress_start(&progress);
+    if (isatty(fd)) progress.on = false; /* it would overwrite the typed line */
     input_error.status = send_input(&im, &file, fd, &progress, &input_error);
     progress_end(&progress);
     if (!wait_for_window(&im, 0, UINT64_MAX)) settle(cli->client);

@@ -35,6 +35,7 @@ const char help_backup[] =
     "\n"
     "verify checks every hash, and prints to which seqs and times the backup can be restored.\n"
     "The exit status is 1 if it is damaged or was cut off; what is whole can still be restored.\n"
+    "To bring back a single topic, see 'replog topic copy --help'.\n"
     "\n"
     "JSON:\n"
     "One object at the end, except after a backup to a pipe or a device.\n"

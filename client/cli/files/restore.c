@@ -31,6 +31,7 @@ const char help_restore[] =
     "      --cluster-id ID  chooses among the clusters that 'replog archive list' shows\n"
     "\n"
     "FILE may be '-', standard input.\n"
+    "To bring back a single topic, see 'replog topic copy --help'.\n"
     "\n"
     "JSON:\n"
     "  member        the number of the member\n"

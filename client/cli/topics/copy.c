@@ -10,6 +10,7 @@
 #include "client/cli/data/copy_warnings.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/records.h"
+#include "client/lib/probe.h"
 
 static const char help[] =
     "usage: replog topic copy NAME --from LIST [--from-topic NAME] [--compression CODEC]\n"
@@ -43,6 +44,8 @@ static const char help[] =
     "  name                 the target topic\n"
     "  partitions, records  their numbers\n";
 
+#define NAME_TAKEN                                                                                 \
+    "the copy needs the name of the log %s: delete that log, or copy to another NAME with --from-topic"
 #define DELETE_TARGET                                                                              \
     "delete it with 'replog topic delete', or copy to another NAME with --from-topic"
 
@@ -57,6 +60,7 @@ struct topic_copy {
 struct census {
     uint64_t n_logs;
     bool has_records;
+    struct log_name last, plain; /* plain: one that was not made as a partition, or empty */
 };
 
 static replog_status count_logs(struct copy *c, replog_client *client, const char *name,
@@ -72,6 +76,8 @@ static replog_status count_logs(struct copy *c, replog_client *client, const cha
             topic.size_bytes != strlen(name) || index >= c->n_partitions)
             continue;
         census->n_logs++;
+        census->last = lookup_log(name, index);
+        if (index && !logs[i].topic[TOPIC_LAST_PARTITION]) census->plain = census->last;
         census->has_records |= logs[i].info.base.appended_records > 0;
     }
     free(logs);
@@ -123,28 +129,66 @@ static replog_status claim_target(struct topic_copy *t) {
             &c->err, REPLOG_ALREADY_EXISTS,
             "topic %s exists with other partitions or settings. A running client may have created it: " DELETE_TARGET,
             c->name);
+    /* As a partition, such a log would be deleted with the topic. */
+    const char *taken = t->mark_id ? census.plain.text : c->found.id ? "" : census.last.text;
+    if (*taken) return error_set(&c->err, REPLOG_ALREADY_EXISTS, NAME_TAKEN, taken);
     if (t->mark_id || (c->found.id && census.has_records)) return REPLOG_OK;
     const struct log_name name = lookup_log(c->name, TOPICS_COPY_MARK);
-    const struct log_record record = {
-        .change = LOG_CREATE, .flags = LOG_NO_KV, .topic[TOPIC_LAST_PARTITION] = 1};
+    const struct log_record record = {.change = LOG_CREATE, .topic[TOPIC_LAST_PARTITION] = 1};
     replog_status status =
         client_change_log(c->target, name.text, &record, 0, &(struct listed_log){0}, NULL, &c->err);
     if (!status) status = lookup_mark(c->target, c->name, &t->mark_id, &c->err);
     if (status == REPLOG_ALREADY_EXISTS || (!status && !t->mark_id))
-        return error_set(
-            &c->err, REPLOG_ALREADY_EXISTS,
-            "the copy needs the name of the log %s: delete that log, or copy to another NAME with --from-topic",
-            name.text);
+        return error_set(&c->err, REPLOG_ALREADY_EXISTS, NAME_TAKEN, name.text);
     return copy_explain(c, c->target, status);
 }
 
-/* Returns true if a refused partition may be deleted and copied again: it is empty or part of this
- * unfinished copy, and one of the clusters has dropped or compacted records since. */
-static bool is_outdated(const struct topic_copy *t, const struct copy *c) {
-    return t->mark_id && c->is_refused &&
-           (c->found.id > t->mark_id || !c->found.appended_records) &&
-           start_of(&c->found) != start_of(&c->original) &&
-           c->found.appended_records <= c->original.appended_records;
+/* A verified partition loses its session. Instead, the mark gets a key with its id and its end. */
+struct receipt {
+    char key[48];
+};
+
+static struct receipt receipt_of(uint64_t log_id, uint64_t end_offset) {
+    struct receipt r;
+    (void)snprintf(r.key, sizeof r.key, "%" PRIu64 " %" PRIu64, log_id, end_offset);
+    return r;
+}
+
+static replog_status put_receipt(const struct copy *all, struct receipt r, replog_error *err) {
+    replog_batch *batch = replog_batch_new();
+    if (!batch) return error_no_memory(err, "a batch");
+    client_use_log(all->target, lookup_log(all->name, TOPICS_COPY_MARK).text);
+    replog_status status = replog_batch_put(batch, r.key, strlen(r.key), "", 0, err);
+    if (!status) status = replog_append(all->target, batch, NULL, &(replog_append_result){0}, err);
+    replog_batch_free(batch);
+    client_use_log(all->target, "");
+    return status;
+}
+
+static bool has_receipt(const struct copy *all, struct receipt r) {
+    void *value = NULL;
+    client_use_log(all->target, lookup_log(all->name, TOPICS_COPY_MARK).text);
+    replog_status status =
+        replog_get(all->target, r.key, strlen(r.key), false, 0, &value, &(size_t){0}, NULL, NULL);
+    client_use_log(all->target, "");
+    free(value);
+    return !status;
+}
+
+/* Returns true if a refused partition may be deleted and copied again: one of the clusters has
+ * dropped or compacted records, and the partition is empty or this copy wrote last.
+ * Renews c->found. */
+static bool is_outdated(const struct topic_copy *t, struct copy *c) {
+    const replog_log_info *log = &c->found;
+    struct listed_log now;
+    if (!t->mark_id || !c->is_refused || client_find_log(t->all.target, c->name, 0, &now, NULL))
+        return false;
+    c->found = now.info.base;
+    return (log->id > t->mark_id || !log->appended_records) &&
+           start_of(log) != start_of(&c->original) &&
+           log->appended_records <= c->original.appended_records &&
+           (!log->appended_bytes || c->session.last_seq >= log->last_seq ||
+            has_receipt(&t->all, receipt_of(log->id, log->appended_records)));
 }
 
 static replog_status copy_partition(struct topic_copy *t, const struct cli *cli, uint64_t index) {
@@ -161,9 +205,17 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
         c.is_marked = t->mark_id != 0;
         status = copy_run(&c, cli);
         if (!status || !is_first || !is_outdated(t, &c)) break;
-        status = replog_delete_log(t->all.target, name.text, false, 0, &c.err);
+        status = client_delete_log(t->all.target, name.text, c.found.id, false, 0, &c.err);
         if (status) break;
+        progress_end(&c.progress);
+        fprintf(stderr,
+                "replog: warning: partition %" PRIu64
+                " began at another offset than the source: it was deleted, and is copied again\n",
+                index);
     }
+    if (!status && t->mark_id && c.records.count + c.old_keys)
+        status = put_receipt(
+            &t->all, receipt_of(c.found.id, c.found.appended_records + c.appended_records), &c.err);
     t->all.progress = c.progress;
     if (status)
         return error_set(&t->all.err, status, "partition %" PRIu64 ": %s", index, c.err.text);

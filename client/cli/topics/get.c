@@ -76,7 +76,7 @@ static replog_status ask_store(struct get *g, uint64_t index) {
 }
 
 /* Fills the hits. Reads partitions only if their stores cannot decide. */
-static replog_status search(struct get *g) {
+static replog_status search(struct get *g, bool needs_times) {
     struct walk *w = &g->walk;
     size_t n_values = 0, n_unknown = 0;
     replog_status status = REPLOG_OK;
@@ -88,7 +88,7 @@ static replog_status search(struct get *g) {
         if (progress_due(&w->progress)) progress_line("%zu of %zu partitions", i, w->n_spans);
     }
     progress_end(&w->progress);
-    if (status || (n_values < 2 && !n_unknown)) return status;
+    if (status || ((n_values < 2 || !needs_times) && !n_unknown)) return status;
     status = walk_locate(w, WALK_EARLIEST);
     for (size_t i = 0; i < w->n_spans; i++)
         if (g->hits[i].is_in_store && !g->hits[i].has_value) w->spans[i].end = 0;
@@ -140,6 +140,27 @@ static void print_result(struct get *g, bool json, bool is_raw) {
     buffer_free(&line);
 }
 
+static void free_get(struct get *g) {
+    walk_close(&g->walk);
+    buffer_free(&g->value);
+    free(g);
+}
+
+int topic_find_key(struct cli *cli, struct lookup *topic, const char *key,
+                   bool has_value[REPLOG_MAX_LOGS]) {
+    struct get *g = calloc(1, sizeof *g);
+    if (!g) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    const replog_error *err = &g->walk.caller.err;
+    g->walk = (struct walk){.topic = *topic, .visit = note_record};
+    g->key = slice_of_text(key);
+    int status = walk_open(&g->walk, cli);
+    if (!status && search(g, false)) status = cli_failed(err->status, err->text);
+    for (size_t i = 0; i < REPLOG_MAX_LOGS; i++) has_value[i] = g->hits[i].has_value;
+    *topic = g->walk.topic;
+    free_get(g);
+    return status;
+}
+
 int topic_get(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {
         {"partition", required_argument, NULL, 'p'}, {"raw", no_argument, NULL, 'r'}, {0}};
@@ -161,11 +182,10 @@ int topic_get(struct cli *cli, int argc, char **argv) {
     g->walk = (struct walk){.topic = topic, .visit = note_record};
     g->key = slice_of_text(argv[optind]);
     int status = walk_open(&g->walk, cli);
-    if (!status && (search(g) || choose(g) || (g->value.failed && error_no_memory(err, "a value"))))
+    if (!status &&
+        (search(g, true) || choose(g) || (g->value.failed && error_no_memory(err, "a value"))))
         status = cli_failed(err->status, err->text);
     if (!status) print_result(g, cli->json, is_raw);
-    walk_close(&g->walk);
-    buffer_free(&g->value);
-    free(g);
+    free_get(g);
     return status;
 }

@@ -34,7 +34,7 @@ const char help_group[] =
     "      --to WHERE     start or end: of each partition. A number is an offset from\n"
     "                     START to END of a single partition. A time, as in '2h ago' or\n"
     "                     2026-12-26T10:00Z, means the first record from then on, or the end\n"
-    "      --topic TOPIC  only this topic (default: all topics of the group)\n"
+    "      --topic TOPIC  only this topic (default: all topics of the group that you may read)\n"
     "      --partition N  only this partition of a single topic\n"
     "      --dry-run      prints the new offsets, and changes nothing\n"
     "\n"
@@ -130,6 +130,13 @@ static replog_status describe(struct group_cmd *cmd) {
     for (size_t i = 0; i < all.groups.n; i++)
         if (slice_compare(all.groups.items[i].group_id, slice_of_text(cmd->name)) == 0)
             listed = all.groups.items[i];
+    bool has_offsets = false;
+    for (size_t i = 0; i < cmd->view.n; i++) has_offsets |= cmd->view.positions[i].offset >= 0;
+    if (!has_offsets)
+        fprintf(
+            stderr,
+            "replog: warning: the group has no committed offsets%s, so its lag does not show what it has read: 'replog group seek' sets them\n",
+            cmd->topic ? " for this topic" : "");
     rows_list(r, "group", "GROUP\tSTATE\tPROTOCOL\tASSIGNOR\t>LAG");
     rows_text(r, "name", cmd->name);
     rows_bytes(r, "state", listed.group_state);
@@ -227,6 +234,7 @@ static bool take_option(struct group_cmd *cmd, int option) {
 int cmd_group(struct cli *cli, int argc, char **argv) {
     struct group_cmd cmd = {.cli = cli, .partition = UINT64_MAX};
     bool given[128] = {false};
+    if (verb_is_wrong(argv[1], verb_names)) return CLI_USAGE;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1; given[option] = true)
         if (!take_option(&cmd, option)) return CLI_USAGE;
     if (cli->help) return CLI_DONE;

@@ -4,8 +4,7 @@
 
 #include "base/error.h"
 #include "client/cli/topics/group.h"
-
-enum { SEARCHES_AT_ONCE = 256 }; /* the leader limits the time of each request */
+#include "client/cli/topics/offsets.h"
 
 /* Leaves only the chosen partitions in the view. */
 static replog_status choose(struct group_cmd *cmd) {
@@ -53,38 +52,20 @@ static replog_status aim(struct group_cmd *cmd, const struct group_position *p,
     return REPLOG_OK;
 }
 
-static replog_status search(struct group_cmd *cmd, const struct group_position *p,
-                            struct kafka_commit_partition *to, size_t n) {
-    struct kafka_list_partition partitions[SEARCHES_AT_ONCE];
-    struct kafka_list_topic topics[SEARCHES_AT_ONCE];
-    const struct kafka_list_offsets_request request = {.replica_id = -1, .topics = {topics, n}};
-    struct kafka_list_offsets_reply reply;
-    for (size_t i = 0; i < n; i++) {
-        partitions[i] = (struct kafka_list_partition){(int64_t)p[i].index, -1,
-                                                      .timestamp = (int64_t)(cmd->time_us / 1000)};
-        topics[i] = (struct kafka_list_topic){p[i].topic, {&partitions[i], 1}};
-    }
-    if (kafka_call_list_offsets(&cmd->k, &request, &reply)) return cmd->k.err.status;
-    for (size_t i = 0; i < n; i++) {
-        if (reply.topics.n != n || reply.topics.items[i].partitions.n != 1)
-            return kafka_call_fail(&cmd->k, REPLOG_INTERNAL, KAFKA_CALL_MALFORMED);
-        int64_t offset = reply.topics.items[i].partitions.items->offset;
-        if (offset >= 0) to[i].committed_offset = offset;
+/* Searches each run of consecutive partitions of a topic. */
+static replog_status search_all(struct group_cmd *cmd, struct kafka_commit_partition *to) {
+    for (size_t at = 0; at < cmd->view.n;) {
+        const struct group_position *p = &cmd->view.positions[at];
+        struct offset_search s = {p->topic, p->index, 1, .time = (int64_t)(cmd->time_us / 1000)};
+        while (at + s.n < cmd->view.n && p[s.n].index == s.first + s.n &&
+               slice_compare(p[s.n].topic, s.topic) == 0)
+            s.n++;
+        const int64_t *found = offsets_find(&cmd->k, s);
+        if (!found) return cmd->k.err.status;
+        for (size_t i = 0; i < s.n; i++, at++)
+            if (found[i] >= 0) to[at].committed_offset = found[i];
     }
     return REPLOG_OK;
-}
-
-static replog_status search_all(struct group_cmd *cmd, struct kafka_commit_partition *to) {
-    const struct group_view *v = &cmd->view;
-    struct progress progress;
-    replog_status status = REPLOG_OK;
-    progress_start(&progress);
-    for (size_t i = 0; i < v->n && !status; i += SEARCHES_AT_ONCE) {
-        if (progress_due(&progress)) progress_line("searched %zu of %zu partitions", i, v->n);
-        status = search(cmd, v->positions + i, to + i, min_u64(v->n - i, SEARCHES_AT_ONCE));
-    }
-    progress_end(&progress);
-    return status;
 }
 
 static replog_status commit(struct group_cmd *cmd, struct kafka_commit_partition *to) {

@@ -31,7 +31,8 @@ static const char help[] =
     "      --partition N    writes to this partition instead\n"
     "      --header NAME=VALUE  adds a header to each record; may be repeated\n"
     "      --time TIME      of the event, like 2026-12-21T14:05:00Z or '1h ago' (default: now)\n"
-    "      --delete KEY     appends a tombstone, which deletes KEY in its partition\n"
+    "      --delete KEY     appends a tombstone to KEY's partition, and to each other one in which\n"
+    "                       'topic get' finds a value. --partition omits that search\n"
     "      --file FILE      appends each line of a file. '-' is standard input\n"
     "      --format FORMAT  tsv (default), json or bytes: as for 'replog append'. tsv has\n"
     "                       KEY<TAB>VALUE or VALUE; json also takes 'topic consume --json'\n"
@@ -132,6 +133,7 @@ static void print_place(const struct produce *p, uint64_t seq) {
                     !replog_reader_next(reader, READ_BACK_MS, &(replog_entry){0}, NULL) &&
                     replog_reader_offset(reader, &offset);
     replog_reader_close(reader);
+    client_use_log(p->cli->client, "");
     if (p->cli->json) {
         buffer_u8(&line, '{');
         json_number_member(&line, "partition", p->index);
@@ -151,7 +153,7 @@ static int produce_one(struct produce *p, const char *key, const char *value) {
     struct line_record r = {slice_of_text(key), value ? &bytes : NULL, p->options.defaults.all};
     replog_append_result result;
     replog_error err;
-    int failed = cli_connect(p->cli, NULL);
+    int failed = p->cli->client ? CLI_DONE : cli_connect(p->cli, NULL);
     if (failed) return failed;
     replog_batch *batch = replog_batch_new();
     replog_status status = batch ? place(&p->placer, &r, &err) : error_no_memory(&err, "a batch");
@@ -167,6 +169,18 @@ static int produce_one(struct produce *p, const char *key, const char *value) {
     if (cli_flush()) return CLI_DONE;
     return cli_failed(REPLOG_UNAVAILABLE,
                       "produced the record, but cannot write to standard output");
+}
+
+/* A widening, or another client's choice, may have left values of a key in other partitions. */
+static int delete_key(struct produce *p, const char *key) {
+    struct lookup *t = &p->topic;
+    bool is_due[REPLOG_MAX_LOGS];
+    if (t->partition != ALL_PARTITIONS || !*key) return produce_one(p, key, NULL);
+    int status = topic_find_key(p->cli, t, key, is_due);
+    uint64_t own = status ? 0 : lookup_partition_of(t, slice_of_text(key));
+    for (t->partition = 0; !status && t->partition < REPLOG_MAX_LOGS; t->partition++)
+        if (is_due[t->partition] || t->partition == own) status = produce_one(p, key, NULL);
+    return status;
 }
 
 static int produce_file(struct produce *p) {
@@ -200,7 +214,9 @@ static int run(struct produce *p, int n, char **words) {
     if (!p->file && (o->has_format || o->skip_lines || o->skips_blank))
         return cli_usage(NULL, "--format, --skip and --skip-blank need --file");
     if ((p->file != NULL) + (p->delete_key != NULL) + (n > 0) != 1)
-        return cli_usage(NULL, "expected one of [KEY] VALUE, --delete KEY and --file FILE");
+        return cli_usage(
+            NULL,
+            "expected one of [KEY] VALUE, --delete KEY and --file FILE; --file - reads standard input");
     o->placer = &p->placer;
     o->defaults = (struct append_defaults){.log = p->topic.name, .clock_us = clock_wall_us};
     if (!append_extras_parse(&p->given, p->cli, true, &o->defaults)) return CLI_USAGE;
@@ -209,7 +225,7 @@ static int run(struct produce *p, int n, char **words) {
     if (!p->extras) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     (void)signal(SIGPIPE, SIG_IGN); /* the outcome must be reported even if the output is closed */
     if (p->file) return produce_file(p);
-    if (p->delete_key) return produce_one(p, p->delete_key, NULL);
+    if (p->delete_key) return delete_key(p, p->delete_key);
     return produce_one(p, n == 2 ? words[0] : "", words[n - 1]);
 }
 

@@ -16,4 +16,10 @@ static inline int topic_print_help(struct cli *cli, const char *text) {
     return CLI_DONE;
 }
 
+struct lookup;
+/* Connects, finds the topic, and notes each partition in which `topic get` finds the key.
+ * Returns CLI_DONE, or the exit status after an error message. */
+int topic_find_key(struct cli *cli, struct lookup *topic, const char *key,
+                   bool has_value[REPLOG_MAX_LOGS]);
+
 #endif

@@ -39,7 +39,8 @@ const char help_topic[] =
     "\n"
     "      --partitions N      their total number (default 1), which can only rise. Most\n"
     "                          keys then get another partition\n"
-    "      --config KEY=VALUE  a setting of Kafka's topics. Times and sizes may have a unit\n"
+    "      --config KEY=VALUE  a setting of Kafka's topics. Times and sizes may have a unit,\n"
+    "                          which a retention below 1h or 64K needs\n"
     "      --reset KEY         returns a setting to its default\n"
     "\n"
     "settings:\n"
@@ -106,15 +107,23 @@ static const char *plain_value(enum setting i, const char *text, char number[QUA
     enum quantity_unit unit = topic_unit_of(i);
     uint64_t value;
     if (unit == UNIT_NONE || quantity_parse(text, unit, 0, INT64_MAX, &value, NULL)) return text;
-    if (i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES) {
-        cli_doubt(setting_rows[i].name, text, unit,
-                  unit == UNIT_MS ? PLAUSIBLE_RETAIN_MS : PLAUSIBLE_RETAIN_BYTES);
-        if (value == 0) /* for `replog log`, 0 means the opposite */
-            fprintf(stderr, "replog: warning: %s=0 drops the records at once; -1 means no limit\n",
-                    setting_rows[i].name);
-    }
     (void)snprintf(number, QUANTITY_BYTES, "%" PRIu64, value);
     return number;
+}
+
+/* Returns false after an error message for a retention that probably lacks its unit. */
+static bool check_retention(enum setting i, const char *text) {
+    if (i != SETTING_RETAIN_MS && i != SETTING_RETAIN_BYTES) return true;
+    bool is_time = i == SETTING_RETAIN_MS;
+    replog_error hint;
+    if (quantity_is_doubtful(text, topic_unit_of(i),
+                             is_time ? PLAUSIBLE_RETAIN_MS : PLAUSIBLE_RETAIN_BYTES, &hint))
+        return !cli_usage(NULL, "%s %s", setting_rows[i].name, hint.text);
+    /* For `replog log`, 0 means the opposite. */
+    if (!*text || text[strspn(text, "0 ")]) return true;
+    return !cli_usage(
+        NULL, "%s=0 drops the records at once: add a unit, as in 0%s, or give -1 for no limit",
+        setting_rows[i].name, is_time ? "ms" : "B");
 }
 
 static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
@@ -128,6 +137,7 @@ static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
     for (size_t k = 0; k < cmd->n_edits; k++)
         if (slice_compare(cmd->edits[k].name, name) == 0)
             return !cli_usage(NULL, "give %s only once", setting_rows[i].name);
+    if (edit == EDIT_SET && !check_retention(i, text + n + 1)) return false;
     struct slice value = {0};
     if (edit == EDIT_SET) value = slice_of_text(plain_value(i, text + n + 1, cmd->numbers[i]));
     cmd->edits[cmd->n_edits++] = (struct kafka_alterable_config){name, edit, value};
@@ -156,6 +166,12 @@ static int run(struct cli *cli, struct topic_cmd *cmd, const struct verb *verb) 
 int cmd_topic(struct cli *cli, int argc, char **argv) {
     int index = verb_index(argv[1], verb_names);
     if (index >= 0 && verbs[index].command) return verbs[index].command(cli, argc - 1, argv + 1);
+    if (verb_index(argv[1], "restore undelete backup") >= 0)
+        return cli_usage(
+            NULL,
+            "there is no verb %s: 'replog topic copy --help' shows how to bring a topic back from a backup",
+            argv[1]);
+    if (verb_is_wrong(argv[1], verb_names)) return CLI_USAGE;
     struct topic_cmd cmd = {.cli = cli};
     bool given[128] = {false};
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1; given[option] = true)

@@ -1,7 +1,9 @@
 /* replog topic create, set and delete. */
 #include <inttypes.h>
+#include <unistd.h>
 
 #include "base/json.h"
+#include "client/cli/topics/lookup.h"
 #include "client/cli/topics/topic.h"
 
 /* Prints the result of create, or of set if `created` is NULL. */
@@ -36,6 +38,21 @@ static bool is_same(struct slice name, struct slice given, struct slice present)
     return !settings_edit(&s, name, EDIT_SET, present, NULL) && s.values[i] == value;
 }
 
+/* Fails if a copy or a deletion of the topic is unfinished. */
+static replog_status check_whole(struct topic_cmd *cmd) {
+    struct kafka_caller *k = &cmd->k;
+    struct lookup found = {.name = cmd->name};
+    if (lookup_topic(k->client, &found, &k->err) || catalog_load(&cmd->catalog, k, cmd->name))
+        return k->err.status;
+    for (size_t i = 0; i < found.n_partitions; i++)
+        if (!catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i))
+            return kafka_call_fail(
+                k, REPLOG_FAILED_PRECONDITION,
+                "it exists, but lacks partition %zu, or the caller may not read it: see 'replog topic describe'. If a deletion was interrupted, repeat 'replog topic delete' first",
+                i);
+    return REPLOG_OK;
+}
+
 /* Follows the refusal ALREADY_EXISTS. Succeeds if the topic is as the options describe it. */
 static replog_status accept_existing(struct topic_cmd *cmd) {
     struct kafka_caller *k = &cmd->k;
@@ -44,7 +61,7 @@ static replog_status accept_existing(struct topic_cmd *cmd) {
     struct kafka_described_resource present;
     replog_status status = catalog_ask(k, cmd->name, &topic);
     if (status == REPLOG_NOT_FOUND) k->err = refusal; /* it names a log that is in the way */
-    if (status || topic_ask_settings(cmd, &present)) return k->err.status;
+    if (status || check_whole(cmd) || topic_ask_settings(cmd, &present)) return k->err.status;
     if (cmd->n_partitions && cmd->n_partitions != topic.partitions.n)
         return kafka_call_fail(k, REPLOG_ALREADY_EXISTS,
                                "it exists with --partitions %zu: use 'replog topic set'",
@@ -103,10 +120,15 @@ replog_status topic_set(struct topic_cmd *cmd) {
     struct kafka_metadata_topic topic;
     replog_status status = catalog_ask(&cmd->k, cmd->name, &topic);
     bool widens = cmd->n_partitions && cmd->n_partitions != topic.partitions.n;
+    if (!status && cmd->n_partitions) status = check_whole(cmd);
     if (!status && widens && cmd->n_edits) status = widen(cmd, true);
     if (!status && cmd->n_edits)
         status = kafka_call_incremental_alter_configs(&cmd->k, &request, &reply);
     if (!status && widens) status = widen(cmd, false);
+    if (!status && widens)
+        fputs(
+            "replog: warning: most keys now get another partition, while their earlier records stay: consumers may read the records of a key out of order\n",
+            stderr);
     return status ? status
                   : print_changed(cmd, max_u64(cmd->n_partitions, topic.partitions.n), NULL);
 }
@@ -114,8 +136,11 @@ replog_status topic_set(struct topic_cmd *cmd) {
 /* ---- delete */
 
 /* Deletes the logs of the catalog that were made for the topic, but are none of its n partitions.
- * Kafka's protocol cannot name those. Sets *has_found if there is one. */
-static replog_status delete_strays(struct topic_cmd *cmd, uint64_t n, bool *has_found) {
+ * Kafka's protocol cannot name those. Counts them in *n_deleted.
+ * Stops if the topic exists again, because a new topic adopts such logs. */
+static replog_status delete_strays(struct topic_cmd *cmd, uint64_t n, size_t *n_deleted) {
+    struct kafka_caller *k = &cmd->k;
+    struct listed_log first = {0};
     struct progress progress;
     replog_status status = REPLOG_OK;
     progress_start(&progress);
@@ -125,12 +150,20 @@ static replog_status delete_strays(struct topic_cmd *cmd, uint64_t n, bool *has_
         if (name[strlen(cmd->name)] != '#' || !cmd->catalog.logs[i].topic[TOPIC_LAST_PARTITION] ||
             (topics_split_name(name, &(struct slice){0}, &index) && index < n))
             continue;
-        *has_found = true;
         if (progress_due(&progress)) progress_line("%zu of %zu logs", i, cmd->catalog.n);
-        status = replog_delete_log(cmd->k.client, name, false, cmd->k.timeout_ms, &cmd->k.err);
+        status = client_find_log(k->client, cmd->name, k->timeout_ms, &first, &k->err);
+        if (status || first.info.base.id) break;
+        status = client_delete_log(k->client, name, cmd->catalog.logs[i].info.base.id, false,
+                                   k->timeout_ms, &k->err);
+        *n_deleted += !status;
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     }
     progress_end(&progress);
+    if (first.info.base.id)
+        fprintf(
+            stderr,
+            "replog: warning: topic %s was created again meanwhile, and stays: check it with 'replog topic describe'\n",
+            cmd->name);
     return status;
 }
 
@@ -142,11 +175,16 @@ replog_status topic_delete(struct topic_cmd *cmd) {
     replog_status status = catalog_ask(k, cmd->name, &topic);
     const struct kafka_delete_topics_request request = {
         .topics = {&(struct kafka_deletable_topic){.topic_id = topic.topic_id}, 1}};
-    bool has_found = !status;
-    if (has_found)
+    if (!status)
         status = kafka_call_delete_topics(k, &request, &(struct kafka_delete_topics_reply){0});
     if (status && status != REPLOG_NOT_FOUND) return status;
-    if (delete_strays(cmd, topic.partitions.n, &has_found) || !has_found) return k->err.status;
+    const replog_error absence = k->err;
+    size_t n_deleted = topic.partitions.n;
+    if (delete_strays(cmd, topic.partitions.n, &n_deleted)) return k->err.status;
+    k->err = absence;
+    if (!n_deleted) return status;
+    if (!cmd->cli->json && isatty(STDOUT_FILENO))
+        printf("topic %s deleted; partitions: %zu\n", cmd->name, n_deleted);
     (void)cli_print_deleted(cmd->cli, cmd->name);
     return REPLOG_OK;
 }

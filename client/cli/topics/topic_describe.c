@@ -123,12 +123,15 @@ static void print_reader(struct rows *r, struct slice name, const char *kind, in
     rows_end(r);
 }
 
-/* Prints a group if it reads the topic. */
+/* Prints a group if it reads the topic. Ends from before its commits would understate the lag. */
 static replog_status print_group(struct topic_cmd *cmd, struct slice name) {
     struct kafka_caller k = kafka_caller_of(cmd->cli, "topic", cmd->name);
     struct group_view v = {0};
     replog_status status = group_view_load(&v, &k, name, cmd->name);
-    if (!status) group_view_measure(&v, &cmd->catalog);
+    struct catalog ends = {0};
+    if (!status && v.n) status = catalog_load(&ends, &k, cmd->name);
+    if (!status) group_view_measure(&v, &ends);
+    free(ends.logs);
     size_t worst = 0;
     for (size_t i = 0; i < v.n; i++)
         if (v.positions[i].lag > v.positions[worst].lag) worst = i;

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
+#include "client/cli/topics/offsets.h"
 #include "client/lib/call.h"
 
 KAFKA_CALL(fetch, 1, 10) /* the last version that is never sent on to a follower */
@@ -58,21 +59,12 @@ static replog_status explain(struct walk *w) {
 
 /* Sets the ends of n spans from `first` on for LATEST, and otherwise their offsets. */
 static replog_status list_offsets(struct walk *w, size_t first, size_t n, int64_t time) {
-    struct kafka_list_topic topic = {.name = slice_of_text(w->topic.name)};
-    const struct kafka_list_offsets_request request = {
-        .replica_id = -1, .isolation_level = READ_COMMITTED, .topics = {&topic, 1}};
-    struct kafka_list_offsets_reply reply;
-    if (!KAFKA_FILL(&w->caller.arena, topic.partitions, n))
-        return error_no_memory(&w->caller.err, "a request");
-    for (size_t i = 0; i < n; i++)
-        topic.partitions.items[i] = (struct kafka_list_partition){
-            .partition_index = (int64_t)(first + i), .current_leader_epoch = -1, .timestamp = time};
-    if (kafka_call_list_offsets(&w->caller, &request, &reply)) return explain(w);
-    if (reply.topics.n != 1 || reply.topics.items->partitions.n != n) return malformed(w);
+    const int64_t *found = offsets_find(
+        &w->caller, (struct offset_search){slice_of_text(w->topic.name), first, n, time, true});
+    if (!found) return explain(w);
     for (size_t i = 0; i < n; i++) {
         struct span *s = &w->spans[first + i];
-        int64_t offset = reply.topics.items->partitions.items[i].offset;
-        *(time == LATEST ? &s->end : &s->offset) = offset < 0 ? s->end : (uint64_t)offset;
+        *(time == LATEST ? &s->end : &s->offset) = found[i] < 0 ? s->end : (uint64_t)found[i];
     }
     return REPLOG_OK;
 }
