@@ -39,7 +39,7 @@ void producer_encode(const struct producer *p, uint8_t out[PRODUCER_BYTES]) {
     put_u64(out + 12, p->log_id);
     put_u64(out + 20, p->used_us);
     put_u16(out + 28, p->epoch);
-    put_u32(out + 30, p->next_sequence | (uint32_t)p->is_transactional << 31);
+    put_u32(out + 30, p->next_sequence | (uint32_t)p->ends_with_txn << 31);
     for (size_t i = 0; i < PRODUCER_BATCHES; i++) {
         put_u64(out + AT_BATCHES + i * BATCH_BYTES, p->offsets[i]);
         put_u16(out + AT_BATCHES + i * BATCH_BYTES + 8, p->counts[i]);
@@ -53,7 +53,7 @@ struct producer producer_decode(const uint8_t bytes[PRODUCER_BYTES]) {
                          .used_us = get_u64(bytes + 20),
                          .epoch = get_u16(bytes + 28),
                          .next_sequence = get_u32(bytes + 30) & SEQUENCE_MASK,
-                         .is_transactional = get_u32(bytes + 30) >> 31};
+                         .ends_with_txn = get_u32(bytes + 30) >> 31};
     for (size_t i = 0; i < PRODUCER_BATCHES; i++) {
         p.offsets[i] = get_u64(bytes + AT_BATCHES + i * BATCH_BYTES);
         p.counts[i] = get_u16(bytes + AT_BATCHES + i * BATCH_BYTES + 8);

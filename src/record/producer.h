@@ -2,7 +2,7 @@
  * may send each of its last batches again. Every batch replaces the whole state.
  *
  *   slot (4), id (8), log_id (8), used_us (8), epoch (2), next_sequence (31 bits),
- *   is_transactional (1 bit)
+ *   ends_with_txn (1 bit)
  *   for each batch, the newest first: first offset (8), number of records (2; 0: no batch)
  *
  * All integers are little-endian. */
@@ -24,7 +24,7 @@ struct producer {
     uint32_t slot; /* its place in the store, which the leader chooses */
     uint32_t next_sequence;
     uint16_t epoch, counts[PRODUCER_BATCHES];
-    bool is_transactional; /* its newest batch is */
+    bool ends_with_txn; /* its epoch ends with the transaction of its newest batch (KIP-890) */
 };
 
 /* Identifies a batch of a producer. Sequences have 31 bits, and wrap around. */

@@ -168,6 +168,26 @@ def test_the_last_epoch_leads_to_a_new_producer_id(t):
     equal(words(k), "0:last 1:next", "the records")
 
 
+def test_a_full_table_of_producers_forgets_only_fenced_ones(t):
+    k = connect(kafka_cluster(t)).create("a").create("many", 512)
+    older, busy = Producer(k, "older", modern=False).init(), Producer(k, "busy").init()
+    older.write("a", "first").commit()
+    busy.write("a", "open")
+    for i in range(513):
+        p = Producer(k, f"p{i}").init()
+        data = batch([Record(None, b"v")], 0, txn.TRANSACTIONAL, producer=(*p.pair, 0))
+        reply = call(k, "Produce", 12, transactional_id=p.name, acks=-1, topic_data=[{
+            "name": "many", "partitions": [{"partition_index": n, "records": data}
+                                           for n in range(512)]}])
+        equal({result.error_code for result in reply.responses[0].partitions}, {0}, "the errors")
+        p.commit()
+    older.sequences.clear()
+    busy.sequences.clear()
+    equal([older.try_add("a"), older.try_produce("a", "first"), busy.try_produce("a", "open")],
+          [0, wire.GAP, 0], "copies of the first batches")
+    equal(words(k, committed=False), "0:first 1:open", "the records")
+
+
 def test_transactions_end_on_a_full_disk(t):
     c = t.cluster(1, SMALL, start=False)
     small_disk(disk := os.path.join(t.dir, "disk"), 240)

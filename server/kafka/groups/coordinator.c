@@ -179,7 +179,7 @@ static void append(struct coordinator *k) {
     k->batch = (struct core_batch){.log_id = k->log_id,
                                    .term = k->term,
                                    .uses_reserve = true,
-                                   .ends_txn = j->ends_bytes > j->committed_bytes};
+                                   .decides_txn = j->ends_bytes > j->committed_bytes};
     mutex_unlock(&k->lock);
     k->is_aborted = false;
     if (event.append.block) ask(k, ASKS_APPEND, &event, 0);

@@ -205,8 +205,10 @@ static struct batch *decode(struct request *r, struct partition *p) {
     b->request.done = appended;
     b->r = r;
     b->p = p;
-    b->core = (struct core_batch){
-        .log_id = log->id, .numbers = intake.numbers, .follows_refusal = r->c->has_refused_batch};
+    b->core = (struct core_batch){.log_id = log->id,
+                                  .numbers = intake.numbers,
+                                  .follows_refusal = r->c->has_refused_batch,
+                                  .ends_with_txn = intake.txn && r->version >= BEGINS_VERSION};
     b->block = intake.block;
     b->n_records = intake.n_records;
     b->flags = intake.flags;

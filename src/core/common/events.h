@@ -244,8 +244,9 @@ struct core_batch {
     struct producer_batch numbers; /* only if the block has BLOCK_PRODUCER */
     uint64_t term;                 /* not 0: the append is valid only in this term */
     bool follows_refusal;          /* the port has refused an earlier batch of its connection */
+    bool ends_with_txn;            /* see struct producer */
     bool uses_reserve; /* it is taken on full disks, because readers need it for their backlog */
-    bool ends_txn;     /* likewise, without a limit: it has or precedes the end of a transaction */
+    bool decides_txn;  /* likewise, without a limit: it has or precedes the end of a transaction */
 };
 
 struct core_append {

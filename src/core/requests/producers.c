@@ -136,7 +136,7 @@ static bool may_precede_adoption(const struct core *c, uint64_t seq) {
     return seq <= min_u64(end_seq, c->producers.inherited_seq);
 }
 
-/* Returns true if the newest batch of a transactional producer may still be undecided. */
+/* Returns true if the newest batch of a producer may still be undecided. */
 static bool is_in_open_txn(const struct core *c, const struct known_producer *p) {
     const struct open_txns *open = log_table_txns(c->catalog.table);
     if (open->n == 0 || p->seq < open->items[0].begin_seq) return false;
@@ -146,10 +146,11 @@ static bool is_in_open_txn(const struct core *c, const struct known_producer *p)
     return p->seq > raft_commit(c->raft);
 }
 
-/* Returns true if a producer may still send a batch again. */
+/* Returns true if a copy of the producer's batch may still arrive, and would not be fenced. */
 static bool needs_slot(const struct core *c, const struct known_producer *p) {
-    if (p->state.is_transactional) return is_in_open_txn(c, p);
-    return p->state.used_us + c->options.producer_use_ms * UINT64_C(1000) > times_now_us(c);
+    bool is_recent =
+        p->state.used_us + c->options.producer_use_ms * UINT64_C(1000) > times_now_us(c);
+    return (is_recent && !p->state.ends_with_txn) || is_in_open_txn(c, p);
 }
 
 /* Chooses the slot of an unknown producer. Returns false if it has refused the batch. */
@@ -209,7 +210,7 @@ static bool append(struct core *c, struct batch_candidate *k, struct pending *p,
     if (k->part.producer) {
         producer_advance(&k->producer.state, &a->batch->numbers, p->offset);
         k->producer.state.used_us = p->time_us;
-        k->producer.state.is_transactional = k->part.txn != 0;
+        k->producer.state.ends_with_txn = a->batch->ends_with_txn;
         producer_encode(&k->producer.state, a->block->data + (k->part.producer - a->block->data));
     }
     p->last_seq = local_log_append(c, a, k->log, fx);
@@ -228,7 +229,8 @@ static bool has_space(struct core *c, const struct core_event *event, struct cor
         return admission_has_space(c, event->token, size_bytes, true, fx);
     bool overdraws = c->space.blocks_deletes && !space_suffices(c, LEAST_FREE_BYTES + size_bytes);
     uint64_t overdrawn_bytes = overdraws ? c->producers.overdrawn_bytes + size_bytes : 0;
-    if ((overdrawn_bytes > OVERDRAFT_BYTES && !event->append.batch->ends_txn) || c->space.successor)
+    if ((overdrawn_bytes > OVERDRAFT_BYTES && !event->append.batch->decides_txn) ||
+        c->space.successor)
         return admission_has_space(c, event->token, size_bytes, false, fx);
     if (!admission_has_memory(c, event->token, size_bytes, fx)) return false;
     c->producers.overdrawn_bytes = overdrawn_bytes;
