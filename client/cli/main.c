@@ -34,6 +34,7 @@ static const char usage[] =
     "Topics and their groups:\n"
     "  topic       creates, changes, describes and deletes topics with all partitions\n"
     "  group       shows the lag of Kafka's groups, and moves or deletes them\n"
+    "  transaction  lists and aborts the open transactions, which hold readers back\n"
     "\n"
     "Readers, writers and jobs:\n"
     "  consumer    named positions in the log, which can hold back its truncation\n"
@@ -112,6 +113,7 @@ static const struct command commands[] = {
     {"log", cmd_log, help_log, WHOLE_CLUSTER},
     {"topic", cmd_topic, help_topic, WHOLE_CLUSTER},
     {"group", cmd_group, help_group, WHOLE_CLUSTER},
+    {"transaction", cmd_transaction, help_transaction, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
     {"truncate", cmd_truncate, help_truncate, ONE_LOG},

@@ -242,6 +242,18 @@ groups:
           summary: "A topic lacks a partition."
           runbook: docs/operate/runbooks.md#a-topic-lacks-a-partition
 
+      # The age falls when the oldest transaction ends.
+      - alert: ReplogTransactionOpen
+        expr: >-
+          max by (cluster) (replog_transactions_oldest_seconds > 10
+            and resets(replog_transactions_oldest_seconds[5m]) == 0
+            and on (cluster, instance) replog_role{role="leader"} == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A transaction has held readers back for more than 10 minutes."
+          runbook: docs/operate/runbooks.md#a-transaction-stays-open
+
       - alert: ReplogKafkaGroupStalled
         expr: >-
           max by (cluster, group_id, group) (replog_kafka_group_lag_records > 0

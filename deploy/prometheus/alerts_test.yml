@@ -801,6 +801,29 @@ tests:
               summary: A group of Kafka's clients has records to read, and commits no progress.
               runbook: docs/operate/runbooks.md#a-kafka-group-makes-no-progress
 
+  - name: a transaction stays open; successive ones and a member that lags do not count
+    interval: 1m
+    input_series:
+      - series: replog_transactions_oldest_seconds{cluster="a",instance="a1"}
+        values: 0+60x30
+      - series: replog_role{cluster="a",instance="a1",role="leader"}
+        values: 1x30
+      - series: replog_transactions_oldest_seconds{cluster="b",instance="b1"}
+        values: 30+60x7 30+60x7
+      - series: replog_role{cluster="b",instance="b1",role="leader"}
+        values: 1x30
+      - series: replog_transactions_oldest_seconds{cluster="b",instance="b2"}
+        values: 0+60x30
+    alert_rule_test:
+      - {alertname: ReplogTransactionOpen, eval_time: 10m, exp_alerts: []}
+      - alertname: ReplogTransactionOpen
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: A transaction has held readers back for more than 10 minutes.
+              runbook: docs/operate/runbooks.md#a-transaction-stays-open
+
   - name: the archive fails, lags or is damaged; a short outage does not count
     interval: 1m
     input_series:

@@ -254,6 +254,10 @@ static void put_named_logs(struct buffer *out, struct server *s) {
     head(out, "named_logs_timer_late_seconds", "gauge", "For how long the first one has been due.");
     buffer_printf(out, "replog_named_logs_timer_late_seconds %.3f\n",
                   (double)f.all_timers.late_ms / 1000);
+    gauge(out, "transactions_open", "Open transactions of Kafka's clients.", f.n_txns);
+    head(out, "transactions_oldest_seconds", "gauge", "The age of the oldest one.");
+    buffer_printf(out, "replog_transactions_oldest_seconds %.3f\n",
+                  (double)f.txns[0].age_ms / 1000);
     gauge(out, "topics_incomplete", "Topics that lack a partition.", f.topic_faults.n_topics);
     gauge(out, "carried_bytes", "Size of the default log's part in the store.", f.carried_bytes);
     put_logs_one_by_one(out, &f, s->options.http_log_names);
@@ -482,8 +486,19 @@ static void put_apis(struct buffer *out, struct server *s) {
     }
 }
 
+static void put_transaction_ends(struct buffer *out, const struct kafka_figures *f) {
+    static const char *const outcomes[] = {"committed", "aborted", "timed_out", "fenced"};
+    const uint64_t counts[] = {f->committed, f->aborted, f->timed_out, f->fenced};
+    head(out, "transactions_ended_total", "counter",
+         "Transactions that it has ended as the leader.");
+    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++)
+        buffer_printf(out, "replog_transactions_ended_total{outcome=\"%s\"} %" PRIu64 "\n",
+                      outcomes[i], counts[i]);
+}
+
 static void put_kafka(struct buffer *out, struct server *s) {
     const struct kafka_figures f = kafka_figures(s);
+    put_transaction_ends(out, &f);
     if (!s->options.kafka_listen[0]) return;
     put_groups(out, s);
     gauge(out, "kafka_connections", "Open connections of Kafka's clients.", f.connections);

@@ -44,6 +44,9 @@ static const struct listing_field queue_fields[] = {
     JOBS(SUM, waiting), JOBS(SUM, open), JOBS(SUM, parked), JOBS(MAX, oldest_ms),
     FIELD(queue, SUM, dead_letters), FIELD(queue, NUMBER, lease_ms), FIELD(queue, NUMBER, attempts),
     FIELD(queue, FLAG, at_limit), FIELD(queue, FLAG, paused), FIELD(queue, FLAG, ordered), {0}};
+static const struct listing_field txn_fields[] = {
+    FIELD(txn, NAME, topic), FIELD(txn, NUMBER, topic_id), FIELD(txn, NUMBER, partitions),
+    FIELD(txn, MAX, age_ms), {0}};
 // clang-format on
 
 static struct listing list_of(const struct inventory *v, enum inventory_list list) {
@@ -168,6 +171,8 @@ void inventory_document_put(const struct inventory_document *d, const struct lis
                 l.found_id = find_topic_of(v, query->get(query->user, "search"));
             listing_put(out, &l, query);
         }
+        if (v->txns.n)
+            listing_put(out, &LISTING("transactions", txn_fields, v->txns.items, v->txns.n), query);
     }
     if (v) {
         json_member(out, "hides_names");

@@ -33,6 +33,7 @@ void inventory_free(struct inventory *v) {
     free(v->groups.items);
     free(v->positions.items);
     free(v->queues.items);
+    free(v->txns.items);
     kafka_arena_free(&v->texts);
     free(v);
 }
@@ -256,7 +257,7 @@ replog_status inventory_scan(struct inventory *v, struct store *store,
     struct log_state log;
     replog_status status = history_find_log(store, slice_of_text(GROUP_LOG), &log, err);
     if (!status && log.topic[TOPIC_POLICY] == TOPIC_HAS_GROUPS)
-        status = group_store_each(store, take_entry, &x, err);
+        status = group_store_each_of_groups(store, take_entry, &x, err);
     if (!status || status == REPLOG_NOT_FOUND)
         status = x.has_logs ? lag_walk_finish(&x.walk, err) : scan_logs(v, store, err);
     lag_walk_free(&x.walk);
@@ -340,6 +341,27 @@ static struct inventory_queue queue_of(struct inventory *v, const struct consume
         .ordered = c->sharing.ordered};
 }
 
+/* Returns false if out of memory. */
+static bool add_txns(struct inventory *v, struct replica *replica) {
+    struct log_figures all;
+    replica_log_figures(replica, &all);
+    for (size_t i = 0; i < min_u64(all.n_txns, LOG_FIGURES_MAX); i++) {
+        const struct txn_figures *f = &all.txns[i];
+        struct inventory_row topic = {0};
+        for (size_t k = 0; k < v->logs.n && !topic.id; k++)
+            if (v->logs.items[k].row.id == f->log_id)
+                topic = v->topics.items[v->logs.items[k].topic].row;
+        if (!GROW(v->txns)) return false;
+        v->txns.items[v->txns.n++] = (struct inventory_txn){
+            {f->txn, copy_name(v, slice_of_text(f->name)), .lag = f->held_records},
+            topic.name,
+            topic.id,
+            f->n_logs,
+            f->age_ms};
+    }
+    return true;
+}
+
 replog_status inventory_finish(struct inventory *v, struct replica *replica, replog_error *err) {
     for (size_t i = 0; i < v->logs.n; i++) {
         struct inventory_log *log = &v->logs.items[i];
@@ -355,5 +377,5 @@ replog_status inventory_finish(struct inventory *v, struct replica *replica, rep
     for (size_t i = 0; i < f.n && (ok = GROW(v->queues)); i++)
         v->queues.items[v->queues.n++] = queue_of(v, &f.consumers[i]);
     free(f.consumers);
-    return ok && !v->texts.failed ? REPLOG_OK : no_memory(err);
+    return ok && add_txns(v, replica) && !v->texts.failed ? REPLOG_OK : no_memory(err);
 }

@@ -74,6 +74,13 @@ struct inventory_queue {
     bool at_limit, paused, ordered;
 };
 
+/* One of the oldest open transactions. Its lag counts the records that it holds back. */
+struct inventory_txn {
+    struct inventory_row row;
+    const char *topic; /* of the partition with most of those records */
+    uint64_t topic_id, partitions, age_ms;
+};
+
 #define INVENTORY_ARRAY(type)                                                                      \
     struct {                                                                                       \
         struct type *items;                                                                        \
@@ -89,6 +96,7 @@ struct inventory {
     INVENTORY_ARRAY(inventory_group) groups;
     INVENTORY_ARRAY(inventory_position) positions;
     INVENTORY_ARRAY(inventory_queue) queues;
+    INVENTORY_ARRAY(inventory_txn) txns;
     struct kafka_arena texts;
 };
 
@@ -105,7 +113,7 @@ replog_status inventory_scan(struct inventory *v, struct store *store,
 replog_status inventory_probe(struct inventory *v, struct inventory_log *log,
                               const struct inventory *before, struct replica *replica,
                               replog_error *err);
-/* Adds the queues and the sums. */
+/* Adds the queues, the transactions and the sums. */
 replog_status inventory_finish(struct inventory *v, struct replica *replica, replog_error *err);
 
 #endif

@@ -211,7 +211,11 @@ struct kafka_figures kafka_figures(struct server *s) {
                                   .redirects = port->redirects,
                                   .sessions = port->n_sessions,
                                   .session_bytes = port->session_bytes,
-                                  .declined_sessions = port->declined_sessions};
+                                  .declined_sessions = port->declined_sessions,
+                                  .committed = port->txn_ends[TXN_COMMITTED],
+                                  .aborted = port->txn_ends[TXN_ABORTED],
+                                  .timed_out = port->txn_ends[TXN_TIMED_OUT],
+                                  .fenced = port->txn_ends[TXN_NO_OUTCOME]};
 }
 
 const char *kafka_api_stats(struct server *s, size_t i, const struct api_stats **stats) {

@@ -37,6 +37,7 @@ struct kafka_figures {
     uint64_t bytes_in, bytes_out, fetched_bytes;
     uint64_t readers, redirects;                         /* see steering.h */
     uint64_t sessions, session_bytes, declined_sessions; /* see fetch_session.h */
+    uint64_t committed, aborted, timed_out, fenced;      /* transactions */
 };
 struct kafka_figures kafka_figures(struct server *s);
 /* Returns the name of the API with that number, and finds its counters. NULL: after the last. */

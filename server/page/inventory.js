@@ -8,10 +8,11 @@ import { PARTITIONS, TOPIC, TOPICS } from "./logs.js";
 import { nameOf, place, placeWith } from "./place.js";
 import { fetchJson } from "./request.js";
 import { section } from "./table.js";
+import { TRANSACTIONS } from "./transactions.js";
 
 /** @typedef {import("./table.js").Row} Row @typedef {import("./table.js").Details} Details */
 
-const TABLES = [TOPICS, GROUPS, QUEUES, PARTITIONS, OFFSETS];
+const TABLES = [TOPICS, GROUPS, QUEUES, TRANSACTIONS, PARTITIONS, OFFSETS];
 const DETAILS = [TOPIC, GROUP, QUEUE];
 const LONG_PAGE_ROWS = 25; // of a search, or of details
 const OLD_MS = 10000;

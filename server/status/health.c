@@ -12,6 +12,7 @@
 enum {
     FAR_US = 10000,
     FAR_FACTOR = 4,         /* see advise_place */
+    OLD_TXN_MS = 900000,    /* Kafka's usual limit for the timeout of a transaction */
     VERY_LATE_MS = 60000,   /* of timers; an election or a burst of timers causes less */
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
@@ -416,6 +417,10 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             h, "timers_late", "warning",
             "'replog log list' shows the logs. Check the load of the leader, and search its log for timers_failed.");
         add(h, "Timers are %" PRIu64 " min late", s->timer_late_ms / 60000);
+    } else if (s->txn_age_ms >= OLD_TXN_MS) {
+        set_state(h, "transaction_open", "warning",
+                  "It holds readers back. Find its producer with 'replog transaction list'.");
+        add(h, "A transaction has been open for %" PRIu64 " min", s->txn_age_ms / 60000);
     } else if (s->n_logs > LOG_FIGURES_MANY) {
         set_state(
             h, MANY_LOGS, "warning",

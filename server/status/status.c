@@ -264,7 +264,8 @@ static void answer(struct status_op *op) {
                             .n_logs = logs.n_logs,
                             .group = logs.group,
                             .topic_faults = logs.topic_faults,
-                            .timer_late_ms = logs.all_timers.late_ms};
+                            .timer_late_ms = logs.all_timers.late_ms,
+                            .txn_age_ms = logs.txns[0].age_ms};
     survey.lacks_kafka = find_without_kafka(op->s->replica, &op->members);
     survey.is_upgrade_due = op->view.is_upgrade_due && has_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;

@@ -36,8 +36,10 @@ static void remove_field(char *text, const char *prefix) {
 }
 
 /* Removes the names of named logs and their consumers from the text of an event. Its error, which
- * is the last field, may contain them, too. */
+ * is the last field, may contain them, too. A transactional id is also the last field. */
 static void hide_names(char *text) {
+    char *id = strstr(text, " transactional_id=");
+    if (id) *id = '\0';
     char *error = strstr(text, " error=");
     if (strstr(text, " log=") && !strstr(text, " log=\"\"")) {
         if (error) *error = '\0';

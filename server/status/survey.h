@@ -19,6 +19,7 @@ struct survey {
     struct log_group group;
     struct topic_faults topic_faults;
     uint64_t timer_late_ms;
+    uint64_t txn_age_ms; /* of the oldest open transaction */
 };
 
 /* Returns the report of the leader with the highest term, or NULL. It may have been deposed. */

@@ -574,6 +574,11 @@ const struct log_table *core_logs(const struct core *c) {
     return c->catalog.table;
 }
 
+bool core_find_producers(const struct core *c, const struct producer_table **table) {
+    *table = producers_are_loaded(c) ? c->producers.load.table : NULL;
+    return *table || (core_can_serve(c) && !upgrade_has_level(c, LEVEL_TOPICS));
+}
+
 uint64_t core_time_us(const struct core *c) {
     return times_read_us(c);
 }

@@ -11,6 +11,7 @@
 #include "core/common/events.h"
 
 struct core;
+struct producer_table;
 
 /* ---- The core */
 
@@ -129,6 +130,9 @@ struct replica_view {
 void core_view(const struct core *core, struct replica_view *out);
 /* Returns the logs as of the commit seq, valid until the next event. */
 const struct log_table *core_logs(const struct core *c);
+/* Finds the producers at the end of the log, valid until the next event. Returns false unless this
+ * member leads, and knows them. *table is NULL then, and below LEVEL_TOPICS. */
+bool core_find_producers(const struct core *c, const struct producer_table **table);
 /* Fills the view for the workers of the archive. Takes time in proportion to the number of logs, on
  * a leader with an archive. */
 void core_archive_view(const struct core *c, struct archive_view *out);

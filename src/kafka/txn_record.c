@@ -8,6 +8,19 @@
 enum { VERSION = 0, ARENA_BYTES = 4 << 20 };
 _Static_assert(sizeof TXN_KEY_PREFIX - 1 == TXN_NAME_AT, "the core finds the name in a BEGIN");
 
+enum txn_state txn_state_of(const struct kafka_stored_txn *stored) {
+    if (stored->txn) return TXN_ONGOING;
+    if (stored->began_ms < 0) return TXN_EMPTY;
+    return stored->outcome == TXN_COMMITTED ? TXN_COMPLETE_COMMIT : TXN_COMPLETE_ABORT;
+}
+
+struct slice txn_state_name(enum txn_state state) {
+    static const char *const names[TXN_STATES] = {
+        "Empty",         "Ongoing",      "CompleteCommit",    "CompleteAbort",
+        "PrepareCommit", "PrepareAbort", "PrepareEpochFence", "Dead"};
+    return slice_of_text(names[state]);
+}
+
 bool txn_record_has_key(struct slice key) {
     return key.size_bytes >= TXN_NAME_AT && memcmp(key.data, TXN_KEY_PREFIX, TXN_NAME_AT) == 0;
 }

@@ -175,6 +175,26 @@ static void choose(struct log_meter *m, const struct ranking rankings[N_MEASURES
     }
 }
 
+/* ---- Open transactions */
+
+static void measure_txn(const struct log_table *table, const struct open_txn *x, uint64_t time_us,
+                        struct txn_figures *f) {
+    uint64_t most = 0;
+    f->txn = x->txn;
+    f->age_ms = x->began_us && time_us > x->began_us ? (time_us - x->began_us) / 1000 : 0;
+    if (x->name) memcpy(f->name, x->name->data, min_u64(x->name->size_bytes, sizeof f->name - 1));
+    for (size_t i = 0; i < x->n_logs; i++) {
+        const struct named_log *log = log_table_find_hash(table, x->logs[i]);
+        const struct txn_share *share = log ? txn_shares_find(&log->shares, x->txn) : NULL;
+        if (!share) continue;
+        uint64_t held = log->state.end.records - share->first_offset;
+        f->n_logs++;
+        f->held_records += held;
+        if (held > most) f->log_id = log->state.id;
+        most = max_u64(most, held);
+    }
+}
+
 /* ---- The sweep. The size of keys and the lateness of timers change without new records. */
 
 static void choose_probes(struct log_meter *m, const struct log_table *table, uint64_t now_ms) {
@@ -263,6 +283,9 @@ static void renew(struct log_meter *m, const struct log_table *table,
     m->held_bytes = view->logs_held_bytes;
     add_up(table, now_ms, m->held_bytes > 0, &m->fresh, rankings);
     choose(m, rankings, now_ms);
+    m->fresh.n_txns = log_table_txns(table)->n;
+    for (size_t i = 0; i < min_u64(m->fresh.n_txns, LOG_FIGURES_MAX); i++)
+        measure_txn(table, &log_table_txns(table)->items[i], m->time_us, &m->fresh.txns[i]);
     if (view->config.level >= LEVEL_TOPICS) m->fresh.topic_faults = topic_faults_find(table);
     if (m->fresh.n_logs > LOG_FIGURES_MANY) m->fresh.group = log_table_largest_group(table);
     m->lacks_lags = m->fresh.n_lagging > 0 || m->fresh.all_timers.n > 0;
@@ -274,10 +297,10 @@ void log_meter_update(struct log_meter *m, const struct log_table *table,
     if (atomic_load(&m->is_counting) || !table || view->is_seeding) return;
     struct ranking late = {0};
     m->time_us = core_time_us(m->replica->core);
-    /* Rates fall without new records, and lateness grows. */
+    /* Rates fall without new records, and lateness and ages grow. */
     if (take_probes(m, table, &late) || late.n > 0 || m->fresh.all_timers.late_ms > 0 ||
         view->commit_seq != m->commit_seq || view->applied_seq != m->applied_seq ||
-        m->fresh.bytes_per_s > 0 || view->logs_held_bytes != m->held_bytes)
+        m->fresh.bytes_per_s > 0 || m->fresh.n_txns > 0 || view->logs_held_bytes != m->held_bytes)
         renew(m, table, view, &late, now_ms);
     choose_probes(m, table, now_ms);
     if (!m->lacks_lags && m->n_probes == 0) return;

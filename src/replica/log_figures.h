@@ -12,6 +12,13 @@
 enum { LOG_FIGURES_MAX = 32 };
 enum { LOG_FIGURES_MANY = REPLOG_MAX_LOGS * 9 / 10 }; /* above this number, the health warns */
 
+struct txn_figures {
+    char name[256]; /* of its transactional id */
+    uint64_t txn, age_ms, n_logs;
+    uint64_t held_records; /* in all its logs, from its first record on */
+    uint64_t log_id;       /* of the log with most of those; 0: none */
+};
+
 struct log_figures {
     /* Of all named logs. A log lags if one of its consumers has records to process. */
     uint64_t n_logs, n_lagging, n_lost_consumers, records, bytes, records_per_s, bytes_per_s;
@@ -27,6 +34,8 @@ struct log_figures {
     uint64_t key_bytes[LOG_FIGURES_MAX];  /* estimates of the disk space */
     struct timer_figures timers[LOG_FIGURES_MAX];
     unsigned n;
+    uint64_t n_txns;                          /* all open transactions */
+    struct txn_figures txns[LOG_FIGURES_MAX]; /* the oldest first; unused ones are zeros */
 };
 
 /* Finds for how long the first timer of a log has been due at the cluster's time_us. May wait for

@@ -256,6 +256,8 @@ unsigned replica_holding(struct replica *r, struct replica_holding out[REPLICA_M
 void replica_consumer_lags(struct replica *r, struct replica_lags *out);
 /* Copies the figures of the named logs (log_figures.h), which are about a second old. */
 void replica_log_figures(struct replica *r, struct log_figures *out);
+/* Calls core_find_producers. Only within a turn, as in the callback of a read index. */
+bool replica_find_producers(struct replica *r, const struct producer_table **table);
 /* Does the same for the shared consumers, like job_meter_read (job_figures.h). */
 bool replica_job_figures(struct replica *r, size_t limit, struct job_figures *out);
 /* Returns the user of the handlers of Peer.Exchange. */

@@ -279,6 +279,10 @@ void replica_consumer_lags(struct replica *r, struct replica_lags *out) {
     mutex_unlock(&r->view_lock);
 }
 
+bool replica_find_producers(struct replica *r, const struct producer_table **table) {
+    return core_find_producers(r->core, table);
+}
+
 void replica_log_figures(struct replica *r, struct log_figures *out) {
     log_meter_read(r->meter, out);
 }

@@ -19,6 +19,7 @@ from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wa
 from jobs import Jobs
 from kafka_clusters import add_port, connect
 from kafka_groups import Group
+from kafka_transactions import Producer
 from kafka_wire import batch, numbered
 from named_logs import Logs
 from operations import stopped_store
@@ -192,12 +193,14 @@ def stall_a_kafka_group(t, c, alerts):
     k = connect(c, context).create("orders")
     k.write("orders", numbered(2))
     equal(Group(k, "readers").commit("orders", {0: 1}), [0], "the commit")
+    Producer(k).init().write("orders", "undecided")
     yield from alerts.fires("ReplogKafkaGroupStalled", group="readers")
     yield from repeating(lambda: k.produce("orders", batch(numbered(1)), acks=2),
                          alerts.fires("ReplogKafkaRequestsFail", api="Produce"))
     k.create("wide", 2)
     c.cli("log", "delete", "wide#1").ok()
     yield from alerts.fires("ReplogTopicIncomplete")
+    yield from alerts.fires("ReplogTransactionOpen")
 
 
 # With the number of members.

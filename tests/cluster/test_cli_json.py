@@ -10,6 +10,7 @@ from harness import check, checkpoint_of, equal, wait
 from jobs import HOUR_MS, new_queue
 from kafka_clusters import connect, kafka_cluster
 from kafka_groups import Group
+from kafka_transactions import Producer
 from operations import join, waits_at
 from stock_grpc import T, Stub
 
@@ -98,11 +99,12 @@ def kafka_group(t, run):
     member = Group(connect(c), "g")
     member.k.create("a")
     equal(member.enter().commit("a", {0: 0}), [0], "a commit")
+    Producer(member.k).init().write("a", "undecided")
     run("group", "list", at=c.endpoints)
     run("group", "show", "g", at=c.endpoints)
     for line in ("group describe g", "group seek h --topic a --to 0", "group delete h",
                  "topic describe a", "topic create z", "topic set z --partitions 2", "topic list",
-                 "topic delete z"):
+                 "topic delete z", "transaction list", "transaction abort t"):
         run(*line.split(), at=c.endpoints)
     c.stop()
 

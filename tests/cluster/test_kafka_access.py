@@ -10,6 +10,7 @@ from certificates import Certificates
 from harness import check, equal, wait
 from kafka_clusters import connect, consumed, kafka_cluster, kcat
 from kafka_groups import Group
+from kafka_messages import call
 from kafka_transactions import Producer
 from kafka_wire import DENIED, batch, numbered
 
@@ -210,3 +211,21 @@ def test_open_connections_lose_revoked_rights(t):
     check(is_closed(bob.topics), "the connection with the old token")
     shop.admin.write("orders", numbered(1, 1))
     equal(waiting.fetched()[0].records, [], "the records for a fetch that has waited meanwhile")
+
+
+def test_transactions_show_only_permitted_ids_and_partitions(t):
+    shop = Shop(t, ann="read orders, read seen")
+    for name in ("seen", "foreign"):
+        Producer(shop.admin.create(f"secret-{name}"), name).init().write("orders", "x").write(
+            f"secret-{name}", "x")
+    k = shop.connect("ann")
+    equal([x.transactional_id for x in call(k, "ListTransactions", 1).transaction_states], ["seen"],
+          "the list")
+    found = call(k, "DescribeTransactions", 0, transactional_ids=["seen", "foreign", "missing"])
+    equal([(x.error_code, [topic.name for topic in x.topics]) for x in found.transaction_states],
+          [(0, ["orders"]), (53, []), (53, [])], "the descriptions")
+    (got,) = call(k, "DescribeProducers", 0,
+                  topics=[{"name": "secret-seen", "partitions": [0]}]).topics[0].partitions
+    equal((got.error_code, got.active_producers), (DENIED, []), "the producers of a foreign topic")
+    shop.c.cli_options = shop.keys.options("ann")
+    shop.c.cli("transaction", "abort", "seen").fails("PERMISSION_DENIED", "append seen")

@@ -11,7 +11,8 @@ import clients
 from drivers import (LIMIT_S, Confluent, Franz, KafkaJS, KafkaPython, background, equal_records,
                      java_tool, start, text_of)
 from harness import becomes, equal, sound, wait
-from kafka_clusters import bootstrap, connect, kcat, kcat_command
+from kafka_clusters import bootstrap, connect, kafka_cluster, kcat, kcat_command
+from kafka_transactions import PRODUCER_FENCED, Producer
 from kafka_wire import PAST, Record, numbered
 
 pytestmark = pytest.mark.timeout(900)  # the first test of a client installs it
@@ -150,6 +151,22 @@ def test_kafkajs_and_kafka_python_administer(t):
 def check_text(text, *patterns):
     for pattern in patterns:
         sound(re.search(pattern, text), f"{pattern!r} is missing in {text!r}")
+
+
+def test_javas_tool_finds_and_ends_a_transaction(t):
+    c = kafka_cluster(t)
+    p = Producer(connect(c).create("a"), "stuck").init().write("a", "x")
+
+    def tool(line):
+        return java_tool(c, "TransactionsCommand", *line.split())
+
+    check_text(tool("list"), "stuck", "Ongoing")
+    check_text(tool("describe --transactional-id stuck"), "Ongoing", "a-0")
+    check_text(tool("describe-producers --topic a --partition 0"), str(p.pair[0]))
+    equal(tool("find-hanging --broker-id 1 --max-transaction-timeout 0").count(str(p.pair[0])), 0,
+          "hanging transactions")
+    tool("forceTerminateTransaction --transactionalId stuck")
+    equal(p.try_end(True), PRODUCER_FENCED, "the commit")
 
 
 def test_javas_tools_administer_topics(t):

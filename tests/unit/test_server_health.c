@@ -64,11 +64,15 @@ static void many_logs_hide_no_finding_about_members(void **state) {
     expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
 }
 
-static void late_timers_are_a_warning_unless_a_member_has_a_finding(void **state) {
+static void timers_and_transactions_warn_unless_a_member_has_a_finding(void **state) {
     (void)state;
     begin("vvv");
     survey.timer_late_ms = 59999;
+    survey.txn_age_ms = 899999;
     expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    survey.txn_age_ms++;
+    expect("transaction_open",
+           "A transaction has been open for 15 min: 3 of 3 members, can lose 1");
     survey.timer_late_ms++;
     expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
     survey.lacks_kafka = 2;
@@ -235,7 +239,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_voters_add_tolerance),
         cmocka_unit_test(many_logs_hide_no_finding_about_members),
-        cmocka_unit_test(late_timers_are_a_warning_unless_a_member_has_a_finding),
+        cmocka_unit_test(timers_and_transactions_warn_unless_a_member_has_a_finding),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),

@@ -59,6 +59,7 @@ int cmd_consumer(struct cli *cli, int argc, char **argv);
 int cmd_work(struct cli *cli, int argc, char **argv);
 int cmd_topic(struct cli *cli, int argc, char **argv);
 int cmd_group(struct cli *cli, int argc, char **argv);
+int cmd_transaction(struct cli *cli, int argc, char **argv);
 int cmd_timer(struct cli *cli, int argc, char **argv);
 int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
@@ -74,8 +75,8 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_truncate[], help_status[], help_bench[], help_init[], help_member[], help_moved[],
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
-    help_log[], help_work[], help_archive[], help_timer[], help_group[], help_upgrade[],
-    help_topic[];
+    help_log[], help_work[], help_archive[], help_timer[], help_group[], help_transaction[],
+    help_upgrade[], help_topic[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,

@@ -14,6 +14,7 @@ static const struct {
                {"trim purge", "truncate"},
                {"partition partitions", "topic describe"},
                {"consumer-group consumer-groups offsets lag", "group"},
+               {"txn txns", "transaction"},
                {"queue queues job", "consumer"},
                {"worker", "work"},
                {"cluster info stat stats", "status"},

@@ -5,6 +5,7 @@
 
 #include "base/error.h"
 #include "client/cli/common/verbs.h"
+#include "client/cli/topics/transaction.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_group[] =
@@ -63,7 +64,7 @@ const char help_group[] =
     "  partitions[].offset     its committed offset; null: none\n"
     "  partitions[].end        the offset of its next record\n"
     "  partitions[].lag        null if it has neither an offset nor an owner\n"
-    "  partitions[].owner      the id of its member; empty: none, or a rebalance runs\n"
+    "  partitions[].owner      the id of its member; empty: none, or a rebalance runs\n" TRANSACTION_HELD_HELP
     "\n"
     "seek prints one object for each partition.\n"
     "  topic, partition  the partition\n"
@@ -144,7 +145,7 @@ static replog_status describe(struct group_cmd *cmd) {
     rows_bytes(r, "assignor", cmd->view.group.protocol_data);
     rows_number(r, "lag", cmd->view.lag);
     print_details(r, &cmd->view);
-    return REPLOG_OK;
+    return transaction_print_held(r, &cmd->k, &cmd->view);
 }
 
 /* ---- seek and delete */

@@ -1,6 +1,7 @@
 /* replog group list and show. They read the keys of the groups' log, also of version 0.6. */
 #include "base/error.h"
 #include "client/cli/topics/group.h"
+#include "kafka/txn_record.h"
 
 struct listing {
     const char *wanted; /* NULL: all groups are listed */
@@ -104,11 +105,21 @@ static replog_status read_group(struct lag_walk *walk, replog_client *log, const
     return status;
 }
 
+/* Reads the entries before and after the transactional ids. */
+static replog_status read_all(struct lag_walk *walk, replog_client *log, replog_error *err) {
+    const replog_scan_options before = {.to_key = (const uint8_t *)TXN_KEY_PREFIX,
+                                        .to_key_bytes = sizeof TXN_KEY_PREFIX - 1};
+    const replog_scan_options after = {.from_key = (const uint8_t *)TXN_KEYS_END,
+                                       .from_key_bytes = sizeof TXN_KEYS_END - 1};
+    replog_status status = read_range(walk, log, &before, err);
+    return status ? status : read_range(walk, log, &after, err);
+}
+
 static replog_status read_groups(struct listing *l, replog_client *log, replog_error *err) {
     struct lag_walk walk = {
         .find_log = find_log, .on_partition = print_partition, .on_group = print_group, .user = l};
     replog_status status = l->wanted ? read_group(&walk, log, l->wanted, RECORD_CONSUMER_GROUP, err)
-                                     : read_range(&walk, log, &(replog_scan_options){0}, err);
+                                     : read_all(&walk, log, err);
     if (!status && l->wanted) status = read_group(&walk, log, l->wanted, RECORD_GROUP, err);
     if (!status) status = lag_walk_finish(&walk, err);
     lag_walk_free(&walk);

@@ -56,10 +56,13 @@ KAFKA_CALL(describe_groups, 15, 5)
 KAFKA_CALL(list_groups, 16, 5)
 KAFKA_CALL(create_topics, 19, 4)
 KAFKA_CALL(delete_topics, 20, 6)
+KAFKA_CALL(init_producer_id, 22, 5)
 KAFKA_CALL(describe_configs, 32, 4)
 KAFKA_CALL(create_partitions, 37, 3)
 KAFKA_CALL(delete_groups, 42, 2)
 KAFKA_CALL(incremental_alter_configs, 44, 1)
 KAFKA_CALL(offset_delete, 47, 0)
+KAFKA_CALL(describe_transactions, 65, 0)
+KAFKA_CALL(list_transactions, 66, 1)
 
 #endif

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "client/cli/common/verbs.h"
+#include "client/cli/topics/transaction.h"
 #include "client/cli/topics/records.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
@@ -76,7 +77,7 @@ const char help_topic[] =
     "  partitions[].partition  the number of a partition\n"
     "  partitions[].start      its first offset; null: it is missing, or not readable\n"
     "  partitions[].end        the offset of its next record\n"
-    "  partitions[].bytes      its size, including keys and archived records\n"
+    "  partitions[].bytes      its size, including keys and archived records\n" TRANSACTION_HELD_HELP
     "  readers[].name          a reader of the topic\n"
     "  readers[].kind          group, or consumer for one of 'replog consumer'\n"
     "  readers[].lag           the records that it has not processed\n"

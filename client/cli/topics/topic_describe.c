@@ -6,6 +6,7 @@
 #include "client/cli/topics/group_view.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/topic.h"
+#include "client/cli/topics/transaction.h"
 
 #define SUMMARY_TITLES "TOPIC\t>PARTITIONS\t>RECORDS\t>SIZE\tPOLICY\t>MAX-AGE\t>MAX-SIZE"
 
@@ -197,5 +198,9 @@ replog_status topic_describe(struct topic_cmd *cmd) {
     rows_details(r, "partitions", "partition", ">PARTITION\t>START\t>END\t>SIZE");
     for (uint64_t i = 0; i < n; i++)
         print_partition(r, i, catalog_partition(&cmd->catalog, name, i));
-    return print_readers(cmd, n);
+    struct group_view all = {0};
+    replog_status status = group_view_complete(&all, &cmd->k, &cmd->catalog, cmd->name);
+    if (!status) status = transaction_print_held(r, &cmd->k, &all);
+    free(all.positions);
+    return status ? status : print_readers(cmd, n);
 }

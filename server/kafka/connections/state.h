@@ -7,6 +7,7 @@
 
 #include "kafka/errors.h"
 #include "kafka/messages.h"
+#include "kafka/txn_record.h"
 #include "rpc/admission.h"
 #include "rpc/transport.h"
 #include "server/call/access.h"
@@ -77,6 +78,8 @@ struct request {
     /* `leave` stops using the replica, and `release` frees memory. Each is called once, unless it
      * is NULL. Between the two, the last answers arrive. */
     void (*leave)(struct request *r), (*release)(struct request *r);
+    /* Is called within the replica's turn for a read index, unless NULL. Must not use the arena. */
+    void (*on_index)(struct request *r, const struct log_table *logs);
     uint64_t began_ms, due_ms; /* due_ms 0: none */
     uint64_t timed_ns;         /* its latency counts from here */
     uint64_t idle_ns;          /* of its request_idle; 0: it is not idle */
@@ -255,6 +258,7 @@ struct kafka_port {
     _Atomic uint64_t dropped, bytes_in, bytes_out;
     struct api_stats api_stats[PORT_MAX_APIS]; /* in the order of apis_at */
     _Atomic uint64_t fetched_bytes, redirects, n_sessions, opened_sessions, declined_sessions;
+    _Atomic uint64_t txn_ends[TXN_TIMED_OUT + 1]; /* by enum txn_outcome_kind */
 };
 
 #endif

@@ -95,6 +95,7 @@ static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_e
     struct replica *replica = k->port->s->replica;
     const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));
     struct tables *loaded = k->term ? NULL : tables_new(cluster_id_of(replica));
+    if (loaded) loaded->txns.port = k->port;
     struct store *store;
     replog_status status = k->term || loaded ? REPLOG_OK : error_no_memory(err, "the groups");
     if (log && log->topic[TOPIC_POLICY] != TOPIC_HAS_GROUPS)

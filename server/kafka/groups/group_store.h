@@ -5,12 +5,15 @@
 #include "kafka/group_record.h"
 #include "server/kafka/connections/state.h"
 
+typedef replog_status group_entry_fn(void *user, struct slice key, struct slice value,
+                                     replog_error *err);
 /* Calls fn for each entry of GROUP_LOG, in the order of the keys, until it fails. Waits for the
  * disk. NOT_FOUND: there is no such log. */
-replog_status group_store_each(struct store *store,
-                               replog_status (*fn)(void *user, struct slice key, struct slice value,
-                                                   replog_error *err),
-                               void *user, replog_error *err);
+replog_status group_store_each(struct store *store, group_entry_fn *fn, void *user,
+                               replog_error *err);
+/* Does the same, but never reads the transactional ids. Takes two snapshots before it calls fn. */
+replog_status group_store_each_of_groups(struct store *store, group_entry_fn *fn, void *user,
+                                         replog_error *err);
 
 #define GROUP_STORE_UNREADABLE "log " GROUP_LOG " has a key that this version cannot read"
 /* Calls group_record_decode, and explains a failure. */

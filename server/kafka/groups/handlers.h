@@ -10,5 +10,6 @@ step_fn offset_commit_begin, offset_fetch_begin, offset_delete_begin;
 step_fn describe_groups_begin, list_groups_begin, delete_groups_begin;
 step_fn init_producer_id_begin, add_partitions_to_txn_begin, add_offsets_to_txn_begin;
 step_fn txn_offset_commit_begin, end_txn_begin;
+step_fn list_transactions_begin, describe_transactions_begin, describe_producers_begin;
 
 #endif

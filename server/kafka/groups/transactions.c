@@ -121,6 +121,7 @@ static enum step serve_init(struct request *r, struct tables *all) {
         x->stored.previous_id = in->producer_id;
         x->stored.previous_epoch = in->producer_epoch;
         x->stored.timeout_ms = in->transaction_timeout_ms;
+        x->stored.began_ms = -1;
         txn_table_end(&all->txns, x,
                       keeps_outcome ? (enum txn_outcome_kind)x->stored.outcome : TXN_NO_OUTCOME);
     }
@@ -129,16 +130,33 @@ static enum step serve_init(struct request *r, struct tables *all) {
     return STEP_DONE;
 }
 
+/* Through Admin.Kafka, the request only aborts the open transaction of the given pair, and fences
+ * that pair. So it creates no id, and its repetition spares the next producer. */
+static enum step serve_abort(struct request *r, struct tables *all) {
+    const struct kafka_init_producer_id_request *in = r->in;
+    struct txn_id *id;
+    if (txn_find(&all->txns, TXN_CALLER(in), &id) || !id->stored.txn)
+        return explain_init(r, KAFKA_INVALID_TXN_STATE, NULL);
+    request_log_call(r, id->name);
+    txn_table_raise_epoch(id);
+    id->stored.previous_id = -1;
+    txn_table_end(&all->txns, id, TXN_NO_OUTCOME);
+    return STEP_DONE;
+}
+
 /* The id of an idempotent producer needs no record. It is random, because a counter would repeat
  * ids after a restore, and a new batch could then be taken for a known one. */
 enum step init_producer_id_begin(struct request *r) {
     static const struct group_handler handler = {serve_init, refuse_init, .wait = WAITS_FOR_ALL};
+    static const struct group_handler carried = {serve_abort, refuse_init, .wait = WAITS_FOR_ALL,
+                                                 .needs_index = true};
     const struct kafka_init_producer_id_request *in = r->in;
     if (!in->transactional_id.data) {
         ((struct kafka_init_producer_id_reply *)r->out)->producer_id = (int64_t)(random_u64() >> 1);
         return STEP_DONE;
     }
     enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    if (r->c->carriage) return serve_unless(r, error, &carried);
     if (!error && (in->producer_id < 0) != (in->producer_epoch < 0)) error = KAFKA_INVALID_REQUEST;
     if (!error &&
         (in->transaction_timeout_ms <= 0 || in->transaction_timeout_ms > TXN_MAX_TIMEOUT_MS))
@@ -245,6 +263,7 @@ static enum step serve_end(struct request *r, struct tables *all) {
             txn_table_raise_epoch(x);
         else if (!in->committed)
             x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
+        if (!x->stored.txn) x->stored.began_ms = (int64_t)(clock_wall_us() / 1000);
         txn_table_end(&all->txns, x, wanted);
     }
     if (error)

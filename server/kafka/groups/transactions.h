@@ -4,6 +4,9 @@
 
 #include "server/kafka/groups/coordinator.h"
 
+/* A reply about all ids or producers may take this much in addition to the usual arena. */
+enum { TXN_REPLY_BYTES = 32 << 20 };
+
 struct txn_caller {
     struct slice name;
     int64_t producer_id, epoch;

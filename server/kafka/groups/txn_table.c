@@ -163,11 +163,23 @@ void txn_table_begin(struct txn_table *t, struct txn_id *x, uint64_t now_ms) {
     x->begun_bytes = journal_mark(t->journal);
 }
 
+static void report_end(struct kafka_port *port, const struct txn_id *x,
+                       enum txn_outcome_kind outcome) {
+    port->txn_ends[outcome]++;
+    if (outcome != TXN_TIMED_OUT) return;
+    char name[GROUP_MAX_NAME_BYTES + 1] = "";
+    memcpy(name, x->name.data, x->name.size_bytes);
+    log_problem(&port->s->log, LOG_WARN, "transaction_timed_out",
+                log_u64("timeout_ms", (uint64_t)x->stored.timeout_ms),
+                log_text("transactional_id", name));
+}
+
 void txn_table_end(struct txn_table *t, struct txn_id *x, enum txn_outcome_kind outcome) {
     const struct kafka_stored_txn was = x->stored;
     bool commits = outcome == TXN_COMMITTED;
     TAILQ_REMOVE(was.txn ? &t->open : &t->idle, x, link);
     TAILQ_INSERT_TAIL(&t->idle, x, link);
+    if (was.txn && t->port) report_end(t->port, x, outcome);
     t->n_open -= was.txn != 0;
     x->stored.outcome = outcome;
     x->stored.txn = 0;

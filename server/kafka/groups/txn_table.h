@@ -36,6 +36,7 @@ struct txn_table {
     struct journal *journal;
     struct group_table *groups; /* set by the owner, like the next field */
     uint64_t expiry_ms;         /* of an unused id; 0: the usual time */
+    struct kafka_port *port;    /* counts and logs the ends of transactions; may be NULL */
     uint64_t cluster_id;
     uint64_t loaded_ms;
     uint64_t last_txn;         /* at most the seq of its BEGIN; 0: the load is not complete */

@@ -158,6 +158,7 @@ static void indexed(struct replica_request *request, const struct replica_reply 
     for (size_t i = 0; i < x->list.n; i++)
         if (!partitions_at(x->list, i)->error)
             look_up(x, partitions_at(x->list, i), reply->read_index.logs);
+    if (r->on_index && !r->refusal.status) r->on_index(r, reply->read_index.logs);
     gate_leave(&r->c->port->lookups, x->list.n);
     request_answered(r);
 }

@@ -14,7 +14,8 @@ import random
 from comparison import groups
 from comparison.pair import TIMEOUT_MS, Both, Diverged, mapped
 from comparison.records import new_records
-from comparison.sequence import USUAL, Sequence, deal, new_topic, one_of, topics_of
+from comparison.sequence import (ODD_PLACES, USUAL, Sequence, deal, new_topic, one_of, some_of,
+                                 topics_of)
 from harness import wait
 from kafka_wire import BATCH, LATEST, PAST, UNKNOWN_TOPIC, batch, records_of, unpack
 
@@ -313,6 +314,44 @@ class Transactions(Sequence):
         for case, time in ("end", LATEST), ("search", 0):
             self.exchange("ListOffsets", f"{case}, isolation {level}", isolation_level=level,
                           replica_id=-1, topics=topics_of(places, lambda _: {"timestamp": time}))
+
+
+class Inspected(Transactions):
+    """Adds only partitions that also get a batch."""
+
+    odd_share = 0
+
+    def steps(self):
+        return [*[self.produce] * 3, self.end, self.restart, self.list_ids, self.describe_id,
+                self.describe_producers]
+
+    def restart(self):
+        p = self.started()
+        p.adopt(self.exchange("InitProducerId", "restart", p, transactional_id=p.name,
+                              transaction_timeout_ms=LONG_MS))
+
+    def list_ids(self):
+        states = ["Empty", "Ongoing", "CompleteCommit", "CompleteAbort", "Dead", "ongoing"]
+        self.ask("ListTransactions", state_filters=some_of(states, 0),
+                 producer_id_filters=[self.started().id, 1 << 40],
+                 duration_filter=one_of(-1, -1, LONG_MS))
+
+    def describe_id(self):
+        p = self.started()
+        self.exchange("DescribeTransactions", USUAL, p, transactional_ids=[p.name, "nobody", ""])
+
+    def describe_producers(self):
+        case, place = deal("DescribeProducers", ODD_PLACES.items())
+        self.exchange("DescribeProducers", case, topics=topics_of([*self.all_places(), place]))
+
+    def common(self, server, reply, p):
+        names = {getattr(each.id, server.name): each.name for each in self.producers}
+        for topic in reply.get("topics", ()):
+            for x in (x for part in topic.partitions for x in part.get("active_producers", ())):
+                x["user"] = names[x.producer_id]
+                x["offset"] = x.pop("current_txn_start_offset")
+                del x["producer_epoch"]  # Kafka's markers raise it
+        return super().common(server, reply, p)
 
 
 class Timeouts(Transactions):
