@@ -5,6 +5,7 @@ import dataclasses
 from cells import all_clients_go_on, check_usage_error, create_again
 from harness import equal
 from kafka_groups import Group
+from kafka_transactions import PRODUCER_FENCED
 from model import DAY_MS
 from running import Worker
 
@@ -104,4 +105,30 @@ def reads_from_the_start(row):
         del log.commits[row.group]
     row.check()
     row.start_member()
+    all_clients_go_on(row)
+
+
+# ---- Transactions
+
+
+def listed_logs(row):
+    return [x["logs"] for x in row.stage.cli("transaction", "list").ok().json
+            if x["id"] == row.name]
+
+
+def has_nothing_to_abort(row, status="FAILED_PRECONDITION"):
+    equal(listed_logs(row), [], "its open transactions")
+    row.stage.cli("transaction", "abort", row.name).fails(status)
+
+
+def has_no_transactional_id(row):
+    has_nothing_to_abort(row, "NOT_FOUND")
+
+
+def listed_and_aborted(row):
+    equal(listed_logs(row), [row.log.name], "the logs of the transaction")
+    row.stage.cli("transaction", "abort", row.name).ok()
+    row.log.decide(False)
+    equal(row.transaction.producer.try_end(True), PRODUCER_FENCED, "the commit")
+    has_nothing_to_abort(row)
     all_clients_go_on(row)

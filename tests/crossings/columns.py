@@ -44,6 +44,10 @@ def create_topic(x):
     describe(x)
 
 
+def list_and_abort_transaction(x):
+    describe(x)
+
+
 def seek_group(x):
     describe(x)
 

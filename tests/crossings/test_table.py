@@ -53,6 +53,12 @@ TABLE = {
         "keyed compressed keyless topic packed compacted queue timers groups "
         "committed aborted open": admin_cells.reads_from_the_start,
     },
+    columns.list_and_abort_transaction: {
+        "default keyed compressed keyless topic packed compacted queue timers groups":
+            admin_cells.has_no_transactional_id,
+        "committed aborted": admin_cells.has_nothing_to_abort,
+        "open": admin_cells.listed_and_aborted,
+    },
     columns.truncate: {
         "default": cells.drops_read_records,
         "keyed compressed keyless topic packed timers": cells.drops_by_both_protocols,
