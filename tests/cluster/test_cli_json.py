@@ -177,7 +177,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     run("wal", "verify", c[1].dir)
     comparison.add("read", "dump",  # a sentence describes the fields for named logs and jobs
                    [r for r in c.cli("wal", "dump", c[1].dir).ok().json
-                    if "log" not in r and r["op"] not in ("WORK", "ARCHIVE")])
+                    if "log" not in r and r["op"] not in ("WORK", "ARCHIVE", "CARRY")])
     run("wal", "salvage", c[1].dir, f"{t.dir}/salvaged")
     run("moved", c[1].dir)
     run("recover", c[1].dir)

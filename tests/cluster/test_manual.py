@@ -107,7 +107,7 @@ fi
 COMPLETIONS = r"""replog app<end >
 replog hel<p >mem<ber >
 replog -e 127.0.0.1:1,[::1]:2 --json mem<ber >rep<lace >
-replog --timeout read tr<uncate >--u<pto >
+replog --timeout read tru<ncate >--u<pto >
 replog append --ac<k >q<uorum >
 replog append --ack=l<eader >
 replog append --file da<ta\ file >
@@ -116,7 +116,7 @@ replog append da<>
 replog append -- --a<>
 replog member add 4 --l<earner >
 replog member remove 4 --l<>
-replog --log read tr<uncate >--l<og >
+replog --log read tru<ncate >--l<og >
 replog log cr<eate >orders --no<-kv >
 replog log set orders --no<>
 replog --log a ti<mer >l<ist >--li<mit >
