@@ -248,7 +248,7 @@ def mutants(steps):
                 env=FEWER_PAGE_FAULTS)
 
 
-# Many unit and cluster tests wait for timers, so three of them share two processors.
+# Many unit and cluster tests wait for timers, so three or four share two processors.
 PARTS = {
     "types": Part("types of the clients for Python and Node", "release",
                   pytest("cluster", 2, tests=["python.types_are_strict", "node.types"])),
@@ -257,7 +257,7 @@ PARTS = {
     "sim-and-wal": Part("the simulator, and some unit tests that unit-asan leaves out", "release",
                         ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
                               "-E", exactly(LONG_SIM_TESTS))),
-    "cluster": Part("cluster tests", "release", pytest("cluster", 3, "-m", "not long")),
+    "cluster": Part("cluster tests", "release", pytest("cluster", 4, "-m", "not long")),
     "java": Part("Kafka's Java client", "release", pytest("cluster", 1, tests=[
         "kafka_running.java_writes_and_reads_through_a_change_of_leader"])),
     "crossings": Part("each kind of data through some operations", "release",
