@@ -29,6 +29,11 @@ static size_t find_all(const ProtobufCServiceDescriptor *service) {
     return service->n_methods;
 }
 
+/* Admin.Kafka checks the grants for each topic and group, and its requests may be large. */
+static bool is_for_topics(const struct method *m) {
+    return strcmp(m->path, "/replog.v1.Admin/Kafka") == 0;
+}
+
 static void every_method_has_a_row(void **state) {
     (void)state;
     size_t n_entries, n_methods = 0;
@@ -45,7 +50,7 @@ static void every_method_has_a_row(void **state) {
         if (strncmp(table[i].path, "/replog.v1.Peer/", 16) == 0)
             assert_int_equal(table[i].role, ROLE_MEMBER);
         if (strncmp(table[i].path, "/replog.v1.Admin/", 17) == 0)
-            assert_int_equal(table[i].role, ROLE_ADMIN);
+            assert_int_equal(table[i].role, is_for_topics(&table[i]) ? ROLE_LOGS : ROLE_ADMIN);
     }
     assert_int_equal(n_entries, n_methods); /* otherwise an entry has no method */
 }
@@ -101,7 +106,8 @@ static void roles_include_lower_ones(void **state) {
             assert_int_equal(p.status,
                              is_permitted || is_deferred ? REPLOG_OK : REPLOG_PERMISSION_DENIED);
             assert_int_equal(p.is_public, table[i].role == ROLE_NONE);
-            bool is_small = table[i].role <= ROLE_READ && !strstr(table[i].path, "/GetMany");
+            bool is_small = table[i].role <= ROLE_READ && !strstr(table[i].path, "/GetMany") &&
+                            !is_for_topics(&table[i]);
             assert_int_equal(p.max_message_bytes != 0, is_deferred || is_small);
             if (!p.is_public) assert_int_equal(p.is_privileged, role >= ROLE_ADMIN);
         }
