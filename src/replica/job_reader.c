@@ -87,7 +87,7 @@ static replog_status read_returned(struct walk *w) {
 }
 
 /* Reads the next block. Its `bytes` are NULL unless it has PUT or DELETE records of the log.
- * The source omits aborted and undecided blocks, so these never become jobs. */
+ * An aborted block is a gap, and an undecided one ends the source, so neither becomes a job. */
 static replog_status next_block(struct walk *w, uint64_t seq, struct source_block *b) {
     struct job_fetch *f = w->fetch;
     replog_status status = read_source_next(&w->source, seq, f->upto_seq, b, &f->error);

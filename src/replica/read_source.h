@@ -2,7 +2,7 @@
  * is in the WAL, except for its carried part. The oldest blocks of each may be in the archive. Used
  * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
  *
- * All readers, consumers and jobs get their records here. So this is the one place that hides the
+ * All readers, consumers and jobs get their records here. For all of them, this file hides the
  * records of aborted and open transactions (state/transactions.h). */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H

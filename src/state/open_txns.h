@@ -10,8 +10,8 @@ enum { TXNS_MAX_OPEN = 16384, TXNS_MAX_SHARES = 1 << 18 };
 struct log_txns {
     /* The *stable place*: the first block of an open transaction. stable_seq 0: none is open. */
     uint64_t stable_seq, stable_offset;
-    uint64_t owed_seq;    /* the end of the last block that is plain or committed */
-    uint64_t settled_seq; /* the key-value view has the blocks up to here; 0: there is no view */
+    uint64_t owed_seq;          /* the end of the last block that is plain or committed */
+    uint64_t settled_seq;       /* the key-value view has the blocks up to here; 0: no view lags */
     uint64_t n_open, n_aborted; /* of the entries in the store */
 };
 

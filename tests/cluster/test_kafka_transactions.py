@@ -199,3 +199,34 @@ def test_transactions_end_on_a_full_disk(t):
     wait(lambda: k.produce("b", data)[0] == wire.STORAGE, 20, "a refusal")
     equal([p.try_end(False), q.try_end(True), q.try_add("a"), words(connect(c))],
           [0, 0, txn.LOADING, "1:q"], "two ends, a beginning, and the records")
+
+
+def test_transactions_end_behind_a_stalled_journal(t):
+    c = t.cluster(1, SMALL, start=False)
+    small_disk(disk := os.path.join(t.dir, "disk"), 240)
+    add_port(c[1]).dir = os.path.join(disk, "data")
+    c.start().ready()
+    k, data = connect(c).create("a").create("b", 100), batch([Record(None, bytes(10_000))])
+    p, group = Producer(connect(c)).init().write("a", "p"), Group(connect(c), "g")
+    fill_disk(disk, 3)
+    wait(lambda: k.produce("b", data)[0] == wire.STORAGE, 20, "a refusal")
+    for n in range(100):
+        os.rename(os.path.join(disk, "ballast"), os.path.join(disk, f"ballast{n}"))
+        fill_disk(disk, 3)  # the member frees its spare segments
+        error = group.commit("b", dict.fromkeys(range(100), n), "m" * 4000)[0]
+        if error == txn.LOADING:
+            break
+    equal([error, p.try_end(True)], [txn.LOADING, 0], "a commit of offsets, and the end")
+
+
+def test_transactional_offsets_leave_room_for_members(t):
+    k = connect(kafka_cluster(t)).create("a", 200)
+    p, errors = Producer(k).init(), set()
+    for i in range(90):
+        equal(set(Group(k, f"g{i}").commit("a", dict.fromkeys(range(200), 0))), {0}, "a commit")
+    for i in range(90):
+        reply = p.call("TxnOffsetCommit", 5, group_id=f"g{i}", topics=[{"name": "a", "partitions": [
+            {"partition_index": n, "committed_metadata": "m" * 4096} for n in range(200)]}])
+        errors |= {result.error_code for result in reply.topics[0].partitions}
+        p.commit()
+    equal((errors, Group(k, "other").join()[0]), ({0, OFFSETS_TOO_LARGE}, 0), "the errors")

@@ -350,7 +350,8 @@ static enum step advance_locked(struct coordinator *k, struct group_request *q, 
         return refuse(q, KAFKA_NOT_COORDINATOR);
     if (!journal || k->term != term) return wait_locked(k, q, KAFKA_COORDINATOR_LOADING);
     bool writes = q->handler->wait == WAITS_FOR_ALL;
-    if (!q->epoch && writes && journal_is_behind(journal))
+    k->tables->journal.lacks_space = q->view.lacks_space;
+    if (!q->epoch && writes && !q->handler->may_end_txn && journal_is_behind(journal))
         return refuse(q, KAFKA_COORDINATOR_LOADING);
     q->epoch = k->epoch;
     if (!q->is_served) {

@@ -30,6 +30,7 @@ struct group_handler {
     void (*leave)(struct request *r, struct tables *all);
     enum group_wait wait;
     bool needs_index; /* a read index comes first, and sets `topics` of the request */
+    bool may_end_txn; /* it checks journal_is_behind itself, because an end is never refused */
     step_fn *then;    /* continues the request after `serve` or `refuse`; NULL: it is done */
 };
 /* Lets the handler answer the request. If that has had a read index, the table is at least as new.

@@ -135,7 +135,7 @@ bool group_table_commit(struct group_table *t, struct named_group *g, struct sli
     if (old && old->stored.log_id == stored->log_id && old->stored.offset == stored->offset &&
         slice_compare(old->stored.metadata, stored->metadata) == 0)
         return true;
-    bool grows = !old || stored->metadata.size_bytes > old->stored.metadata.size_bytes;
+    bool grows = group_offset_grows(old, stored);
     if ((grows && t->size_bytes + offset_bytes(log, stored) > GROUPS_OFFSETS_BYTES) ||
         !set_offset(t, g, log, stored))
         return false;

@@ -21,6 +21,12 @@ struct group_offset {
     struct slice log; /* followed by a NUL */
     struct kafka_stored_offset stored;
 };
+/* Returns true if an offset needs more room than `old`, which may be NULL. */
+static inline bool group_offset_grows(const struct group_offset *old,
+                                      const struct kafka_stored_offset *offset) {
+    return !old || offset->metadata.size_bytes > old->stored.metadata.size_bytes;
+}
+
 /* The values of the journal's committed_bytes from which the records of a group are committed. */
 struct group_marks {
     uint64_t members_bytes, offsets_bytes;

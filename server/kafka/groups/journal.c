@@ -28,7 +28,7 @@ uint64_t journal_end(struct journal *j) {
 }
 
 bool journal_is_behind(const struct journal *j) {
-    return j->queue.size_bytes > QUEUE_BYTES;
+    return j->queue.size_bytes > (j->lacks_space ? BLOCK_BYTES : QUEUE_BYTES);
 }
 
 size_t journal_open_part(struct journal *j, enum part_kind kind, uint64_t txn) {

@@ -11,6 +11,7 @@ struct journal {
     uint64_t committed_bytes; /* of all records that have left the queue */
     size_t record_at;         /* of the record that is being written */
     uint64_t ends_bytes;      /* the journal_mark after the last end of a transaction */
+    bool lacks_space; /* set by the owner: an end takes the whole queue into the disks' reserve */
 };
 
 /* Write one record with these three, in this order. The first two return the buffer to which the

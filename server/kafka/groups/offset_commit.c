@@ -94,7 +94,8 @@ static const char *store_offset(struct request *r, struct tables *all, struct tx
     struct named_group *g = group_table_add(t, in->group_id, r->c->now_ms);
     if (!g) return GROUPS_ARE_FULL;
     if (!x) return group_table_commit(t, g, log, o, r->c->now_ms) ? NULL : GROUPS_ARE_FULL;
-    if (t->size_bytes > (group_table_offset(g, log) ? GROUPS_MAX_BYTES : GROUPS_OFFSETS_BYTES))
+    if (t->size_bytes > (group_offset_grows(group_table_offset(g, log), o) ? GROUPS_OFFSETS_BYTES
+                                                                           : GROUPS_MAX_BYTES))
         return GROUPS_ARE_FULL;
     const struct kafka_pending_offset pending = {in->group_id, log, o->log_id, o->offset,
                                                  o->metadata};

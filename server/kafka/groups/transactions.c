@@ -77,6 +77,11 @@ static enum kafka_error with_fencing(const struct request *r, enum kafka_error e
                : error;
 }
 
+/* Returns true if a request has to wait for the journal, because it ends no transaction. */
+static bool must_wait(const struct tables *all, const struct txn_id *x) {
+    return !(x && x->stored.txn) && journal_is_behind(&all->journal);
+}
+
 static enum step serve_unless(struct request *r, enum kafka_error error,
                               const struct group_handler *handler) {
     if (!error) return coordinator_serve(r, handler);
@@ -106,6 +111,7 @@ static enum step serve_init(struct request *r, struct tables *all) {
     if (coordinator_view(r)->level < LEVEL_TXNS)
         return first_use_raise(r, LEVEL_TXNS, "the first transactional id", explain_init);
     enum kafka_error error = txn_find(&all->txns, TXN_CALLER(in), &x);
+    if (must_wait(all, x)) return explain_init(r, KAFKA_COORDINATOR_LOADING, NULL);
     if (x && error && in->producer_id >= 0) {
         if (!r->index_term) return coordinator_confirm(r);
         if (!is_previous(x, TXN_CALLER(in))) return explain_init(r, error, NULL);
@@ -147,9 +153,10 @@ static enum step serve_abort(struct request *r, struct tables *all) {
 /* The id of an idempotent producer needs no record. It is random, because a counter would repeat
  * ids after a restore, and a new batch could then be taken for a known one. */
 enum step init_producer_id_begin(struct request *r) {
-    static const struct group_handler handler = {serve_init, refuse_init, .wait = WAITS_FOR_ALL};
+    static const struct group_handler handler = {serve_init, refuse_init, .wait = WAITS_FOR_ALL,
+                                                 .may_end_txn = true};
     static const struct group_handler carried = {serve_abort, refuse_init, .wait = WAITS_FOR_ALL,
-                                                 .needs_index = true};
+                                                 .may_end_txn = true, .needs_index = true};
     const struct kafka_init_producer_id_request *in = r->in;
     if (!in->transactional_id.data) {
         ((struct kafka_init_producer_id_reply *)r->out)->producer_id = (int64_t)(random_u64() >> 1);
@@ -256,6 +263,8 @@ static enum step serve_end(struct request *r, struct tables *all) {
     if (error || !(x->stored.txn || (raises && !in->committed))) {
         if (!r->index_term) return coordinator_confirm(r);
         error = judge_repetition(r, x, error, wanted);
+    } else if (must_wait(all, x)) {
+        error = KAFKA_COORDINATOR_LOADING;
     } else if (!raises && !txn_bind(r, x, LANE_END)) {
         error = KAFKA_CONCURRENT_TRANSACTIONS;
     } else {
@@ -275,7 +284,8 @@ static enum step serve_end(struct request *r, struct tables *all) {
 }
 
 enum step end_txn_begin(struct request *r) {
-    static const struct group_handler handler = {serve_end, refuse_end, .wait = WAITS_FOR_ALL};
+    static const struct group_handler handler = {serve_end, refuse_end, .wait = WAITS_FOR_ALL,
+                                                 .may_end_txn = true};
     const struct kafka_end_txn_request *in = r->in;
     return serve_unless(r, txn_permit(r, in->transactional_id, ROLE_APPEND), &handler);
 }

@@ -44,9 +44,11 @@ static struct txn_id *insert(struct txn_table *t, struct slice name) {
     return x;
 }
 
-/* Deletes the longest unused id if that has idled for idle_ms. Returns true if it did. */
+/* Deletes the longest unused id if that has idled for idle_ms. Returns true if it did. Ids
+ * outlast an outage, because Flink repeats its last commits when it returns. */
 static bool expire_oldest(struct txn_table *t, uint64_t idle_ms) {
     struct txn_id *x = TAILQ_FIRST(&t->idle);
+    if (clock_mono_ms() < t->loaded_ms + min_u64(SPARED_MS, idle_ms)) return false;
     if (!x || x->stored.used_ms > wall_ms() - (int64_t)idle_ms) return false;
     txn_record_put_key(journal_key(t->journal), x->name);
     (void)journal_value(t->journal);
@@ -271,7 +273,6 @@ static void review(void *table, const struct topics *topics, uint64_t seq, uint6
         !sort_ids(&t->open, t->n_open) || !sort_ids(&t->idle, t->n - t->n_open);
 }
 
-/* Ids outlast an outage by SPARED_MS, because Flink repeats its last commits when it returns. */
 static bool tick(void *table, uint64_t now_ms) {
     struct txn_table *t = table;
     for (struct txn_id *x = TAILQ_FIRST(&t->open), *next; x; x = next) {
@@ -280,8 +281,7 @@ static bool tick(void *table, uint64_t now_ms) {
         txn_table_raise_epoch(x);
         txn_table_end(t, x, TXN_TIMED_OUT);
     }
-    if (now_ms < t->loaded_ms + min_u64(SPARED_MS, expiry_ms(t)) || journal_is_behind(t->journal))
-        return false;
+    if (journal_is_behind(t->journal)) return false;
     for (int i = 0; i < EXPIRIES_AT_ONCE && expire_oldest(t, expiry_ms(t)); i++) continue;
     return false;
 }
