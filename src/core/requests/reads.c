@@ -278,8 +278,7 @@ static bool awaits_txn(const struct core *c, struct read_wait *r) {
         r->log_hash ? log_table_find_hash(c->catalog.table, r->log_hash) : NULL;
     /* The view of a deleted log may lack commits for good, so the store must apply the deletion. */
     if (r->log_hash && (!log || log->state.id > r->position) &&
-        c->members.current.config.level >= LEVEL_TXNS &&
-        r->log_hash != log_name_hash(slice_of_text("")))
+        c->members.current.config.level >= LEVEL_TXNS)
         r->position = raft_commit(c->raft);
     if (!log || !(r->awaits_view ? log->state.txns.settled_seq : log->state.txns.owed_seq))
         return false;
