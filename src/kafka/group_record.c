@@ -4,6 +4,7 @@
 #include "record/topic_names.h"
 
 enum { CONSUMER_TYPE = 'g', CONSUMER_VERSION = 0, SEAT_BYTES = 2, ARENA_BYTES = 4 << 20 };
+enum { RANK_BYTES = 8 };
 
 enum group_state group_state_with(enum group_state state,
                                   const struct kafka_stored_consumer_group *group,
@@ -71,7 +72,8 @@ void group_record_put_key(struct buffer *out, const struct group_record *r) {
 
 void group_record_put_value(struct buffer *out, const struct group_record *r) {
     if (r->kind >= RECORD_CONSUMER_GROUP) buffer_u8(out, CONSUMER_VERSION);
-    kafka_encode(values[r->kind].type, 0, (const char *)r + values[r->kind].offset, out);
+    kafka_encode(values[r->kind].type, r->offset.rank != 0,
+                 (const char *)r + values[r->kind].offset, out);
 }
 
 static bool decode_key(struct slice key, struct group_record *r) {
@@ -114,8 +116,11 @@ bool group_record_decode(struct slice key, struct slice value, struct kafka_aren
     if (r->kind >= RECORD_CONSUMER_GROUP &&
         (!cursor_bytes(&in, 1) || value.data[0] != CONSUMER_VERSION))
         return false;
-    return kafka_decode(values[r->kind].type, 0, &in, arena, (char *)r + values[r->kind].offset) &&
-           g->state >= GROUP_EMPTY && g->state <= GROUP_STABLE &&
+    if (!kafka_decode(values[r->kind].type, 0, &in, arena, (char *)r + values[r->kind].offset))
+        return false;
+    const uint8_t *rank = r->kind == RECORD_OFFSET ? cursor_bytes(&in, RANK_BYTES) : NULL;
+    if (rank) r->offset.rank = kafka_get(rank, RANK_BYTES);
+    return g->state >= GROUP_EMPTY && g->state <= GROUP_STABLE &&
            g->type.size_bytes <= GROUP_MAX_NAME_BYTES &&
            g->protocol.size_bytes <= GROUP_MAX_NAME_BYTES && is_valid_consumer(&r->consumer);
 }

@@ -175,7 +175,7 @@ static void static_members_rebalance_when_most_prefer_another_protocol(void **st
 
 static void offsets_expire_after_seven_idle_days_of_running(void **state) {
     const struct slice name = slice_of_text("g"), log = slice_of_text("a");
-    const struct kafka_stored_offset offset = {5, 7, {0}};
+    const struct kafka_stored_offset offset = {5, 7, {0}, 0};
     struct tables *all = tables_new(0);
     struct group_table *t = &all->groups;
     uint64_t now_ms = 1;
@@ -193,7 +193,7 @@ static void offsets_expire_after_seven_idle_days_of_running(void **state) {
 
 static void the_table_has_limits(void **state) {
     static const uint8_t note[GROUPS_MAX_METADATA_LENGTH];
-    struct kafka_stored_offset offset = {5, 7, {note, sizeof note}};
+    struct kafka_stored_offset offset = {5, 7, {note, sizeof note}, 0};
     struct tables *all = tables_new(0);
     struct group_table *t = &all->groups;
     size_t n_offsets = 0;
@@ -215,7 +215,7 @@ static void the_table_has_limits(void **state) {
 
 static void a_read_waits_only_for_the_records_of_its_group(void **state) {
     const struct slice a = slice_of_text("a"), b = slice_of_text("b");
-    const struct kafka_stored_offset offset = {5, 7, {0}};
+    const struct kafka_stored_offset offset = {5, 7, {0}, 0};
     struct tables *all = tables_new(0);
     struct group_table *t = &all->groups;
     (void)state;
@@ -232,6 +232,19 @@ static void a_read_waits_only_for_the_records_of_its_group(void **state) {
     tables_free(all);
 }
 
+static void a_pending_offset_does_not_replace_a_later_one(void **state) {
+    const struct slice a = slice_of_text("a");
+    const struct kafka_pending_offset first = {a, a, 5, 70, {0}, 1}, later = {a, a, 5, 60, {0}, 2};
+    struct tables *all = tables_new(0);
+    struct group_table *t = &all->groups;
+    (void)state;
+    assert_true(group_table_hold(t, &first, 1) && group_table_hold(t, &later, 1));
+    group_table_release(t, &later, true);
+    group_table_release(t, &first, true);
+    assert_int_equal(group_table_offset(group_table_find(t, a), a)->stored.offset, later.offset);
+    tables_free(all);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(random_members_keep_the_rules_and_a_silent_group_empties),
@@ -240,6 +253,7 @@ int main(void) {
         cmocka_unit_test(static_members_rebalance_when_most_prefer_another_protocol),
         cmocka_unit_test(offsets_expire_after_seven_idle_days_of_running),
         cmocka_unit_test(a_read_waits_only_for_the_records_of_its_group),
+        cmocka_unit_test(a_pending_offset_does_not_replace_a_later_one),
         cmocka_unit_test(the_table_has_limits)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

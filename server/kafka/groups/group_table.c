@@ -133,6 +133,7 @@ bool group_table_commit(struct group_table *t, struct named_group *g, struct sli
     note_use(g, now_ms);
     if (g->group.is_dirty) group_table_note(t, g);
     if (old && old->stored.log_id == stored->log_id && old->stored.offset == stored->offset &&
+        old->stored.rank == stored->rank &&
         slice_compare(old->stored.metadata, stored->metadata) == 0)
         return true;
     bool grows = group_offset_grows(old, stored);
@@ -235,6 +236,7 @@ void group_table_delete(struct group_table *t, struct named_group *g) {
 struct group_hold {
     struct slice log; /* must be the first field */
     size_t n;
+    int64_t rank; /* no pending offset has a higher one */
 };
 
 size_t group_table_pending_bytes(const struct kafka_pending_offset *o) {
@@ -243,6 +245,13 @@ size_t group_table_pending_bytes(const struct kafka_pending_offset *o) {
 
 bool group_table_is_held(const struct named_group *g, struct slice log) {
     return g && search(g->holds, g->n_holds, log, &(size_t){0});
+}
+
+int64_t group_table_last_rank(const struct named_group *g, struct slice log) {
+    const struct group_hold *hold = g ? search(g->holds, g->n_holds, log, &(size_t){0}) : NULL;
+    const struct group_offset *o = group_table_offset(g, log);
+    int64_t rank = o ? o->stored.rank : 0;
+    return hold && hold->rank > rank ? hold->rank : rank;
 }
 
 bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o,
@@ -258,6 +267,7 @@ bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *
         insert(g->holds, &g->n_holds, at, hold);
     }
     hold->n++;
+    if (o->rank > hold->rank) hold->rank = o->rank;
     t->size_bytes += group_table_pending_bytes(o);
     note_use(g, now_ms);
     return true;
@@ -265,16 +275,18 @@ bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *
 
 void group_table_release(struct group_table *t, const struct kafka_pending_offset *o,
                          bool commits) {
-    const struct kafka_stored_offset stored = {o->log_id, o->offset, o->metadata};
     struct named_group *g = group_table_find(t, o->group);
     size_t at;
     struct group_hold *hold = g ? search(g->holds, g->n_holds, o->log, &at) : NULL;
     CHECK(hold);
+    const struct kafka_stored_offset stored = {o->log_id, o->offset, o->metadata,
+                                               hold->n > 1 ? o->rank : 0};
     if (--hold->n == 0) take_out(g->holds, &g->n_holds, at);
     t->size_bytes -= group_table_pending_bytes(o);
     g->marks.offsets_bytes = journal_mark(t->journal); /* a later leader may lack an abort */
     const struct group_offset *old = group_table_offset(g, o->log);
-    if (!commits || (old && old->stored.log_id > o->log_id)) return;
+    if (!commits || (old && (old->stored.log_id > o->log_id || old->stored.rank >= o->rank)))
+        return;
     t->journal->queue.failed |= !set_offset(t, g, o->log, &stored);
     write_record(t, g, (struct group_record){RECORD_OFFSET, .log = o->log, .offset = stored}, true);
 }

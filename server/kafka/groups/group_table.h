@@ -95,10 +95,12 @@ struct group_marks group_table_marks(const struct group_table *t, struct slice n
 
 /* Notes such an offset. Returns false at the limit of groups, or if out of memory. */
 bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o, uint64_t now_ms);
-/* Undoes that, and perhaps commits the offset. Writes no other record. */
+/* Undoes that. A commit stores the offset unless a later one is stored. Writes no other record. */
 void group_table_release(struct group_table *t, const struct kafka_pending_offset *o, bool commits);
 /* Returns true if an open transaction may change the offset. `g` may be NULL. */
 bool group_table_is_held(const struct named_group *g, struct slice log);
+/* Returns the rank for a plain commit. A pending offset takes the next one. `g` may be NULL. */
+int64_t group_table_last_rank(const struct named_group *g, struct slice log);
 /* Returns an upper bound for the size of such an offset, in memory and in a record. */
 size_t group_table_pending_bytes(const struct kafka_pending_offset *o);
 

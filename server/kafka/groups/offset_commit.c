@@ -97,8 +97,8 @@ static const char *store_offset(struct request *r, struct tables *all, struct tx
     if (t->size_bytes > (group_offset_grows(group_table_offset(g, log), o) ? GROUPS_OFFSETS_BYTES
                                                                            : GROUPS_MAX_BYTES))
         return GROUPS_ARE_FULL;
-    const struct kafka_pending_offset pending = {in->group_id, log, o->log_id, o->offset,
-                                                 o->metadata};
+    const struct kafka_pending_offset pending = {in->group_id, log,         o->log_id,
+                                                 o->offset,    o->metadata, o->rank + 1};
     return txn_table_add_offset(&all->txns, x, pending, r->c->now_ms);
 }
 
@@ -111,7 +111,8 @@ static void store_offsets(struct request *r, struct tables *all, struct txn_id *
         const struct kafka_commit_partition *given = p->in;
         if (!partitions_find_log(r, p) || is_of_deleted_topic(r, g, p)) continue;
         const struct kafka_stored_offset offset = {(int64_t)p->log_id, valid_offset(r, p),
-                                                   given->committed_metadata};
+                                                   given->committed_metadata,
+                                                   group_table_last_rank(g, slice_of_text(p->log))};
         if (p->error) continue;
         if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
