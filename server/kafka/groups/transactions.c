@@ -4,6 +4,7 @@
  * Without KIP-890, successive transactions share an epoch, so a delayed request could act on the
  * next one. Such a request comes from a connection that its client has abandoned. Therefore the
  * first EndTxn or TxnOffsetCommit on another connection only binds that, and has to be repeated.
+ * So does the first TxnOffsetCommit after an abort, if the client may have given one up.
  *
  * A deposed leader has outdated tables. So an answer that changes nothing needs a read index. */
 #include "server/kafka/groups/transactions.h"
@@ -220,7 +221,8 @@ static void answer_offsets(struct request *r, enum kafka_error error) {
  * member, its TxnOffsetCommit waits without a timeout, until any connection opens or closes. */
 static enum step serve_offsets(struct request *r, struct tables *all) {
     const struct kafka_add_offsets_to_txn_request *in = r->in;
-    const struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
+    struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
+    if (x) x->expects_offsets = true;
     if (x && x->may_seek_old_leader && r->version == 0) connection_close_soon(r->c);
     answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
     return STEP_DONE;
@@ -270,7 +272,7 @@ static enum step serve_end(struct request *r, struct tables *all) {
     } else {
         if (raises)
             txn_table_raise_epoch(x);
-        else if (!in->committed)
+        else if (!in->committed && x->expects_offsets)
             x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
         if (!x->stored.txn) x->stored.began_ms = (int64_t)(clock_wall_us() / 1000);
         txn_table_end(&all->txns, x, wanted);

@@ -185,6 +185,7 @@ void txn_table_end(struct txn_table *t, struct txn_id *x, enum txn_outcome_kind 
     t->n_open -= was.txn != 0;
     x->stored.outcome = outcome;
     x->stored.txn = 0;
+    x->expects_offsets = false;
     x->stored.offsets.items = NULL;
     x->stored.offsets.n = x->offsets_capacity = 0;
     size_t part = was.txn ? journal_open_part(t->journal, commits ? PART_COMMIT : PART_ABORT,
@@ -216,7 +217,7 @@ static bool load_id(struct txn_table *t, struct slice name, const struct kafka_s
     x->stored.offsets.n = 0;
     x->stored.used_ms = stored->used_ms < wall_ms() ? stored->used_ms : wall_ms();
     x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
-    x->may_seek_old_leader = true;
+    x->expects_offsets = x->may_seek_old_leader = true;
     if (stored->txn) note_open(t, x, now_ms);
     if ((uint64_t)stored->cluster_id != t->cluster_id) {
         renew_producer(x);
