@@ -52,18 +52,24 @@ static replog_status aim(struct group_cmd *cmd, const struct group_position *p,
     return REPLOG_OK;
 }
 
-/* Searches each run of consecutive partitions of a topic. */
+/* Searches each run of consecutive partitions of a topic. The end precedes the open transactions,
+ * whose records a later commit must deliver, unless the group has read them already. */
 static replog_status search_all(struct group_cmd *cmd, struct kafka_commit_partition *to) {
     for (size_t at = 0; at < cmd->view.n;) {
         const struct group_position *p = &cmd->view.positions[at];
         struct offset_search s = {p->topic, p->index, 1, .time = (int64_t)(cmd->time_us / 1000)};
+        s.is_read_committed = cmd->to == TO_END;
+        if (cmd->to == TO_END) s.time = LATEST;
         while (at + s.n < cmd->view.n && p[s.n].index == s.first + s.n &&
                slice_compare(p[s.n].topic, s.topic) == 0)
             s.n++;
         const int64_t *found = offsets_find(&cmd->k, s);
         if (!found) return cmd->k.err.status;
-        for (size_t i = 0; i < s.n; i++, at++)
-            if (found[i] >= 0) to[at].committed_offset = found[i];
+        for (size_t i = 0; i < s.n; i++, at++) {
+            bool stays = cmd->to == TO_END && p[i].offset > found[i] &&
+                         p[i].offset <= to[at].committed_offset;
+            if (found[i] >= 0) to[at].committed_offset = stays ? p[i].offset : found[i];
+        }
     }
     return REPLOG_OK;
 }
@@ -105,7 +111,7 @@ replog_status group_seek(struct group_cmd *cmd) {
     replog_status status = choose(cmd);
     for (size_t i = 0; i < cmd->view.n && !status; i++)
         status = aim(cmd, &cmd->view.positions[i], &to[i]);
-    if (!status && cmd->to == TO_TIME) status = search_all(cmd, to);
+    if (!status && (cmd->to == TO_TIME || cmd->to == TO_END)) status = search_all(cmd, to);
     if (!status && !cmd->is_dry_run) status = commit(cmd, to);
     if (!status) print(cmd, to);
     return status;

@@ -4,6 +4,8 @@
 
 #include "client/cli/topics/kafka_call.h"
 
+enum { LATEST = -1 }; /* the time for the end of a partition */
+
 struct offset_search {
     struct slice topic;
     size_t first, n; /* the partitions */

@@ -14,7 +14,6 @@
 KAFKA_CALL(fetch, 1, 10) /* the last version that is never sent on to a follower */
 
 enum {
-    LATEST = -1,
     READ_COMMITTED = 1,
     FETCH_BYTES = 1000000,
     PAUSE_MS = 100,
