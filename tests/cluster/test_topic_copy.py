@@ -74,6 +74,7 @@ def test_an_interrupted_copy_is_marked_until_it_is_repeated_or_deleted(t):
         process.wait()
         equal(leaders(k, name), {-1}, "the leaders of an unfinished copy")
         equal(k.produce(name, batch(numbered(1))), (UNKNOWN_TOPIC, -1), "a batch for it")
+        equal(k.fetch(name, 4).error, UNKNOWN_TOPIC, "a fetch beyond its present end")
     for args in (("consume", "b"), ("get", "b", "k0"), ("produce", "b", "v")):
         c.cli("topic", *args).fails("unfinished copy")
     check("unfinished copy" in c.cli("topic", "describe", "b").ok().text, "the warning")

@@ -119,9 +119,16 @@ struct indexing {
     uint64_t patience_ms, retry_ms;
 };
 
+static bool is_copying(const struct log_table *table, struct slice topic) {
+    const struct named_log *mark =
+        log_table_find(table, slice_of_text(topics_log_name(topic, TOPICS_COPY_MARK).text));
+    return mark && mark->state.topic[TOPIC_LAST_PARTITION] > 0;
+}
+
+/* A Fetch waits for an unfinished copy, whose early end would reset the consumer's position. */
 static void look_up(const struct indexing *x, struct partition *p, const struct log_table *table) {
     const struct named_log *log = log_table_find(table, slice_of_text(p->log));
-    if (!log) {
+    if (!log || ((x->flags & INDEX_WATCHES) && is_copying(table, p->topic))) {
         p->error = KAFKA_UNKNOWN_TOPIC;
         return;
     }
