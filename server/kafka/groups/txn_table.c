@@ -84,6 +84,7 @@ void txn_table_raise_epoch(struct txn_id *x) {
     x->stored.previous_epoch = x->stored.epoch;
     if (++x->stored.epoch > LAST_EPOCH) renew_producer(x);
     x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_ANY_CONNECTION;
+    x->batch_connection = 0;
 }
 
 void txn_table_write(struct txn_table *t, struct txn_id *x) {

@@ -51,8 +51,9 @@ struct produce {
     bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
     struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
     struct txn_caller caller; /* of its transactional batches; without a name: there are none */
-    uint64_t txn;             /* from the coordinator, like txn_error */
+    uint64_t txn;             /* from the coordinator, like the next two fields */
     enum kafka_error txn_error;
+    bool may_be_delayed;
 };
 enum pacing { PACE_NEEDED, PACE_PARKED, PACE_PASSED };
 
@@ -180,15 +181,16 @@ static uint64_t txn_of(const struct produce *x, struct slice batch) {
 /* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
  * that no later batch of its producer overtakes it when the log appears. */
 static struct batch *decode(struct request *r, struct partition *p) {
+    const struct produce *x = r->state;
     const struct kafka_produce_partition *in = p->in;
     const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
     static const struct topic_log missing;
     if (!log || topics_is_copying(r->topics, p->topic)) log = &missing;
     p->log_id = log->id;
     struct kafka_intake intake = kafka_intake_for(slice_of_text(p->log), log->topic);
-    intake.packs = ((const struct produce *)r->state)->packs;
+    intake.packs = x->packs;
     intake.no_kv = log->no_kv;
-    intake.txn = txn_of(r->state, in->records);
+    intake.txn = txn_of(x, in->records);
     enum kafka_error error = kafka_batch_take(in->records, &intake);
     r->c->work_bytes += in->records.size_bytes + intake.inflated_bytes;
     ((struct kafka_produced_partition *)p->out)->log_start_offset =
@@ -208,6 +210,7 @@ static struct batch *decode(struct request *r, struct partition *p) {
     b->core = (struct core_batch){.log_id = log->id,
                                   .numbers = intake.numbers,
                                   .follows_refusal = r->c->has_refused_batch,
+                                  .may_be_delayed = x->may_be_delayed,
                                   .ends_with_txn = intake.txn && r->version >= BEGINS_VERSION};
     b->block = intake.block;
     b->n_records = intake.n_records;
@@ -306,7 +309,10 @@ static enum step find_txn(struct request *r, struct tables *all) {
         return coordinator_confirm(r);
     else
         coordinator_await(r, x->txn_error ? journal_mark(&all->journal) : id->begun_bytes);
-    if (!x->txn_error) x->txn = (uint64_t)id->stored.txn;
+    if (x->txn_error) return STEP_DONE;
+    x->txn = (uint64_t)id->stored.txn;
+    x->may_be_delayed = r->version < BEGINS_VERSION && r->c->number < id->batch_connection;
+    id->batch_connection = max_u64(id->batch_connection, r->c->number);
     return STEP_DONE;
 }
 

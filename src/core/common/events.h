@@ -245,8 +245,9 @@ struct core_batch {
     uint64_t term;                 /* not 0: the append is valid only in this term */
     bool follows_refusal;          /* the port has refused an earlier batch of its connection */
     bool ends_with_txn;            /* see struct producer */
-    bool uses_reserve; /* it is taken on full disks, because readers need it for their backlog */
-    bool decides_txn;  /* likewise, without a limit: it has or precedes the end of a transaction */
+    bool may_be_delayed; /* its transactional producer has used a newer connection since */
+    bool uses_reserve;   /* it is taken on full disks, because readers need it for their backlog */
+    bool decides_txn; /* likewise, without a limit: it has or precedes the end of a transaction */
 };
 
 struct core_append {

@@ -183,6 +183,13 @@ static bool is_next(struct core *c, struct batch_candidate *k, struct pending *p
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
     const struct known_producer *known =
         producer_table_find(c->producers.load.table, numbers->producer_id, k->log->state.id);
+    /* A topic that was created again has no sequence to expose a batch of an ended transaction. */
+    if (!known && k->event->append.batch->may_be_delayed) {
+        fx_refuse(c, fx, k->event->token, REPLOG_ABORTED,
+                  "the producer has a newer connection: repeat the batch there");
+        *k->event->append.is_aborted = true;
+        return false;
+    }
     if (!known) return find_slot(c, k, fx) && may_begin(c, k, fx);
     k->producer = *known;
     /* Some clients use sequences again after an abort. Such a batch is no repetition. */
