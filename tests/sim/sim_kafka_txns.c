@@ -337,6 +337,8 @@ static bool live(struct sim_tenant *t, const char *name, uint64_t n, bool is_car
     struct transactor p = {t,        slice_of_text(name), sim_tenant_one_in(t, 3), is_careful,
                            .id = -1, .epoch = -1,         .needs_epoch = true,     .position = -1};
     bool has_committed = false;
+    /* An older producer would keep its slot of the small table until the run ends. */
+    p.has_kip_890 |= t->sim->core_options.max_producers > 0;
     p.timeout_ms = dares(&p, 2) ? sim_tenant_pick(t, 100, 1000) : MOST_TIMEOUT_MS;
     for (size_t i = 0; i < LANES; i++) p.lanes[i] = new_connection(t);
     for (; n > 0 && goes_on(&p) && (!p.needs_epoch || init_producer(&p)); n--) {
