@@ -30,10 +30,23 @@ static bool has_proofs(const struct session *s) {
     return false;
 }
 
+static void encode_answers(const struct session *s, struct buffer *out) {
+    const struct session_answer *answers = s->answers;
+    size_t n = session_kept(s);
+    uint8_t *at = buffer_extend(out, n * STORED_ANSWER_BYTES);
+    for (size_t i = 0; at && i < n; i++, at += STORED_ANSWER_BYTES) {
+        put_u64(at, answers[i].first_seq);
+        put_u64(at + 8, answers[i].last_seq);
+        put_u64(at + 16, answers[i].term);
+    }
+}
+
 static void encode_proofs(const struct session *s, struct buffer *out) {
-    uint8_t *at = buffer_extend(out, session_kept(s) * STORED_PROOF_BYTES);
-    for (size_t i = 0; at && i < session_kept(s); i++, at += STORED_PROOF_BYTES) {
-        const struct session_proof *proof = &s->answers[i].proof;
+    const struct session_answer *answers = s->answers;
+    size_t n = session_kept(s);
+    uint8_t *at = buffer_extend(out, n * STORED_PROOF_BYTES);
+    for (size_t i = 0; at && i < n; i++, at += STORED_PROOF_BYTES) {
+        const struct session_proof *proof = &answers[i].proof;
         put_u64(at, proof->hash);
         put_u64(at + 8, proof->prev_chain);
         put_u64(at + 16, proof->timestamp_us);
@@ -113,11 +126,7 @@ bool session_encode(const struct session_table *t, uint64_t session, struct buff
     buffer_u64(out, s->last);
     buffer_u64(out, s->used_seq);
     buffer_u64(out, s->first_kept);
-    for (size_t i = 0; i < session_kept(s); i++) {
-        buffer_u64(out, s->answers[i].first_seq);
-        buffer_u64(out, s->answers[i].last_seq);
-        buffer_u64(out, s->answers[i].term);
-    }
+    encode_answers(s, out);
     if (s->name || session_owner_is_set(s->owner) || s->n_rejections || has_proofs(s))
         encode_more(s, out);
     return true;
