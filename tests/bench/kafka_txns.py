@@ -19,9 +19,10 @@ GROWTH = {f"{what} in quarter {i}": unit for i in (1, 2, 3, 4)
 
 
 def small(n_producers: int, s: systems.Peer) -> Iterator[float]:
-    """Kafka has not compiled its code for transactions yet, so the warm-up is long."""
+    """Kafka compiles its code for transactions in the row with many producers, which runs first."""
+    warmup_s = s.warmup_s * (14 if n_producers > 1 and isinstance(s, systems.Kafka) else 2)
     yield s.run(max(8 * s.o.scale, 4), "--transactors", n_producers, "--size", 100, "--warmup",
-                math.ceil(3 * s.warmup_s * s.o.scale), *new_topic(s, 3))["records_per_s"]
+                math.ceil(warmup_s * s.o.scale), *new_topic(s, 3))["records_per_s"]
 
 
 def latency(s: systems.Peer) -> Iterator[float]:

@@ -10,6 +10,7 @@ import brokers
 import costs
 import kafka_port
 import loads
+import trial
 from figures import Table, replace_files
 from machine import say
 from processes import Failed
@@ -88,6 +89,10 @@ TABLES = (
     Published("kafka-costs", [brokers.GROUP], kafka_rows(
         "compacted-time", "search", "idle", "frozen")),
     Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
+    Published("kafka-transactions", [brokers.GROUP], kafka_rows(
+        "transactions-16", "transactions-1", "commit-latency", "streams", "aborted")),
+    Published("trial-start", ["trial"], [
+        Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [
         Row("", "compression", row, [*costs.CODECS]) for row in (costs.RATE, *costs.BYTES)]),
     THREADS)

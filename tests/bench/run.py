@@ -27,6 +27,7 @@ import logs
 import pages
 import queues
 import status_page
+import trial
 import upkeep
 import wal
 from figures import Figures, Results
@@ -39,7 +40,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page)
+                   costs, status_page, trial)
     for group in module.GROUPS}
 
 

@@ -186,7 +186,8 @@ class Kafka(Peer):
             "min.insync.replicas=2",
             "socket.send.buffer.bytes=-1", "socket.receive.buffer.bytes=-1",
             "replica.socket.receive.buffer.bytes=-1", "log.segment.delete.delay.ms=100",
-            "log.initial.task.delay.ms=0",
+            "log.initial.task.delay.ms=0", "transaction.state.log.num.partitions=1",
+            "add.partitions.to.txn.retry.backoff.ms=5",
             "share.coordinator.state.topic.num.partitions=1", "log.cleaner.backoff.ms=3000",
             *((f"broker.rack={i}", f"replica.selector.class={BY_RACK}") if self.network else ()),
             *self.more)
