@@ -77,6 +77,7 @@ finish_tree() {
         [ -e "$tree/$name" ] || [ ! -e "$tree/usr/$name" ] || ln -s "usr/$name" "$tree/$name"
     done
     mkdir -p "$tree/etc/replog" "$work/context/state/replog"
+    install -m 644 "$root/deploy/image/trial.conf" "$tree/etc/replog"
     cp -L /etc/os-release /etc/debian_version "$tree/etc"
     echo 'hosts: files dns' >"$tree/etc/nsswitch.conf"
     echo 'replog:x:7400:7400::/var/lib/replog:/nonexistent' >"$tree/etc/passwd"

@@ -38,7 +38,7 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     python3-matplotlib libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     libclang-rt-dev e2fsprogs xfsprogs mount nftables
-    lintian systemd-container podman runc curl)
+    lintian systemd-container podman podman-compose netavark aardvark-dns iptables runc curl)
 bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
     python3-pip python3-matplotlib chromium chromium-driver python3-selenium)
 packages=(debhelper)

@@ -38,7 +38,11 @@ static void check_flaws(struct server *s) {
     replog_error err;
     if (version == s->tls_checked) return;
     s->tls_checked = version;
-    if (rpc_tls_check_own(s->tls, &err) == REPLOG_OK) return;
+    replog_status status = rpc_tls_check_own(s->tls, &err);
+    const struct listeners *kafka = &s->options.kafka_advertised;
+    for (size_t i = 0; i < kafka->n && !status; i++)
+        status = rpc_tls_check_address(s->tls, kafka->items[i].address, &err);
+    if (status == REPLOG_OK) return;
     log_event(&s->log, LOG_WARN, "certificate_unsuitable", log_text("cert", s->options.tls_cert),
               log_text("error", err.text));
 }

@@ -242,7 +242,8 @@ static replog_status open_replica(struct server *s, replog_error *err) {
     (void)snprintf(options.core.client_address, sizeof options.core.client_address, "%s",
                    o->advertise);
     (void)snprintf(options.core.kafka_address, sizeof options.core.kafka_address, "%s",
-                   o->kafka_advertise);
+                   o->kafka_advertised.items[0].address);
+    listeners_print_named(&o->kafka_advertised, options.core.kafka_listeners);
     options.core.site = o->site;
     struct replica_owner owner = {.user = s,
                                   .fatal = on_fatal,
@@ -388,6 +389,23 @@ static const struct transport *kafka_transport(const struct server *s) {
     return s->tls ? rpc_tls_transport(s->tls, s->options.insecure) : &transport_tcp;
 }
 
+static void trial_created(struct replica_request *request, const struct replica_reply *reply) {
+    (void)request;
+    if (reply->status) log_event(NULL, LOG_ERROR, "trial", log_text("error", reply->error.text));
+}
+
+/* Does the work of `replog init`, which keeps an existing cluster. */
+static replog_status start_trial(struct server *s, replog_error *err) {
+    static struct replica_request request = {.done = trial_created};
+    log_event(
+        &s->log, LOG_WARN, "trial",
+        log_text(
+            "consequence",
+            "only for trials: records have one copy, and an empty directory silently becomes a new cluster"));
+    return replica_ask(s->replica, &request, &(struct core_event){.type = CORE_EV_INIT}, UINT64_MAX,
+                       err);
+}
+
 replog_status server_start(struct server *s, replog_error *err) {
     s->stats.started_us = clock_wall_us();
     s->kind = USER_SERVER;
@@ -413,6 +431,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     if (status == REPLOG_OK) status = start_rpc(s, err);
     if (status == REPLOG_OK) status = kafka_start(s, kafka_transport(s), err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
+    if (status == REPLOG_OK && s->options.trial) status = start_trial(s, err);
     if (status == REPLOG_OK && !s->http) status = http_start(s, err);
     if (status == REPLOG_OK && s->http) status = inventory_meter_start(s, err);
     if (status != REPLOG_OK) {

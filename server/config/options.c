@@ -18,6 +18,7 @@
 #include "server/config/ini_file.h"
 #include "server/config/path_value.h"
 #include "record/levels.h"
+#include "server/config/addresses.h"
 
 enum kind {
     KIND_NUMBER,
@@ -71,11 +72,13 @@ static const struct spec specs[] = {
      "address of the status page, /live, /health, /ready, /leader and /metrics; default: none"},
     {"http_log_names", KIND_SWITCH, AT(http_log_names), 0, 0, 0, "on|off", "off",
      "name logs, groups and their clients on that port, which needs no login; off: ids"},
-    {"kafka_listen", KIND_TEXT, TEXT(kafka_listen), 0, 0, "HOST:PORT", NULL,
-     "address for Kafka's clients, with TLS if the member uses it; default: none"},
-    {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT", NULL,
-     "address at which they reach this member; default: --kafka-listen, or its\n"
-     "                              port on this member's host if it is 0.0.0.0 or [::]"},
+    {"kafka_listen", KIND_TEXT, TEXT(kafka_listen), 0, 0, "HOST:PORT,NAME=HOST:PORT,...", NULL,
+     "address for Kafka's clients, and up to three more for other networks. All\n"
+     "                              have the member's TLS and access rules; default: none"},
+    {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT,NAME=HOST:PORT,...",
+     NULL,
+     "addresses at which clients reach these listeners; default: as in --kafka-listen,\n"
+     "                              with this member's host for 0.0.0.0 or [::]"},
     {"kafka_spread_reads", KIND_SWITCH, AT(site.spreads_reads), 0, 0, 0, "on|off", "off",
      "spread Kafka's consumers evenly over the members; set it on all of them"},
     {"transactional_id_ms", KIND_DURATION, AT(transactional_id_ms), 0, 1000, REPLOG_MAX_DELAY_MS,
@@ -87,6 +90,9 @@ static const struct spec specs[] = {
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,
      "permit addresses that other machines can reach, without encryption"},
+    {"trial", KIND_FLAG, AT(trial), 0, 0, 0, NULL, NULL,
+     "create a cluster of this member alone whenever DIR is empty, which would hide\n"
+     "                              a lost disk. Named Kafka listeners advertise this machine's IP address"},
     {"segment_bytes", KIND_SIZE, AT(segment_bytes), 0, 64 * KIB, GIB, "SIZE", "64M",
      "size at which a new log file is started"},
     {"pool_segments", KIND_NUMBER, AT(pool_segments), 0, 1, 64, "N", "4",
@@ -556,43 +562,6 @@ void options_usage(FILE *out) {
                        "     does not match the settings\n");
 }
 
-static replog_status check_address(const char *name, const char *address, bool is_open,
-                                   replog_error *err) {
-    char host[OPTIONS_ADDRESS_BYTES];
-    uint16_t port;
-    if (!options_split_address(address, host, &port)) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not of the form HOST:PORT",
-                         name, address);
-    }
-    if (!is_open && !options_is_loopback(address)) {
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "%s %s can be reached from other machines: add --tls-cert, --tls-key and "
-                         "--tls-ca ('replog tls init' creates the files), or --insecure in a "
-                         "network that you trust",
-                         name, address);
-    }
-    return REPLOG_OK;
-}
-
-static bool is_wildcard(const char *host) {
-    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
-}
-
-/* Checks an address that this member gives to others. */
-static replog_status check_given(const char *name, const char *address, replog_error *err) {
-    char host[OPTIONS_ADDRESS_BYTES];
-    uint16_t port;
-    if (!options_split_address(address, host, &port) || strpbrk(address, " \t,"))
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" is not of the form HOST:PORT",
-                         name, address);
-    if (is_wildcard(host))
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "%s: other machines cannot connect to %s: name an address of this one%s",
-                         name, address,
-                         strcmp(name, "--listen") ? "" : ", or add --cluster ID=HOST:PORT");
-    return REPLOG_OK;
-}
-
 static replog_status check_tls(const struct options *o, replog_error *err) {
     if (o->access[0] && !o->tls_cert[0])
         return error_set(err, REPLOG_INVALID_ARGUMENT,
@@ -603,34 +572,6 @@ static replog_status check_tls(const struct options *o, replog_error *err) {
                      !o->tls_cert[0]  ? "--tls-cert"
                      : !o->tls_key[0] ? "--tls-key"
                                       : "--tls-ca");
-}
-
-/* `own` is the address at which other clients reach this member. */
-static replog_status check_kafka(struct options *o, const char *own, bool is_open,
-                                 replog_error *err) {
-    char host[OPTIONS_ADDRESS_BYTES];
-    uint16_t port;
-    for (const char *at = o->site.rack; *at; at++)
-        if (*at < ' ' || *at > '~')
-            return error_set(err, REPLOG_INVALID_ARGUMENT,
-                             "--rack takes only printable ASCII: use a name such as eu-west-1a");
-    if (!o->kafka_listen[0] && o->site.spreads_reads)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "--kafka-spread-reads needs --kafka-listen");
-    if (!o->kafka_listen[0] && !o->kafka_advertise[0]) return REPLOG_OK;
-    if (!o->kafka_listen[0])
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "--kafka-advertise needs --kafka-listen");
-    if (o->id > INT32_MAX)
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "--kafka-listen needs an --id up to %d, the limit of Kafka's clients",
-                         INT32_MAX);
-    replog_status st = check_address("--kafka-listen", o->kafka_listen, is_open, err);
-    if (st != REPLOG_OK) return st;
-    if (!o->kafka_advertise[0] && options_split_address(o->kafka_listen, host, &port)) {
-        const char *from = is_wildcard(host) ? own : o->kafka_listen, *colon = strrchr(from, ':');
-        (void)snprintf(o->kafka_advertise, sizeof o->kafka_advertise, "%.*s:%u",
-                       colon ? (int)(colon - from) : 0, from, (unsigned)port);
-    }
-    return check_given("--kafka-advertise", o->kafka_advertise, err);
 }
 
 static replog_status check_together(struct options *o, replog_error *err) {
@@ -646,16 +587,14 @@ static replog_status check_together(struct options *o, replog_error *err) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "--cluster does not contain member %" PRIu64 ", the value of --id", o->id);
     }
+    if (o->trial && (o->cluster.n_members != 1 || o->join.n_members > 0))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "--trial needs a --cluster of one member, and no --join: create other clusters with 'replog init'");
     if (!self && o->listen[0] == '\0')
         return error_set(err, REPLOG_INVALID_ARGUMENT, "--join needs --listen HOST:PORT");
     if (o->listen[0] == '\0') memcpy(o->listen, self->address, sizeof o->listen);
-    bool is_open = o->insecure || o->tls_cert[0]; /* other machines may reach this member */
-    replog_status st = check_address("--listen", o->listen, is_open, err);
-    if (st == REPLOG_OK && !self) st = check_given("--listen", o->listen, err);
-    if (st == REPLOG_OK && o->advertise[0]) st = check_given("--advertise", o->advertise, err);
-    if (st == REPLOG_OK && o->http[0]) st = check_address("--http", o->http, is_open, err);
-    const char *own = o->advertise[0] ? o->advertise : self ? self->address : o->listen;
-    if (st == REPLOG_OK) st = check_kafka(o, own, is_open, err);
+    replog_status st = addresses_complete(o, err);
     if (st == REPLOG_OK) st = check_tls(o, err);
     if (st != REPLOG_OK) return st;
     if (o->election_ms < 2 * o->heartbeat_ms) {

@@ -13,6 +13,7 @@
 #include "replog/status.h"
 #include "replog/wal.h"
 #include "record/config.h"
+#include "record/listeners.h"
 #include "record/site.h"
 #include "server/config/member_list.h"
 
@@ -31,14 +32,15 @@ struct options {
     char listen[OPTIONS_ADDRESS_BYTES];    /* default: the member's own address */
     char advertise[OPTIONS_ADDRESS_BYTES]; /* for clients; empty: the member's own address */
     char http[OPTIONS_ADDRESS_BYTES];      /* empty: no HTTP page */
-    /* Both are empty without a Kafka port, and both are set with one. */
-    char kafka_listen[OPTIONS_ADDRESS_BYTES], kafka_advertise[OPTIONS_ADDRESS_BYTES];
+    char kafka_listen[LISTENERS_TEXT_BYTES], kafka_advertise[LISTENERS_TEXT_BYTES]; /* as given */
+    /* These two have the same names in the same order, and the main listener first. */
+    struct listeners kafka_bound, kafka_advertised;
     struct site site;
     char dir[OPTIONS_PATH_BYTES];
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */
     replog_sync_mode sync;
-    bool insecure, scrub, http_log_names;
+    bool insecure, trial, scrub, http_log_names;
     /* Names of PEM files, see rpc/tls.h; all empty: no TLS */
     char tls_cert[OPTIONS_PATH_BYTES], tls_key[OPTIONS_PATH_BYTES], tls_ca[OPTIONS_PATH_BYTES];
     char access[OPTIONS_PATH_BYTES]; /* file with roles (access_rules.h); empty: none */

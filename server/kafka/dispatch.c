@@ -324,11 +324,13 @@ static void on_ready(void *user, unsigned events) {
     connection_wake(user);
 }
 
-struct connection *connection_new(struct kafka_port *port, struct byte_stream *stream) {
+struct connection *connection_new(struct kafka_port *port, const char *listener,
+                                  struct byte_stream *stream) {
     struct connection *c = calloc(1, sizeof *c);
     if (!c) return NULL;
     c->task.run = run;
     c->port = port;
+    c->listener = listener;
     c->stream = stream;
     c->number = ++port->opened_connections;
     c->pool = READ_KAFKA;

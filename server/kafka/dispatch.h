@@ -6,7 +6,8 @@
 
 /* Returns a connection that owns the stream, or NULL if out of memory. The caller adds it to the
  * port, and wakes it. It leaves the port and frees itself when it has ended. */
-struct connection *connection_new(struct kafka_port *port, struct byte_stream *stream);
+struct connection *connection_new(struct kafka_port *port, const char *listener,
+                                  struct byte_stream *stream);
 /* Closes the stream, and stops all work. Only for the task, or if no worker runs. */
 void connection_close(struct connection *c);
 /* Frees a closed connection that awaits no answers, with the same restriction. */

@@ -32,9 +32,9 @@ enum {
 
 /* ---- Connections */
 
-static uint32_t on_accepted(void *user, struct byte_stream *stream) {
-    struct kafka_port *port = user;
-    struct connection *c = connection_new(port, stream);
+static uint32_t on_accepted(struct kafka_port *port, const char *listener,
+                            struct byte_stream *stream) {
+    struct connection *c = connection_new(port, listener, stream);
     if (c) return crowd_add(c);
     stats_add(&port->dropped, 1);
     stream->ops->close(stream);

@@ -7,8 +7,8 @@
 #include "server/call/state.h"
 #include "server/kafka/connections/api_stats.h"
 
-/* Listens on the address of the option kafka_listen. Follows appends_start. Fails like `listen` of
- * the transport, which it borrows. Without a transport, the port only coordinates, and serves
+/* Listens on the addresses of the option kafka_listen. Follows appends_start. Fails like `listen`
+ * of the transport, which it borrows. Without a transport, the port only coordinates, and serves
  * Admin.Kafka. */
 replog_status kafka_start(struct server *s, const struct transport *transport, replog_error *err);
 /* Applies the option max_connections. */

@@ -233,7 +233,7 @@ static replog_status put_frame(struct tunnel *t, const struct carried_request *r
 static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, replog_error *err) {
     if (!has_room_locked(t)) return error_set(err, REPLOG_RESOURCE_EXHAUSTED, BUSY);
     char *grants = strdup(t->grants);
-    t->c = grants ? connection_new(t->port, &t->stream) : NULL;
+    t->c = grants ? connection_new(t->port, "", &t->stream) : NULL;
     if (!t->c) {
         free(grants);
         return error_no_memory(err, "a request");

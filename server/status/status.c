@@ -235,22 +235,35 @@ static void compose(const struct status_op *op, const struct survey *survey,
 }
 
 static bool has_kafka(struct replica *replica, const struct config *config) {
-    char address[CONFIG_MAX_ADDRESS + 1];
+    struct listeners all;
     for (unsigned i = 0; i < config->n_members; i++)
-        if (replica_kafka_address(replica, config->members[i].incarnation, address) && address[0])
+        if (replica_kafka_listeners(replica, config->members[i].incarnation, &all) && all.n)
             return true;
     return false;
 }
 
-static uint64_t find_without_kafka(struct replica *replica, const struct config *config) {
-    char address[CONFIG_MAX_ADDRESS + 1];
-    uint64_t without = 0;
+/* Returns a voter that lacks the listener with that name, or 0. */
+static uint64_t find_without(struct replica *replica, const struct config *config,
+                             const char *name) {
+    struct listeners all;
+    for (const struct config_member *m = config->members; m < config->members + config->n_members;
+         m++)
+        if (m->role == MEMBER_VOTER && replica_kafka_listeners(replica, m->incarnation, &all) &&
+            !listeners_find(&all, name))
+            return m->id;
+    return 0;
+}
+
+static void compare_listeners(struct replica *replica, const struct config *config,
+                              struct survey *survey) {
+    struct listeners all;
     for (unsigned i = 0; i < config->n_members; i++) {
-        const struct config_member *m = &config->members[i];
-        if (!replica_kafka_address(replica, m->incarnation, address)) continue;
-        if (!address[0] && m->role == MEMBER_VOTER) without = m->id;
+        (void)replica_kafka_listeners(replica, config->members[i].incarnation, &all);
+        for (size_t k = 0; k < all.n && !survey->lacks_kafka; k++) {
+            survey->lacks_kafka = find_without(replica, config, all.items[k].name);
+            memcpy(survey->lacked_listener, all.items[k].name, sizeof survey->lacked_listener);
+        }
     }
-    return has_kafka(replica, config) ? without : 0;
 }
 
 static void answer(struct status_op *op) {
@@ -266,7 +279,7 @@ static void answer(struct status_op *op) {
                             .topic_faults = logs.topic_faults,
                             .timer_late_ms = logs.all_timers.late_ms,
                             .txn_age_ms = logs.txns[0].age_ms};
-    survey.lacks_kafka = find_without_kafka(op->s->replica, &op->members);
+    compare_listeners(op->s->replica, &op->members, &survey);
     survey.is_upgrade_due = op->view.is_upgrade_due && has_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)

@@ -5,6 +5,7 @@
 #include "record/config.h"
 #include "state/topic_faults.h"
 #include "wire/status.h"
+#include "record/listeners.h"
 
 struct survey {
     uint64_t time_ms; /* start of the round, since 1970 */
@@ -13,9 +14,10 @@ struct survey {
     uint64_t config_seq;
     bool awaits_config; /* the requesting member has joined, but `config` is still its setting */
     const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
-    uint64_t lacks_kafka; /* a voter without the Kafka port, which another one has; 0: none */
-    bool is_upgrade_due;  /* the Kafka port decompresses batches until `replog upgrade` */
-    uint64_t n_logs;      /* this and the rest: as in the log_figures of the requesting member */
+    uint64_t lacks_kafka; /* a voter without a Kafka listener that another member has; 0: none */
+    char lacked_listener[LISTENER_MAX_NAME_BYTES + 1];
+    bool is_upgrade_due; /* the Kafka port decompresses batches until `replog upgrade` */
+    uint64_t n_logs;     /* this and the rest: as in the log_figures of the requesting member */
     struct log_group group;
     struct topic_faults topic_faults;
     uint64_t timer_late_ms;

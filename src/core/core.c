@@ -512,6 +512,7 @@ void core_client_addresses(const struct core *c,
         out[i].incarnation = p->incarnation;
         snprintf(out[i].address, sizeof out[i].address, "%s", p->client_address);
         snprintf(out[i].kafka_address, sizeof out[i].kafka_address, "%s", p->kafka_address);
+        memcpy(out[i].kafka_listeners, p->kafka_listeners, sizeof p->kafka_listeners);
         out[i].site = p->site;
     }
 }

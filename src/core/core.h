@@ -175,6 +175,7 @@ struct replica_client_address {
     uint64_t incarnation;
     char address[CONFIG_MAX_ADDRESS + 1];       /* empty: the address for members */
     char kafka_address[CONFIG_MAX_ADDRESS + 1]; /* empty: it has no Kafka port */
+    char kafka_listeners[LISTENERS_TEXT_BYTES];
     struct site site;
 };
 /* Stores the client addresses that the known members have announced. */

@@ -178,10 +178,9 @@ void replica_discard_store(struct replica *r);
  * that the members use. Returns false if the member is unknown, or has not sent yet whether it
  * advertises one. A `size` of CONFIG_MAX_ADDRESS + 1 is always sufficient. */
 bool replica_client_address(struct replica *r, uint64_t member, char *address, size_t size);
-/* Writes the address of a member's Kafka port; "" if it has none. Returns false if that is not
- * known. */
-bool replica_kafka_address(struct replica *r, uint64_t incarnation,
-                           char address[CONFIG_MAX_ADDRESS + 1]);
+/* Lists the addresses that a member advertises to Kafka's clients. Returns false, with an empty
+ * list, if they are not known. */
+bool replica_kafka_listeners(struct replica *r, uint64_t incarnation, struct listeners *out);
 /* Returns the site that a member has announced; all zero if it is not known. */
 struct site replica_site(struct replica *r, uint64_t incarnation);
 /* Sets read_offer (peer.proto) for the messages of this member. Takes no lock. */

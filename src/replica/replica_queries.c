@@ -75,17 +75,21 @@ bool replica_client_address(struct replica *r, uint64_t member, char *address, s
     return is_known;
 }
 
-bool replica_kafka_address(struct replica *r, uint64_t incarnation,
-                           char address[CONFIG_MAX_ADDRESS + 1]) {
+bool replica_kafka_listeners(struct replica *r, uint64_t incarnation, struct listeners *out) {
     bool is_own = incarnation == wal_identity(r->wal).incarnation;
-    const char *text = is_own ? r->options.core.kafka_address : NULL;
+    const char *unnamed = is_own ? r->options.core.kafka_address : NULL;
+    const char *named = r->options.core.kafka_listeners;
     mutex_lock(&r->view_lock);
-    for (unsigned i = 0; incarnation && i < CORE_MAX_PEERS && !text; i++)
-        if (r->client_addresses[i].incarnation == incarnation)
-            text = r->client_addresses[i].kafka_address;
-    (void)snprintf(address, CONFIG_MAX_ADDRESS + 1, "%s", text ? text : "");
+    for (unsigned i = 0; incarnation && i < CORE_MAX_PEERS && !unnamed; i++) {
+        if (r->client_addresses[i].incarnation != incarnation) continue;
+        unnamed = r->client_addresses[i].kafka_address;
+        named = r->client_addresses[i].kafka_listeners;
+    }
+    out->n = 0;
+    if (unnamed && listeners_add(out, unnamed, NULL) == REPLOG_OK)
+        (void)listeners_add(out, named, NULL);
     mutex_unlock(&r->view_lock);
-    return text != NULL;
+    return unnamed != NULL;
 }
 
 struct site replica_site(struct replica *r, uint64_t incarnation) {

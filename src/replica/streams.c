@@ -442,6 +442,7 @@ static void keep_addresses(struct event *event, const char texts[PEER_TEXT_BYTES
     if (hello->client_address)
         hello->client_address = event->text + (hello->client_address - texts);
     if (hello->kafka_address) hello->kafka_address = event->text + (hello->kafka_address - texts);
+    if (hello->kafka_listeners) hello->kafka_listeners = event->text + PEER_AT_LISTENERS;
     if (hello->rack) hello->rack = event->text + (hello->rack - texts);
 }
 

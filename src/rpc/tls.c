@@ -308,6 +308,16 @@ replog_status rpc_tls_check_own(struct rpc_tls *tls, replog_error *err) {
     return REPLOG_OK;
 }
 
+replog_status rpc_tls_check_address(struct rpc_tls *tls, const char *address, replog_error *err) {
+    char host[256];
+    mutex_lock(&tls->mu);
+    bool is_named = tls_names_host(SSL_CTX_get0_certificate(tls->context), address, host);
+    mutex_unlock(&tls->mu);
+    return is_named ? REPLOG_OK
+                    : error_set(err, REPLOG_FAILED_PRECONDITION, "the certificate does not name %s",
+                                host);
+}
+
 char *rpc_tls_export(struct rpc_tls *tls) {
     STACK_OF(X509) *chain = NULL;
     BIO *out = BIO_new(BIO_s_secmem());

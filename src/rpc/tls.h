@@ -63,6 +63,8 @@ struct rpc_tls_expiry rpc_tls_expiry(struct rpc_tls *tls);
 /* Checks that other sides will accept the own certificate, apart from its time.
  * FAILED_PRECONDITION: they will not; the text has the reason. */
 replog_status rpc_tls_check_own(struct rpc_tls *tls, replog_error *err);
+/* Checks in the same way that the certificate names the host of a further address. */
+replog_status rpc_tls_check_address(struct rpc_tls *tls, const char *address, replog_error *err);
 /* Reports that `has_unit` may have other results. Connections whose server has lost its unit end
  * with their next write. */
 void rpc_tls_units_changed(struct rpc_tls *tls);

@@ -168,7 +168,7 @@ static int verify_own(SSL_CTX *context, int purpose, struct rpc_tls_expiry *firs
     return result;
 }
 
-static bool names_host(X509 *cert, const char *address, char host[256]) {
+bool tls_names_host(X509 *cert, const char *address, char host[256]) {
     struct address a;
     host[0] = '\0';
     if (address_parse(address, &a) && a.host_bytes < 256) {
@@ -195,7 +195,7 @@ static void examine_member(SSL_CTX *context, const char *address, struct tls_rep
     if (result == X509_V_ERR_CERT_HAS_EXPIRED || result == X509_V_ERR_CERT_NOT_YET_VALID)
         add_flaw(report, FLAW_TIME,
                  "or an issuer is not valid now: ", X509_verify_cert_error_string(result));
-    if (!names_host(SSL_CTX_get0_certificate(context), address, host))
+    if (!tls_names_host(SSL_CTX_get0_certificate(context), address, host))
         add_flaw(report, FLAW_HOST, "does not name ", host);
     note_authorities(context, &report->expiry);
 }

@@ -74,4 +74,7 @@ struct tls_transport {
 /* Initialises a transport. It must exist as long as its streams. */
 void tls_transport_init(struct tls_transport *transport, struct rpc_tls *tls);
 
+/* Returns true if the certificate is valid for the host of HOST:PORT, and writes that host. */
+bool tls_names_host(X509 *cert, const char *address, char host[256]);
+
 #endif

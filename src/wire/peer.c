@@ -56,6 +56,7 @@ void peer_encode_hello(struct buffer *out, const struct peer_hello *h) {
     pb_put_fixed64(out, PB_HELLO_MEMBERS_ID, h->members_id);
     if (h->rack) pb_put_text(out, PB_HELLO_RACK, h->rack);
     pb_put_varint(out, PB_HELLO_SPREADS_READS, h->spreads_reads);
+    if (h->kafka_listeners) pb_put_text(out, PB_HELLO_KAFKA_LISTENERS, h->kafka_listeners);
 }
 
 void peer_encode(struct buffer *out, const struct peer_msg *msg) {
@@ -182,6 +183,9 @@ static bool take_hello_field(const struct pb_field *f, struct peer_hello *h,
     case PB_HELLO_KAFKA_ADDRESS:
         h->kafka_address = texts + PEER_AT_KAFKA_ADDRESS;
         return pb_get_text(f, texts + PEER_AT_KAFKA_ADDRESS, PEER_ADDRESS_BYTES);
+    case PB_HELLO_KAFKA_LISTENERS:
+        h->kafka_listeners = texts + PEER_AT_LISTENERS;
+        return pb_get_text(f, texts + PEER_AT_LISTENERS, LISTENERS_TEXT_BYTES);
     case PB_HELLO_RACK:
         h->rack = texts + PEER_AT_RACK;
         return pb_get_text(f, texts + PEER_AT_RACK, SITE_RACK_BYTES);

@@ -8,6 +8,7 @@
 #include "raft/raft.h"
 #include "replog/status.h"
 #include "record/config.h"
+#include "record/listeners.h"
 #include "record/site.h"
 #include "record/types.h"
 
@@ -18,7 +19,8 @@ enum {
     PEER_ADDRESS_BYTES = CONFIG_MAX_ADDRESS + 1,
     PEER_AT_KAFKA_ADDRESS = 2 * PEER_ADDRESS_BYTES, /* places among the texts of a hello */
     PEER_AT_RACK = 3 * PEER_ADDRESS_BYTES,
-    PEER_TEXT_BYTES = PEER_AT_RACK + SITE_RACK_BYTES
+    PEER_AT_LISTENERS = PEER_AT_RACK + SITE_RACK_BYTES,
+    PEER_TEXT_BYTES = PEER_AT_LISTENERS + LISTENERS_TEXT_BYTES
 };
 
 enum peer_kind {
@@ -38,14 +40,15 @@ struct peer_hello {
     uint32_t version, level, level_needed, level_stored;
     uint32_t level_pledged, common_pledge;
     uint64_t members_id;
-    const char *address;        /* of the sender; borrowed; NULL: unknown */
-    const char *client_address; /* the same for clients; NULL: no other one */
-    const char *kafka_address;  /* the same for Kafka's clients; NULL: none */
-    const char *rack;           /* borrowed like the addresses; NULL: none */
-    uint64_t spreads_reads;     /* 0: it does not */
+    const char *address;         /* of the sender; borrowed; NULL: unknown */
+    const char *client_address;  /* the same for clients; NULL: no other one */
+    const char *kafka_address;   /* the same for Kafka's clients; NULL: none */
+    const char *kafka_listeners; /* see listeners_print_named; borrowed; NULL: none */
+    const char *rack;            /* borrowed like the addresses; NULL: none */
+    uint64_t spreads_reads;      /* 0: it does not */
 };
 static inline void peer_hello_drop_addresses(struct peer_hello *h) {
-    h->address = h->client_address = h->kafka_address = h->rack = NULL;
+    h->address = h->client_address = h->kafka_address = h->kafka_listeners = h->rack = NULL;
 }
 
 struct peer_read_index {

@@ -58,6 +58,12 @@ static void check_options(const struct options *o) {
     within((uint64_t)o->sync, 0, 2);
     within((uint64_t)o->log_level, LOG_DEBUG, LOG_ERROR);
     CHECK(o->reserve_bytes > 0);
+    for (size_t i = 0; i < o->kafka_bound.n; i++) {
+        const struct named_address *bound = &o->kafka_bound.items[i];
+        CHECK(o->insecure || o->tls_cert[0] || options_is_loopback(bound->address));
+        CHECK(
+            options_split_address(listeners_find(&o->kafka_advertised, bound->name), host, &port));
+    }
 }
 
 int LLVMFuzzerInitialize(int *argc, char ***argv) {

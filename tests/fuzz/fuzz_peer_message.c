@@ -23,6 +23,8 @@ static void same_hello(struct peer_hello a, struct peer_hello b) {
     CHECK(strcmp(a.kafka_address ? a.kafka_address : "", b.kafka_address ? b.kafka_address : "") ==
           0);
     CHECK(strcmp(a.rack ? a.rack : "", b.rack ? b.rack : "") == 0);
+    CHECK(strcmp(a.kafka_listeners ? a.kafka_listeners : "",
+                 b.kafka_listeners ? b.kafka_listeners : "") == 0);
     peer_hello_drop_addresses(&a);
     peer_hello_drop_addresses(&b);
     CHECK(memcmp(&a, &b, sizeof a) == 0);

@@ -16,12 +16,14 @@ ARCHIVE = os.path.join(ROOT, "build-packages", "replog-image.tar")
 
 # These options work inside of other containers. --timeout ends those of a test that was killed.
 WRAPPER = """#!/bin/sh
-if [ "$1" = run ]; then
+if [ "$1" = run ] || [ "$1" = create ]; then
+    verb=$1
     shift
-    set -- run --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --read-only-tmpfs=false \\
+    set -- $verb --ulimit nofile=1024:1024 --ulimit nproc=1024:1024 --read-only-tmpfs=false \\
         --log-driver k8s-file --pull never --timeout 600 "$@"
 fi
 exec {podman} --root {dir}/storage --runroot {run}/run --tmpdir {run}/tmp --events-backend none \\
+    --network-backend netavark --network-config-dir {dir}/networks \\
     --storage-driver vfs --runtime runc --cgroup-manager cgroupfs "$@"
 """
 

@@ -41,6 +41,10 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
     if (!reply) return false;
     a.error = (enum kafka_error)reply->topics.items->error_code;
     sim_oracle_partition(sim, &a);
+    for (size_t i = 0; i < reply->brokers.n; i++)
+        if (reply->brokers.items[i].port != SIM_KAFKA_PORT + k->listener)
+            sim_fail(sim, "[kafka-listener] a client of listener %u has learnt the port %d",
+                     k->listener, (int)reply->brokers.items[i].port);
     if (reply->controller_id != (int64_t)k->member) {
         sim_kafka_close(k);
         k->member = reply->controller_id > 0 ? (uint64_t)reply->controller_id : 0;

@@ -35,7 +35,7 @@ void sim_kafka_free(struct sim_kafka *k) {
 static void on_opened(void *user) {
     struct sim_kafka *k = user;
     k->is_open = true;
-    sim_port_accept(k->conn, k->member, k->units);
+    sim_port_accept(k->conn, k->member, k->listener, k->units);
     cond_signal(&k->changed);
 }
 
@@ -77,6 +77,7 @@ bool sim_kafka_connect(struct sim_kafka *k) {
     uint64_t member = k->member ? k->member : sim_tenant_pick(t, 1, sim_n_nodes(t->sim));
     sim_kafka_close(k);
     k->member = member;
+    k->listener = (k->listener + 1) % SIM_LISTENERS;
     k->is_open = false;
     k->conn = sim_connect(t->sim, sim_client_end(t->caller.who), member, &ops, k);
     return await(k, is_open, CONNECT_MS);

@@ -13,6 +13,7 @@ struct sim_kafka {
     const char *units;     /* see sim_port_accept */
     uint64_t member;       /* 0: the next connection goes to any */
     struct sim_conn *conn; /* NULL: it is closed */
+    unsigned listener;     /* of that connection */
     bool is_open;
     int version;     /* of requests and replies; 0: the highest */
     bool holds_back; /* the next request waits in `held` for sim_kafka_release */

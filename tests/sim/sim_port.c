@@ -14,7 +14,7 @@
 struct listener {
     struct transport transport; /* must be the first field */
     uint32_t (*accepted)(void *user, struct byte_stream *stream);
-    void *user;
+    void *users[SIM_LISTENERS];
     struct sim *sim;
     uint64_t member, rng;
 };
@@ -89,7 +89,7 @@ static void on_down(void *user, const char *why) {
     report(s);
 }
 
-void sim_port_accept(struct sim_conn *conn, uint64_t member, const char *units) {
+void sim_port_accept(struct sim_conn *conn, uint64_t member, unsigned listener, const char *units) {
     static const struct byte_stream_ops ops = {stream_read, stream_writev, stream_wait,
                                                stream_close};
     static const struct sim_conn_ops conn_ops = {.bytes = on_bytes, .down = on_down};
@@ -110,7 +110,7 @@ void sim_port_accept(struct sim_conn *conn, uint64_t member, const char *units) 
     }
     sim_conn_serve(conn, &conn_ops, s);
     struct sim_clock before = sim_clock_enter((struct sim_clock){.node = member});
-    (void)l->accepted(l->user, &s->base);
+    (void)l->accepted(l->users[listener], &s->base);
     sim_clock_enter(before);
 }
 
@@ -118,12 +118,13 @@ static replog_status listen_on(const struct transport *transport, const char *ad
                                uint32_t (*accepted)(void *user, struct byte_stream *stream),
                                void *user, struct listener **listener, uint16_t *port,
                                replog_error *err) {
-    (void)address;
+    struct address parsed;
+    CHECK(address_parse(address, &parsed));
     (void)err;
     *port = 0;
     *listener = &listeners[((const struct listener *)(const void *)transport)->member];
     (*listener)->accepted = accepted;
-    (*listener)->user = user;
+    (*listener)->users[parsed.port - SIM_KAFKA_PORT] = user;
     return REPLOG_OK;
 }
 
@@ -139,6 +140,14 @@ struct site sim_port_site(const struct sim *sim, uint64_t member) {
     return site;
 }
 
+struct listeners sim_port_listeners(uint64_t member) {
+    struct listeners all = {{{.name = ""}, {.name = "outside"}}, SIM_LISTENERS};
+    for (unsigned i = 0; i < SIM_LISTENERS; i++)
+        (void)snprintf(all.items[i].address, sizeof all.items[i].address, "node%u:%u",
+                       (unsigned)member, SIM_KAFKA_PORT + i);
+    return all;
+}
+
 void sim_port_start(struct sim *sim, struct server *s) {
     struct listener *l = &listeners[s->options.id];
     *l = (struct listener){.transport = {.listen = listen_on, .stop = stop},
@@ -149,5 +158,6 @@ void sim_port_start(struct sim *sim, struct server *s) {
     s->options.handshake_ms = 10000;
     s->options.election_ms = sim->core_options.election_ms;
     s->options.site = sim_port_site(sim, s->options.id);
+    s->options.kafka_bound = sim_port_listeners(s->options.id);
     CHECK(kafka_start(s, &l->transport, NULL) == REPLOG_OK);
 }

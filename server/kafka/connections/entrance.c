@@ -10,22 +10,49 @@
 /* GRACE_MS outlasts the start of a cluster, and an election with several rounds. */
 enum { GRACE_MS = 2000, LOOK_MS = 250 };
 
+struct door {
+    struct entrance *entrance;
+    const char *name;
+    struct listener *listener;
+};
+
 struct entrance {
     struct chore chore; /* must be the first field */
     const struct transport *transport;
-    uint32_t (*accepted)(void *port, struct byte_stream *stream);
-    atomic_bool has_delayed;   /* a client, since the member became unfit */
-    uint64_t closing_ms;       /* only for the chore; 0: the member is fit */
-    struct mutex lock;         /* guards the next two fields; taken before that of the port */
-    struct listener *listener; /* NULL: the port is closed */
+    accept_fn *accepted;
+    atomic_bool has_delayed; /* a client, since the member became unfit */
+    uint64_t closing_ms;     /* only for the chore; 0: the member is fit */
+    struct mutex lock;       /* guards the rest; taken before that of the port */
+    struct door doors[LISTENERS_MAX];
+    size_t n_open; /* 0: the port is closed */
     bool is_stopped;
 };
 
+static uint32_t on_accepted(void *user, struct byte_stream *stream) {
+    const struct door *door = user;
+    return door->entrance->accepted(door->entrance->chore.port, door->name, stream);
+}
+
+static void stop_locked(struct entrance *e) {
+    while (e->n_open > 0) e->transport->stop(e->doors[--e->n_open].listener);
+}
+
+/* Opens all listeners, or none. */
 static replog_status listen_locked(struct entrance *e, replog_error *err) {
     struct kafka_port *port = e->chore.port;
+    const struct listeners *all = &port->s->options.kafka_bound;
     atomic_store(&port->is_closed, false);
-    return e->transport->listen(e->transport, port->s->options.kafka_listen, e->accepted, port,
-                                &e->listener, &(uint16_t){0}, err);
+    for (; e->n_open < all->n; e->n_open++) {
+        struct door *door = &e->doors[e->n_open];
+        *door = (struct door){e, all->items[e->n_open].name, NULL};
+        replog_status status =
+            e->transport->listen(e->transport, all->items[e->n_open].address, on_accepted, door,
+                                 &door->listener, &(uint16_t){0}, err);
+        if (status == REPLOG_OK) continue;
+        stop_locked(e);
+        return status;
+    }
+    return REPLOG_OK;
 }
 
 static void open_locked(struct entrance *e) {
@@ -39,8 +66,7 @@ static void open_locked(struct entrance *e) {
 
 static void close_locked(struct entrance *e, enum ailment ailment) {
     struct kafka_port *port = e->chore.port;
-    e->transport->stop(e->listener);
-    e->listener = NULL;
+    stop_locked(e);
     atomic_store(&port->is_closed, true);
     mutex_lock(&port->lock);
     for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port))
@@ -66,8 +92,8 @@ static void run(struct chore *chore) {
     if (ailment == AILMENT_NONE) {
         e->closing_ms = 0;
         atomic_store(&e->has_delayed, false);
-        if (!e->listener && !e->is_stopped) open_locked(e);
-    } else if (e->listener && must_close(e, ailment, now_ms)) {
+        if (!e->n_open && !e->is_stopped) open_locked(e);
+    } else if (e->n_open && must_close(e, ailment, now_ms)) {
         close_locked(e, ailment);
     }
     mutex_unlock(&e->lock);
@@ -75,8 +101,7 @@ static void run(struct chore *chore) {
 }
 
 replog_status entrance_start(struct kafka_port *port, const struct transport *transport,
-                             uint32_t (*accepted)(void *port, struct byte_stream *stream),
-                             replog_error *err) {
+                             accept_fn *accepted, replog_error *err) {
     struct entrance *e = port->entrance = calloc(1, sizeof *e);
     if (!e) return error_no_memory(err, "the Kafka port");
     chore_init(&e->chore, port, run);
@@ -98,8 +123,7 @@ void entrance_free(struct entrance *e) {
 void entrance_stop(struct entrance *e) {
     if (!e) return;
     mutex_lock(&e->lock);
-    if (e->listener) e->transport->stop(e->listener);
-    e->listener = NULL;
+    stop_locked(e);
     e->is_stopped = true;
     mutex_unlock(&e->lock);
 }

@@ -6,10 +6,13 @@
 
 #include "server/kafka/connections/state.h"
 
-/* Sets `entrance` of the port, and listens. `accepted` gets the port. Fails like the transport. */
+/* Works like `accepted` of a transport. The calls of different listeners may overlap. */
+typedef uint32_t accept_fn(struct kafka_port *port, const char *listener,
+                           struct byte_stream *stream);
+
+/* Sets `entrance` of the port, and opens all listeners. Fails like the transport. */
 replog_status entrance_start(struct kafka_port *port, const struct transport *transport,
-                             uint32_t (*accepted)(void *port, struct byte_stream *stream),
-                             replog_error *err);
+                             accept_fn *accepted, replog_error *err);
 void entrance_free(struct entrance *e); /* these two ignore NULL */
 void entrance_stop(struct entrance *e);
 /* Has the port closed or opened soon, if the fitness of the member demands it. Never blocks. */

@@ -152,6 +152,7 @@ struct connection {
     struct task task; /* must be the first field */
     struct kafka_port *port;
     struct byte_stream *stream; /* NULL: the connection is closed */
+    const char *listener; /* its name, borrowed. The client learns only addresses with that name */
     char peer[64];
     uint64_t opened_ms;
     uint64_t number;                  /* from 1; no other connection of the port has it */

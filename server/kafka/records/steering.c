@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/topics/brokers.h"
 
 enum {
     FIRST_VERSION = 11, /* of a Fetch with a rack and a preferred replica */
@@ -86,12 +87,14 @@ static bool is_wanted(const struct request *r, const struct site *site) {
 /* Lists the fit members of the consumer's rack. Without any, lists those that share the reads. */
 static size_t list_candidates(const struct request *r, struct candidate out[RAFT_MAX_MEMBERS]) {
     struct replica_view view;
+    char host[OPTIONS_ADDRESS_BYTES];
     bool needs_rack = !r->s->options.site.spreads_reads;
     size_t n = 0;
     if (needs_rack && (rack_of(r).size_bytes == 0 || is_near(r, &r->s->options.site))) return 0;
     replica_view(r->s->replica, &view);
     for (const struct replica_member *m = view.peers; m < view.peers + view.n_peers; m++) {
         if (!m->read_offer && m->id != view.self) continue;
+        if (!brokers_find_address(r, m->incarnation, host, &(uint16_t){0})) continue;
         const struct site site = replica_site(r->s->replica, m->incarnation);
         if (!needs_rack && is_near(r, &site)) {
             needs_rack = true;

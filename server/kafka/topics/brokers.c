@@ -14,9 +14,17 @@ static bool can_serve(const struct replica_view *view, const struct replica_memb
     return member->online || (view->role != RAFT_LEADER && member->stream);
 }
 
+bool brokers_find_address(const struct request *r, uint64_t incarnation,
+                          char host[OPTIONS_ADDRESS_BYTES], uint16_t *port) {
+    struct listeners all;
+    (void)replica_kafka_listeners(r->s->replica, incarnation, &all);
+    const char *address = listeners_find(&all, r->c->listener);
+    return address && options_split_address(address, host, port);
+}
+
 static void add_member(struct request *r, struct brokers *m, const struct replica_view *view,
                        const struct replica_member *member) {
-    char address[CONFIG_MAX_ADDRESS + 1], host[OPTIONS_ADDRESS_BYTES];
+    char host[OPTIONS_ADDRESS_BYTES];
     uint16_t port;
     int64_t id = (int64_t)member->id;
     for (size_t i = 0; i < m->n_all; i++)
@@ -28,8 +36,7 @@ static void add_member(struct request *r, struct brokers *m, const struct replic
         return;
     }
     m->connected[m->n_connected++].value = id;
-    (void)replica_kafka_address(r->s->replica, member->incarnation, address);
-    if (!options_split_address(address, host, &port)) return;
+    if (!brokers_find_address(r, member->incarnation, host, &port)) return;
     const struct site site = replica_site(r->s->replica, member->incarnation);
     struct slice rack = site.rack[0] ? request_text(r, "%s", site.rack) : (struct slice){0};
     m->brokers[m->n_brokers++] = (struct kafka_broker){id, request_text(r, "%s", host), port, rack};

@@ -6,14 +6,17 @@
 #include "server/kafka/topics/partitions.h"
 
 struct brokers {
-    struct kafka_broker brokers[CONFIG_MAX_MEMBERS]; /* connected, and with a port */
+    struct kafka_broker brokers[CONFIG_MAX_MEMBERS]; /* connected, and with the client's listener */
     struct kafka_int32 all[CONFIG_MAX_MEMBERS], connected[CONFIG_MAX_MEMBERS];
     struct kafka_int32 offline[CONFIG_MAX_MEMBERS];
     size_t n_brokers, n_all, n_connected, n_offline;
-    int64_t leader; /* -1: unknown, or without a port. Otherwise it is first in each list */
+    int64_t leader; /* -1: unknown, or without that listener. Otherwise first in each list */
     uint64_t term;
     struct slice cluster_id;
 };
+/* Finds a member's address for the client of a request. Returns false if it lacks that listener. */
+bool brokers_find_address(const struct request *r, uint64_t incarnation,
+                          char host[OPTIONS_ADDRESS_BYTES], uint16_t *port);
 /* Returns the members as of now; NULL if the arena has failed. */
 struct brokers *brokers_list(struct request *r);
 

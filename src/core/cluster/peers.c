@@ -182,6 +182,7 @@ static struct peer_hello make_hello(const struct core *c, const struct core_peer
                                .address = c->options.address,
                                .client_address = c->options.client_address,
                                .kafka_address = c->options.kafka_address,
+                               .kafka_listeners = c->options.kafka_listeners,
                                .rack = c->options.site.rack,
                                .spreads_reads = c->options.site.spreads_reads};
 }
@@ -395,15 +396,17 @@ static bool is_unwelcome(const struct core *c, const struct peer_hello *h, struc
 static void set_client_addresses(struct core *c, struct core_peer *p, const struct peer_hello *h) {
     const char *address = h->client_address ? h->client_address : "";
     const char *kafka = h->kafka_address ? h->kafka_address : "";
+    const char *listeners = h->kafka_listeners ? h->kafka_listeners : "";
     const char *rack = h->rack ? h->rack : "";
     bool spreads_reads = h->spreads_reads;
     bool is_first = p->link.hello.process == 0;
     if (!is_first && strcmp(p->client_address, address) == 0 &&
         strcmp(p->kafka_address, kafka) == 0 && strcmp(p->site.rack, rack) == 0 &&
-        p->site.spreads_reads == spreads_reads)
+        strcmp(p->kafka_listeners, listeners) == 0 && p->site.spreads_reads == spreads_reads)
         return;
     snprintf(p->client_address, sizeof p->client_address, "%s", address);
     snprintf(p->kafka_address, sizeof p->kafka_address, "%s", kafka);
+    snprintf(p->kafka_listeners, sizeof p->kafka_listeners, "%s", listeners);
     snprintf(p->site.rack, sizeof p->site.rack, "%s", rack);
     p->site.spreads_reads = spreads_reads;
     c->contacts.n_address_changes++;

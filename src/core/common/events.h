@@ -34,6 +34,7 @@ struct core_options {
     char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* for clients; empty: the same as `address` */
     char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: no such port */
+    char kafka_listeners[LISTENERS_TEXT_BYTES];  /* see listeners_print_named */
     struct site site;
     /* Interval between two heartbeats. Default: 100. */
     uint32_t heartbeat_ms;

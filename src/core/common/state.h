@@ -173,7 +173,7 @@ struct core_contact {
 struct contacts {
     struct core_contact contacts[2 * CONFIG_MAX_MEMBERS]; /* from --cluster and --join */
     unsigned n_contacts;
-    uint64_t n_address_changes; /* of the peers' client_address, kafka_address and site */
+    uint64_t n_address_changes; /* of the peers' addresses for clients, and their sites */
     char refused[240];          /* why another member rejects this member; empty: no member does */
     bool is_refused_as_removed; /* the cause of `refused` */
     uint64_t refused_ms;        /* time of the last rejection */
@@ -714,7 +714,8 @@ struct core_peer {
     uint64_t dialled_ms;                         /* since then this member connects to `address` */
     char client_address[CONFIG_MAX_ADDRESS + 1]; /* from its last hello; empty: `address` */
     char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* from that hello; empty: no Kafka port */
-    struct site site;                            /* from that hello */
+    char kafka_listeners[LISTENERS_TEXT_BYTES];
+    struct site site;         /* from that hello */
     uint64_t away_since_ms;   /* it is silent, and the leader has logged that; 0: it is not */
     uint64_t seen_ms;         /* last time at which it was a member, or connected */
     uint64_t vanished_ms;     /* when its connection last broke while it was the leader; 0: never */
