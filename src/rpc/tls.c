@@ -354,7 +354,10 @@ SSL *tls_connection(struct rpc_tls *tls, bool is_server) {
         SSL_set_accept_state(ssl);
     else
         SSL_set_connect_state(ssl);
-    return ssl;
+    /* In OpenSSL 3.5, those two allocate the record layer, and hide a failure. This reports it. */
+    if (SSL_clear(ssl) == 1) return ssl;
+    SSL_free(ssl);
+    return NULL;
 }
 
 bool tls_accepts(const struct rpc_tls *tls, const struct rpc_identity *identity, const char *unit) {
