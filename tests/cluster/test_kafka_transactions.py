@@ -16,7 +16,7 @@ from kafka_transactions import Producer, read_isolated, stable_offset
 from kafka_wire import Record, batch
 from small_disks import SMALL, fill as fill_disk, small_disk
 
-ILLEGAL_GENERATION, OFFSETS_TOO_LARGE, NON_EMPTY_GROUP = 22, 28, 68
+ILLEGAL_GENERATION, OFFSETS_TOO_LARGE = 22, 28
 BOTH = pytest.mark.parametrize("modern", [True, False], ids=["kip890", "older"])
 
 
@@ -47,7 +47,6 @@ def test_one_end_decides_all_partitions_and_offsets(t, modern):
           ("", "0:p1 1:p2 2:q1 3:plain", (txn.UNSTABLE, -1)), "while it is open")
     equal([listed_offset(k, 1), listed_offset(k, 0), listed_offset(k, 1, 0)], [0, 4, -1],
           "the two ends, and a search by time")
-    equal(Group(k, "g").delete(), NON_EMPTY_GROUP, "deleting the group")
     c.cli("log", "delete", "#kafka", "--force").fails("open transactions")
     p.commit().write("a", "p4 p5").write("a", "p6", 1).offset("g", "a", 9).abort()
     equal((words(k), words(k, partition=1), words(k, offset=5), stable_offset(k, "g", "a")),

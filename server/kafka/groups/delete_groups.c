@@ -14,17 +14,20 @@ static void refuse(struct request *r, enum kafka_error error) {
 static enum step serve(struct request *r, struct tables *all) {
     struct group_table *t = &all->groups;
     struct kafka_delete_groups_reply *out = r->out;
+    bool had_pending = false;
     refuse(r, KAFKA_OK);
     for (size_t i = 0; i < out->results.n; i++) {
         struct kafka_deleted_group *item = &out->results.items[i];
         struct named_group *g = group_table_find(t, item->group_id);
         if ((item->error_code = coordinator_permit(r, item->group_id, ROLE_ADMIN))) continue;
-        if (!g || !group_is_empty(g) || g->n_holds)
+        had_pending |= g && g->n_holds;
+        if (!g || !group_is_empty(g))
             item->error_code = g ? KAFKA_NON_EMPTY_GROUP : KAFKA_GROUP_ID_NOT_FOUND;
         else
             group_table_delete(t, g);
         if (!item->error_code) request_log_call(r, item->group_id);
     }
+    if (had_pending) txn_table_drop_deleted(&all->txns, &t->deleted);
     return STEP_DONE;
 }
 

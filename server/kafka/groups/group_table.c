@@ -247,6 +247,13 @@ bool group_table_is_held(const struct named_group *g, struct slice log) {
     return g && search(g->holds, g->n_holds, log, &(size_t){0});
 }
 
+bool group_table_forget_pending(struct named_group *g, struct slice log) {
+    size_t at;
+    if (!search(g->holds, g->n_holds, log, &at)) return false;
+    take_out(g->holds, &g->n_holds, at);
+    return true;
+}
+
 int64_t group_table_last_rank(const struct named_group *g, struct slice log) {
     const struct group_hold *hold = g ? search(g->holds, g->n_holds, log, &(size_t){0}) : NULL;
     const struct group_offset *o = group_table_offset(g, log);

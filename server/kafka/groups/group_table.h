@@ -97,6 +97,9 @@ struct group_marks group_table_marks(const struct group_table *t, struct slice n
 bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o, uint64_t now_ms);
 /* Undoes that. A commit stores the offset unless a later one is stored. Writes no other record. */
 void group_table_release(struct group_table *t, const struct kafka_pending_offset *o, bool commits);
+/* Deletes all such offsets for a log. Returns true if any existed: txn_table_drop_deleted must then
+ * follow, as after the deletion of a group with such offsets. */
+bool group_table_forget_pending(struct named_group *g, struct slice log);
 /* Returns true if an open transaction may change the offset. `g` may be NULL. */
 bool group_table_is_held(const struct named_group *g, struct slice log);
 /* Returns the rank for a plain commit. A pending offset takes the next one. `g` may be NULL. */

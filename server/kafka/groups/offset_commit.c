@@ -215,18 +215,21 @@ static enum step serve_delete(struct request *r, struct tables *all) {
     }
     if (g) request_log_call(r, in->group_id);
     const uint8_t *topic = NULL;
-    bool is_read = false;
+    bool is_read = false, had_pending = false;
     for (struct partition *p = list->items; g && p < list->items + list->n; p++) {
         if (!partitions_find_log(r, p)) continue;
         if (p->topic.data != topic)
             is_read = kafka_group_may_read(&g->group, p->topic) ||
                       consumer_group_subscribes(&g->consumers, p->topic);
         topic = p->topic.data;
-        if (is_read)
+        if (is_read) {
             p->error = KAFKA_GROUP_SUBSCRIBED_TO_TOPIC;
-        else if (group_table_offset(g, slice_of_text(p->log)))
-            group_table_forget(t, g, slice_of_text(p->log));
+            continue;
+        }
+        group_table_forget(t, g, slice_of_text(p->log));
+        had_pending |= group_table_forget_pending(g, slice_of_text(p->log));
     }
+    if (had_pending) txn_table_drop_deleted(&all->txns, &g->marks);
     put_results(r, KAFKA_OK);
     if (!g) refuse_delete(r, KAFKA_GROUP_ID_NOT_FOUND);
     return STEP_DONE;

@@ -145,6 +145,25 @@ const char *txn_table_add_offset(struct txn_table *t, struct txn_id *x,
     return NULL;
 }
 
+void txn_table_drop_deleted(struct txn_table *t, struct group_marks *marks) {
+    for (struct txn_id *x = TAILQ_FIRST(&t->open); x; x = TAILQ_NEXT(x, link)) {
+        size_t n_before = x->stored.offsets.n;
+        x->stored.offsets.n = 0;
+        for (size_t i = 0; i < n_before; i++) {
+            const struct kafka_pending_offset o = x->stored.offsets.items[i];
+            if (group_table_is_held(group_table_find(t->groups, o.group), o.log)) {
+                x->stored.offsets.items[x->stored.offsets.n++] = o;
+                continue;
+            }
+            t->groups->size_bytes -= group_table_pending_bytes(&o);
+            x->offsets_bytes -= group_table_pending_bytes(&o);
+            free((void *)o.group.data);
+        }
+        if (x->stored.offsets.n < n_before) txn_table_write(t, x);
+    }
+    marks->offsets_bytes = journal_mark(t->journal);
+}
+
 /* ---- Transactions */
 
 static void note_open(struct txn_table *t, struct txn_id *x, uint64_t now_ms) {

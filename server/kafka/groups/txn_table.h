@@ -63,6 +63,9 @@ void txn_table_begin(struct txn_table *t, struct txn_id *x, uint64_t now_ms);
 const char *txn_table_add_offset(struct txn_table *t, struct txn_id *x,
                                  struct kafka_pending_offset o, uint64_t now_ms);
 void txn_table_write(struct txn_table *t, struct txn_id *x);
+/* Removes the offsets that the group table has deleted from all open transactions, and raises
+ * `marks` to that change. Call it once for a request, since it stores whole transactions. */
+void txn_table_drop_deleted(struct txn_table *t, struct group_marks *marks);
 /* Stores an id with that outcome, and ends its transaction if one is open. */
 void txn_table_end(struct txn_table *t, struct txn_id *x, enum txn_outcome_kind outcome);
 
