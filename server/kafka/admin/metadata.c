@@ -2,6 +2,7 @@
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/topics/partitions.h"
+#include "server/call/grants.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/topics/brokers.h"
@@ -58,12 +59,24 @@ static bool is_by_id(const struct kafka_metadata_request_topic *asked) {
     return !asked->name.data || !kafka_uuid_equals(asked->topic_id, (struct kafka_uuid){0});
 }
 
+/* Logs a refusal for both kinds of clients, since a producer also begins with Metadata. */
+static bool may_read(struct request *r, const char *topic) {
+    char text[500];
+    if (access_client_role(&r->c->client, slice_of_text(topic)) >= ROLE_READ) return true;
+    (void)snprintf(
+        text, sizeof text,
+        "\"%s\" needs the grant \"%s\" (producers need append): see section [logs] of the access file",
+        r->c->client.name, grants_for_partition(ROLE_READ, topic).text);
+    request_log_refusal(r, topic, text);
+    return false;
+}
+
 /* Returns partition 0 of the topic, or NULL after it has set the error. */
 static const struct topic_log *find_by_id(struct request *r, struct kafka_uuid id,
                                           struct kafka_metadata_topic *out) {
     const struct topic_log *log = topics_find_id(r->topics, id);
     out->topic_id = id;
-    if (log && partitions_permit(r, log->name, ROLE_READ)) return log;
+    if (log && may_read(r, log->name)) return log;
     out->error_code = log ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_UNKNOWN_TOPIC_ID;
     return NULL;
 }
@@ -130,7 +143,9 @@ static enum step create_missing(struct request *r) {
         struct plan *plan = &plans->items[i];
         struct slice name = in->topics.items[i].name;
         if (is_by_id(&in->topics.items[i])) continue;
-        if (!plan_name(r, plan, name, ROLE_READ) || topics_find(r->topics, name)) continue;
+        if (plan_name(r, plan, name, ROLE_NONE) && !may_read(r, topics_log_name(name, 0).text))
+            plan->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        if (plan->error || topics_find(r->topics, name)) continue;
         const struct settings usual = settings_default(0);
         plan->record = settings_record(&usual);
         if (is_internal(name))

@@ -31,9 +31,10 @@ enum kafka_error txn_permit(struct request *r, struct slice name, enum role role
         request_log_refusal(r, NULL, "a transactional id has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_REQUEST;
     }
-    return coordinator_has_role(r, name, role, "transactional id")
-               ? KAFKA_OK
-               : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    const char *kind =
+        role == ROLE_READ ? "transactional id (producers need append)" : "transactional id";
+    return coordinator_has_role(r, name, role, kind) ? KAFKA_OK
+                                                     : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 }
 
 enum kafka_error txn_find(const struct txn_table *t, struct txn_caller caller, struct txn_id **x) {
@@ -144,7 +145,9 @@ static enum step serve_abort(struct request *r, struct tables *all) {
     struct txn_id *id;
     if (txn_find(&all->txns, TXN_CALLER(in), &id) || !id->stored.txn)
         return explain_init(r, KAFKA_INVALID_TXN_STATE, NULL);
-    request_log_call(r, id->name);
+    const struct slice call = request_text(r, "abort transaction %.*s", (int)id->name.size_bytes,
+                                           (const char *)id->name.data);
+    request_log_call(r, call.data ? call : id->name);
     txn_table_raise_epoch(id);
     id->stored.previous_id = -1;
     txn_table_end(&all->txns, id, TXN_NO_OUTCOME);
