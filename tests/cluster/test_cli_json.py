@@ -99,7 +99,7 @@ def kafka_group(t, run):
     member = Group(connect(c), "g")
     member.k.create("a")
     equal(member.enter().commit("a", {0: 0}), [0], "a commit")
-    Producer(member.k).init().write("a", "undecided")
+    Producer(member.k).init().write("a", "undecided").offset("g", "a", 1)
     run("group", "list", at=c.endpoints)
     run("group", "show", "g", at=c.endpoints)
     for line in ("group describe g", "group seek h --topic a --to 0", "group delete h",

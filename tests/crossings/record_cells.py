@@ -15,7 +15,7 @@ def produced(row):
     options = ("--time", PAST, "--header", "a=b")
     (place,) = row.stage.cli("topic", "produce", row.topic, "fine", "1", *options).ok().json
     log = row.partitions[place["partition"]]
-    equal(place["offset"], None if log.undecided else log.end, "the offset")
+    equal(place["offset"], log.end, "the offset")
     produce_lines(row.stage, row.topic, ["fine\t2", "fine\t3"], *options).ok()
     log.add(Record(b"fine", b"%d" % n, (("a", b"b"),)) for n in (1, 2, 3))
 

@@ -108,7 +108,7 @@ static replog_status choose(struct get *g) {
         return kafka_call_fail(&w->caller, REPLOG_NOT_FOUND, "the key '%.100s' has no value",
                                (const char *)g->key.data);
     if (g->value_index == best) return REPLOG_OK;
-    w->spans[best] = (struct span){hit->offset, hit->offset + 1};
+    w->spans[best] = (struct span){hit->offset, .end = hit->offset + 1};
     replog_status status = hit->is_in_store ? ask_store(g, best) : walk_run(w);
     if (status || g->value_index == best) return status;
     return kafka_call_fail(&w->caller, REPLOG_ABORTED,

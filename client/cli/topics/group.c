@@ -66,6 +66,8 @@ const char help_group[] =
     "  partitions[].end        the offset of its next record\n"
     "  partitions[].lag        null if it has neither an offset nor an owner\n"
     "  partitions[].owner      the id of its member; empty: none, or a rebalance runs\n" TRANSACTION_HELD_HELP
+    "  pending[].topic         only if an open transaction has an offset for the group\n"
+    "  pending[].partition     its partition, whose next owner waits for that transaction\n"
     "\n"
     "seek prints one object for each partition.\n"
     "  topic, partition  the partition\n"
@@ -119,6 +121,34 @@ static void print_details(struct rows *r, const struct group_view *v) {
     }
 }
 
+/* Prints the partitions with offsets in open transactions. The request names all partitions,
+ * because the reply would otherwise omit those without a committed offset. */
+static replog_status print_pending(struct rows *r, struct kafka_caller *k,
+                                   const struct group_view *v) {
+    struct kafka_offset_fetch_request request = {slice_of_text(k->name), .require_stable = 1};
+    struct kafka_offset_fetch_reply reply;
+    if (!KAFKA_FILL(&k->arena, request.topics, v->n)) return error_no_memory(&k->err, "a request");
+    for (size_t i = 0; i < v->n; i++) {
+        struct kafka_numbered_topic *t = &request.topics.items[i];
+        if (!KAFKA_FILL(&k->arena, t->partitions, 1)) return error_no_memory(&k->err, "a request");
+        t->name = v->positions[i].topic;
+        t->partitions.items->partition_index = (int64_t)v->positions[i].index;
+        t->partitions.n = v->positions[i].log.id != 0;
+    }
+    if (kafka_call_offset_fetch(k, &request, &reply) && k->code != KAFKA_UNSTABLE_OFFSET_COMMIT)
+        return k->err.status;
+    for (size_t i = 0, n = 0; i < reply.topics.n; i++) {
+        const struct kafka_committed_topic *t = &reply.topics.items[i];
+        if (!t->partitions.n || t->partitions.items->error_code != KAFKA_UNSTABLE_OFFSET_COMMIT)
+            continue;
+        if (!n++) rows_details(r, "pending", "pending", "OFFSET-IN-OPEN-TRANSACTION\t>PARTITION");
+        rows_bytes(r, "topic", t->name);
+        rows_number(r, "partition", t->partitions.items->partition_index);
+        rows_end(r);
+    }
+    return REPLOG_OK;
+}
+
 /* DescribeGroups shows each group as a classic one. ListGroups has its protocol and true state. */
 static replog_status describe(struct group_cmd *cmd) {
     const struct kafka_list_groups_request request = {
@@ -146,7 +176,8 @@ static replog_status describe(struct group_cmd *cmd) {
     rows_bytes(r, "assignor", cmd->view.group.protocol_data);
     rows_number(r, "lag", cmd->view.lag);
     print_details(r, &cmd->view);
-    return transaction_print_held(r, &cmd->k, &cmd->view);
+    if (transaction_print_held(r, &cmd->k, &cmd->view)) return cmd->k.err.status;
+    return print_pending(r, &cmd->k, &cmd->view);
 }
 
 /* ---- seek and delete */

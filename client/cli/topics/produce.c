@@ -44,12 +44,14 @@ static const char help[] =
     "atomic batch, which compression.type does not compress.\n"
     "\n"
     "JSON:\n"
-    "  partition, offset  of a single record. The offset may be null after an open transaction\n"
+    "  partition, offset  of a single record. The offset may be null if others write to the\n"
+    "                     partition while a transaction is open\n"
     "  records            with --file: the number that this run has appended\n"
     "  lines              with --file: the lines up to this one are appended or skipped\n";
 
 enum {
     READ_BACK_MS = 3000,
+    HELD_MS = 200,        /* replaces READ_BACK_MS while a transaction is open */
     RENEW_MS = 2000,      /* a long input follows new partitions and settings */
     STICKY_RECORDS = 1000 /* without a key, that go to one partition */
 };
@@ -122,16 +124,22 @@ static replog_status place(struct placer *placer, struct line_record *r, replog_
                   : replog_extras_set_log(p->extras, lookup_log(t->name, p->index).text, err);
 }
 
-/* Prints the place of the record at `seq`. Only a read returns its offset. */
+/* Prints the place of the record at `seq`. If later records exist, only a read has its offset. */
 static void print_place(const struct produce *p, uint64_t seq) {
     const replog_read_options range = {.from_seq = seq, .to_seq = seq};
     replog_reader *reader = NULL;
     struct buffer line = {0};
-    uint64_t offset = 0;
-    client_use_log(p->cli->client, lookup_log(p->topic.name, p->index).text);
-    bool is_known = !replog_reader_open(p->cli->client, &range, &reader, NULL) &&
-                    !replog_reader_next(reader, READ_BACK_MS, &(replog_entry){0}, NULL) &&
-                    replog_reader_offset(reader, &offset);
+    const struct log_name name = lookup_log(p->topic.name, p->index);
+    struct listed_log log = {0};
+    bool is_known = !client_find_log(p->cli->client, name.text, READ_BACK_MS, &log, NULL) &&
+                    log.info.base.last_seq == seq;
+    uint64_t offset = log.info.base.appended_records - 1;
+    uint32_t wait_ms = log.unstable_records ? HELD_MS : READ_BACK_MS;
+    client_use_log(p->cli->client, name.text);
+    if (!is_known)
+        is_known = !replog_reader_open(p->cli->client, &range, &reader, NULL) &&
+                   !replog_reader_next(reader, wait_ms, &(replog_entry){0}, NULL) &&
+                   replog_reader_offset(reader, &offset);
     replog_reader_close(reader);
     client_use_log(p->cli->client, "");
     if (p->cli->json) {

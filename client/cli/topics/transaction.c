@@ -90,7 +90,9 @@ static replog_status abort_transaction(struct kafka_caller *k, struct rows *r) {
                                                          x->producer_epoch};
     if (kafka_call_init_producer_id(k, &fence, &(struct kafka_init_producer_id_reply){0}))
         return k->err.status;
-    rows_list(r, "", "ABORTED-" TITLES);
+    static const char done[] = "aborted this transaction, and fenced its producer:\n";
+    if (!r->is_json) (void)cli_write(done, sizeof done - 1);
+    rows_list(r, "", TITLES);
     print_transaction(r, x);
     return REPLOG_OK;
 }

@@ -10,6 +10,7 @@
 #include "base/thread.h"
 #include "client/cli/topics/offsets.h"
 #include "client/lib/call.h"
+#include "client/lib/probe.h"
 
 KAFKA_CALL(fetch, 1, 10) /* the last version that is never sent on to a follower */
 
@@ -59,11 +60,12 @@ static replog_status explain(struct walk *w) {
 /* Sets the ends of n spans from `first` on for LATEST, and otherwise their offsets. */
 static replog_status list_offsets(struct walk *w, size_t first, size_t n, int64_t time) {
     const int64_t *found = offsets_find(
-        &w->caller, (struct offset_search){slice_of_text(w->topic.name), first, n, time, true});
+        &w->caller, (struct offset_search){slice_of_text(w->topic.name), first, n, time, false});
     if (!found) return explain(w);
     for (size_t i = 0; i < n; i++) {
         struct span *s = &w->spans[first + i];
         *(time == LATEST ? &s->end : &s->offset) = found[i] < 0 ? s->end : (uint64_t)found[i];
+        s->since_ms = found[i] < 0 ? 0 : time; /* the found record may be an aborted one */
     }
     return REPLOG_OK;
 }
@@ -105,6 +107,9 @@ static bool is_open(const struct walk *w, size_t index) {
 
 static bool pass_on(void *user, uint64_t offset, const struct kafka_record *record) {
     struct walk *w = user;
+    struct span *s = &w->spans[w->index];
+    if (s->since_ms > 0 && record->extras.time_ms < s->since_ms) return true;
+    s->since_ms = 0;
     w->is_stopped = !w->visit(w, offset, record);
     return !w->is_stopped;
 }
@@ -115,6 +120,31 @@ static replog_status renew(struct walk *w) {
     if (w->follows) w->n_spans = min_u64(w->topic.n_partitions, REPLOG_MAX_LOGS);
     w->renew_ms = clock_mono_ms() + RENEW_MS;
     return status;
+}
+
+/* Waits for the open transaction that holds a span back, or ends the span if no acknowledged record
+ * follows. Only a read of the log distinguishes the two cases, and names the transaction. */
+static replog_status await_transaction(struct walk *w, uint64_t index, bool *has_moved) {
+    struct kafka_caller *k = &w->caller;
+    struct span *s = &w->spans[index];
+    uint64_t deadline_ms = client_deadline_ms(k->client, 0);
+    replog_reader *reader = NULL;
+    replog_error err;
+    client_use_log(k->client, lookup_log(k->name, index).text);
+    replog_status status = replog_reader_open_at_offset(k->client, s->offset, NULL, &reader, &err);
+    for (bool waits = !status; waits;) {
+        status = replog_reader_next(reader, PAUSE_MS, &(replog_entry){0}, &err);
+        waits = (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE) &&
+                !cli_interrupted() && clock_mono_ms() < deadline_ms;
+    }
+    replog_reader_close(reader);
+    client_use_log(k->client, "");
+    if (status == REPLOG_OUT_OF_RANGE || cli_interrupted()) return REPLOG_OK; /* left to walk_run */
+    if (status && status != REPLOG_NOT_FOUND)
+        return kafka_call_fail(k, status, "partition %" PRIu64 ": %s", index, err.text);
+    if (status) s->end = s->offset;
+    *has_moved = true;
+    return REPLOG_OK;
 }
 
 /* Errors of partitions other than a drop return with a later fetch. */
@@ -137,6 +167,16 @@ static replog_status take_reply(struct walk *w, const struct kafka_fetched_topic
                                 w))
             return malformed(w);
         *has_moved |= s->offset > before;
+    }
+    bool is_stalled = !*has_moved && !w->follows && !w->is_stopped;
+    for (size_t i = 0; is_stalled && i < topic->partitions.n && !cli_interrupted(); i++) {
+        const struct kafka_fetched_partition *p = &topic->partitions.items[i];
+        uint64_t index = (uint64_t)p->partition_index;
+        if (index >= w->n_spans) return malformed(w);
+        if (p->last_stable_offset < p->high_watermark &&
+            (uint64_t)p->last_stable_offset <= w->spans[index].offset &&
+            await_transaction(w, index, has_moved))
+            return w->caller.err.status;
     }
     return clock_mono_ms() >= w->renew_ms && !is_renewed ? renew(w) : REPLOG_OK;
 }

@@ -12,6 +12,7 @@ enum { WALK_EARLIEST = -2 };
 /* The offsets of a partition that are left to read; `end` is excluded. */
 struct span {
     uint64_t offset, end;
+    int64_t since_ms; /* if positive, the first record must have this time, or a later one */
 };
 
 /* Set the first three fields, and leave the rest zero. Errors are in caller.err. */
@@ -34,7 +35,8 @@ struct walk {
 int walk_open(struct walk *w, struct cli *cli);
 /* Gives each included partition the span from a time in ms, or WALK_EARLIEST, to its end. */
 replog_status walk_locate(struct walk *w, int64_t from);
-/* Visits the records of the spans. Only warns of dropped ones. CANCELLED: cli_interrupted. */
+/* Visits the records of the spans. Only warns of dropped ones. CANCELLED: cli_interrupted.
+ * Waits for an open transaction only if acknowledged records follow it. */
 replog_status walk_run(struct walk *w);
 void walk_close(struct walk *w);
 
