@@ -11,7 +11,7 @@ import costs
 import kafka_port
 import loads
 import trial
-from figures import Table, replace_files
+from figures import MEASURED, Table, replace_files
 from machine import say
 from processes import Failed
 from systems import SYSTEMS, DefaultLog
@@ -28,9 +28,10 @@ class Row(NamedTuple):
     title: str  # in that table
     columns: list[str]
     unit: str = ""  # empty for records per second
+    name: str = ""  # in the document, if that differs from the title
 
     def label(self) -> str:
-        return f"{self.title}, {self.unit}" if self.unit else self.title
+        return ", ".join(filter(None, (self.name or self.title, self.unit)))
 
 
 class Published(NamedTuple):
@@ -95,6 +96,17 @@ TABLES = (
         Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [
         Row("", "compression", row, [*costs.CODECS]) for row in (costs.RATE, *costs.BYTES)]),
+    Published("planning", ["recovery", "archive-reads", "job-batches", "due-timers"], [
+        Row("", table, title, [MEASURED], unit, name) for table, title, unit, name in (
+            ("recovery", "a follower catches up", "MiB/s",
+             "a follower catches up with 2 GiB of the default log, under full load"),
+            ("recovery", "`replog restore`", "MiB/s", "`replog restore` of that log's backup"),
+            ("archive", "the highest rate at which records move to the archive", "MiB/s",
+             "one member moves 2 GiB to a local MinIO"),
+            ("batches", "16 workers take 64 empty jobs in a call, against one", "per second",
+             "empty jobs of 16 workers that take 64 in a call"),
+            ("extras", "1,000,000 timers that are due at once, against batches of 100",
+             "per second", "timers, of a million that are due at once"))]),
     THREADS)
 
 
