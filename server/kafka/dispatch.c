@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "server/kafka/apis.h"
 #include "server/kafka/connections/crowd.h"
@@ -37,6 +38,7 @@ static void leave(struct request *r) {
 
 static void free_oldest(struct connection *c) {
     struct request *r = STAILQ_FIRST(&c->requests);
+    CHECK(c->n_requests > 0 && c->request_bytes >= r->counted_bytes);
     STAILQ_REMOVE_HEAD(&c->requests, link);
     if (r == c->newest) c->newest = NULL;
     c->n_requests--;

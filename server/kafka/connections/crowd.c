@@ -1,5 +1,6 @@
 #include "server/kafka/connections/crowd.h"
 
+#include "base/check.h"
 #include "server/kafka/connections/request.h"
 
 /* Ignores NULL. */
@@ -64,6 +65,7 @@ void crowd_remove(struct connection *c) {
     struct kafka_port *port = c->port;
     mutex_lock(&port->lock);
     admission_remove(&port->admission, &c->admission);
+    CHECK(port->n_connections > 0);
     TAILQ_REMOVE(&port->connections, c, of_port);
     if (--port->n_connections == 0) cond_broadcast(&port->is_empty);
     mutex_unlock(&port->lock);

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "base/check.h"
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/visible.h"
@@ -81,7 +82,9 @@ void gate_ticket_forget(struct gate_ticket *ticket) {
 void request_answered(struct request *r) {
     struct connection *c = r->c;
     mutex_lock(&c->lock);
-    if (atomic_fetch_sub(&r->n_awaited, 1) == 1) wake_locked(c);
+    unsigned n_awaited = atomic_fetch_sub(&r->n_awaited, 1);
+    CHECK(n_awaited > 0);
+    if (n_awaited == 1) wake_locked(c);
     mutex_unlock(&c->lock);
 }
 

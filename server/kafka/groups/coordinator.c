@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "kafka/text.h"
@@ -146,6 +147,7 @@ static void answered(struct replica_request *request, const struct replica_reply
 static void ask(struct coordinator *k, enum question question, const struct core_event *event,
                 uint64_t deadline_ms) {
     struct replica *replica = k->port->s->replica;
+    CHECK(k->question == ASKS_NOTHING);
     k->question = question;
     k->change.request = (struct replica_request){.done = answered};
     replog_error err;
@@ -335,6 +337,7 @@ static enum step wait_locked(struct coordinator *k, struct group_request *q,
         if (k->failure.status) request_log_refusal(r, GROUP_LOG, k->failure.text);
         return refuse(q, error);
     }
+    CHECK(!q->is_listed);
     LIST_INSERT_HEAD(&k->requests, q, link);
     q->is_listed = true;
     r->due_ms = q->epoch ? q->until_ms : r->c->now_ms + TICK_MS;

@@ -94,6 +94,7 @@ struct blob *journal_fill(const struct journal *j, size_t *at, uint32_t *n_recor
 }
 
 void journal_committed(struct journal *j, size_t size_bytes) {
+    CHECK(size_bytes <= j->queue.size_bytes);
     j->committed_bytes += size_bytes;
     j->queue.size_bytes -= size_bytes;
     memmove(j->queue.data, j->queue.data + size_bytes, j->queue.size_bytes);

@@ -3,6 +3,7 @@
 #include <search.h>
 #include <stdlib.h>
 
+#include "base/check.h"
 #include "base/array.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/watches.h"
@@ -101,6 +102,7 @@ static struct session_entry *add(struct fetch_session *s, struct slice topic, in
 
 static void forget(struct fetch_session *s, struct session_entry *e) {
     size_t size_bytes = entry_bytes(e->partition.topic);
+    CHECK(s->n > 0 && s->size_bytes >= size_bytes);
     watches_remove(&e->partition.watch);
     (void)tdelete(e, &s->tree, compare);
     move(e, NULL);
@@ -116,6 +118,7 @@ void fetch_session_close(struct connection *c) {
     struct fetch_session *s = c->session;
     if (!s) return;
     while (s->tree) forget(s, *(struct session_entry **)s->tree);
+    CHECK(s->n == 0);
     (void)atomic_fetch_sub(&c->port->session_bytes, s->size_bytes);
     (void)atomic_fetch_sub(&c->port->n_sessions, 1);
     free(s->list);
