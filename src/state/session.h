@@ -86,13 +86,6 @@ enum session_verdict {
     SESSION_GAP,     /* numbers are missing: the next number is *expected */
     SESSION_GONE,    /* a retry whose result was dropped, because the client had acknowledged it */
     SESSION_FULL,    /* the client has not acknowledged SESSION_WINDOW results */
-    /* session_check never returns the other values. The core uses them for refusals that also need
-     * a proof of leadership. */
-    SESSION_ABOVE,      /* the position of a consumer is not committed here */
-    SESSION_NO_LOG,     /* the named log of a request does not exist here */
-    SESSION_NO_TIMER,   /* the timer that a request cancels does not wait here */
-    SESSION_NO_LEASE,   /* an append has a job, and there are no shared consumers */
-    SESSION_OF_PRODUCER /* the batch of a producer does not continue its sequence */
 };
 /* Returns how to handle an append with that number. */
 enum session_verdict session_check(const struct session_table *t, uint64_t session, uint64_t number,

@@ -313,11 +313,20 @@ struct replication {
 
 /* ---- admission.c */
 
-/* The reason why the number of an append is rejected. */
+enum refusal_kind {
+    REFUSAL_OF_SESSION, /* `verdict` has the reason; SESSION_ADMIT: nothing is refused */
+    REFUSAL_ABOVE,      /* the position of a consumer is not committed here */
+    REFUSAL_NO_LOG,     /* the named log of a request does not exist here */
+    REFUSAL_NO_TIMER,   /* the timer that a request cancels does not wait here */
+    REFUSAL_NO_LEASE,   /* an append has a job, and there are no shared consumers */
+    REFUSAL_OF_PRODUCER /* the batch of a producer does not continue its sequence */
+};
+/* A refusal that needs a proof of leadership. */
 struct refusal {
-    enum session_verdict verdict; /* SESSION_ADMIT: the number is not rejected */
+    enum refusal_kind kind;
+    enum session_verdict verdict;
     uint64_t session, number, expected;
-    replog_cause cause; /* only for SESSION_OF_PRODUCER, whose id is `session` */
+    replog_cause cause; /* only for REFUSAL_OF_PRODUCER, whose id is `session` */
 };
 
 /* An append, or a change of the sessions, that waits for its acknowledgement. */

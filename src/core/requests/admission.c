@@ -260,8 +260,8 @@ bool admission_has_memory(struct core *c, uint64_t token, uint64_t size_bytes,
     return true;
 }
 
-void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
-                      struct core_effects *fx) {
+static void refuse_session(struct core *c, uint64_t token, const struct refusal *why,
+                           struct core_effects *fx) {
     switch (why->verdict) {
     case SESSION_UNKNOWN:
         fx_fail_caused(
@@ -298,29 +298,43 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                   "records: open a new session",
                   why->number, why->session);
         break;
-    case SESSION_NO_LOG:
+    default:
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "session %" PRIu64
+                  " has %u unacknowledged results, which is the limit: raise acked_below",
+                  why->session, (unsigned)SESSION_WINDOW);
+    }
+}
+
+void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
+                      struct core_effects *fx) {
+    switch (why->kind) {
+    case REFUSAL_OF_SESSION:
+        refuse_session(c, token, why, fx);
+        break;
+    case REFUSAL_NO_LOG:
         fx_refuse_caused(
             c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_LOG), "there is no log with this name%s",
             why->expected ? " and id: it was deleted" : ": create it with 'replog log create'");
         break;
-    case SESSION_NO_LEASE:
+    case REFUSAL_NO_LEASE:
         fx_refuse(c, fx, token, REPLOG_NOT_FOUND,
                   "the append finishes a job, and this cluster has no shared consumer");
         break;
-    case SESSION_NO_TIMER:
+    case REFUSAL_NO_TIMER:
         fx_refuse_caused(c, fx, token, REPLOG_NOT_FOUND, CAUSE(NO_TIMER),
                          "no records with seq %" PRIu64 " wait in this log: they may have entered "
                          "it, or were cancelled. To end the TTL of a key, write the key again",
                          why->number);
         break;
-    case SESSION_OF_PRODUCER:
+    case REFUSAL_OF_PRODUCER:
         fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, (struct cause){why->cause, 0},
                          "producer %" PRIu64 " has sent sequence %" PRIu64
                          ", and the log expects %" PRIu64 "%s",
                          why->session, why->number, why->expected,
                          why->cause == CAUSE_PRODUCER_FENCED ? " in a later epoch" : "");
         break;
-    case SESSION_ABOVE:
+    case REFUSAL_ABOVE:
         if (why->number <= raft_commit(c->raft) + 1)
             fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "seq %" PRIu64 " is committed now: retry",
                       why->number);
@@ -329,11 +343,6 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                       "seq %" PRIu64 " lies above what is committed, up to %" PRIu64, why->number,
                       raft_commit(c->raft));
         break;
-    default:
-        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
-                  "session %" PRIu64
-                  " has %u unacknowledged results, which is the limit: raise acked_below",
-                  why->session, (unsigned)SESSION_WINDOW);
     }
 }
 
@@ -478,7 +487,7 @@ static bool only_deletes(const struct core_append *a) {
 /* Refuses an append whose lease cannot be checked now. Returns true if it did. */
 static bool lacks_jobs(struct core *c, const struct core_event *event, struct core_effects *fx) {
     if (!upgrade_has_level(c, LEVEL_WORK))
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LEASE}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LEASE}, fx);
     else if (work_check_lease(c, core_append_job(&event->append)) == LEASE_IS_UNKNOWN)
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
                   "the leader has not read the jobs yet: retry");
@@ -515,7 +524,7 @@ static void decide(struct core *c, const struct core_event *event, struct core_e
         if (lacks_result_space(c, event, fx)) return;
     }
     if ((a->flags & BLOCK_LOG) && !core_has_logs(c)) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG}, fx);
         return;
     }
     if ((a->flags & BLOCK_JOB) && lacks_jobs(c, event, fx)) return;
@@ -621,7 +630,7 @@ void admission_open_session(struct core *c, const struct core_event *event,
         !admission_has_space(c, event->token, BLOCK_HEADER_BYTES, false, fx))
         return;
     if (session_owner_is_set(record.owner) && !core_has_logs(c)) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG}, fx);
         return;
     }
     if (record.name.size_bytes > 0 &&

@@ -244,7 +244,7 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     const struct consumer_record *record = event->consumer.record;
     uint64_t next_seq = record->consumer.next_seq, commit_seq = raft_commit(c->raft);
     if (s->hash && !core_has_logs(c)) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG}, fx);
         return false;
     }
     if (upgrade_gate(c, LEVEL_NAMES, "consumers", event->token, NULL, fx) != GATE_OPEN)
@@ -266,7 +266,7 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
         return false;
     }
     if (next_seq > commit_seq + 1) { /* perhaps a newer leader has committed more */
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_ABOVE, .number = next_seq}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_ABOVE, .number = next_seq}, fx);
         return false;
     }
     if ((event->consumer.prepares || event->consumer.prepared_seq) &&

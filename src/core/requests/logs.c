@@ -59,7 +59,7 @@ static bool may_delete(struct core *c, const struct core_event *event, struct lo
                        struct core_effects *fx) {
     const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(event->log.name));
     if (!log || (record->id && record->id != log->state.id)) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id},
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG, .expected = record->id},
                      fx);
         return false;
     }
@@ -88,7 +88,7 @@ static bool may_import(struct core *c, const struct core_event *event, struct co
         return false;
     struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
     if (!log || log->state.id != record->id) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id},
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG, .expected = record->id},
                      fx);
     } else if (catalog_last_data_seq(c, log) > raft_commit(c->raft)) {
         fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE,
@@ -119,7 +119,7 @@ static bool may_set(struct core *c, const struct core_event *event, struct log_r
             record->id = stored->state.id;
         if (!stored || stored->state.id != record->id) {
             reads_refuse(c, event,
-                         &(struct refusal){.verdict = SESSION_NO_LOG, .expected = record->id}, fx);
+                         &(struct refusal){.kind = REFUSAL_NO_LOG, .expected = record->id}, fx);
             return false;
         }
     }
@@ -151,7 +151,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
     if (!admission_leads(c, event->token, fx)) return false;
     if (record->change == LOG_IMPORT && !may_import(c, event, fx)) return false;
     if (record->change != LOG_CREATE && !core_has_logs(c)) {
-        reads_refuse(c, event, &(struct refusal){.verdict = SESSION_NO_LOG}, fx);
+        reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG}, fx);
         return false;
     }
     if (record->seq > raft_commit(c->raft)) {

@@ -103,7 +103,7 @@ struct batch_candidate {
 static void refuse_sequence(struct core *c, const struct batch_candidate *k, replog_cause cause,
                             struct core_effects *fx) {
     const struct producer_batch *numbers = &k->event->append.batch->numbers;
-    const struct refusal why = {.verdict = SESSION_OF_PRODUCER,
+    const struct refusal why = {.kind = REFUSAL_OF_PRODUCER,
                                 .session = numbers->producer_id,
                                 .number = numbers->first_sequence,
                                 .expected = k->producer.state.next_sequence,
@@ -290,7 +290,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     }
     k.log = catalog_find(c, k.part.log);
     if (!k.log || k.log->state.id != a->batch->log_id) {
-        const struct refusal why = {.verdict = SESSION_NO_LOG, .expected = a->batch->log_id};
+        const struct refusal why = {.kind = REFUSAL_NO_LOG, .expected = a->batch->log_id};
         if (k.part.producer)
             first_batches_refuse(&c->producers.first, k.part.log, &a->batch->numbers, c->now_ms);
         reads_refuse(c, event, &why, fx);

@@ -194,7 +194,7 @@ void reads_asked(struct core *c, struct core_peer *p, uint64_t context, struct c
 /* ---- Answers */
 
 static bool is_refusal(const struct read_wait *r) {
-    return r->refusal.verdict != SESSION_ADMIT;
+    return r->refusal.kind != REFUSAL_OF_SESSION || r->refusal.verdict != SESSION_ADMIT;
 }
 
 static void answer_peer(struct core *c, const struct read_wait *r, bool ok, uint64_t seq,

@@ -211,7 +211,7 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
     if (s->error.status != REPLOG_OK) {
         fx_refuse(c, fx, w->token, REPLOG_UNAVAILABLE, "the leader cannot read its timers: retry");
     } else if (!log || log->state.id != k->log_id || !k->timer.timer_seq) {
-        struct refusal why = {.verdict = log ? SESSION_NO_TIMER : SESSION_NO_LOG, .number = k->seq};
+        struct refusal why = {.kind = log ? REFUSAL_NO_TIMER : REFUSAL_NO_LOG, .number = k->seq};
         reads_refuse(c, &(struct core_event){.token = w->token, .deadline_ms = w->deadline_ms},
                      &why, fx);
     } else if (admission_has_space(c, w->token, s->early.records.size_bytes, s->fires_early, fx)) {
