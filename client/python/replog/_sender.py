@@ -19,6 +19,7 @@ OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
 MAX_LOGS = 16384
 FRAME_BYTES = 4  # at most, for the tag and the length of an append in a bundle
+# grpcio reports a proxy's HTTP 413 as UNKNOWN, and has that number only in its text.
 HTTP_TOO_LARGE = re.compile(r"status\D{1,8}413\b")
 TAKEN_OVER = "was taken over by another client, or has ended: stop appending"
 
