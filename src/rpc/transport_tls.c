@@ -158,6 +158,8 @@ static void explain(const struct tls_stream *s, char *text, size_t size_bytes) {
         explain_certificate(s, verified, text, size_bytes);
     else if (alert)
         explain_alert(s, alert, text, size_bytes);
+    else if (code && !ERR_reason_error_string(code))
+        (void)snprintf(text, size_bytes, "TLS: error %lx of OpenSSL", code);
     else if (code)
         (void)snprintf(text, size_bytes, "TLS: %s", ERR_reason_error_string(code));
     else
