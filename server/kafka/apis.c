@@ -1,5 +1,8 @@
 #include "server/kafka/apis.h"
 
+#include <fnmatch.h>
+#include <stdio.h>
+
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/sasl.h"
@@ -102,6 +105,20 @@ static void list_features(struct request *r, uint32_t level) {
     }
 }
 
+enum { METADATA_WITHOUT_IDS = 9 };
+
+/* Recognizes librdkafka 2.4 to 2.9, which crashes or spins after the id of a topic has changed. A
+ * binding reports either that library's version, or its own version followed by "rdkafka-2.8.0". */
+static bool breaks_with_topic_ids(const struct kafka_api_versions_request *in) {
+    const struct slice name = in->client_software_name, version = in->client_software_version;
+    char text[128];
+    if (!name.data || !version.data) return false;
+    (void)snprintf(text, sizeof text, "%.*s-%.*s", (int)name.size_bytes, (const char *)name.data,
+                   (int)version.size_bytes, (const char *)version.data);
+    return fnmatch(strstr(text, "rdkafka-") ? "*rdkafka-2.[4-9].*" : "confluent-kafka-*-2.[4-9].*",
+                   text, 0) == 0;
+}
+
 /* While a member may run version 0.6, all offer its versions: some clients ask only one broker.
  * OffsetForLeaderEpoch is added, because franz-go sends it to all brokers once any offers it.
  *
@@ -115,6 +132,9 @@ enum step api_versions_begin(struct request *r) {
     out->api_keys.n = 0;
     for (const struct api *api = apis; api < apis + N_APIS; api++) {
         int64_t version = view.supports_epochs ? api->highest_version : api->old_version;
+        if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS &&
+            breaks_with_topic_ids(r->in))
+            version = METADATA_WITHOUT_IDS;
         if (version >= 0 && (!out->error_code || api == r->api))
             out->api_keys.items[out->api_keys.n++] = (struct kafka_api_range){api->key, 0, version};
     }

@@ -138,3 +138,16 @@ def test_new_versions_wait_for_the_last_member(t):
     equal(leader_epoch(connect(c), "a"), -1, "the epoch, while the members can go back")
     c.cli("upgrade").ok()
     check(leader_epoch(connect(c), "a") > 0, "the topic has an epoch")
+
+
+def test_clients_that_break_with_a_new_topic_id_get_no_ids(t):
+    k = connect(kafka_cluster(t))
+    for name, version, highest in (
+            ("librdkafka", "2.4.0", 9), ("librdkafka", "2.3.0", 12), ("librdkafka", "2.10.0", 12),
+            ("librdkafka", "2.40.0", 12), ("confluent-kafka-go", "2.8.0", 9),
+            ("confluent-kafka-python", "1.7.0-rdkafka-2.8.0", 9), ("a" * 500, "2.8.0", 12),
+            ("confluent-kafka-python", "2.8.0-rdkafka-2.12.0", 12),
+            ("apache-kafka-java", "2.8.0", 12)):
+        apis = call(k, "ApiVersions", 3, client_software_name=name, client_software_version=version)
+        equal([api.max_version for api in apis.api_keys if api.api_key == wire.METADATA], [highest],
+              f"the version of Metadata for {name} {version}")
