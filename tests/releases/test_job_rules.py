@@ -143,7 +143,10 @@ def test_old_and_new_leaders_take_over_each_others_jobs(t: Test) -> None:
     head = many.named("host:1").one()
     equal(many.finish(1), new, "the job after the blocked ones")
     short.add(3)
-    passed = next(short.named("host:1").batches(3))
+    leases, replies = {}, short.named("host:1").batches(30)
+    while len(leases) < 3:  # one reply may have fewer
+        leases |= {job.record.seq: job for job in next(replies)}
+    passed = [*leases.values()]
     short.await_expiry()
     fails(lambda: many.set(paused=True), "FAILED_PRECONDITION")
     many.named("host:1").release([head], reason="is not stored")
