@@ -13,7 +13,7 @@ usage() {
     echo "  --short-tests  also what tests/run.sh needs"
     echo "  --ci-tests     also what tests/run.sh --ci needs"
     echo "  --tests        all of these, and what tests/run.sh --long needs;"
-    echo "                 nginx and HAProxy are only unpacked, into ~/.cache/replog-tests;"
+    echo "                 nginx, HAProxy and containerd are only unpacked, into ~/.cache/replog-tests;"
     echo "                 so are moto and, if there is micromamba, MinIO, SeaweedFS and rclone"
     echo "  --bench        also what tests/bench/run.sh needs"
     echo "  --list         print the names and install nothing"
@@ -38,7 +38,8 @@ long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation
     python3-matplotlib libgrpc++-dev libprotobuf-dev protobuf-compiler-grpc
     golang-go protoc-gen-go protoc-gen-go-grpc golang-google-grpc-dev golang-google-protobuf-dev
     libclang-rt-dev e2fsprogs xfsprogs mount nftables
-    lintian systemd-container podman podman-compose netavark aardvark-dns iptables runc curl)
+    lintian systemd-container podman podman-compose netavark aardvark-dns iptables runc curl
+    containernetworking-plugins)
 bench=(git curl util-linux iproute2 valgrind maven libraft-dev libuv1-dev libsqlite3-dev
     python3-pip python3-matplotlib chromium chromium-driver python3-selenium)
 packages=(debhelper)
@@ -70,7 +71,7 @@ for arg in "$@"; do
         wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${ci_tests[@]}" "${long_tests[@]}"
             "${packages[@]}" "${image[@]}")
         want_releases
-        unpacked=(nginx haproxy)
+        unpacked=(nginx haproxy containerd)
         ;;
     --bench) wanted+=("${unit_tests[@]}" "${short_tests[@]}" "${bench[@]}") ;;
     --list) list_only=1 ;;

@@ -15,7 +15,8 @@ import verdict
 from report import Report, logs_in, name_of
 
 HERE = pathlib.Path(__file__).resolve().parent
-LIMIT_S = {"cluster": 240, "crossings": 900, "releases": 600, "packages": 900, "torture": 400}
+LIMIT_S = {"cluster": 240, "crossings": 900, "releases": 600, "packages": 900, "torture": 400,
+           "kubernetes": 2400}
 FULL_LIMIT_S = 1800  # for torture with --full
 GRACE_S = 60  # after the limit, to save the evidence
 

@@ -1,3 +1,4 @@
+# Rendered by deploy/helm/render.sh.
 # A node is drained of a member only while all other members are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget

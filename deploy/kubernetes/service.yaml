@@ -1,3 +1,4 @@
+# Rendered by deploy/helm/render.sh.
 # Gives each pod a name that outlasts its address: replog-1.replog.NAMESPACE.svc.
 apiVersion: v1
 kind: Service

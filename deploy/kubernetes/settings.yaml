@@ -1,3 +1,4 @@
+# Rendered by deploy/helm/render.sh.
 # The settings that all members share. `replogd --help` lists further ones.
 apiVersion: v1
 kind: ConfigMap
@@ -15,7 +16,12 @@ data:
     tls_ca = /etc/replog/tls/ca.crt
     tls_cert = /etc/replog/tls/tls.crt
     tls_key = /etc/replog/tls/tls.key
+    access = /etc/replog/settings/access.conf
     # kafka_listen = [::]:9092
     # archive = s3://BUCKET/PREFIX
     # archive_credentials = /etc/replog/s3/credentials
     # local_bytes = 6G
+  access.conf: |
+    [certificates]
+    [tokens]
+    [logs]

@@ -1,4 +1,5 @@
-# The members. docs/operate/containers.md creates the secret replog-tls, and then the cluster.
+# Rendered by deploy/helm/render.sh.
+# The members. docs/operate/kubernetes.md creates their secret, and then the cluster.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -21,6 +22,8 @@ spec:
     metadata:
       labels:
         app.kubernetes.io/name: replog
+      annotations:
+        checksum/settings: c5342e070a1dbf903083281e2a0f639182b38c49ee0a2dbbc6ee04eecdd779fa
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -84,10 +87,12 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 2
             failureThreshold: 2
-          # No limit for the processor: a throttled leader misses its heartbeats.
           resources:
-            requests: {cpu: 500m, memory: 1Gi}
-            limits: {memory: 2Gi}
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: 500m
+              memory: 1Gi
           securityContext:
             readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false

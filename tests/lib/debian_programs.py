@@ -20,6 +20,7 @@ PACKAGES = {
     "promtool": ("prometheus", "promtool"),
     "nginx": ("nginx",),  # has the program of nginx-light, which only adds a module
     "haproxy": ("haproxy",),
+    "containerd": ("containerd",),
 }
 
 

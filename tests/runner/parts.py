@@ -158,7 +158,10 @@ def quickstart(steps):
             result.text = found[1]
 
 
-def packages(steps):
+def build_packages(steps):
+    """Builds the packages and the image once in a run. Returns true if the packages exist."""
+    if "packages" in _built:
+        return True
     if not shutil.which("dpkg-buildpackage"):
         skip(steps, "no dpkg-buildpackage")
     elif steps.single("package", 900, ["bash", "deploy/package.sh", "--no-install"]):
@@ -166,7 +169,19 @@ def packages(steps):
             steps.single("image", 600, ["bash", "deploy/image.sh", "--no-install"])
         else:
             skip(steps, "the image needs root")
+        _built.add("packages")
+    return "packages" in _built
+
+
+def packages(steps):
+    if build_packages(steps):
         pytest("packages", 2)(steps)
+
+
+def kubernetes(steps):
+    """The proxies are for micromamba and apt. The clusters do not inherit them."""
+    if build_packages(steps):
+        pytest("kubernetes", 2, variables=PROXIES)(steps)
 
 
 def pip(steps):
@@ -286,6 +301,7 @@ PARTS = {
     "node-oldest": Part("the oldest Node", "release", with_version("nodejs=18", NODE_TESTS)),
     "node-newest": Part("the newest Node", "release", with_version("nodejs", NODE_TESTS)),
     "packages": Part("Debian packages and the container image", "release", packages),
+    "kubernetes": Part("the Helm chart on real Kubernetes", "release", kubernetes),
     "debian-12": Part("the README's commands in a fresh Debian 12", None, fresh_debian),
     "debian-13": Part("the README's commands in a fresh Debian 13", None, fresh_debian),
     "torture": Part("torture", "release", pytest("torture", 2)),

@@ -1,0 +1,12 @@
+# A node is drained of a member only while all other members are ready.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ .Release.Name }}
+  labels:
+    {{ include "replog.label" . }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      {{ include "replog.label" . }}
