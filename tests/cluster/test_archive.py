@@ -257,6 +257,15 @@ def test_bases_that_vanish_are_a_finding(t):
     check("the backup ends before that time" in result.text, str(result))
 
 
+def test_a_lost_disk_is_not_blamed_on_the_archive(t):
+    c = t.cluster(3, options(place(t)), calm=True)
+    (lost := c.others(leader := c.leader())[0]).kill()
+    shutil.rmtree(lost.dir)
+    lost.start()
+    wait(lambda: "has an empty directory" in c.cli("archive", "enable", at=leader).fails().text, 5,
+         "the refusal names the lost disk", 0.3)
+
+
 def test_all_members_need_the_same_place_and_no_other_cluster(t):
     where = place(t)
     c = t.cluster(2, options(where), start=False, calm=True)

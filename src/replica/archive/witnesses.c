@@ -21,6 +21,9 @@ static void answered(struct inspect_call *call, const struct member_report *repo
     if (!report || report->id != k->id)
         error_set(&k->error, REPLOG_DEADLINE_EXCEEDED,
                   "does not answer: start or remove it, or check its way to the archive");
+    else if (report->archive_error[0] && !report->cluster_id) /* absent, like a silent member */
+        error_set(&k->error, REPLOG_DEADLINE_EXCEEDED,
+                  "has an empty directory: run 'replog member replace' if it has lost its disk");
     else if (report->archive_error[0])
         error_set(&k->error, REPLOG_UNAVAILABLE, "cannot read it: %s", report->archive_error);
     else if (report->archive_marker != k->all->marker)
