@@ -1,5 +1,5 @@
-"""Connects the suites cluster, crossings, releases, packages and torture to pytest. Each test has
-its own process group, directory and time limit. README.md has the commands."""
+"""Connects the suites in LIMIT_S to pytest. Each test has its own process group, directory and time
+limit. README.md has the commands."""
 
 import fnmatch
 import inspect
@@ -16,7 +16,7 @@ from report import Report, logs_in, name_of
 
 HERE = pathlib.Path(__file__).resolve().parent
 LIMIT_S = {"cluster": 240, "crossings": 900, "releases": 600, "packages": 900, "torture": 400,
-           "kubernetes": 2400}
+           "kubernetes": 2400, "soak": 900}
 FULL_LIMIT_S = 1800  # for torture with --full
 GRACE_S = 60  # after the limit, to save the evidence
 
@@ -31,7 +31,8 @@ def pytest_addoption(parser):
     add("--only", action="append", default=[], metavar="NAME",
         help="run the test with exactly this name, such as basic.one_node; can be repeated")
     add("--minutes", type=float, default=0,
-        help="torture: the time that tests of any length share; also adds the long tests")
+        help="torture: the time that tests of any length share; also adds the long tests. "
+             "soak: its duration")
     add("--full", action="store_true", help="torture: try every case instead of a sample")
 
 
@@ -118,6 +119,8 @@ def pytest_collection_modifyitems(config, items):
         if hasattr(function, "SHORT_S"):
             item.seconds = (function.SHARE * share_s if share_s
                             else function.SHORT_S * min(harness.SLOW, 2))
+        elif suite == "soak":
+            item.seconds = option.minutes * 60
         limit_s = FULL_LIMIT_S if option.full else LIMIT_S[suite]
         if marker := item.get_closest_marker("timeout"):
             limit_s = marker.args[0]

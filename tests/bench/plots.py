@@ -1,4 +1,4 @@
-"""Draws figures as bars, in SVG."""
+"""Draws figures as bars or lines, in SVG."""
 
 import io
 from statistics import median
@@ -15,6 +15,11 @@ OURS, DURABLE, NOT_DURABLE = "#1f6feb", "#8c959f", "#d0d7de"
 
 def colour(system: str) -> str:
     return OURS if system == Replog.title else NOT_DURABLE if "no fsync" in system else DURABLE
+
+
+def as_svg(figure: Figure) -> str:
+    figure.savefig(out := io.StringIO(), format="svg", metadata={"Date": None, "Creator": None})
+    return out.getvalue()
 
 
 def draw(panels: dict[str, dict[str, list[float]]], title: str) -> str:
@@ -36,5 +41,18 @@ def draw(panels: dict[str, dict[str, list[float]]], title: str) -> str:
             axes.tick_params(left=False, bottom=False, labelbottom=False)
             axes.spines[["top", "right", "bottom"]].set_visible(False)
         all_axes[0].invert_yaxis()
-        figure.savefig(out := io.StringIO(), format="svg", metadata={"Date": None, "Creator": None})
-    return out.getvalue()
+        return as_svg(figure)
+
+
+def draw_lines(panels: dict[str, dict[str, list[tuple[float, float]]]], x_label: str) -> str:
+    """Returns panels of named lines, one below the other. Times in ms get a logarithmic scale."""
+    with matplotlib.rc_context(STYLE):
+        figure = Figure(figsize=(9.5, 2.2 * len(panels)), layout="constrained")
+        for axes, (title, lines) in zip(figure.subplots(len(panels), sharex=True), panels.items()):
+            for name, points in lines.items():
+                axes.plot(*zip(*points), label=name, linewidth=0.8)
+            axes.set_title(title, loc="left", fontsize=9)
+            axes.set(**{"yscale": "log"} if title.endswith(" ms") else {"ylim": (0, None)})
+            axes.legend(loc="upper left", bbox_to_anchor=(1, 1), frameon=False)
+        axes.set_xlabel(x_label)
+        return as_svg(figure)

@@ -14,7 +14,7 @@ import time
 import schedule
 import steps
 from hunt import SHARES, hunt
-from parts import CI_TARGETS, PARTS, RUNS, TARGETS
+from parts import CI_TARGETS, PARTS, RUNS, SOAK_MINUTES, TARGETS, soak
 from results import FAILED, FLAKY, Result, closing_line, findings, having, summary
 
 # The option of deploy/packages.sh for each run. Each includes the earlier ones.
@@ -34,6 +34,7 @@ def make_parser():
         runs.add_argument(f"--{run}", dest="run", action="store_const", const=run, help=text)
     runs.add_argument("--hunt", type=float, metavar="MINUTES",
                       help=f"search for new bugs with fresh seeds, in {', '.join(SHARES)}")
+    runs.add_argument("--soak", type=int, metavar="MINUTES", help="the part soak, for that time")
     add = parser.add_argument
     add("--failed", action="store_true", help="only what failed, or did not end, the last time")
     add("--seed", type=int, metavar="N", help="another seed for cluster tests, torture and fuzzers")
@@ -49,6 +50,11 @@ def select(parser, options):
         known = SHARES
         if not options.hunt > 0 or options.failed or options.seed is not None:
             parser.error("--hunt needs more than 0 minutes, and takes neither --failed nor --seed")
+    if options.soak is not None:
+        if options.soak < SOAK_MINUTES or options.failed or options.names:
+            parser.error(f"--soak needs at least {SOAK_MINUTES} minutes, and takes neither "
+                         "--failed nor parts")
+        PARTS["soak"], options.names = soak(options.soak), ["soak"]
     for name in options.names:
         part, _, test = name.partition(":")
         if part not in known:

@@ -46,6 +46,7 @@ WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", *(f"test_wal_{name}" fo
     "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
 SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
+SOAK_MINUTES = 3  # in --long, and the least for --soak
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # For pip and apt. main.py removes them from the environment of the tests.
 PROXIES = {name: value for name, value in os.environ.items() if name.lower().endswith("_proxy")}
@@ -133,6 +134,17 @@ def pytest(suite, workers, *selection, tests=(), sanitizer=None, variables=None)
                    "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
         steps.suite(5400 if "long" in selection else 2400, argv, env=env)
     return run
+
+
+def soak(minutes: float) -> Part:
+    def run(steps: Steps) -> None:
+        steps.suite(1200 + 120 * minutes, [*PYTEST, "tests/soak", f"--minutes={minutes}",
+                                           *(f"--only={name}" for name in steps.tests),
+                                           *seed_option(steps)])
+        for result in steps.results:
+            result.details.append(" ".join([f"replay: tests/run.sh --soak {minutes:g}",
+                                            *seed_option(steps)]))
+    return Part("all features at once, with faults", "release", run)
 
 
 def lint(*checks):
@@ -305,6 +317,7 @@ PARTS = {
     "debian-12": Part("the README's commands in a fresh Debian 12", None, fresh_debian),
     "debian-13": Part("the README's commands in a fresh Debian 13", None, fresh_debian),
     "torture": Part("torture", "release", pytest("torture", 2)),
+    "soak": soak(SOAK_MINUTES),
     "fuzz": Part("fuzzers", None, fuzz),
     "wal-asan": Part("the slowest unit tests under AddressSanitizer and UBSan", "asan",
                      ctest("build-asan", tests=SLOW_WITH_ASAN)),

@@ -1,0 +1,45 @@
+"""The checks of the soak test notice each kind of error."""
+
+from gauges import DISK, FILES, MEMORY, P99, Gauges
+from harness import Failure, Loss
+from ledger import ABORTED, COLD_KEYS, KEYS, Cursor, Stream
+from pytest import raises
+
+
+def test_each_wrong_history_is_a_loss(t):
+    def read(*events):
+        cursor = Cursor("reader", s)
+        for event in events:
+            event(cursor) if callable(event) else cursor.see(s.number_of(*event))
+        cursor.check_complete()
+
+    s = Stream("s")
+    s.sent = s.acknowledged = 3
+    a, b, c, unsent = map(s.record, range(4))
+    assign, commit = Cursor.assign, lambda cursor: cursor.commit(1)
+    read(a, commit, b, assign, b, c)
+    for word, *events in (("lost", a, c), ("lost", a, b), ("lost", b, c), ("lost", a, assign, c),
+                          ("doubled", a, b, b, c), ("doubled", a, commit, assign, a, b, c),
+                          ("reordered", a, c, b), ("aborted", a, (b[0], ABORTED), b, c),
+                          ("changed", a, (b[0], b[1][:-1]), c), ("changed", a, b, c, unsent),
+                          ("changed", Stream("other").record(0), b, c), ("misplaced", (*a, 1))):
+        raises(Loss, read, *events).match(word)
+
+
+def test_each_wrong_compaction_is_a_loss(t):
+    s, end = Stream("s", has_tombstones=True), 3 * KEYS
+    kept = {*range(COLD_KEYS), *range(end - KEYS, end)}
+    tombstone = max(n for n in kept if not s.record(n)[1])
+    s.check_compacted(sorted(kept - {tombstone} | {KEYS}), end)
+    for odd in (kept - {1}, kept - {end - 1}, kept - {tombstone} | {tombstone - KEYS}, [1, *kept]):
+        raises(Loss, s.check_compacted, sorted(odd), end)
+
+
+def test_growth_and_stalls_fail(t):
+    for title in (MEMORY, DISK, FILES, P99):
+        (g := Gauges()).panels[title]["member 1"] = points = [*enumerate((10, 100, 100, 109))]
+        g.check_level(4)
+        points[3] = 3, 111
+        raises(Failure, g.check_level, 4).match(title)
+    g.check_progress({"busy": 1, "idle": 1}, 0, 10)
+    raises(Failure, g.check_progress, {"busy": 2, "idle": 1}, 10, 10).match("idle: stalled")

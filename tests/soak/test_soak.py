@@ -1,0 +1,112 @@
+"""All features at once for --minutes, with a fault or an operator's action about every minute."""
+
+import json
+import math
+import os
+import pathlib
+import random
+import time
+
+import archives
+from actions import Actions
+from certificates import Certificates
+from common import check_alive, check_said, verify
+from gauges import Gauges, memory_limit_mib
+from harness import check
+from kafka_clusters import add_port, bootstrap
+from s3_servers import BUCKET, S3Server
+from traffic import BOOKS, COMPACTED, GRANTS, LANES, PATIENCE_S, TOPICS, Traffic
+
+LEAST_MINUTES = 3  # retention and compaction need this time
+LEVEL_MINUTES = 120  # a shorter run is still filling its buffers in the second quarter
+SAMPLE_S = 5
+
+
+def draw_plan(minutes):
+    """Returns actions with their members. From an hour on, all quarters have the same ones."""
+    n, repeats = len(Actions.NAMES), 4 if minutes >= 60 else 1
+    return [(name, random.choice((2, 3))) for _ in range(math.ceil(minutes / repeats / n))
+            for name in random.sample(Actions.NAMES, n)] * repeats
+
+
+def start_cluster(t, keys, retention_s):
+    """Only the limits for the disk are smaller than their defaults."""
+    keys.tls("client", "app", "--role", "append").ok()
+    (access := pathlib.Path(t.dir, "access.conf")).write_text(f"[logs]\napp = {GRANTS}\n")
+    os.environ["AWS_CA_BUNDLE"], age = keys.path("ca.crt"), f"{retention_s}s"
+    c = t.cluster(3, [*archives.place(t, S3Server(t.dir, "minio", keys).location),
+                      "--access", str(access), "--retain-ms", age, "--transactional-id-ms", age,
+                      "--segment-bytes", "8M", "--local-bytes", f"{retention_s * 100}K"],
+                  start=False, tls=keys)
+    for node in c.nodes:
+        add_port(node).extra += ["--rack", str(node.id)]
+    c.start().ready()
+    c.cli("archive", "enable", "--keep-ms", f"{retention_s // 2}s").ok()
+    for topic in (*TOPICS, *BOOKS):
+        settings = ([f"retention.ms={age}"] if topic not in COMPACTED else [
+            "cleanup.policy=compact", "max.compaction.lag.ms=10s", f"delete.retention.ms={age}"])
+        c.cli("topic", "create", topic, "--partitions", len(LANES),
+              *(f"--config={setting}" for setting in settings)).ok()
+    return c
+
+
+def watch(c, traffic, gauges, limit_mib):
+    while not traffic.ended.wait(SAMPLE_S) and traffic.is_writing:
+        gauges.sample(c.nodes, f"{c.test.dir}/minio/data/{BUCKET}", traffic.latencies)
+        gauges.check_progress(traffic.progress(), time.monotonic(), PATIENCE_S)
+        check(gauges.peak_mib <= limit_mib, f"memory is {gauges.peak_mib} MiB, limit {limit_mib}")
+
+
+def report(out, gauges, minutes):
+    from plots import draw_lines  # only this needs Matplotlib
+    out.with_suffix(".json").write_text(json.dumps(gauges.panels))
+    out.with_suffix(".svg").write_text(draw_lines(gauges.panels, "minutes"))
+    for name, values in gauges.quarters(minutes).items():
+        print(f"{name:30}", *(f"{value:8.1f}" for value in values))
+    print(f"peak of memory: {gauges.peak_mib:.0f} MiB; plots: {out}.svg")
+
+
+def test_everything_at_once(t, pytestconfig):
+    minutes, limit_mib = max(pytestconfig.option.minutes, LEAST_MINUTES), memory_limit_mib()
+    plan, keys = draw_plan(minutes), Certificates(t).for_cluster()
+    retention_s = 300 if minutes >= LEVEL_MINUTES else 120
+    c = start_cluster(t, keys, retention_s)
+    (actions := Actions(c, keys)).lead(c[1])
+    traffic, gauges = Traffic(c, bootstrap(c), keys, retention_s), Gauges()
+    out = pathlib.Path(t.replog).parents[1] / "soak"
+
+    def run_until(step):
+        while True:
+            traffic.raise_errors()
+            check_alive(c.nodes)
+            if time.monotonic() >= gauges.began + 60 * minutes * step / len(plan):
+                return
+            time.sleep(0.5)
+
+    try:
+        traffic.begin()
+        traffic.start(watch, c, traffic, gauges, limit_mib)
+        with open(f"{t.dir}/actions.log", "w", buffering=1) as log:
+            for step, (name, member) in enumerate(plan):
+                run_until(step + 0.5)
+                print(time.strftime("%T", time.gmtime()), name, member, file=log)
+                actions.run(name, c[member])
+        run_until(len(plan))
+        check(archives.status(c)["archived_bytes"], "no records have moved to the archive")
+        traffic.drain()
+    finally:
+        traffic.ended.set()
+        report(out, gauges, minutes)
+    print(f"{sum(s.acknowledged for lanes in traffic.streams.values() for s in lanes)} records "
+          f"accounted for, through {len(plan)} actions\n{dict(traffic.counts)}")
+    check(all(p["start"] for p in actions.cli("topic", "describe", "events")[0]["partitions"]),
+          "retention has dropped nothing")
+    check(min(traffic.compacted.values()) > 0, f"too little is compacted: {traffic.compacted}")
+    actions.cli("verify")
+    archives.check_is_sound(c)
+    c.stop()
+    for node in c.nodes:
+        verify(t, node.dir)
+    check_said(c.nodes, "majority_lost")
+    if minutes >= LEVEL_MINUTES:
+        gauges.check_level(minutes)
