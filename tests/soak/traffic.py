@@ -201,7 +201,9 @@ class Traffic:
     def audit(self, topic, cursors):
         """Reads a compacted topic from its beginning."""
         for _, lane in zip(self.ticks(LIFE_S), itertools.cycle(LANES)):
-            with self.consumer("unused", {"enable.partition.eof": True}) as consumer:
+            # librdkafka reports the end only after an empty fetch, so that must not await a write.
+            settings = {"enable.partition.eof": True, "fetch.wait.max.ms": 5}
+            with self.consumer("unused", settings) as consumer:
                 least_end = cursors[lane].next
                 consumer.assign([self.k.TopicPartition(topic, lane, self.k.OFFSET_BEGINNING)])
                 numbers = [*itertools.takewhile(lambda n: n is not None, (
