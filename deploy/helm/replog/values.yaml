@@ -39,7 +39,7 @@ kafka:
     type: LoadBalancer
     # Of each Service, also with {member}.
     annotations: {}
-    # The networks that a load balancer admits. Empty: all.
+    # The networks that a load balancer admits. Empty: all. Its node ports need a firewall.
     sourceRanges: []
 
 archive:

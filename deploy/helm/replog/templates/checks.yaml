@@ -11,6 +11,8 @@
 {{- range $name, $_ := .Values.settings }}
   {{- if hasKey $values $name }}
     {{- fail (printf "settings.%s belongs to the chart: use the value %s" $name (get $values $name)) }}
+  {{- else if has $name (list "insecure" "trial") }}
+    {{- fail (printf "settings.%s is unsafe in production: remove it, or try replog in one container" $name) }}
   {{- else if has $name (list "id" "listen" "advertise" "http" "dir" "config") }}
     {{- fail (printf "settings.%s belongs to the chart: remove it" $name) }}
   {{- end }}

@@ -1,4 +1,4 @@
-{{- $labels := merge (include "replog.label" . | fromYaml) .Values.monitoring.labels }}
+{{- $labels := merge (include "replog.label" . | fromYaml) (.Values.monitoring.labels | default dict) }}
 {{- if .Values.monitoring.podMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
@@ -19,7 +19,7 @@ spec:
         serverName: {{ .Release.Name }}-1.{{ .Release.Name }}.{{ .Release.Namespace }}.svc
         ca:
           secret:
-            name: {{ include "replog.tlsSecret" . }}
+            name: {{ include "replog.tlsSecret" . | toYaml }}
             key: ca.crt
       # The alerts and the dashboard need these labels. A pod's name outlasts its address.
       relabelings:

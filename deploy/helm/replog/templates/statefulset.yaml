@@ -23,7 +23,7 @@ spec:
         {{ include "replog.label" . }}
       annotations:
         {{- $sum := dict "checksum/settings" (include "replog.settings" . | sha256sum) }}
-        {{- merge $sum .Values.podAnnotations | toYaml | nindent 8 }}
+        {{- merge $sum (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
       {{- range $name := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
       {{- with get $.Values $name }}
@@ -131,11 +131,11 @@ spec:
             name: {{ .Release.Name }}
         - name: tls
           secret:
-            secretName: {{ include "replog.tlsSecret" . }}
+            secretName: {{ include "replog.tlsSecret" . | toYaml }}
             defaultMode: 0440
         - name: s3
           secret:
-            secretName: {{ .Values.archive.secret | default (printf "%s-s3" .Release.Name) }}
+            secretName: {{ .Values.archive.secret | default (printf "%s-s3" .Release.Name) | toYaml }}
             defaultMode: 0440
             optional: {{ not .Values.archive.secret }}
   volumeClaimTemplates:
