@@ -242,6 +242,10 @@ static void a_pending_offset_does_not_replace_a_later_one(void **state) {
     group_table_release(t, &later, true);
     group_table_release(t, &first, true);
     assert_int_equal(group_table_offset(group_table_find(t, a), a)->stored.offset, later.offset);
+    const struct kafka_pending_offset of_new_log = {a, a, 6, 3, {0}, 1};
+    assert_true(group_table_hold(t, &of_new_log, 1));
+    group_table_release(t, &of_new_log, true);
+    assert_int_equal(group_table_offset(group_table_find(t, a), a)->stored.offset, 3);
     tables_free(all);
 }
 

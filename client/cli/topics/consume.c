@@ -18,7 +18,7 @@ static const char help[] =
     "PARTITION<TAB>OFFSET<TAB>OP<TAB>KEY<TAB>VALUE. Only the records of one partition have an\n"
     "order. It joins and moves no group. If retention overtakes the command, it names the lost\n"
     "offsets, goes on, and ends with OUT_OF_RANGE. It waits for an open transaction if\n"
-    "acknowledged records follow that.\n"
+    "acknowledged records lie behind the transaction.\n"
     "\n"
     "      --follow       waits for new records and partitions, until --limit or an interrupt\n"
     "      --since TIME   begins each partition at its first record with this or a later time,\n"

@@ -292,8 +292,9 @@ void group_table_release(struct group_table *t, const struct kafka_pending_offse
     t->size_bytes -= group_table_pending_bytes(o);
     g->marks.offsets_bytes = journal_mark(t->journal); /* a later leader may lack an abort */
     const struct group_offset *old = group_table_offset(g, o->log);
-    if (!commits || (old && (old->stored.log_id > o->log_id || old->stored.rank >= o->rank)))
-        return;
+    bool is_overtaken = old && (old->stored.log_id == o->log_id ? old->stored.rank >= o->rank
+                                                                : old->stored.log_id > o->log_id);
+    if (!commits || is_overtaken) return;
     t->journal->queue.failed |= !set_offset(t, g, o->log, &stored);
     write_record(t, g, (struct group_record){RECORD_OFFSET, .log = o->log, .offset = stored}, true);
 }

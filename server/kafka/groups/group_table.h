@@ -93,12 +93,12 @@ struct group_marks group_table_marks(const struct group_table *t, struct slice n
 
 /* ---- Offsets in open transactions. Each keeps its group, and counts towards the table's size. */
 
-/* Notes such an offset. Returns false at the limit of groups, or if out of memory. */
+/* Notes a pending offset. Returns false at the limit of groups, or if out of memory. */
 bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o, uint64_t now_ms);
-/* Undoes that. A commit stores the offset unless a later one is stored. Writes no other record. */
+/* Undoes group_table_hold. Only a commit writes a record, unless a later offset is stored. */
 void group_table_release(struct group_table *t, const struct kafka_pending_offset *o, bool commits);
-/* Deletes all such offsets for a log. Returns true if any existed: txn_table_drop_deleted must then
- * follow, as after the deletion of a group with such offsets. */
+/* Deletes the pending offsets for a log. Returns true if any existed: txn_table_drop_deleted must
+ * then follow, as after the deletion of a group with pending offsets. */
 bool group_table_forget_pending(struct named_group *g, struct slice log);
 /* Returns true if an open transaction may change the offset. `g` may be NULL. */
 bool group_table_is_held(const struct named_group *g, struct slice log);

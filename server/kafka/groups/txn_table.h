@@ -28,7 +28,7 @@ struct txn_id {
     uint64_t deadline_ms; /* of the open transaction */
     uint64_t begun_bytes; /* the journal_mark after its BEGIN */
     uint64_t connections[TXN_LANES];
-    uint64_t batch_connection; /* the newest one with a batch of this epoch */
+    uint64_t batch_connection; /* the newest connection with a batch of this epoch */
     bool expects_offsets;      /* the transaction has had AddOffsetsToTxn, or the id was loaded */
     bool may_seek_old_leader;  /* the id was loaded, and has had no TxnOffsetCommit since */
 };
