@@ -388,9 +388,17 @@ static bool is_list(const struct spec *spec) {
     return spec && (spec->kind == KIND_CLUSTER || spec->kind == KIND_JOIN);
 }
 
+/* Returns the list of listeners that the last entry has ended with a comma, or NULL. */
+static const char *open_listeners(const struct file_state *f) {
+    if (!f->last || (f->last->offset != AT(kafka_listen) && f->last->offset != AT(kafka_advertise)))
+        return NULL;
+    const char *list = (const char *)f->options + f->last->offset, *comma = strrchr(list, ',');
+    return comma && !comma[1] ? list : NULL;
+}
+
 static bool continues(void *user, const char *name) {
     const struct file_state *f = user;
-    return is_list(f->last) && !find_spec(name);
+    return open_listeners(f) || (is_list(f->last) && !find_spec(name));
 }
 
 static replog_status set_path(const struct spec *spec, struct options *o,
@@ -431,6 +439,11 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
     f->last = spec;
     if (spec->kind == KIND_JOIN && !goes_on) f->options->join.n_members = 0;
     if (is_list(spec) && !entry->value[0]) return REPLOG_OK; /* it begins on the next line */
+    if (goes_on && open_listeners(f)) {
+        char list[LISTENERS_TEXT_BYTES + 1]; /* set_option refuses a text that fills it */
+        (void)snprintf(list, sizeof list, "%s%s", open_listeners(f), entry->value);
+        return set_option(spec, f->options, list, err);
+    }
     if (spec->kind == KIND_PATH) return set_path(spec, f->options, entry, err);
     return set_option(spec, f->options, entry->value, err);
 }

@@ -404,7 +404,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     } else if (s->lacks_kafka) {
         set_state(
             h, "kafka_port_missing", "warning",
-            "Kafka's clients stop while it leads. Give all members the same listeners in kafka_listen.");
+            "Kafka's clients stop while it leads. Give all members the same listeners in kafka_listen, on free ports.");
         add(h, "Member %" PRIu64 " has no Kafka port", s->lacks_kafka);
         if (s->lacked_listener[0]) add(h, " named %s", s->lacked_listener);
     } else if (s->topic_faults.n_topics) {

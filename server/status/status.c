@@ -279,6 +279,9 @@ static void answer(struct status_op *op) {
                             .topic_faults = logs.topic_faults,
                             .timer_late_ms = logs.all_timers.late_ms,
                             .txn_age_ms = logs.txns[0].age_ms};
+    for (unsigned i = 0; i < op->members.n_members; i++)
+        if (op->answered[i] && op->reports[i].cannot_open_kafka)
+            survey.lacks_kafka = op->reports[i].id;
     compare_listeners(op->s->replica, &op->members, &survey);
     survey.is_upgrade_due = op->view.is_upgrade_due && has_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;

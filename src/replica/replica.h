@@ -199,6 +199,8 @@ uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes);
 /* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because
  * rpc_tls_expiry may wait for a disk. */
 void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s);
+/* Sets whether this member reports that its Kafka port has failed to open again. */
+void replica_set_kafka_failure(struct replica *r, bool has_failed);
 /* Sets whether this member reports that it could not read its access file again. */
 void replica_set_access_file_invalid(struct replica *r, bool is_invalid);
 

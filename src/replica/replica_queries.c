@@ -213,6 +213,10 @@ uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes) {
     return seed_target_bytes(r->seed, total_bytes);
 }
 
+void replica_set_kafka_failure(struct replica *r, bool has_failed) {
+    atomic_store(&r->stats.cannot_open_kafka, has_failed);
+}
+
 void replica_set_certificate_expiry(struct replica *r, uint64_t expires_s) {
     atomic_store(&r->stats.certificate_expires_s, expires_s);
 }

@@ -354,7 +354,7 @@ SSL *tls_connection(struct rpc_tls *tls, bool is_server) {
         SSL_set_accept_state(ssl);
     else
         SSL_set_connect_state(ssl);
-    /* In OpenSSL 3.5, those two allocate the record layer, and hide a failure. This reports it. */
+    /* In OpenSSL 3.5, SSL_set_*_state hides a failed allocation, which SSL_clear repeats. */
     if (SSL_clear(ssl) == 1) return ssl;
     SSL_free(ssl);
     return NULL;

@@ -22,7 +22,7 @@
     N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
     N(priority) N(default_first_seq) T(state) T(problem) T(client_address) N(archive_marker) \
-    T(archive_error) N(adopted_seq)
+    T(archive_error) N(adopted_seq) N(cannot_open_kafka)
 #define ARCHIVE(X) X(condition) X(lag_ms) X(first_time_us) X(archived_bytes) X(local_bytes)
 /* clang-format on */
 

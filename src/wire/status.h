@@ -85,6 +85,7 @@ struct member_report {
     uint64_t archive_marker; /* that of the request, if it was read */
     char archive_error[400]; /* otherwise the reason; empty: from an older version */
     uint64_t adopted_seq;    /* see wal_adopted_seq */
+    bool cannot_open_kafka;
 };
 void inspect_encode_reply(struct buffer *out, const struct member_report *report);
 bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member_report *report);

@@ -1,5 +1,8 @@
 """Tests members with several listeners for Kafka's clients, and the member for trials."""
 
+import pathlib
+import socket
+
 import pytest
 
 from harness import becomes, check, equal, free_port, wait
@@ -62,6 +65,28 @@ def test_a_client_learns_the_addresses_of_its_listener(t):
     leader.start()
     for port in other.ports.values():
         wait(lambda p=port: not is_closed(lambda: brokers(p)), 20, "it opens again")
+
+
+def test_a_member_whose_port_was_taken_is_not_healthy(t):
+    healthy_disk(t)
+    c = t.cluster(2, start=False, calm=True)
+    for node in c.nodes:
+        add_port(node)
+    c.start().ready()
+    c[1].kill()
+    wait(lambda: is_closed(lambda: Connection(c[2].kafka_port)), 20, "the port closes")
+    with socket.create_server(("127.0.0.1", c[2].kafka_port)):
+        c[1].start()
+        wait(lambda: "Member 2 has no Kafka port" in str(c.status()["health"]), 20, "the warning")
+    wait(lambda: "Healthy" in str(c.status()["health"]), 20, "the end of the warning")
+
+
+def test_a_list_continues_after_a_comma(t):
+    path, port = pathlib.Path(t.dir, "replogd.conf"), free_port()
+    path.write_text(f"[replogd]\nkafka_listen = 127.0.0.1:{free_port()},\n  rack=127.0.0.1:{port}\n"
+                    "kafka_advertise = a.invalid:1,\n  rack = b.invalid:2\nrack = c\n")
+    t.cluster(1, ["--config", str(path)])
+    equal(brokers(port), {1: ("b.invalid", 2)}, "the address of the second listener")
 
 
 def test_each_listener_has_tls_and_rights(t):

@@ -58,7 +58,9 @@ static replog_status listen_locked(struct entrance *e, replog_error *err) {
 static void open_locked(struct entrance *e) {
     struct logger *log = &e->chore.port->s->log;
     replog_error err;
-    if (listen_locked(e, &err) == REPLOG_OK)
+    bool has_opened = listen_locked(e, &err) == REPLOG_OK;
+    replica_set_kafka_failure(e->chore.port->s->replica, !has_opened);
+    if (has_opened)
         log_event(log, LOG_INFO, "kafka_port_opened");
     else
         log_problem(log, LOG_ERROR, "kafka_port_closed", log_text("reason", err.text));

@@ -88,6 +88,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                      .config_seq = v.config_seq,
                                      .is_lagging = !v.is_current || v.is_behind,
                                      .is_seeding = v.is_seeding};
+    report->cannot_open_kafka = replica_stats(r)->cannot_open_kafka;
     report->adopted_seq = wal_adopted_seq(replica_log(r));
     report->default_first_seq = replica_default_bounds(r).first_seq;
     if (v.is_seeding) report->seeded_bytes = replica_seeded_bytes(r, &report->seeding_bytes);

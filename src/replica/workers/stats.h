@@ -31,6 +31,7 @@ struct replica_stats {
     _Atomic uint64_t peer_messages_in, peer_messages_out, peer_reconnects;
     _Atomic uint64_t scrubbed_bytes, scrubbed_store_bytes, scrub_errors;
     _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
+    atomic_bool cannot_open_kafka;
     atomic_bool has_invalid_access_file;
 };
 
