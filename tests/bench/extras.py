@@ -81,6 +81,7 @@ def fire_all(o: argparse.Namespace, view: bool) -> Figures:
     with cluster_of(o, NODES) as c:
         alone = checked(c.group.output("alone", other_appends(math.ceil(10 * o.scale)), 99))
         load = c.begin("beside", other_appends(3600))
+        time.sleep(1.5)  # its warm-up, which a small fill would not outlast
         batched = fill(c, "plain", n, 100, view=view)
         load.stop()
         fill_s = n / fill(c, "trial", n // 10, 100, *SINGLY_AT, int(time.time()) + DAY_S)
