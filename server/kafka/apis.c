@@ -107,16 +107,17 @@ static void list_features(struct request *r, uint32_t level) {
 
 enum { METADATA_WITHOUT_IDS = 9 };
 
-/* Recognizes librdkafka 2.4 to 2.9, which crashes or spins after the id of a topic has changed. A
- * binding reports either that library's version, or its own version followed by "rdkafka-2.8.0". */
-static bool breaks_with_topic_ids(const struct kafka_api_versions_request *in) {
+/* Recognizes librdkafka in the versions that match a pattern of fnmatch. A binding reports either
+ * that library's version, or its own version followed by "rdkafka-2.8.0". */
+static bool is_librdkafka(const struct kafka_api_versions_request *in, const char *versions) {
     const struct slice name = in->client_software_name, version = in->client_software_version;
-    char text[128];
+    char text[128], pattern[40];
     if (!name.data || !version.data) return false;
     (void)snprintf(text, sizeof text, "%.*s-%.*s", (int)name.size_bytes, (const char *)name.data,
                    (int)version.size_bytes, (const char *)version.data);
-    return fnmatch(strstr(text, "rdkafka-") ? "*rdkafka-2.[4-9].*" : "confluent-kafka-*-2.[4-9].*",
-                   text, 0) == 0;
+    (void)snprintf(pattern, sizeof pattern, "%s-%s",
+                   strstr(text, "rdkafka-") ? "*rdkafka" : "confluent-kafka-*", versions);
+    return fnmatch(pattern, text, 0) == 0;
 }
 
 /* While a member may run version 0.6, all offer its versions: some clients ask only one broker.
@@ -129,11 +130,12 @@ enum step api_versions_begin(struct request *r) {
     const struct topics_view view = replica_topics(r->s->replica);
     if (r->header.version != r->version) out->error_code = KAFKA_UNSUPPORTED_VERSION;
     if (!KAFKA_FILL(&r->arena, out->api_keys, N_APIS)) return STEP_DONE;
+    r->c->is_librdkafka = is_librdkafka(r->in, "*");
     out->api_keys.n = 0;
     for (const struct api *api = apis; api < apis + N_APIS; api++) {
         int64_t version = view.supports_epochs ? api->highest_version : api->old_version;
         if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS &&
-            breaks_with_topic_ids(r->in))
+            is_librdkafka(r->in, "2.[4-9].*")) /* these crash or spin when a topic's id changes */
             version = METADATA_WITHOUT_IDS;
         if (version >= 0 && (!out->error_code || api == r->api))
             out->api_keys.items[out->api_keys.n++] = (struct kafka_api_range){api->key, 0, version};

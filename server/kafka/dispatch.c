@@ -23,6 +23,7 @@ enum {
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,
+    WAKING_MS = 2000, /* with wakes_client; librdkafka seeks a coordinator at most once a second */
     /* Closing a socket with unread bytes may destroy the replies that are on their way. So a
      * connection closes when the client has paused, or takes no more requests after LINGER_MS. */
     PAUSE_MS = 50,
@@ -239,7 +240,8 @@ static uint64_t check_handshake(struct connection *c) {
 /* Closes the connection if its time has come. Otherwise returns when to look again. */
 static uint64_t check_end(struct connection *c) {
     bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c);
-    uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
+    uint64_t idle_ms = has_no_work && c->wakes_client && !c->n_size ? WAKING_MS : IDLE_MS;
+    uint64_t end_ms = min_u64(c->moved_ms + idle_ms, check_handshake(c));
     if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
         end_ms = min_u64(max_u64(c->moved_ms, c->closing_ms) + PAUSE_MS, c->closing_ms + LINGER_MS);

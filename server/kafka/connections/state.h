@@ -192,6 +192,8 @@ struct connection {
     bool has_ended;      /* the client sends no more */
     bool is_over;        /* it is closed at once */
     uint64_t closing_ms; /* since then it closes after its replies; 0: it does not */
+    bool is_librdkafka;  /* by its ApiVersions */
+    bool wakes_client;   /* see connection_wake_client */
 
     struct access_client client;
     struct carriage *carriage; /* NULL: it is no open tunnel. Otherwise `client` never changes */
@@ -225,6 +227,8 @@ struct kafka_port {
     struct entrance *entrance; /* NULL: the option kafka_listen is not set */
     struct coordinator *coordinator;
     struct steering steering;
+    uint64_t term;                /* only for the tick: the last term that it has seen */
+    _Atomic uint64_t failover_ms; /* when the tick saw a term after the first begin; 0: never */
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */
     atomic_bool is_closed;       /* while the member cannot serve (entrance.h) */

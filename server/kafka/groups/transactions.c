@@ -68,6 +68,7 @@ bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane) {
     uint64_t bound = x->connections[lane];
     x->connections[lane] = r->c->number;
     x->may_seek_old_leader &= lane != LANE_OFFSETS;
+    r->c->wakes_client = false;
     return bound == TXN_ANY_CONNECTION || bound == r->c->number;
 }
 
@@ -220,13 +221,15 @@ static void answer_offsets(struct request *r, enum kafka_error error) {
     ((struct kafka_add_offsets_to_txn_reply *)r->out)->error_code = error;
 }
 
-/* librdkafka sends version 0, and remembers the group's coordinator. If Metadata has omitted that
- * member, its TxnOffsetCommit waits without a timeout, until any connection opens or closes. */
+enum { REMEMBERED_MS = 900000 }; /* librdkafka keeps an unused coordinator for this time */
+
+/* The first offsets after a failover are likely to be stuck, so their client is woken at once. */
 static enum step serve_offsets(struct request *r, struct tables *all) {
     const struct kafka_add_offsets_to_txn_request *in = r->in;
     struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
     if (x) x->expects_offsets = true;
-    if (x && x->may_seek_old_leader && r->version == 0) connection_close_soon(r->c);
+    if (x && x->may_seek_old_leader && r->c->is_librdkafka) connection_close_soon(r->c);
+    connection_wake_client(r->c, REMEMBERED_MS);
     answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
     return STEP_DONE;
 }
