@@ -12,10 +12,10 @@ struct log_txns {
     uint64_t stable_seq, stable_offset;
     uint64_t owed_seq;          /* the end of the last block that is plain or committed */
     uint64_t settled_seq;       /* the key-value view has the blocks up to here; 0: no view lags */
-    uint64_t n_open, n_aborted; /* of the entries in the store */
+    uint64_t n_open, n_aborted; /* the numbers of the log's entries in txn_store.h */
 };
 
-/* The blocks of an open transaction in one log. Other blocks may lie between them. */
+/* A *share*: the blocks of an open transaction in one log. Other blocks may lie between them. */
 struct txn_share {
     uint64_t first_seq; /* must be the first field */
     uint64_t first_offset, last_seq, txn;
@@ -30,7 +30,7 @@ struct open_txn {
     uint64_t txn;                 /* must be the first field */
     uint64_t begin_seq, began_us; /* of its BEGIN */
     struct blob *name;            /* its transactional id; NULL: unknown */
-    uint64_t *logs; /* the hashes of the logs with its shares, some of which may be deleted */
+    uint64_t *logs; /* the name hashes of the logs with its shares; a log may be deleted since */
     size_t n_logs, capacity;
     uint64_t ending_term; /* not replicated: the leader of this term has appended its end */
 };
@@ -41,7 +41,7 @@ struct open_txns {
     size_t n_shares; /* the sum of n_logs */
 };
 
-/* Both return NULL if there is none. A result is valid until the next addition or removal. */
+/* Both return NULL if `txn` is absent. A result is valid until the next addition or removal. */
 struct open_txn *open_txns_find(const struct open_txns *all, uint64_t txn);
 struct txn_share *txn_shares_find(const struct txn_shares *shares, uint64_t txn);
 

@@ -14,8 +14,8 @@ struct settling {
     struct settling_log {
         struct log_state log; /* as of the commit seq; the store may lag behind this state */
         /* Results */
-        uint64_t upto_seq;    /* not above log.txns.settled_seq: there is nothing to settle */
-        struct buffer blocks; /* the owner of the struct frees it */
+        uint64_t upto_seq;    /* the new settled_seq, but only if it exceeds the one in `log` */
+        struct buffer blocks; /* without aborted blocks; the owner of the struct frees it */
         bool is_partial;      /* max_bytes was too small */
     } logs[SETTLING_MAX_LOGS];
     replog_error error; /* of one log; the results of all logs are valid nevertheless */

@@ -152,8 +152,8 @@ replog_status txn_store_check(struct store *store, const struct log_state *log, 
 
 /* ---- Outcomes */
 
-/* A TRIM deletes entries. So a missing entry means "committed" only if the block is still there in
- * a later look. */
+/* A TRIM deletes the entries of aborts. So a missing entry means "committed" only if the log still
+ * has the block after the lookup. */
 static replog_status look_up(struct store *store, struct log_state log,
                              const struct block_header *h, bool *is_aborted, replog_error *err) {
     if (log.txns.n_aborted > 0) {
