@@ -23,7 +23,7 @@ static void assign_ranges(struct group_topic *t) {
  * nobody, members above the mean rounded up, above the mean rounded down, and then anybody. Only
  * unequal subscriptions need the last kind. */
 enum { PASS_FREE, PASS_CEILING, PASS_FLOOR, PASS_ANY, MOST_PASSES = 32 };
-enum { MOST_COMPARISONS = 50000000 }; /* after these, no further PASS_ANY begins */
+enum { MOST_COMPARISONS = 50000000 }; /* after this number, no further PASS_ANY begins */
 
 struct balance {
     uint32_t loads[GROUP_MAX_MEMBERS + 1];

@@ -6,10 +6,10 @@
 #include "kafka/group_record.h"
 
 struct group_partition {
-    uint16_t owner, target; /* the member that may be reading it, and the one that should */
+    uint16_t owner, target; /* the seats of the present reader and of the intended one */
     uint16_t proposed;      /* the next target, during an assignment */
-    bool is_revoked;        /* the owner was asked to give it up */
-    int32_t epoch;          /* in which the owner has got it */
+    bool is_revoked;        /* the owner was asked to give the partition up */
+    int32_t epoch;          /* the owner's epoch when it got the partition */
 };
 struct group_topic {
     struct slice name;

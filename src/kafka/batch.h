@@ -27,7 +27,7 @@ enum {
 };
 /* The attributes after the codec, which has the lowest three bits. */
 enum { KAFKA_APPEND_TIME = 8, KAFKA_TRANSACTIONAL = 16, KAFKA_CONTROL = 32 };
-/* The attribute of a record whose kind of time differs from its batch's. Kafka has none. */
+/* The attribute of a record whose kind of time differs from its batch's. Only replog sets it. */
 enum { KAFKA_OTHER_TIME = 1 };
 #define KAFKA_MALFORMED_RECORDS "the records do not match their lengths and counts"
 
@@ -61,7 +61,7 @@ struct kafka_intake {
 /* Returns an intake with the rules of a partition that has these settings. */
 struct kafka_intake kafka_intake_for(struct slice log, const uint64_t topic[TOPIC_SETTINGS]);
 /* Returns true if an unchecked batch is compressed or large, so that a cluster should begin to pack
- * blocks. Other batches gain too little to end the backups of version 0.6. */
+ * blocks. Version 0.6 cannot back up such a cluster, and other batches gain too little for that. */
 bool kafka_batch_wants_packs(struct slice batch);
 /* Returns true if an unchecked batch is transactional, and then sets its producer. */
 bool kafka_batch_find_txn(struct slice batch, int64_t *producer_id, int64_t *epoch);
@@ -79,7 +79,7 @@ struct kafka_batches {
     int64_t first_ms, latest_ms;
     bool has_append_time;
     bool is_single;   /* set by the caller: all records enter one batch, whatever their times */
-    unsigned packing; /* the enum packing_flag that this needs */
+    unsigned packing; /* the bits of enum packing_flag that the added records need */
 };
 /* Returns the time of a record in a block with that timestamp. */
 int64_t kafka_time_of(const replog_record *record, uint64_t timestamp_us);

@@ -1,4 +1,4 @@
-/* The batches for consumers. One may have the records of several blocks, or a part of one. */
+/* The batches for consumers. A batch may have the records of several blocks, or a part of one. */
 #include "kafka/batch.h"
 #include "kafka/codec.h"
 

@@ -20,7 +20,7 @@ static struct kafka_chunk *add_chunk(struct kafka_arena *arena, size_t size_byte
                                     ? calloc(1, sizeof *chunk + capacity)
                                     : NULL;
     if (!chunk) return NULL;
-    /* A large chunk is full at once, so the first one stays in use. */
+    /* A large chunk is full at once, so the first chunk of the list stays in use. */
     struct kafka_chunk **at =
         arena->chunks && size_bytes >= CHUNK_BYTES ? &arena->chunks->next : &arena->chunks;
     chunk->next = *at;
@@ -145,7 +145,7 @@ static bool decode_field(const struct decoder *d, const struct kafka_field *f, s
     return items != NULL;
 }
 
-/* Decodes the tagged fields that are among `fields`, and passes all others. */
+/* Decodes the tagged fields that are among `fields`, and skips all others. */
 static bool decode_tags(const struct decoder *d, const struct kafka_field *fields,
                         struct cursor *in, uint8_t *message) {
     int64_t n, tag, size_bytes;

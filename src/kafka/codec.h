@@ -63,7 +63,7 @@ struct kafka_array {
  * Returns false if the message is malformed, or the arena has failed. */
 bool kafka_decode(const struct kafka_type *type, int version, struct cursor *in,
                   struct kafka_arena *arena, void *message);
-/* Passes the tagged fields at the end of a header. Returns false if they are malformed. */
+/* Skips the tagged fields at the end of a header. Returns false if they are malformed. */
 bool kafka_skip_tags(struct cursor *in);
 /* Appends a message. Its strings must be shorter than 32 KiB. */
 void kafka_encode(const struct kafka_type *type, int version, const void *message,

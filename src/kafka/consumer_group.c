@@ -12,7 +12,7 @@ enum {
     LOOKUPS_PER_MS = 500,
     COMPARISONS_PER_MS = 100000,
     PARTITIONS_PER_MS = 2000,
-    /* A member's record has room for these. Only topics that lack logs can have more. */
+    /* Of a group, so that a member's record has room. Only topics that lack logs can have more. */
     MAX_PARTITIONS = 2 * REPLOG_MAX_LOGS,
     PARTITION_BYTES = sizeof(struct group_partition) + 2 * sizeof(struct claim)
 };
@@ -348,7 +348,7 @@ static void reconcile(struct consumer_group *g, struct group_consumer *m,
     m->stored.is_settled = is_settled;
 }
 
-/* Sets *member to the sender, or to the static member that it replaces; NULL: it is new. */
+/* Sets *member to the sender, or to the static member that it replaces; NULL: a new member. */
 static enum kafka_error identify(const struct consumer_group *g, const struct consumer_heartbeat *h,
                                  struct group_consumer **member) {
     const struct kafka_stored_consumer *sent = &h->member;
@@ -425,7 +425,7 @@ enum kafka_error consumer_group_heartbeat(struct consumer_group *g,
     g->is_reviewed &= catalog->version <= g->catalog_version;
     if (is_due(g, catalog, now_ms)) assign(g, catalog, now_ms);
     reconcile(g, m, h, now_ms);
-    if (is_due(g, catalog, now_ms)) { /* it has given up a topic that may have a successor */
+    if (is_due(g, catalog, now_ms)) { /* a topic that was given up may have a successor */
         assign(g, catalog, now_ms);
         reconcile(g, m, h, now_ms);
     }

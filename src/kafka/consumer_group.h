@@ -30,12 +30,12 @@ struct group_consumer {
     struct claim {
         struct group_topic *topic;
         size_t index;
-    } * claims; /* sorted; they include each partition whose owner or target it is */
+    } * claims; /* sorted; at least the partitions with this member as owner or target */
     size_t n_claims, capacity;
-    uint64_t session_end_ms, revocation_end_ms; /* the latter is 0 unless it has to revoke */
+    uint64_t session_end_ms, revocation_end_ms; /* the latter is 0 without a pending revocation */
     uint64_t matched_version; /* for the caller: identifies the source of `matches` */
     bool is_dirty;
-    bool is_informed; /* a reply of this leader has had its present assignment */
+    bool is_informed; /* this coordinator has sent the member its present assignment */
 };
 
 /* Begins as zeros. A pointer to a member is valid until the group changes. */
@@ -47,7 +47,7 @@ struct consumer_group {
     size_t n_topics, topics_capacity, n_partitions;
     size_t members_bytes, topics_bytes;
     uint64_t catalog_version, next_assignment_ms;
-    bool is_reviewed; /* `topics` agrees with that version */
+    bool is_reviewed; /* `topics` agrees with catalog_version */
     bool is_dirty;
     bool failed; /* out of memory: store nothing, and free the group */
 };
@@ -55,7 +55,7 @@ void consumer_group_free(struct consumer_group *g);
 
 /* The topics of the cluster. */
 struct topic_catalog {
-    /* Returns the number of partitions, and sets the id of the first; 0: there is no such topic. */
+    /* Returns the number of partitions, or 0 for no topic. Sets the log id of partition 0. */
     size_t (*find)(const void *user, struct slice name, uint64_t *log_id);
     const void *user;
     uint64_t version; /* rises with each change */
@@ -103,7 +103,7 @@ struct kafka_stored_consumer consumer_group_describe(const struct consumer_group
                                                      const struct group_consumer *m,
                                                      struct kafka_arena *arena);
 /* Takes the next stored record, and begins its timers again. Returns false if it has removed the
- * member instead, because that has joined in another cluster. */
+ * member instead, because the member has joined in another cluster. */
 bool consumer_group_load(struct consumer_group *g, const struct group_record *record,
                          uint64_t cluster_id, uint64_t now_ms);
 

@@ -9,7 +9,7 @@ enum kafka_error {
     KAFKA_UNKNOWN_TOPIC = 3, /* or partition */
     KAFKA_LEADER_NOT_AVAILABLE = 5,
     KAFKA_NOT_LEADER = 6,
-    KAFKA_TIMED_OUT = 7, /* the only one after which a write may have taken effect */
+    KAFKA_TIMED_OUT = 7, /* the only error after which a batch may have taken effect */
     KAFKA_MESSAGE_TOO_LARGE = 10,
     KAFKA_OFFSET_METADATA_TOO_LARGE = 12,
     KAFKA_COORDINATOR_LOADING = 14,

@@ -35,7 +35,7 @@ struct slice kafka_group_metadata(const struct kafka_group *g, const struct grou
     return find_protocol(m->stored.protocols, group_text_slice(&g->protocol));
 }
 
-/* Lists those of the protocols that all members except one have, and returns their number. */
+/* Lists the `protocols` that all members other than `except` have, and returns their number. */
 static size_t list_common(const struct kafka_group *g, struct slice protocols,
                           const struct group_member *except,
                           struct slice names[GROUP_MAX_PROTOCOLS]) {
@@ -76,7 +76,7 @@ static struct slice elect_protocol(const struct kafka_group *g) {
 
 struct subscription {
     struct cursor at;
-    int64_t n_left; /* of the topics; not 0 at the end: they are unknown */
+    int64_t n_left; /* unread topics; not 0 after the last next_topic: the list is unreadable */
 };
 
 static struct subscription subscription_of(const struct kafka_group *g,
@@ -270,7 +270,7 @@ static void rebalance(struct kafka_group *g, uint64_t now_ms) {
 
 /* ---- Requests */
 
-/* Sets *member to the one that joins again, or is replaced; NULL: none. */
+/* Sets *member to the member that joins again, or is replaced; NULL: none. */
 static enum kafka_error check_join(struct kafka_group *g, const struct group_join *j,
                                    struct group_member **member) {
     const struct kafka_stored_member *stored = &j->member;
@@ -345,7 +345,7 @@ enum kafka_error kafka_group_assign(struct kafka_group *g,
     return error;
 }
 
-/* Nobody could ever speak for a new member. */
+/* No client knows the id of a new member, so no later request could continue its join. */
 void kafka_group_abandon(struct kafka_group *g, struct group_member *m, uint64_t now_ms) {
     kafka_group_set_waiter(m, NULL, now_ms);
     m->is_joining = false;

@@ -27,9 +27,8 @@ struct group_member {
     uint64_t deadline_ms;        /* of its session, which does not end while it has a waiter */
     struct group_waiter *waiter; /* NULL: none */
     bool is_joining;
-    bool
-        owes_sync; /* no SyncGroup has come in this generation; the owner clears it for followers */
-    bool is_new;   /* it does not know its id yet */
+    bool owes_sync; /* no SyncGroup in this generation yet; the owner clears it for followers */
+    bool is_new;    /* the client does not know its member id yet */
 };
 
 struct group_text {
@@ -47,7 +46,7 @@ struct kafka_group {
     struct group_member *members; /* the first one leads */
     size_t n, capacity, size_bytes;
     uint64_t earliest_ms, deadline_ms; /* for the end of PREPARING, or for each SyncGroup */
-    uint16_t idle_hours;               /* for the owner; a member resets it */
+    uint16_t idle_hours;               /* the owner counts them; a join resets them */
     bool is_dirty;
     /* A static leader that resumes may not learn that it leads, and then does not watch the topics.
      * This is not stored: after a load, it is assumed for each static leader. */
@@ -69,7 +68,7 @@ bool kafka_group_drop_foreign(struct kafka_group *g, uint64_t cluster_id, uint64
 /* Finds a member. `instance` may be null. Returns UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID. */
 enum kafka_error kafka_group_find(struct kafka_group *g, struct slice id, struct slice instance,
                                   struct group_member **member);
-/* Does the same for a member of this generation, and renews its session. Also returns
+/* Calls kafka_group_find for a member of this generation, and renews its session. Also returns
  * ILLEGAL_GENERATION. */
 enum kafka_error kafka_group_hear(struct kafka_group *g, struct slice id, struct slice instance,
                                   int64_t generation, uint64_t now_ms,
@@ -77,7 +76,7 @@ enum kafka_error kafka_group_hear(struct kafka_group *g, struct slice id, struct
 
 struct group_join {
     struct kafka_stored_member member; /* without an assignment */
-    bool is_id_new;                    /* the owner has made up its id */
+    bool is_id_new;                    /* the owner has generated the member's id */
     struct slice type;
     struct group_waiter *waiter;
     bool skips_delay; /* an empty group does not wait for further members */
@@ -89,11 +88,11 @@ enum kafka_error kafka_group_join(struct kafka_group *g, const struct group_join
 enum kafka_error kafka_group_assign(struct kafka_group *g,
                                     const struct kafka_named_bytes *assignments, size_t n,
                                     uint64_t now_ms);
-/* Gives a member a waiter, or none. Wakes another one that it had. */
+/* Gives a member a waiter, or none. A new waiter wakes the one that it replaces. */
 void kafka_group_set_waiter(struct group_member *m, struct group_waiter *waiter, uint64_t now_ms);
-/* Ends the wait of a member whose connection has closed. */
+/* Ends the wait of a member whose request has ended. Removes a member with is_new. */
 void kafka_group_abandon(struct kafka_group *g, struct group_member *m, uint64_t now_ms);
-/* Removes a member. With an empty id, the instance names it. Has the errors of group_find. */
+/* Removes a member, which `instance` names if `id` is empty. Fails like kafka_group_find. */
 enum kafka_error kafka_group_leave(struct kafka_group *g, struct slice id, struct slice instance,
                                    uint64_t now_ms);
 /* Returns the number of partitions of a topic; 0: it does not exist. */

@@ -32,7 +32,7 @@ enum assignor { ASSIGNOR_NONE, ASSIGNOR_UNIFORM, ASSIGNOR_RANGE };
 enum partition_role {
     PARTITION_TARGET = 1,
     PARTITION_ASSIGNED = 2,
-    PARTITION_REVOKED = 4, /* the member has not confirmed that yet */
+    PARTITION_REVOKED = 4, /* the member has not confirmed the revocation yet */
     PARTITION_OWNED = PARTITION_ASSIGNED | PARTITION_REVOKED
 };
 

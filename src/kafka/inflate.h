@@ -13,8 +13,9 @@ struct kafka_inflated {
     size_t size_bytes;
     bool is_unusual; /* some clients reject the input, such as a second frame */
 };
-/* Fills *out, of which only `data` is set. Trusts no size in the input. Returns CORRUPT_MESSAGE,
- * MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out of memory. */
+/* Fills *out, in which the caller sets only `data`. Trusts no size in the input. Returns
+ * CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out of
+ * memory. */
 enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);
 /* Appends a frame of any codec but KAFKA_PLAIN. Sets out->failed if out of memory. */
 void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out);

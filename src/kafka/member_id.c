@@ -17,7 +17,8 @@ struct member_id member_id_make(struct slice name, uint64_t random, uint64_t clu
     return id;
 }
 
-/* A cluster with the mark of an adoption is younger than version 0.6. */
+/* An id without a cluster is from version 0.6. Only later versions mark an adoption, so such an id
+ * precedes the adoption of a marked cluster. */
 bool member_id_is_foreign(struct slice id, uint64_t cluster_id) {
     char own[MEMBER_ID_NUMBER_BYTES + 1];
     if (id.size_bytes < MEMBER_ID_NUMBER_BYTES) return false;

@@ -8,7 +8,7 @@
 
 _Static_assert(+PACKING_LEAST_BATCH_BYTES == +KAFKA_BATCH_HEADER_BYTES, "block_check relies on it");
 
-/* Compression is tried from this size on, and must save that fraction. */
+/* Compression is tried from LEAST_PLAIN_BYTES on, and must save 1 / LEAST_GAIN of the size. */
 enum { LEAST_PLAIN_BYTES = 384, LEAST_GAIN = 16 };
 
 enum kafka_codec kafka_codec_for(enum topic_compression compression, enum kafka_codec sent) {
@@ -51,7 +51,7 @@ bool kafka_pack(const struct block_builder *plain, enum kafka_codec codec, uint6
         block_begin_sized(packed, size_bytes + trailers.size_bytes, NULL);
         block_add_packed(packed, &p, plain->n_records, plain->flags);
         block_add_bytes(packed, trailers, 0, 0);
-        is_packed = !packed->failed; /* without a blob then, since the first one has room for all */
+        is_packed = !packed->failed; /* only the first allocation can fail, so no blob leaks */
     }
     buffer_free(&batch);
     return is_packed;

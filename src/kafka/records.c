@@ -60,7 +60,7 @@ static inline int64_t take_varint(struct kafka_records *r, struct cursor *c) {
         uint8_t byte = c->data[c->offset++];
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte >= 0x80) continue;
-        if (shift && (byte == 0 || shift == 63)) r->is_unusual = true; /* it may be too long */
+        if (shift && (byte == 0 || shift == 63)) r->is_unusual = true; /* an overlong varint */
         return (int64_t)(value >> 1 ^ -(value & 1));
     }
     c->failed = true;

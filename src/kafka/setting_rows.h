@@ -15,7 +15,7 @@ enum setting {
     SETTING_MIN_LAG_MS,
     SETTING_MAX_LAG_MS,
     SETTING_COMPRESSION,
-    SETTINGS_OF_LOGS, /* each partition has those above; the others have no effect */
+    SETTINGS_OF_LOGS, /* each partition stores the settings above; the rest have no effect */
     SETTING_MIN_COPIES = SETTINGS_OF_LOGS,
     SETTING_REMOTE,
     SETTINGS_USUAL = 37, /* Kafka 4 has removed the rest, so only a given one is reported */
@@ -30,7 +30,7 @@ struct setting_row {
     const char *name, *broker_name; /* NULL: brokers have no such setting */
     const char *usual;
     enum setting_type type;
-    enum topic_setting stored; /* has the value plus 1; 0: no setting of a log has it that way */
+    enum topic_setting stored; /* the log's setting that stores the value plus 1; 0: none */
     int64_t lowest;            /* of a number */
     const char *caveat;        /* what replog does in spite of any value but the usual one */
     bool takes_any;            /* a new topic ignores an invalid value, as in version 0.6 */

@@ -11,7 +11,7 @@
 #define BIT(setting) (UINT64_C(1) << (setting))
 #define REFUSE(...)  error_set(err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
 
-enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* that compaction leaves alone */
+enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* the uncompacted end of a log */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
 enum { KAFKA_BATCH_BYTES = REPLOG_MAX_VALUE_BYTES + 12 }; /* Kafka's default: every value fits */
 _Static_assert(+SETTINGS < +GIVEN_NUMBERS, "each setting has a number and a bit");

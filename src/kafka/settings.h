@@ -16,9 +16,9 @@ struct setting_text settings_text(struct slice s);
 
 /* Each set has the bit 1 << setting. */
 struct settings {
-    uint64_t own;     /* the set of those that are given, or differ from their default */
-    uint64_t changed; /* the set for the next record */
-    uint64_t ignored; /* the set whose edit was only accepted because version 0.6 did so */
+    uint64_t own;     /* the settings that are given, or differ from their default */
+    uint64_t changed; /* the settings that the next LOG record sets */
+    uint64_t ignored; /* the settings with an invalid edit, which version 0.6 accepted */
     unsigned n_voters, n_partitions;
     uint64_t history_ms; /* the retain_ms of all partitions; 0: they differ */
     int64_t values[SETTINGS];
@@ -28,14 +28,14 @@ static inline bool settings_has(uint64_t set, enum setting i) {
     return set >> i & 1;
 }
 
-/* Returns those of a new topic, which all count as changed. */
+/* Returns the settings of a new topic, which all count as changed. */
 struct settings settings_default(unsigned n_voters);
 /* Adds a partition of an existing topic to the defaults, beginning with partition 0. Every
  * partition fulfils the result: it has the lowest of each limit, the latest compaction, all
  * policies, and a common compression. */
 void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
                             const uint64_t topic[TOPIC_SETTINGS]);
-/* Completes those settings with the given list of partition 0, which may be empty. */
+/* Adds the given list of partition 0, which may be empty. Follows settings_add_partition. */
 void settings_add_given(struct settings *s, struct slice list);
 
 /* Returns the setting with that name; SETTINGS: there is none. */

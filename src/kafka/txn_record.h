@@ -11,7 +11,7 @@
 
 /* How the last transaction of an id has ended. */
 enum txn_outcome_kind {
-    TXN_NO_OUTCOME, /* there was none since InitProducerId */
+    TXN_NO_OUTCOME, /* none since InitProducerId, or that request has aborted it */
     TXN_COMMITTED,
     TXN_ABORTED,
     TXN_TIMED_OUT
