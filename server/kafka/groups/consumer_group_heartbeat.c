@@ -20,12 +20,12 @@ enum {
     INTERVAL_MS = 1000,
     WAITING_INTERVAL_MS = 100, /* of a member that waits for partitions; longer in a large group */
     MATCH_STEPS = 1 << 16,     /* in one step of the request */
-    MATCH_STEP_BYTES = 16      /* the work_bytes of each */
+    MATCH_STEP_BYTES = 16      /* the work_bytes of one step of a pattern */
 };
 
 struct beating {
     struct consumer_heartbeat heartbeat;
-    struct slice pattern_text; /* from which `matches` is */
+    struct slice pattern_text; /* the pattern that `matches` belongs to */
     struct pattern *pattern;
     struct buffer matches;
     size_t n_matched_logs;
@@ -178,7 +178,8 @@ static bool grows(const struct kafka_stored_consumer *sent, const struct group_c
            sent->matches.size_bytes > m->stored.matches.size_bytes;
 }
 
-/* Kafka reports a missing group as such, and clients give up. After a restore they must join. */
+/* A missing group gets UNKNOWN_MEMBER_ID, so that its members join again after a restore. With
+ * Kafka's GROUP_ID_NOT_FOUND, clients would give up. */
 static enum step serve(struct request *r, struct tables *all) {
     const struct kafka_consumer_group_heartbeat_request *in = r->in;
     const struct kafka_stored_consumer *sent = &((struct beating *)r->state)->heartbeat.member;
@@ -190,7 +191,7 @@ static enum step serve(struct request *r, struct tables *all) {
     if (g) (void)consumer_group_find(&g->consumers, sent->id, sent->instance, &m);
     if (!m && sent->epoch > EPOCH_JOINS && config_has_adopted(t->cluster_id))
         group_table_begin_guard(t, in->group_id,
-                                r->c->now_ms); /* it may be from before a restore */
+                                r->c->now_ms); /* the member may precede a restore */
     if (!m && sent->epoch != EPOCH_JOINS) return explain(r, KAFKA_UNKNOWN_MEMBER_ID, NULL);
     if (g && g->group.n > 0)
         return explain(r, KAFKA_GROUP_ID_NOT_FOUND,

@@ -1,6 +1,6 @@
 /* The coordinator is a task with at most one question to the replica. So its appends keep their
- * order, and a failed one can simply be repeated. They name their term, and the core refuses them
- * in any other: the tables are always the result of the log and of the journal. */
+ * order, and a failed one can simply be repeated. Each append names its term, and the core refuses
+ * it in any other: the tables are always the result of the log and of the journal. */
 #include "server/kafka/groups/coordinator.h"
 
 #include <stdio.h>
@@ -42,7 +42,7 @@ struct coordinator {
     uint64_t index_seq, index_term, logs_version;
 
     struct mutex lock;                   /* guards the rest; taken before that of a connection */
-    struct tables *tables;               /* NULL: they are not loaded */
+    struct tables *tables;               /* NULL: the tables are not loaded */
     uint64_t term;                       /* of the tables; 0: none */
     uint64_t epoch;                      /* rises when the tables are dropped */
     uint64_t log_id;                     /* 0: there is no log yet */
@@ -57,8 +57,8 @@ struct group_request {
     bool is_listed, is_served;
     struct request *r;
     const struct group_handler *handler;
-    uint64_t epoch;        /* of the table that it has seen; 0: none */
-    uint64_t needed_bytes; /* of the journal's committed_bytes */
+    uint64_t epoch;        /* the coordinator's epoch at the first `serve`; 0: none yet */
+    uint64_t needed_bytes; /* the reply waits until the journal's committed_bytes reach this */
     uint64_t until_ms;     /* 0: its wait has not begun */
     struct topics_view view;
 };
@@ -91,7 +91,7 @@ static uint64_t cluster_id_of(struct replica *replica) {
     return view.cluster_id;
 }
 
-/* Uses the result of a read index. Without a table, that waits for the disk. */
+/* Uses the result of a read index. Loads the tables if necessary, which waits for the disk. */
 static replog_status take_index(struct coordinator *k, uint64_t now_ms, replog_error *err) {
     struct replica *replica = k->port->s->replica;
     const struct topic_log *log = topics_find(k->topics, slice_of_text(GROUP_LOG));

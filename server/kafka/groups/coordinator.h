@@ -1,5 +1,6 @@
-/* coordinator.h: the leader's tables. It loads them once in each term, appends their changes in one
- * ordered stream, and holds each reply back until all that it may depend on is committed. */
+/* coordinator.h: the leader's tables. The coordinator loads them once in each term, appends their
+ * changes in one ordered stream, and holds each reply back until all that it may depend on is
+ * committed. */
 #ifndef SERVER_KAFKA_GROUPS_COORDINATOR_H
 #define SERVER_KAFKA_GROUPS_COORDINATOR_H
 
@@ -7,15 +8,15 @@
 
 /* Returns NULL if out of memory. */
 struct coordinator *coordinator_new(struct kafka_port *port);
-/* Frees it, after all requests and the replica. Ignores NULL. */
+/* Frees the coordinator, after all requests and the replica. Ignores NULL. */
 void coordinator_free(struct coordinator *k);
-/* Checks its timers. Does not wait. */
+/* Wakes the coordinator's task if it is due. Does not wait. */
 void coordinator_tick(struct coordinator *k, uint64_t now_ms);
 
 /* The queued records whose commit a reply waits for. */
 enum group_wait {
     WAITS_FOR_ALL,   /* the handler may change the table */
-    WAITS_FOR_MARKS, /* it calls coordinator_await, and checks journal_is_behind before a change */
+    WAITS_FOR_MARKS, /* `serve` calls coordinator_await, and journal_is_behind before a change */
 };
 
 /* The work of one API. `serve` and `leave` run under the coordinator's lock, so a reply must have
@@ -30,13 +31,13 @@ struct group_handler {
     void (*leave)(struct request *r, struct tables *all);
     enum group_wait wait;
     bool needs_index; /* a read index comes first, and sets `topics` of the request */
-    bool may_end_txn; /* it checks journal_is_behind itself, because an end is never refused */
+    bool may_end_txn; /* `serve` checks journal_is_behind, so that transactions can always end */
     step_fn *then;    /* continues the request after `serve` or `refuse`; NULL: it is done */
 };
-/* Lets the handler answer the request. If that has had a read index, the table is at least as new.
- * A failed index, or a change of the leader, causes NOT_COORDINATOR. */
+/* Lets the handler answer the request. The tables are at least as new as its read index, if any. A
+ * failed index, or a change of the leader, causes NOT_COORDINATOR. */
 enum step coordinator_serve(struct request *r, const struct group_handler *handler);
-/* Does the same after coordinator_permit. */
+/* Calls coordinator_serve if coordinator_permit agrees. Otherwise refuses the request. */
 enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
                                   const struct group_handler *handler);
 enum step coordinator_resume(struct request *r);
@@ -55,7 +56,7 @@ struct slice coordinator_copy_name(struct request *r, struct slice name);
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
 enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);
 
-/* Returns true if the client has that role for a name of that kind. Logs it otherwise. */
+/* Returns true if the client has that role for a name of that kind. Otherwise logs a refusal. */
 bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind);
 
 #endif

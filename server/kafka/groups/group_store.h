@@ -11,7 +11,8 @@ typedef replog_status group_entry_fn(void *user, struct slice key, struct slice 
  * disk. NOT_FOUND: there is no such log. */
 replog_status group_store_each(struct store *store, group_entry_fn *fn, void *user,
                                replog_error *err);
-/* Does the same, but never reads the transactional ids. Takes two snapshots before it calls fn. */
+/* Works like group_store_each, but skips the transactional ids. The keys before and after those ids
+ * come from two snapshots, both taken before the first call of fn. */
 replog_status group_store_each_of_groups(struct store *store, group_entry_fn *fn, void *user,
                                          replog_error *err);
 

@@ -126,7 +126,7 @@ static void note_use(struct named_group *g, uint64_t now_ms) {
     g->group.idle_hours = 0;
 }
 
-/* An idle consumer commits the same offsets again and again. */
+/* An unchanged offset needs no record. Idle consumers commit the same offsets again and again. */
 bool group_table_commit(struct group_table *t, struct named_group *g, struct slice log,
                         const struct kafka_stored_offset *stored, uint64_t now_ms) {
     const struct group_offset *old = group_table_offset(g, log);

@@ -9,7 +9,7 @@
 enum {
     GROUPS_MAX = 16384,
     GROUPS_MAX_BYTES = 64 << 20,
-    GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, only members are added, so that groups go on */
+    GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, offsets cannot grow, but members can join */
     GROUPS_MAX_METADATA_LENGTH = 4096, /* of an offset, in characters */
     GROUPS_MAX_IDLE_HOURS = 7 * 24,
     GROUPS_GUARD_MS = 45000 /* the usual session of a member */
@@ -40,7 +40,7 @@ struct named_group {
     struct group_hold **holds; /* the logs with offsets in open transactions; sorted likewise */
     size_t n_holds, holds_capacity;
     size_t counted_bytes; /* of its members */
-    uint64_t used_ms;     /* or the end of its last idle hour */
+    uint64_t used_ms;     /* the group's last use, or the end of its last idle hour */
     /* Until this time or the next join, only members may commit. Some clients that lose their
      * membership commit their positions as outsiders, even those from before a restore. */
     uint64_t guarded_ms;
@@ -67,7 +67,7 @@ struct group_table {
 };
 extern const struct table_type group_table_type;
 
-/* Both return NULL if there is none. */
+/* Both return NULL if the group or the offset does not exist. */
 struct named_group *group_table_find(const struct group_table *t, struct slice name);
 const struct group_offset *group_table_offset(const struct named_group *g, struct slice log);
 /* Finds or adds a group with a valid name. Returns NULL at a limit, or if out of memory. */
@@ -77,9 +77,10 @@ void group_table_begin_guard(struct group_table *t, struct slice name, uint64_t 
 /* Returns true if a request names a member from another cluster, and then guards its group. */
 bool group_table_guard(struct group_table *t, struct slice name, struct slice member,
                        uint64_t now_ms);
-/* Follows each change of a group's members. */
+/* Queues the changed records of a group, and counts its size. Call it after changing members. */
 void group_table_note(struct group_table *t, struct named_group *g);
-/* Precedes that after a join, and gives the group the protocol of its members. */
+/* Ends the guard after a join, and gives the group the protocol of its members. Call it before
+ * group_table_note. */
 void group_table_note_join(struct group_table *t, struct named_group *g, uint64_t now_ms);
 /* Commits an offset. Returns false at the limit, or if out of memory. */
 bool group_table_commit(struct group_table *t, struct named_group *g, struct slice log,
@@ -95,16 +96,16 @@ struct group_marks group_table_marks(const struct group_table *t, struct slice n
 
 /* Notes a pending offset. Returns false at the limit of groups, or if out of memory. */
 bool group_table_hold(struct group_table *t, const struct kafka_pending_offset *o, uint64_t now_ms);
-/* Undoes group_table_hold. Only a commit writes a record, unless a later offset is stored. */
+/* Undoes group_table_hold. With `commits`, stores the offset, unless a later one is stored. */
 void group_table_release(struct group_table *t, const struct kafka_pending_offset *o, bool commits);
 /* Deletes the pending offsets for a log. Returns true if any existed: txn_table_drop_deleted must
  * then follow, as after the deletion of a group with pending offsets. */
 bool group_table_forget_pending(struct named_group *g, struct slice log);
 /* Returns true if an open transaction may change the offset. `g` may be NULL. */
 bool group_table_is_held(const struct named_group *g, struct slice log);
-/* Returns the rank for a plain commit. A pending offset takes the next one. `g` may be NULL. */
+/* Returns the rank (stored.def) for a plain commit; a pending offset adds 1. `g` may be NULL. */
 int64_t group_table_last_rank(const struct named_group *g, struct slice log);
-/* Returns an upper bound for the size of such an offset, in memory and in a record. */
+/* Returns an upper bound for the size of a pending offset, in memory and in a record. */
 size_t group_table_pending_bytes(const struct kafka_pending_offset *o);
 
 #endif

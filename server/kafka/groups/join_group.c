@@ -1,6 +1,7 @@
 /* JoinGroup. A new member gets its id with the result of its first request, without
- * MEMBER_ID_REQUIRED: if its connection closes before, it is removed. If the leader fails between
- * the commit of that result and the reply, the id waits for its session to end. */
+ * MEMBER_ID_REQUIRED: if its connection closes earlier, the member is removed. If the coordinator
+ * fails between the commit of that result and the reply, the member stays until its session
+ * ends. */
 #include "base/clock.h"
 #include "kafka/member_id.h"
 #include "kafka/text.h"

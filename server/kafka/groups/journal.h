@@ -11,18 +11,18 @@ struct journal {
     uint64_t committed_bytes; /* of all records that have left the queue */
     size_t record_at;         /* of the record that is being written */
     uint64_t ends_bytes;      /* the journal_mark after the last end of a transaction */
-    bool lacks_space; /* set by the owner: an end takes the whole queue into the disks' reserve */
+    bool lacks_space; /* set by the owner. Shortens the queue, which may need the disks' reserve */
 };
 
-/* Write one record with these three, in this order. The first two return the buffer to which the
- * caller appends. An empty value deletes the key. journal_end returns journal_mark. */
+/* Write one record with the next three functions, in this order. The first two return the buffer to
+ * which the caller appends. An empty value deletes the key. journal_end returns journal_mark. */
 struct buffer *journal_key(struct journal *j);
 struct buffer *journal_value(struct journal *j);
 uint64_t journal_end(struct journal *j);
 
 /* Makes the records up to journal_close_part one part of a block, which begins or ends a
- * transaction. There must be at least one, and at most 2 MiB. Returns the argument for that
- * function. */
+ * transaction. The part needs at least one record, and has at most 2 MiB. Returns `at` for
+ * journal_close_part. */
 size_t journal_open_part(struct journal *j, enum part_kind kind, uint64_t txn);
 void journal_close_part(struct journal *j, size_t at);
 
@@ -35,7 +35,7 @@ bool journal_is_behind(const struct journal *j);
 /* Builds a block from the first records, like block_finish, and sets their size in the queue. */
 struct blob *journal_fill(const struct journal *j, size_t *size_bytes, uint32_t *n_records,
                           uint16_t *flags);
-/* Removes those records after their commit. */
+/* Removes the records of journal_fill after their commit. */
 void journal_committed(struct journal *j, size_t size_bytes);
 
 #endif

@@ -23,7 +23,7 @@ static inline enum kafka_error members_without_loading(enum kafka_error error) {
     return error == KAFKA_COORDINATOR_LOADING ? KAFKA_COORDINATOR_NOT_AVAILABLE : error;
 }
 
-/* The member for which a request waits. The next functions need it as its `state`. */
+/* The member for which a request waits. The next functions need it in r->state. */
 struct waiting {
     struct slice group, id, instance;
     bool has_resumed; /* a static member has got its old assignment back */
@@ -38,10 +38,10 @@ void members_abandon(struct request *r, struct tables *all);
 
 /* ---- Members from before a restore or a recovery
  *
- * Clients drop their positions when Heartbeat reports UNKNOWN_MEMBER_ID. If JoinGroup reports it,
- * several keep them for the partitions that they get again. So such a JoinGroup succeeds with
- * INTERIM_ID, which belongs to no group, and gets an empty assignment. All further requests with
- * that id fail, and the client joins as a new member. */
+ * Clients drop their positions when Heartbeat reports UNKNOWN_MEMBER_ID. If JoinGroup reports that
+ * error, several clients keep their positions for the partitions that they get again. So such a
+ * JoinGroup succeeds with INTERIM_ID, which belongs to no group, and gets an empty assignment. All
+ * further requests with that id fail, and the client joins as a new member. */
 
 #define INTERIM_ID "restored"
 

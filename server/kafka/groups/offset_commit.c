@@ -8,9 +8,9 @@
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/groups/transactions.h"
 
-enum { MOST_CHECKED_TOPICS = 64 }; /* each one needs a search in all subscriptions */
+enum { MOST_CHECKED_TOPICS = 64 }; /* each topic needs a search in all subscriptions */
 
-/* Gives every partition this error, or its own if that is OK. */
+/* Gives every partition `error` as its result. With KAFKA_OK, each reports its own error. */
 static void put_results(struct request *r, enum kafka_error error) {
     const struct partitions *list = r->state;
     for (const struct partition *p = list->items; p < list->items + list->n; p++)

@@ -9,7 +9,7 @@
 
 enum { MEMBER_VERSION = 9, REDIRECT_MS = 10000 };
 
-/* The request's `state` has one for each group. */
+/* The request's `state` is an array with one item for each group. */
 struct asked_group {
     struct partitions list;
     enum kafka_error refusal; /* for its name, or for the client's rights */

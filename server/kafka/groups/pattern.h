@@ -5,7 +5,8 @@
 #include "base/bytes.h"
 #include "replog/status.h"
 
-/* Compiles a pattern. Fails with INVALID_ARGUMENT, or if out of memory. The caller always frees. */
+/* Compiles a pattern. Fails with INVALID_ARGUMENT, or if out of memory. The caller frees *pattern,
+ * also after an error. */
 struct pattern;
 replog_status pattern_new(struct slice text, struct pattern **pattern, replog_error *err);
 void pattern_free(struct pattern *p); /* ignores NULL */

@@ -1,10 +1,12 @@
 /* InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn. The core refuses the batches of a
- * transaction that has ended, so partitions need no registration: both Add requests only begin one.
+ * transaction that has ended, so partitions need no registration: both Add requests only begin the
+ * transaction.
  *
  * Without KIP-890, successive transactions share an epoch, so a delayed request could act on the
- * next one. Such a request comes from a connection that its client has abandoned. Therefore the
- * first EndTxn or TxnOffsetCommit on another connection only binds that, and has to be repeated.
- * So does the first TxnOffsetCommit after an abort, if the client may have given one up.
+ * next transaction. Such a request comes from a connection that its client has abandoned. Therefore
+ * the first EndTxn or TxnOffsetCommit on another connection only binds the id to that connection,
+ * and has to be repeated. The same holds for the first TxnOffsetCommit after an abort, if an
+ * earlier one may still be on its way.
  *
  * A deposed leader has outdated tables. So an answer that changes nothing needs a read index. */
 #include "server/kafka/groups/transactions.h"
@@ -49,7 +51,7 @@ static bool is_previous(const struct txn_id *x, struct txn_caller caller) {
            caller.epoch == x->stored.previous_epoch;
 }
 
-/* No transaction begins on full disks. That bounds the space which the ends can take. */
+/* No transaction begins on full disks. That bounds the space which COMMITs and ABORTs can take. */
 enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct txn_id *x,
                                   bool may_begin) {
     if (x->stored.txn) return KAFKA_OK;
@@ -72,7 +74,7 @@ bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane) {
     return bound == TXN_ANY_CONNECTION || bound == r->c->number;
 }
 
-/* Returns the code that a request has for a fenced producer from first_version on. */
+/* Replaces INVALID_PRODUCER_EPOCH by PRODUCER_FENCED in requests from first_version on. */
 static enum kafka_error with_fencing(const struct request *r, enum kafka_error error,
                                      int first_version) {
     return error == KAFKA_INVALID_PRODUCER_EPOCH && r->version >= first_version
@@ -106,7 +108,7 @@ static enum step explain_init(struct request *r, enum kafka_error error, const c
     return STEP_DONE;
 }
 
-/* A new id gets the epoch 0: Flink tries ids until it finds such a one. */
+/* A new id gets the epoch 0: Flink tries ids until it gets that epoch. */
 static enum step serve_init(struct request *r, struct tables *all) {
     const struct kafka_init_producer_id_request *in = r->in;
     struct kafka_init_producer_id_reply *out = r->out;

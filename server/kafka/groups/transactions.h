@@ -19,7 +19,8 @@ enum kafka_error txn_permit(struct request *r, struct slice name, enum role role
 
 /* ---- For `serve` */
 
-/* Finds the id of a caller, or sets *x to NULL. Returns an error unless the caller has its pair. */
+/* Finds the transactional id of a caller, or sets *x to NULL. Returns an error unless the caller
+ * has the id's present producer id and epoch. */
 enum kafka_error txn_find(const struct txn_table *t, struct txn_caller caller, struct txn_id **x);
 /* Makes sure that a transaction is open. COORDINATOR_LOADING: none can begin now. */
 enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct txn_id *x,

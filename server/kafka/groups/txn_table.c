@@ -11,7 +11,7 @@
 
 enum {
     LAST_EPOCH = INT16_MAX - 1,
-    SPARED_MS = 3600000, /* after its use or a load, unless the expiry is shorter */
+    SPARED_MS = 3600000, /* an id stays this long after its use or a load, or for expiry_ms */
     EXPIRIES_AT_ONCE = 4096
 };
 

@@ -1,5 +1,6 @@
 /* txn_table.h: the coordinator's table of transactional ids. It decides all transactions: one part
- * of one block has the outcome, the new epoch and the offsets of the groups. Not thread-safe. */
+ * of one block has the outcome, the new epoch and the offsets of the groups. A *pair* is a producer
+ * id with an epoch. Not thread-safe. */
 #ifndef SERVER_KAFKA_GROUPS_TXN_TABLE_H
 #define SERVER_KAFKA_GROUPS_TXN_TABLE_H
 
@@ -41,7 +42,7 @@ struct txn_table {
     struct kafka_port *port;    /* counts and logs the ends of transactions; may be NULL */
     uint64_t cluster_id;
     uint64_t loaded_ms;
-    uint64_t last_txn;         /* at most the seq of its BEGIN; 0: the load is not complete */
+    uint64_t last_txn;         /* the newest number, at most its BEGIN's seq; 0: still loading */
     void *tree;                /* all ids, for tsearch */
     struct txn_ids open, idle; /* the oldest transaction first; the longest unused id first */
     size_t n, n_open;
@@ -51,15 +52,15 @@ extern const struct table_type txn_table_type;
 
 /* Returns NULL if the id is unknown. */
 struct txn_id *txn_table_find(const struct txn_table *t, struct slice name);
-/* Adds an unknown id with the epoch 0, for txn_table_end. Returns NULL at the limit, or if out of
- * memory. */
+/* Adds an unknown id with the epoch 0; txn_table_end then stores it. Returns NULL at the limit, or
+ * if out of memory. */
 struct txn_id *txn_table_add(struct txn_table *t, struct slice name);
-/* Gives an id its next epoch, for txn_table_end. The present pair becomes the previous one. */
+/* Raises the epoch, which txn_table_end then stores. The present pair becomes the previous one. */
 void txn_table_raise_epoch(struct txn_id *x);
 
 /* Begins a transaction for an id without one. */
 void txn_table_begin(struct txn_table *t, struct txn_id *x, uint64_t now_ms);
-/* Adds an offset to the open transaction, for txn_table_write. Returns why it cannot, or NULL. */
+/* Adds a pending offset, which txn_table_write then stores. Returns why it cannot, or NULL. */
 const char *txn_table_add_offset(struct txn_table *t, struct txn_id *x,
                                  struct kafka_pending_offset o, uint64_t now_ms);
 void txn_table_write(struct txn_table *t, struct txn_id *x);
