@@ -16,8 +16,8 @@
             &kafka_##message##_reply_type, message##_begin                                         \
     }
 
-/* Each is offered from version 0, also if its oldest versions are refused: librdkafka derives from
- * these whether it may compress. */
+/* Each API is offered from version 0, also if its oldest versions are refused: librdkafka derives
+ * from the offer of old versions whether it may compress. */
 static const struct api apis[] = {
     API("Produce", 0, 12, 8, API_OVERLAPS, produce),
     API("Fetch", 1, 12, 11, API_READS_STORE | API_BY_GRPC, fetch),
@@ -120,11 +120,12 @@ static bool is_librdkafka(const struct kafka_api_versions_request *in, const cha
     return fnmatch(pattern, text, 0) == 0;
 }
 
-/* While a member may run version 0.6, all offer its versions: some clients ask only one broker.
- * OffsetForLeaderEpoch is added, because franz-go sends it to all brokers once any offers it.
+/* While a member may run version 0.6, all members offer only `old_version`: some clients ask only
+ * one broker. OffsetForLeaderEpoch is added, because franz-go sends it to all brokers once any
+ * offers it.
  *
- * A client that has asked in a later version reads this reply in version 0, and asks again. If that
- * reply listed other APIs, franz-go would take it as final, and miss the features. */
+ * A client that has asked in an unsupported version reads this reply in version 0, and asks again.
+ * If that reply listed other APIs, franz-go would take it as final, and miss the features. */
 enum step api_versions_begin(struct request *r) {
     struct kafka_api_versions_reply *out = r->out;
     const struct topics_view view = replica_topics(r->s->replica);

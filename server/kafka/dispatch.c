@@ -19,7 +19,7 @@ enum {
     RUN_BYTES = 1 << 20, /* of work_bytes; then other connections have their turn */
     STEP_BYTES = 2048,
     ARENA_BYTES = 16 << 20,
-    SMALL_READ_BYTES = 256, /* of a frame that passes the gate `reads` */
+    SMALL_READ_BYTES = 256, /* a frame up to this size does not wait at the gate `reads` */
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,

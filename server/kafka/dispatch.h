@@ -4,8 +4,8 @@
 
 #include "server/kafka/connections/state.h"
 
-/* Returns a connection that owns the stream, or NULL if out of memory. The caller adds it to the
- * port, and wakes it. It leaves the port and frees itself when it has ended. */
+/* Returns a connection that owns the stream, or NULL if out of memory. The caller passes it to
+ * crowd_add. When the connection has ended, it leaves the port and frees itself. */
 struct connection *connection_new(struct kafka_port *port, const char *listener,
                                   struct byte_stream *stream);
 /* Closes the stream, and stops all work. Only for the task, or if no worker runs. */

@@ -21,9 +21,9 @@ enum {
     FRAMES_BYTES = 32 << 20,
     READS_BYTES = 16 << 20,
     LOOKUPS = 8192,
-    CHANGES = 128, /* a leader takes 1024, from all members together */
-    /* A connection that holds scarce memory for this time is closed. With twice that memory, the
-     * time does not matter. */
+    CHANGES = 128, /* LOG records in flight; a leader takes 1024, from all members together */
+    /* Above PORT_HELD_BYTES, a connection that has held memory for this time is closed. Above twice
+     * that limit, connections are closed without this wait. */
     HOLDING_MS = 1000,
     FAREWELL_MS = 500, /* outlasts the first backoff of Java, librdkafka and franz-go */
     FEW_BYTES = 4096,
@@ -41,7 +41,7 @@ static uint32_t on_accepted(struct kafka_port *port, const char *listener,
     return 0;
 }
 
-/* Closes the connection that has held memory for the longest time, and returns that memory. */
+/* Closes the connection that has held memory for the longest time, and returns its held_bytes. */
 static size_t evict_slowest_locked(struct kafka_port *port, uint64_t before_ms) {
     struct connection *slowest = NULL;
     for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {

@@ -1,5 +1,5 @@
-/* port.h: the port for Kafka's clients. README.md describes it. All functions except kafka_start do
- * nothing before that one. Thread-safe unless a comment excludes it. */
+/* port.h: the port for Kafka's clients. README.md describes it. Before kafka_start, the other
+ * functions do nothing. Thread-safe unless a comment excludes it. */
 #ifndef SERVER_KAFKA_PORT_H
 #define SERVER_KAFKA_PORT_H
 

@@ -12,7 +12,7 @@
 #include "server/kafka/dispatch.h"
 
 enum {
-    /* Callers without the role admin get half of the first two, and each of them a quarter. */
+    /* Callers without the role admin share half of the next two limits; one gets a quarter. */
     MAX_TUNNELS = 128,
     HELD_BYTES = 64 << 20, /* of all requests and finished replies; the last one may exceed it */
     PART_BYTES = 1 << 20,

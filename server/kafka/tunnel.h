@@ -11,8 +11,8 @@
 /* Begins or continues a request, and answers the call within about TUNNEL_WAIT_MS. */
 enum { TUNNEL_WAIT_MS = 250 };
 carry_fn tunnels_carry;
-/* Answers the calls that have waited for that time, and frees abandoned replies. With UINT64_MAX,
- * frees all tunnels whose connections are closed. */
+/* Answers the calls that have waited for TUNNEL_WAIT_MS, and frees abandoned replies. With
+ * UINT64_MAX, frees all tunnels whose connections are closed. */
 void tunnels_tick(struct kafka_port *port, uint64_t now_ms);
 
 #endif

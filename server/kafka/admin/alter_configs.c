@@ -15,7 +15,7 @@ struct altering {
 };
 
 /* Returns false if it has refused the plan. The retention of a compacted log only decides when its
- * compaction begins, so another log would lose records by the same settings. */
+ * compaction begins, so an uncompacted log would lose records by the same settings. */
 static bool check_policy(struct request *r, struct plan *plan, const struct topic_log *first) {
     bool compacts = first->topic[TOPIC_POLICY] == TOPIC_COMPACTS;
     for (size_t i = 1; i < topics_count_partitions(first); i++) {

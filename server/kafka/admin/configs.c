@@ -60,7 +60,7 @@ void configs_warn(const struct request *r, const struct plan *plan, const char *
     (void)snprintf(all + n, CARRIED_WARNINGS_BYTES - n, "%s is not enforced: %s\n", name, caveat);
 }
 
-/* Returns true if the cluster has no place for a setting, and will not rise to it unasked. */
+/* Returns true if the feature level cannot store a setting, and will not rise by itself. */
 static bool needs_upgrade(const struct topics_view *view, const struct settings *s,
                           enum setting i) {
     if (view->supports_epochs && (view->level < LEVEL_TOPICS || view->may_pack)) return false;

@@ -7,7 +7,7 @@
 
 #define CONFIGS_NO_VALUE "%s has no value: give one, or remove the setting"
 
-/* Returns the defaults for the present members, in the arena; NULL if that has failed. */
+/* Returns the defaults for the present members, in the arena; NULL if the arena has failed. */
 const struct settings *configs_default(struct request *r);
 /* Returns partition 0 of a topic like plan_find, and adds the topic's partitions to *n_partitions.
  * That bounds the work of a request that names a wide topic again and again. */

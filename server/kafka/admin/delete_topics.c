@@ -1,4 +1,4 @@
-/* DeleteTopics. A topic that a consumer holds is refused before any partition is deleted. */
+/* DeleteTopics. A topic that a named consumer holds is refused before any partition is deleted. */
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/partitions.h"

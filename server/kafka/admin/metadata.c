@@ -59,7 +59,8 @@ static bool is_by_id(const struct kafka_metadata_request_topic *asked) {
     return !asked->name.data || !kafka_uuid_equals(asked->topic_id, (struct kafka_uuid){0});
 }
 
-/* Logs a refusal for both kinds of clients, since a producer also begins with Metadata. */
+/* Logs a refusal that also names the producers' grant, since a producer also begins with
+ * Metadata. */
 static bool may_read(struct request *r, const char *topic) {
     char text[500];
     if (access_client_role(&r->c->client, slice_of_text(topic)) >= ROLE_READ) return true;
@@ -81,7 +82,7 @@ static const struct topic_log *find_by_id(struct request *r, struct kafka_uuid i
     return NULL;
 }
 
-/* Does the same for the topic of a plan. */
+/* Works like find_by_id, for the topic of a plan. */
 static const struct topic_log *find_by_name(struct request *r, const struct plan *plan,
                                             struct kafka_metadata_topic *out) {
     bool is_hidden =
@@ -110,8 +111,8 @@ static void describe_named(struct request *r, struct brokers *m) {
     }
 }
 
-/* A member without a leader waits instead. An error for an existing topic would end librdkafka's
- * subscription, and a stale number of partitions would misplace keys. */
+/* A member without a leader waits, and sends no answer. An error for an existing topic would end
+ * librdkafka's subscription, and a stale number of partitions would misplace keys. */
 static enum step answer(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
     struct kafka_metadata_reply *out = r->out;

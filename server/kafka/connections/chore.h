@@ -9,16 +9,16 @@ struct chore {
     struct task task; /* must be the first field */
     struct kafka_port *port;
     void (*run)(struct chore *chore);
-    atomic_uint n_wakes; /* 0: it is neither queued nor running */
+    atomic_uint n_wakes; /* 0: the chore is neither queued nor running */
     _Atomic enum read_kind pool;
     _Atomic uint64_t due_ms;
 };
 /* Prepares a chore that is due at once, in READ_BULK. */
 void chore_init(struct chore *chore, struct kafka_port *port, void (*run)(struct chore *chore));
 void chore_wake(struct chore *chore);
-/* Sets where and when it runs next. Called by each run. */
+/* Sets the pool and the time of the chore's next run. Called by each run. */
 void chore_plan(struct chore *chore, enum read_kind pool, uint64_t due_ms);
-/* Wakes it if it is due. */
+/* Wakes the chore if it is due. */
 void chore_tick(struct chore *chore, uint64_t now_ms);
 
 #endif

@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "server/kafka/connections/request.h"
 
-/* Ignores NULL. */
+/* Evicts the connection of an entry. Ignores NULL. */
 static void replace_locked(struct admission_entry *entry) {
     if (!entry) return;
     struct connection *c =
@@ -34,8 +34,8 @@ uint32_t crowd_add(struct connection *c) {
     return pause_ms;
 }
 
-/* Administrators use their own places last, because many programs need that role for their topics,
- * and would displace each other there. */
+/* Administrators use the privileged places last, because many programs need that role for their
+ * topics, and would displace each other there. */
 bool crowd_begin(struct connection *c) {
     struct kafka_port *port = c->port;
     struct admission *a = &port->admission;

@@ -12,7 +12,7 @@ uint32_t crowd_add(struct connection *c);
 /* Marks a connection as busy. Returns false, after dropping it, if it has no place. Only for its
  * task, like the next two functions. */
 bool crowd_begin(struct connection *c);
-/* Marks it as idle, so that a new client may take its place. */
+/* Marks a connection as idle, so that a new client may take its place. */
 void crowd_end(struct connection *c);
 void crowd_remove(struct connection *c);
 

@@ -20,8 +20,8 @@ struct entrance {
     struct chore chore; /* must be the first field */
     const struct transport *transport;
     accept_fn *accepted;
-    atomic_bool has_delayed; /* a client, since the member became unfit */
-    uint64_t closing_ms;     /* only for the chore; 0: the member is fit */
+    atomic_bool has_delayed; /* entrance_note_delay was called since the member became unfit */
+    uint64_t closing_ms;     /* the end of GRACE_MS, only for the chore; 0: the member is fit */
     struct mutex lock;       /* guards the rest; taken before that of the port */
     struct door doors[LISTENERS_MAX];
     size_t n_open; /* 0: the port is closed */
@@ -78,7 +78,8 @@ static void close_locked(struct entrance *e, enum ailment ailment) {
               log_text("reason", fitness_text(ailment)));
 }
 
-/* A slow member can often still name the leader. A stuck loop has no tick to end the grace. */
+/* A slow member can often still name the leader, so it closes only once it has delayed a client. A
+ * member with a stuck loop closes at once, because no tick would end GRACE_MS. */
 static bool must_close(struct entrance *e, enum ailment ailment, uint64_t now_ms) {
     bool is_only_slow = ailment == AILMENT_BEHIND || fitness_is_stall(ailment);
     if (!e->closing_ms) e->closing_ms = now_ms + GRACE_MS;

@@ -1,6 +1,6 @@
 /* entrance.h: listens only while this member can serve. Kafka's protocol has no answer that sends a
- * new client to its next address, but every client does that if its connection is refused.
- * Thread-safe, except for the first two functions. */
+ * new client to its next address, but every client moves on if its connection is refused.
+ * Thread-safe, except for entrance_start and entrance_free. */
 #ifndef SERVER_KAFKA_CONNECTIONS_ENTRANCE_H
 #define SERVER_KAFKA_CONNECTIONS_ENTRANCE_H
 
@@ -15,7 +15,8 @@ replog_status entrance_start(struct kafka_port *port, const struct transport *tr
                              accept_fn *accepted, replog_error *err);
 void entrance_free(struct entrance *e); /* these two ignore NULL */
 void entrance_stop(struct entrance *e);
-/* Has the port closed or opened soon, if the fitness of the member demands it. Never blocks. */
+/* Schedules the check that closes or opens the port, according to the member's fitness. Never
+ * blocks. */
 void entrance_review(struct entrance *e);
 void entrance_tick(struct entrance *e, uint64_t now_ms);
 /* Reports that a client has waited long for a read index, in vain. */

@@ -1,8 +1,10 @@
-/* Memory has three kinds. A Produce frees its frame by itself, and a read index arrives by itself,
- * so the gates `frames` and `reads` let new large requests wait. Fetches that wait for records have
- * a budget. Only clients can free the rest, so the port closes those that hold it too long.
+/* Memory is limited in three ways. A Produce and a wait for a read index end without the client's
+ * help, so new large requests just wait at the gates `frames` and `reads`. Fetches that wait for
+ * records share PORT_PARKED_BYTES. Only clients can free the rest (held_bytes), so the port closes
+ * the connections that hold it too long.
  *
- * A size alone claims nothing: a frame counts at the gate as it arrives, and only for a second. */
+ * An announced size reserves no memory. An incomplete frame counts at the gate with up to
+ * CLAIM_TIMES its received bytes, and only for CLAIM_MS. */
 #include "server/kafka/connections/frames.h"
 
 #include <stdio.h>
@@ -63,7 +65,7 @@ static void drop_large(struct connection *c) {
     connection_drop(c, text);
 }
 
-/* Has room for the size of the next frame, too, which saves a read. */
+/* Leaves room for the size of the next frame, too, which saves a read. */
 static bool grow_frame(struct connection *c) {
     size_t capacity =
         min_u64(frame_bytes(c), max_u64(FIRST_BYTES, 2 * c->frame.size_bytes)) + SIZE_BYTES;
@@ -165,7 +167,7 @@ static void set_share(struct gate *gate, size_t *share_bytes, size_t size_bytes)
 
 uint64_t frames_count(struct connection *c) {
     const struct request *r = c->newest;
-    bool is_queued = frames_is_complete(c) && c->out.size_bytes == 0; /* it waits for the member */
+    bool is_queued = frames_is_complete(c) && c->out.size_bytes == 0; /* the client is not late */
     bool is_fresh = !is_queued && c->frame.size_bytes > 0 && c->now_ms < c->frame_ms + CLAIM_MS;
     size_t gate_bytes = r && (r->api->flags & API_OVERLAPS) ? r->frame.size_bytes : 0;
     size_t held_bytes = c->out.size_bytes, read_bytes = 0;

@@ -17,12 +17,12 @@ bool frames_write(struct connection *c);
 /* Writes the only reply in `out` with the slices of its gaps. Copies just the bytes that the stream
  * does not take at once: `out` then has these, or has failed. */
 void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps);
-/* Updates the connection's share of the port's memory. Returns the time at which that changes by
- * itself; UINT64_MAX: never. */
+/* Updates the connection's share of the port's memory. Returns the time at which the share needs
+ * another update; UINT64_MAX: never. */
 uint64_t frames_count(struct connection *c);
 /* Returns true if a request may keep its memory while it waits for records. */
 bool frames_park(struct request *r);
-/* Ends that, if it has begun. */
+/* Returns the memory that frames_park has granted, if any, to the port's budget. */
 void frames_unpark(struct request *r);
 
 #endif

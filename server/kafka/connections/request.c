@@ -63,7 +63,8 @@ static void resume(struct gate_waiter *waiter) {
     connection_wake(ticket->c);
 }
 
-/* A newcomer never passes those that wait, so the gate becomes half empty. */
+/* A new ticket never passes waiting ones. Otherwise the gate might never become half empty, which
+ * resumes them. */
 bool gate_ticket_waits(struct gate_ticket *ticket, struct gate *gate) {
     if (ticket->gate && !atomic_load(&ticket->is_resumed)) return true;
     bool has_waited = ticket->gate != NULL;

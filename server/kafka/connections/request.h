@@ -5,24 +5,24 @@
 #include "base/clock.h"
 #include "server/kafka/connections/state.h"
 
-/* Has the connection's task run soon. Any thread. */
+/* Schedules the connection's task. Any thread. */
 void connection_wake(struct connection *c);
-/* Has its task close it, and log that constant text. Any thread, under the port's lock. */
+/* Makes the connection's task close it, and log `reason`, a constant text. Any thread. */
 static inline void connection_evict_locked(struct connection *c, const char *reason) {
     atomic_store(&c->eviction, reason);
     connection_wake(c);
 }
 /* Closes the connection at once. Logs `reason`, unless it is NULL. */
 void connection_drop(struct connection *c, const char *reason);
-/* Does the same for a client that should try again. If its first request met an orderly end,
- * franz-go would assume that TLS or SASL is missing, and give up. */
+/* Drops the connection with a reset, for a client that should try again. If its first request met
+ * an orderly end, franz-go would assume that TLS or SASL is missing, and give up. */
 static inline void connection_reset(struct connection *c, const char *reason) {
     c->stream->resets = true;
     connection_drop(c, reason);
 }
-/* Brings `client` up to date. Returns false if it has no role, or has not completed SASL. */
+/* Updates c->client. Returns false if the client has no role, or has not completed SASL. */
 bool connection_has_rights(struct connection *c, replog_error *err);
-/* Closes it after its replies, when the client has paused. */
+/* Closes the connection after its replies, when the client has paused. */
 static inline void connection_close_soon(struct connection *c) {
     if (!c->closing_ms) c->closing_ms = c->now_ms;
 }
@@ -39,7 +39,8 @@ void gate_ticket_forget(struct gate_ticket *ticket);
 static inline void request_expect(struct request *r) {
     (void)atomic_fetch_add(&r->n_awaited, 1);
 }
-/* Reports that answer. The request may be freed at once. Any thread. */
+/* Reports an answer that request_expect has counted. The request may be freed at once. Any
+ * thread. */
 void request_answered(struct request *r);
 /* Queues a question to the replica. Its `done` must call request_answered. Returns false if the
  * replica takes no questions, and `done` has got that error. */
@@ -64,7 +65,7 @@ static inline enum step request_idle(struct request *r) {
 static inline size_t request_size_bytes(const struct request *r) {
     return sizeof *r + r->frame.size_bytes + r->arena.size_bytes + r->own_bytes;
 }
-/* Notes that the request reads now. The client has not caused the wait before that. */
+/* Notes that the request begins to read. Its wait so far does not count as a slow client. */
 static inline void request_resume(struct request *r) {
     r->awaits_index = false;
     if (r->c->out.size_bytes == 0) r->c->moved_ms = r->c->now_ms;
@@ -79,7 +80,7 @@ struct slice request_text(struct request *r, const char *format, ...)
 struct slice request_copy(struct request *r, struct slice bytes);
 /* Logs why a request or a part of it is refused. Many replies have no room for a reason. */
 void request_log_refusal(const struct request *r, const char *log, const char *text);
-/* Does the same for a topic, whose name may be invalid. */
+/* Logs a refusal for a topic, whose name may be invalid. */
 void request_log_topic(const struct request *r, struct slice topic, const char *text);
 /* Logs an administrative change of a topic or a group, with its caller. */
 void request_log_call(const struct request *r, struct slice name);

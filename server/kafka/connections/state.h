@@ -42,8 +42,8 @@ struct tunnel;
 
 /* The result of one bounded piece of work for a request. */
 enum step {
-    STEP_AGAIN, /* its `step` is called again soon */
-    STEP_WAIT,  /* it is called again after connection_wake, or at due_ms; perhaps earlier */
+    STEP_AGAIN, /* the request's `step` is called again soon */
+    STEP_WAIT,  /* `step` is called again after connection_wake, or at due_ms; perhaps earlier */
     STEP_DONE   /* `out` is complete, or the connection is over, or the arena has failed */
 };
 typedef enum step step_fn(struct request *r);
@@ -52,13 +52,12 @@ enum api_flag {
     API_PUBLIC = 1,      /* needs no credentials */
     API_READS_STORE = 2, /* may wait for the disk */
     API_OVERLAPS = 4,    /* may begin when the request before it has set is_submitted */
-    API_BY_GRPC =
-        8 /* Admin.Kafka may carry it: it always has a reply, and needs no later request */
+    API_BY_GRPC = 8      /* for Admin.Kafka: always has a reply, and needs no later request */
 };
 struct api {
     const char *name;
     int16_t key, highest_version;
-    int16_t old_version; /* the highest one while a member runs version 0.6; -1: none */
+    int16_t old_version; /* replaces highest_version while a member runs 0.6; -1: not offered */
     unsigned flags;
     const struct kafka_type *request, *reply;
     step_fn *begin;
@@ -85,13 +84,13 @@ struct request {
     uint64_t idle_ns;          /* of its request_idle; 0: it is not idle */
     size_t own_bytes;          /* memory of the handler outside the arena */
     size_t counted_bytes;      /* its part of the connection's request_bytes */
-    size_t parked_bytes;       /* the part of those that frames_park has granted */
+    size_t parked_bytes;       /* the part of counted_bytes that frames_park has granted */
     bool awaits_index;         /* it has API_READS_STORE, and has not begun to read */
-    atomic_uint n_awaited;     /* answers of other threads; falls under the connection's lock */
+    atomic_uint n_awaited;     /* answers of other threads; lowered under the connection's lock */
     bool needs_answers;        /* `step` is not called while any are awaited */
-    bool is_submitted;         /* it only waits for its answers */
+    bool is_submitted;         /* the request only waits for its answers */
     bool has_no_reply;
-    struct slice group;                  /* that its refusals name; coordinator_permit sets it */
+    struct slice group;                  /* for logged refusals; coordinator_permit sets it */
     struct indexing *indexing;           /* partitions.c */
     struct planning *planning;           /* plans.c */
     struct group_request *group_request; /* coordinator.c */
@@ -107,13 +106,13 @@ struct request {
 struct gate_ticket {
     struct gate_waiter waiter; /* must be the first field */
     struct connection *c;
-    struct gate *gate; /* NULL: it does not wait */
+    struct gate *gate; /* NULL: the connection does not wait */
     atomic_bool is_resumed;
 };
 
 /* Where the consumer of a connection reads (steering.c). */
 struct seat {
-    _Atomic uint64_t member, until_ms; /* it counts for the member with that id until then */
+    _Atomic uint64_t member, until_ms; /* the consumer adds to that member's load until until_ms */
     struct {
         uint64_t log_id, offset, sent_ms;
         unsigned n_returns;
@@ -129,14 +128,14 @@ struct steering {
         uint64_t member, n_seats;
     } tallies[CONFIG_MAX_MEMBERS]; /* under the port's lock; member 0: unused */
     uint64_t unfit_ms;             /* only for the tick: when this member was last not ready */
-    _Atomic uint64_t leader;       /* the id of the last one that a fetch has seen */
+    _Atomic uint64_t leader;       /* the id of the last leader that a fetch has seen */
 };
 
 enum run_state { RUN_PARKED, RUN_QUEUED, RUN_RUNNING, RUN_AGAIN };
 enum sasl_state {
     SASL_UNUSED,
     SASL_FRAMED, /* the token follows in SaslAuthenticate */
-    SASL_BARE,   /* it follows as a frame without a header */
+    SASL_BARE,   /* the token follows as a frame without a header */
     SASL_OVER
 };
 
@@ -152,7 +151,7 @@ struct connection {
     struct task task; /* must be the first field */
     struct kafka_port *port;
     struct byte_stream *stream; /* NULL: the connection is closed */
-    const char *listener; /* its name, borrowed. The client learns only addresses with that name */
+    const char *listener; /* a borrowed name. The client learns only this listener's addresses */
     char peer[64];
     uint64_t opened_ms;
     uint64_t number;                  /* from 1; no other connection of the port has it */
@@ -168,43 +167,43 @@ struct connection {
     /* For the port's tick. */
     _Atomic uint64_t due_ms, moved_ms; /* moved_ms: when a frame was last completed or sent */
     atomic_size_t held_bytes;          /* memory that only its client can free */
-    const char *_Atomic eviction;      /* why it has to close; NULL: it need not */
+    const char *_Atomic eviction;      /* why the connection has to close; NULL: it stays */
 
     uint8_t size[4]; /* of the next frame */
     size_t n_size;
-    struct buffer frame; /* the part of it that has arrived */
+    struct buffer frame; /* the part of the next frame that has arrived */
     uint64_t frame_ms;   /* when its first bytes were read */
     struct buffer out;
     size_t sent_bytes; /* of `out` */
     STAILQ_HEAD(, request) requests;
-    struct request *newest; /* NULL: there is none */
+    struct request *newest; /* the last of `requests`; NULL: the queue is empty */
     size_t n_requests, request_bytes;
-    unsigned n_refusals; /* that were logged since a request has ended */
+    unsigned n_refusals; /* calls of request_log_refusal since the last end of a request */
     size_t gate_bytes;   /* its part of the port's gate `frames` */
-    size_t read_bytes;   /* and of its gate `reads` */
+    size_t read_bytes;   /* its part of the port's gate `reads` */
     uint64_t muted_ms;   /* until then, no request is read or begun */
     struct gate_ticket frame_ticket, request_ticket;
 
     uint64_t now_ms;     /* at the beginning of this run */
     size_t work_bytes;   /* an estimate of the work in this run */
-    bool has_asked;      /* the replica, in this run */
+    bool has_asked;      /* this run has queued a question to the replica */
     bool reads_store;    /* its newest request may wait for the disk */
     bool has_ended;      /* the client sends no more */
-    bool is_over;        /* it is closed at once */
-    uint64_t closing_ms; /* since then it closes after its replies; 0: it does not */
-    bool is_librdkafka;  /* by its ApiVersions */
+    bool is_over;        /* the connection closes in this run, without further replies */
+    uint64_t closing_ms; /* the time of connection_close_soon; 0: it was not called */
+    bool is_librdkafka;  /* according to the client's ApiVersions */
     bool wakes_client;   /* see connection_wake_client */
 
     struct access_client client;
-    struct carriage *carriage; /* NULL: it is no open tunnel. Otherwise `client` never changes */
+    struct carriage *carriage; /* only of an open tunnel, whose `client` never changes; or NULL */
     enum sasl_state sasl;
     char *authorization; /* of `client` */
 
     struct pace_flow flow;
-    bool is_aborted;               /* see struct core_append */
-    bool has_refused_batch;        /* for its content; the client may split it, and send it again */
-    enum kafka_error cut_error;    /* the answer to all further batches; OK: none */
-    bool follows_logs;             /* see replica_follow_logs */
+    bool is_aborted;            /* see struct core_append */
+    bool has_refused_batch;     /* the port has refused a batch, which the client may send again */
+    enum kafka_error cut_error; /* the answer to all further batches; OK: none */
+    bool follows_logs;          /* see replica_follow_logs */
     struct fetch_session *session; /* NULL: none */
     struct seat seat;
     uint64_t assigned_ms; /* of the last request that could give a member partitions; 0: none */
@@ -214,10 +213,10 @@ struct connection {
 TAILQ_HEAD(watch_queue, watch);
 struct watch {
     LIST_ENTRY(watch) link;
-    struct watch_queue *queue;   /* which it enters at a change; NULL: none */
+    struct watch_queue *queue;   /* the watch enters it when the log changes; NULL: none */
     TAILQ_ENTRY(watch) of_queue; /* under watch_lock, like is_queued */
     bool is_queued;
-    struct connection *c; /* NULL: it is not in use */
+    struct connection *c; /* NULL: the watch is not in use */
     uint64_t log_id;
     atomic_bool has_changed;
 };
@@ -228,7 +227,7 @@ struct kafka_port {
     struct coordinator *coordinator;
     struct steering steering;
     uint64_t term;                /* only for the tick: the last term that it has seen */
-    _Atomic uint64_t failover_ms; /* when the tick saw a term after the first begin; 0: never */
+    _Atomic uint64_t failover_ms; /* when the tick last saw a new term above 1; 0: never */
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */
     atomic_bool is_closed;       /* while the member cannot serve (entrance.h) */

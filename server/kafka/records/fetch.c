@@ -1,8 +1,8 @@
 /* Fetch. A read index gives the start and the end of each partition, so neither is ever stale. The
- * records come from the store, which may not have all of them yet. A fetch waits for those even
- * beyond its own time, and reads a partition again only when it has changed.
+ * records come from the store, which may not have all of them yet. A fetch waits for the missing
+ * records even beyond its max_wait_ms, and reads a partition again only when it has changed.
  *
- * An idle partition of a session takes both offsets from the store, once that reaches the index.
+ * An idle partition of a session takes its start and end from a store that has the read index.
  * Followers take read indexes, too, so their answers are as current as those of the leader. */
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/records/fetch_read.h"
@@ -50,7 +50,7 @@ static void answer(const struct fetch *x, const struct partition *p, struct kafk
     enum kafka_error error = p->error ? p->error : x->refusal;
     kafka_batches_finish(b);
     kafka_batches_stamp(b, p->leader_epoch);
-    if (b->bytes.size_bytes) error = KAFKA_OK; /* the next fetch finds it again */
+    if (b->bytes.size_bytes) error = KAFKA_OK; /* the next fetch finds the error again */
     out->records = (struct slice){b->bytes.data, b->bytes.size_bytes};
     out->error_code = error;
     out->last_stable_offset = error ? -1 : (int64_t)partitions_readable_end(p, true);
@@ -154,8 +154,8 @@ static uint64_t end_ms(const struct request *r, bool may_wait) {
     return r->began_ms + (is_owed ? max_u64(wait_ms, STORE_WAIT_MS) : wait_ms);
 }
 
-/* Answers a fetch that has no memory to wait in. Its client asks again at once, so that request
- * spends a part of the remaining time in the socket. */
+/* Answers a fetch that frames_park has refused. Its client asks again at once, so the connection is
+ * muted: the next request spends a part of the remaining wait in the socket. */
 static enum step finish_early(struct request *r) {
     r->c->muted_ms = min_u64(end_ms(r, true), r->c->now_ms + MUTE_MS);
     return finish(r);

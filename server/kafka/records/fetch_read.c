@@ -20,7 +20,7 @@ struct filling {
     struct fetched *f;
     size_t others_bytes; /* of the other partitions in the reply */
     size_t limit_bytes;  /* for this partition */
-    bool fills_reply;    /* that limit is the rest of the reply's */
+    bool fills_reply;    /* limit_bytes is all the room that the reply has left */
     bool is_scarce;
     uint64_t omitted_end; /* the offset after the last omitted record */
     size_t omitted_bytes;
@@ -128,7 +128,7 @@ static enum read_result add_block(struct filling *g, struct source_block *block)
     return READ_OK;
 }
 
-/* Passes an aborted block. Ends the reading after much of that work. */
+/* Skips an aborted block. Ends the reading of the partition after REPLY_BYTES of such blocks. */
 static enum read_result omit_block(struct filling *g, const struct source_block *block) {
     g->f->offset = g->omitted_end = block->offset + block_data_count(&block->header);
     g->reader.p->end_offset = max_u64(g->reader.p->end_offset, g->omitted_end);

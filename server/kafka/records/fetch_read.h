@@ -9,7 +9,7 @@ struct fetched {
     struct kafka_batches batches;
     uint64_t offset;      /* of the next record to add */
     uint64_t owed_offset; /* the readable end as of the read index */
-    bool is_due;          /* it has to be read, also without a change */
+    bool is_due;          /* the partition has to be read, also without a change */
     bool is_full;
 };
 
@@ -23,7 +23,7 @@ struct fetch {
     uint64_t target;          /* the follower to which the leader sends the consumer; 0: none */
     struct archive_wait archive;
     size_t next;       /* the partition whose turn it is */
-    uint64_t pass_ms;  /* when the first one had its turn */
+    uint64_t pass_ms;  /* when the first partition had its turn */
     size_t size_bytes; /* of all records */
     bool is_full;
 };

@@ -21,7 +21,7 @@ struct session_entry {
     struct kafka_fetch_partition in;
     int64_t sent_start, sent_stable, sent_end; /* the offsets in its last answer; -1: none */
     TAILQ_ENTRY(session_entry) link;
-    struct entries *queue; /* the one of its session that has it */
+    struct entries *queue; /* the session's list with this entry: idle, due or joined */
     uint8_t topic[];
 };
 TAILQ_HEAD(entries, session_entry);
@@ -33,7 +33,7 @@ struct fetch_session {
     size_t n;
     struct entries idle, due, joined; /* `joined`: the running fetch has them */
     struct watch_queue changed;
-    struct partition **list; /* of that fetch; has room for all entries */
+    struct partition **list; /* of the running fetch; has room for all entries */
     size_t capacity;
     size_t size_bytes;                     /* its part of the port's session_bytes */
     uint64_t logs_version, access_version; /* with which the idle entries were checked */
@@ -71,7 +71,7 @@ static size_t entry_bytes(struct slice topic) {
     return sizeof(struct session_entry) + OVERHEAD_BYTES + topic.size_bytes;
 }
 
-/* Counts memory that was allocated. Returns false if the session must end for that. */
+/* Counts memory that was allocated. Returns false above PORT_SESSION_BYTES. */
 static bool charge(struct fetch_session *s, size_t size_bytes) {
     s->size_bytes += size_bytes;
     return atomic_fetch_add(&s->port->session_bytes, size_bytes) + size_bytes <= PORT_SESSION_BYTES;

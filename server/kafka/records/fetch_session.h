@@ -13,21 +13,21 @@
 struct fetch_session *fetch_session_begin(struct request *r);
 /* Ends the session of a connection, if it has one. No request may use it. */
 void fetch_session_close(struct connection *c);
-/* Returns the number of its partitions. */
+/* Returns the number of partitions in the session. */
 size_t fetch_session_size(const struct fetch_session *s);
-/* Makes all of them due. */
+/* Makes all idle partitions due. */
 void fetch_session_wake_all(struct fetch_session *s);
 
 enum joined {
     JOINED_NONE,
-    JOINED_CHANGED, /* the store has changed their logs; reading them updates their offsets */
-    JOINED_UNKNOWN  /* they need a read index */
+    JOINED_CHANGED, /* the added partitions have changed; reading them updates their offsets */
+    JOINED_UNKNOWN  /* the added partitions need a read index */
 };
 /* Extends the list of a fetch by the due partitions that it lacks, and checks their rights. */
 enum joined fetch_session_join(struct request *r, struct partitions *list);
-/* Returns the state of a partition of that list. */
+/* Returns the state of a partition that fetch_session_join has listed. */
 struct fetched *fetch_session_fetched(struct partition *p);
-/* Fills the reply with those answers of the list that are news to the client. */
+/* Fills the reply with the partitions that have records, an error, a redirect or new offsets. */
 void fetch_session_reply(struct request *r);
 /* Ends a fetch. In the next one, partitions that have got records follow the other due ones. */
 void fetch_session_settle(struct fetch_session *s);

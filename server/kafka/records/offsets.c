@@ -13,13 +13,13 @@ struct search {
     struct partitions list;
     struct archive_wait archive;
     size_t next;         /* the partition whose turn it is */
-    uint64_t offset;     /* no earlier record of that partition has the time */
+    uint64_t offset;     /* no earlier record of that partition reaches time_ms */
     uint64_t seq;        /* at which the reading continues; 0: the search has to seek */
     uint64_t end_offset; /* at which the search seeks again */
-    int64_t time_ms;     /* for which it searches */
+    int64_t time_ms;     /* the search finds the first record with at least this time */
     int64_t most_ms;     /* for MAX_TIMESTAMP: no record has a later time */
     bool reads_committed;
-    bool has_begun;     /* in that partition */
+    bool has_begun;     /* the search in the partition `next` */
     struct plans plans; /* for DeleteRecords, one for each partition */
 };
 
@@ -61,7 +61,7 @@ static enum step ask_index(struct request *r, unsigned flags, step_fn *next) {
 
 /* ---- ListOffsets */
 
-/* Returns true if it has found the first record of the block with the time, or a later one. */
+/* Puts the block's first record from wanted_ms on into the reply. Returns false if it has none. */
 static bool find_time(const struct partition *p, const struct source_block *block,
                       int64_t wanted_ms) {
     struct kafka_listed_partition *out = p->out;

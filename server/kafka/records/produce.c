@@ -1,8 +1,8 @@
 /* Produce. The partitions of a request are decoded and submitted one at a time, within the limits
  * of all appends (server/methods/append.c). Every `acks` waits for the quorum.
  *
- * A client may have several batches in flight, and sends a refused one again. So that no later one
- * overtakes it, such a refusal cuts the connection: it takes no further batch. */
+ * A client may have several batches in flight, and sends a refused one again. No later batch may
+ * overtake it. So a temporary refusal *cuts* the connection, which then takes no further batch. */
 #include <stdio.h>
 
 #include "base/clock.h"
@@ -16,7 +16,7 @@
 
 enum {
     HINT_VERSION = 10,
-    BEGINS_VERSION = 12,     /* its first batch begins a transaction */
+    BEGINS_VERSION = 12,     /* from here on, a producer's first batch begins a transaction */
     FIRST_VERSION = 3,       /* with batches of format 2 */
     LEAST_TIMEOUT_MS = 5000, /* with Kafka, the timeout only concerns acks=all */
     MOST_TIMEOUT_MS = 120000,
@@ -69,7 +69,7 @@ static bool cuts(enum kafka_error error) {
     return error == KAFKA_NOT_LEADER || error == KAFKA_TIMED_OUT || error == KAFKA_STORAGE_ERROR;
 }
 
-/* An error that means "not appended" for one batch means the same for those behind it. */
+/* Later batches are certainly not appended, so they never get TIMED_OUT, an unknown outcome. */
 static void cut(struct connection *c, enum kafka_error error) {
     if (!c->cut_error) c->cut_error = error == KAFKA_TIMED_OUT ? KAFKA_NOT_LEADER : error;
 }
@@ -97,7 +97,7 @@ static enum step finish(struct request *r) {
         if (p->error == KAFKA_NOT_LEADER && r->version >= HINT_VERSION) name_leader(r, p, &brokers);
         if (out->error_message.data && p->error != KAFKA_NOT_LEADER)
             request_log_refusal(r, p->log, (const char *)out->error_message.data);
-        if (r->has_no_reply) connection_close_soon(r->c); /* its client learns nothing else */
+        if (r->has_no_reply) connection_close_soon(r->c); /* the only report with acks=0 */
     }
     /* The client needs a new connection to this leader. */
     if (r->c->cut_error && replica_topics(r->s->replica).takes_batches) connection_close_soon(r->c);
@@ -281,7 +281,7 @@ static enum step submit_next(struct request *r) {
     if (!x->held) return STEP_AGAIN;
     if (is_paced(r, x)) {
         if (atomic_load(&x->pacing) != PACE_NEEDED) return STEP_WAIT;
-        drop_held(r); /* too many are parked, and the frame is smaller than its blocks */
+        drop_held(r); /* the pace is full; keep only the frame, which is smaller than a block */
         x->retry_ms = c->now_ms + RETRY_MS;
         return STEP_AGAIN;
     }
@@ -336,7 +336,7 @@ static bool lacks_a_log(const struct request *r) {
 }
 
 /* The copy of the logs suffices, because the core checks their ids. Only a read index can prove
- * that one is missing. */
+ * that a log is missing. */
 static enum step find_logs(struct request *r) {
     static const struct group_handler in_txn = {find_txn, lack_txn, .wait = WAITS_FOR_MARKS,
                                                 .then = join_txn};

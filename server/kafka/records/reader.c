@@ -149,7 +149,7 @@ enum read_result reader_open_entry(struct reader *reader) {
     return kept_result(reader, kept_list_add_entry(&reader->records, &reader->entry, &err), &err);
 }
 
-/* Returns READ_ENDS after the last one. */
+/* Returns READ_ENDS after the last kept record. */
 static enum read_result next_kept(struct reader *reader, struct source_block *block) {
     struct kept_entry *entry = &reader->entry;
     replog_error err;

@@ -12,7 +12,7 @@ struct archive_wait {
     struct cold_waiter waiter; /* must be the first field */
     struct connection *c;
 };
-/* Ends its use, as the `leave` of the request. */
+/* Ends the use of an archive_wait, in the `leave` of the request. */
 void reader_leave(struct request *r, struct archive_wait *wait);
 
 enum read_result {
@@ -20,7 +20,7 @@ enum read_result {
     READ_ENDS,    /* the store has no more for now */
     READ_PENDING, /* a piece is on its way from the archive */
     READ_AGAIN,   /* the log was trimmed meanwhile: open it again, and find the offset */
-    READ_FAILED   /* the partition has its error */
+    READ_FAILED   /* the partition's `error` is set */
 };
 
 struct reader {
@@ -32,7 +32,7 @@ struct reader {
     struct store *store;
     struct store_scan *kept; /* NULL: the reader is among the real blocks */
     uint64_t kept_end;       /* up to this offset, there may be gaps */
-    bool takes_groups; /* set by the caller: any other block without bytes stands for `entry` */
+    bool takes_groups; /* set by the caller: a kept group is a block without bytes; see `entry` */
     struct kept_entry entry;
     struct kept_list records; /* of that entry */
     size_t n_returned;
@@ -42,7 +42,7 @@ struct reader {
  * Close the reader after any result. */
 enum read_result reader_open(struct reader *reader, struct request *r, struct partition *p,
                              bool reads_committed, struct archive_wait *wait);
-/* Moves to the block with an offset. One below the start fails with OFFSET_OUT_OF_RANGE. */
+/* Moves to the block with an offset. An offset below the start fails with OFFSET_OUT_OF_RANGE. */
 enum read_result reader_seek(struct reader *reader, uint64_t offset);
 /* Moves to the first block that may have a record from `offset` on with that time, or a later one.
  * If the blocks up to *end_offset have no such record, seek again from there. */
@@ -50,7 +50,7 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
                                   uint64_t *end_offset);
 /* Returns the next block, whose bytes are valid until the next call. An aborted one has none. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
-/* Makes the records of that block readable, if it is packed. */
+/* Makes the records of a block from reader_next readable, if it is packed. */
 enum read_result reader_unpack(struct reader *reader, struct source_block *block);
 /* Makes reader_next return the records of `entry`. */
 enum read_result reader_open_entry(struct reader *reader);

@@ -1,7 +1,7 @@
 /* A consumer has a *seat* at the member that serves it. It returns to the leader every few minutes,
  * and keeps its seat while the loads are even. The leader counts the seats that it has given out,
  * which covers a burst of new consumers. Followers report their own counts, which cover consumers
- * that have closed their connection to the leader, or were sent by an earlier one. */
+ * that have closed their connection to the leader, or were sent by an earlier leader. */
 #include "server/kafka/records/steering.h"
 
 #include "base/clock.h"
@@ -16,7 +16,7 @@ enum {
      * cannot read at the follower. It then stays at the leader for STAY_MS. */
     MOST_RETURNS = 3,
     STAY_MS = 30000,
-    PROBE_MS = 60000, /* a later return is the end of the client's lease */
+    PROBE_MS = 60000, /* a later return only means that the preferred replica has expired */
     AT_ONCE_MS = 100,
     DISMISS_MS = 1000, /* the limit for each stage of a farewell */
     LOOK_MS = 20

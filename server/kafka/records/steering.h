@@ -10,7 +10,7 @@
 void steering_tick(struct kafka_port *port, uint64_t now_ms);
 /* Returns the number of connections that have fetched here lately. Any thread. */
 uint64_t steering_count_readers(struct kafka_port *port);
-/* Implements kafka_dismiss. */
+/* Sends the consumers of this follower back to the leader, for kafka_dismiss. */
 void steering_dismiss(struct kafka_port *port);
 
 /* Returns the id of the follower at which the consumer should read; 0: at this leader. The

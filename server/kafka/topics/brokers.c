@@ -28,7 +28,7 @@ static void add_member(struct request *r, struct brokers *m, const struct replic
     uint16_t port;
     int64_t id = (int64_t)member->id;
     for (size_t i = 0; i < m->n_all; i++)
-        if (m->all[i].value == id) return; /* it is being replaced */
+        if (m->all[i].value == id) return; /* the member is being replaced */
     if (member->id > INT32_MAX) return;
     m->all[m->n_all++].value = id;
     if (!can_serve(view, member)) {

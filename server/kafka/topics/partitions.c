@@ -125,7 +125,7 @@ static bool is_copying(const struct log_table *table, struct slice topic) {
     return mark && mark->state.topic[TOPIC_LAST_PARTITION] > 0;
 }
 
-/* A Fetch waits for an unfinished copy, whose early end would reset the consumer's position. */
+/* Hides an unfinished topic copy from a Fetch: its early end would reset a consumer's position. */
 static void look_up(const struct indexing *x, struct partition *p, const struct log_table *table) {
     const struct named_log *log = log_table_find(table, slice_of_text(p->log));
     if (!log || ((x->flags & INDEX_WATCHES) && is_copying(table, p->topic))) {

@@ -10,16 +10,16 @@ struct partition {
     uint64_t index;
     const char *log;        /* may be NULL after an error */
     const void *in;         /* its items in the request and in the reply */
-    void *out;              /* has its index already */
-    enum kafka_error error; /* the first one */
+    void *out;              /* its partition_index is set already */
+    enum kafka_error error; /* the first error of the partition */
     /* The rest is set by a read index, unless there is an error. */
     uint64_t log_id, start_offset, end_offset;
-    uint64_t stable_offset;   /* of the stable place, or else of an end */
+    uint64_t stable_offset;   /* of the stable place, or else the end at that time */
     uint64_t end_seq;         /* a seq from which the next record has end_offset */
     uint64_t archived_offset; /* the records before it have moved to the archive */
     uint64_t size_bytes;      /* of its blocks and keys on this member */
     int64_t leader_epoch;     /* -1: none */
-    bool is_held;             /* a consumer keeps it from being deleted */
+    bool is_held;             /* a named consumer keeps the log from being deleted */
     bool compacts;
     struct watch watch;
 };
@@ -63,7 +63,7 @@ bool partitions_find_log(const struct request *r, struct partition *p);
 void partitions_fail(struct partitions list, enum kafka_error error);
 /* Sets the error of a partition after its read index, if the client has sent another epoch. */
 void partitions_check_epoch(struct partition *p, int64_t current_leader_epoch);
-/* Returns true if the client has that role for the log. Logs it otherwise. */
+/* Returns true if the client has that role for the log. Otherwise logs a refusal. */
 bool partitions_permit(struct request *r, const char *log, enum role role);
 
 enum index_flag {
@@ -77,10 +77,11 @@ enum index_flag {
  * partitions have NOT_LEADER. A partition without a log has UNKNOWN_TOPIC. */
 enum step partitions_index(struct request *r, struct partitions list, unsigned flags,
                            step_fn *next);
-/* Does the same for a request that only needs `topics`. Outlasts an election. */
+/* Continues with `next` after a read index that sets `topics`. Retries for the time of an election,
+ * and then continues without `topics`. */
 enum step partitions_await_topics(struct request *r, step_fn *next);
-/* Likewise, but waits longer, and then closes the connection, so that its client asks another
- * member. A member that knows that it cannot serve closes it much earlier (entrance.h). */
+/* Works like partitions_await_topics, but retries longer, and then closes the connection, so that
+ * its client asks another member. An unfit member closes it much earlier (entrance.h). */
 enum step partitions_index_topics(struct request *r, step_fn *next);
 
 #endif

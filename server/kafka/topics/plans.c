@@ -14,8 +14,8 @@ enum { ROUND = 64, ROUND_MS = 10000 };
 
 /* ---- Checks */
 
-/* Returns false for the answers that sound programs get, and for the one that partitions_permit has
- * logged. */
+/* Returns true if a refusal should be logged. Correct programs get the first four errors, too, and
+ * partitions_permit has logged the last one. */
 static bool needs_line(enum kafka_error error) {
     return error != KAFKA_TOPIC_ALREADY_EXISTS && error != KAFKA_UNKNOWN_TOPIC &&
            error != KAFKA_UNKNOWN_TOPIC_ID && error != KAFKA_NOT_CONTROLLER &&
@@ -209,7 +209,8 @@ static enum kafka_error error_of(const struct log_changing *changing) {
     return changing->may_have_changed ? KAFKA_TIMED_OUT : KAFKA_NOT_CONTROLLER;
 }
 
-/* Is logged, because programs take this error for a success, although the topic does not exist. */
+/* Logs the refusal, because programs take this error for a success, although the topic does not
+ * exist. */
 static void refuse_taken(struct request *r, struct plan *plan, const char *log) {
     if (plan->error) return;
     (void)plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS,
@@ -219,8 +220,8 @@ static void refuse_taken(struct request *r, struct plan *plan, const char *log) 
     request_log_refusal(r, log, (const char *)plan->message.data);
 }
 
-/* An empty log with the right settings is left from an earlier attempt, or is that of a concurrent
- * one. It becomes a partition. */
+/* An empty log with the right settings is left from an earlier attempt, or belongs to a concurrent
+ * attempt. That log becomes a partition. */
 static void judge(struct request *r, const struct change *change) {
     const struct log_changing *k = &change->changing;
     replog_status status = k->error.status;

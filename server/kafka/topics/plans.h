@@ -29,7 +29,7 @@ bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, c
                  ...) __attribute__((format(printf, 4, 5)));
 /* Sets the topic of a plan, and returns true if its name is valid and the client has `role`. */
 bool plan_name(struct request *r, struct plan *plan, struct slice topic, enum role role);
-/* Does the same for a topic that has to exist. Returns its partition 0, or NULL. */
+/* Calls plan_name for a topic that has to exist. Returns its partition 0, or NULL. */
 const struct topic_log *plan_find(struct request *r, struct plan *plan, struct slice topic,
                                   enum role role);
 /* Returns true if the client may change all logs of a plan, and the request is within its limit. */
@@ -41,7 +41,7 @@ bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size
 
 /* Refuses all plans without an error whose topic the request names more than once. */
 void plans_refuse_repeated(struct request *r, struct plans *plans);
-/* Leaves one of those plans for each topic, for a reply that names a topic once. */
+/* Removes the plans with is_repeated, for a reply that names a topic once. */
 void plans_drop_repeated(struct plans *plans);
 
 /* Carries out the plans, and continues with `next`. The request then has newer `topics`, or none if

@@ -24,7 +24,7 @@ static int compare_ids(const void *a, const void *b) {
     return (x > y) - (x < y);
 }
 
-/* by_id and the names follow the logs. */
+/* One allocation has the logs, then by_id, and then the names. */
 static struct topics *make_copy(const struct log_table *table) {
     size_t n = log_table_count(table), names_bytes = 0;
     for (size_t i = 0; i < n; i++) names_bytes += strlen(log_table_at(table, i)->state.name) + 1;

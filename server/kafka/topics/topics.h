@@ -14,7 +14,7 @@ struct topic_log {
     struct epochs epochs;
     struct blob *given; /* see record/given.h */
 };
-/* All named logs, sorted by their names. It never changes. */
+/* All named logs, sorted by their names. A copy never changes. */
 struct topics {
     atomic_uint refs;
     uint64_t version; /* see struct topics_view */
