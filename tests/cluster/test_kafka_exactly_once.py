@@ -96,5 +96,9 @@ def test_only_a_producer_that_may_be_stuck_loses_its_connection(t):
     spared = [p.offset("g", "a", 1).commit().k, seeker(c[1], "kgo"), seeker(c[1], key_type=0)]
     time.sleep(0.5)
     equal(seeker(c[1]).rest(), b"", "the bytes before the end")
+    call(k := connect(c), "ApiVersions", 3, client_software_name="confluent-kafka-go",
+         client_software_version="2.12.0")
+    Producer(k, "u").init().call("AddOffsetsToTxn", 0, group_id="g")
+    equal(k.rest(), b"", "the bytes before the end, if no offsets follow")
     for k in spared:
         equal(call(k, "ApiVersions", 0).error_code, 0, "the error in another connection")

@@ -231,8 +231,8 @@ static enum step serve_offsets(struct request *r, struct tables *all) {
     struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
     if (x) x->expects_offsets = true;
     if (x && x->may_seek_old_leader && r->c->is_librdkafka) connection_close_soon(r->c);
-    connection_wake_client(r->c, REMEMBERED_MS);
     answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
+    connection_wake_client(r->c, REMEMBERED_MS); /* until the next txn_bind */
     return STEP_DONE;
 }
 
