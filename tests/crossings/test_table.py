@@ -161,7 +161,7 @@ TABLE = {
         "groups": cells.denies_group,
     },
 }
-SHORT = [columns.delete_and_create, columns.copy, columns.backup_and_restore]
+SHORT = [columns.delete_and_create, columns.backup_and_restore]
 
 
 def cells_of(column):

@@ -42,8 +42,9 @@ NODE_TESTS = f"(in_node or test_node) and (not long or {EXITS})"
 THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store",
                 "test_wal_commit"]
 # These take longer than all other unit tests together. --ci runs the first group optimised.
-WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", *(f"test_wal_{name}" for name in (
-    "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
+WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", "test_state_compaction", *(
+    f"test_wal_{name}" for name in (
+        "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
 SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 SOAK_MINUTES = 3  # in --long, and the least for --soak
