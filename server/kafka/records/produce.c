@@ -178,12 +178,19 @@ static uint64_t txn_of(const struct produce *x, struct slice batch) {
     return is_own ? x->txn : 0;
 }
 
+/* Returns NULL also for a log outside of its topic, whose records no consumer would be assigned. */
+static const struct topic_log *find_log(const struct request *r, const struct partition *p) {
+    const struct topic_log *first = topics_find(r->topics, p->topic);
+    if (!first || p->index >= topics_count_partitions(first)) return NULL;
+    return p->index == 0 ? first : topics_find(r->topics, slice_of_text(p->log));
+}
+
 /* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
  * that no later batch of its producer overtakes it when the log appears. */
 static struct batch *decode(struct request *r, struct partition *p) {
     const struct produce *x = r->state;
     const struct kafka_produce_partition *in = p->in;
-    const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
+    const struct topic_log *log = find_log(r, p);
     static const struct topic_log missing;
     if (!log || topics_is_copying(r->topics, p->topic)) log = &missing;
     p->log_id = log->id;
@@ -331,7 +338,7 @@ static enum step join_txn(struct request *r) {
 static bool lacks_a_log(const struct request *r) {
     const struct produce *x = r->state;
     for (const struct partition *p = x->list.items; p < x->list.items + x->list.n; p++)
-        if (!p->error && !topics_find(r->topics, slice_of_text(p->log))) return true;
+        if (!p->error && !find_log(r, p)) return true;
     return false;
 }
 
