@@ -69,13 +69,17 @@ def counted(o: argparse.Namespace, build: str, directory: object, log: str, row:
             raise Failed("the leader has changed")
         control(c, "-i", "off")
         control(c, "-d")
-        for i in [leader] if row == REPLAY else NODES:
+        totals = []
+        for i in NODES:
             role = "leader" if i == leader else "follower"
             kept = shutil.copy(os.path.join(c.directory, f"counts-{i}.1"),
-                               o.out / f"callgrind.{build}.{kind}.{role}.{row.split()[0]}")
-            total = re.findall(r"^totals: (\d+)", pathlib.Path(kept).read_text(), re.MULTILINE)
-            yield Figure("instructions", f"{kind} log, {row}, {role}", sum(map(int, total)) / n,
-                         "", build, LEAST)
+                               o.out / f"callgrind.{build}.{kind}.{row.split()[0]}.{role}.{i}")
+            found = re.findall(r"^totals: (\d+)", pathlib.Path(kept).read_text(), re.MULTILINE)
+            totals.append((role, sum(map(int, found))))
+    if row == REPLAY:  # any member may serve it
+        totals = [("all members", sum(total for _, total in totals))]
+    for role, total in totals:
+        yield Figure("instructions", f"{kind} log, {row}, {role}", total / n, "", build, LEAST)
 
 
 def instructions(o: argparse.Namespace) -> Figures:
