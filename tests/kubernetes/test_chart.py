@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 
 import yaml
 from documents import ROOT, text_of
@@ -27,6 +28,8 @@ MISTAKES = {
     "archive: {location: /mnt}": "location.*s3",
     "archive: {secret: s3}": "set archive.location",
     "settings: {retain-ms: 7d}": "retain-ms",
+    "settings: {retian_ms: 7d}": "retian_ms",
+    "settings: {kafka_spread_reads: on}": "set kafka.enabled",
     'settings: {rack: "a\\nb"}': "rack",
     "settings: {dir: /data}": "settings.dir .*remove it",
     "settings: {kafka_listen: ':1'}": "use the value kafka.enabled",
@@ -59,6 +62,14 @@ def test_the_manifests_are_rendered_from_the_chart(t):
 def test_wrong_values_are_refused(t):
     for values, message in MISTAKES.items():
         run(t, "helm", "template", CHART, "-f-", values=values).fails(message)
+
+
+def test_the_schema_lists_the_options_of_replogd(t):
+    options = re.findall(r"^[ *] --([-\w]+)", t.run(t.replogd, "--help").ok().out.decode(), re.M)
+    names = {option.replace("-", "_") for option in options} - {"help", "version"}
+    schema = json.loads(text_of("deploy/helm/replog/values.schema.json"))
+    equal(names ^ {*schema["properties"]["settings"]["propertyNames"]["enum"]}, set(),
+          "settings that only replogd or only values.schema.json has")
 
 
 def test_the_package_has_the_version_the_alerts_and_the_dashboard(t):

@@ -62,7 +62,7 @@ monitoring:
   # The label "cluster" of the metrics. Empty: NAMESPACE/RELEASE.
   cluster: ""
 
-# Further settings from `replogd --help`, such as retain_ms: 7d. A change restarts the members.
+# Further settings from `replogd --help`, such as log_format: json. A change restarts the members.
 settings: {}
 
 # No limit for the processor: a throttled leader misses its heartbeats.

@@ -18,6 +18,11 @@
   {{- end }}
 {{- end }}
 
+{{- $spreads := get (.Values.settings | default dict) "kafka_spread_reads" | toString | lower }}
+{{- if and (has $spreads (list "true" "on" "yes" "1")) (not .Values.kafka.enabled) }}
+  {{- fail "settings.kafka_spread_reads needs the Kafka port: set kafka.enabled to true" }}
+{{- end }}
+
 {{- if and .Values.archive.secret (not .Values.archive.location) }}
   {{- fail "archive.secret has no effect without an archive: set archive.location" }}
 {{- end }}
