@@ -54,12 +54,12 @@ def apply_command(manifests, image):
 
 def create(k, in_place_of_helm=None):
     """Returns the Cluster for a client."""
-    values, install, init = manual("Create the cluster")
+    values, install, init, certify = manual("Create the cluster")
     Path("deploy").symlink_to(f"{ROOT}/deploy")
     Path("values.yaml").write_text(values)
     k.shell(install.split("helm ")[0] + in_place_of_helm if in_place_of_helm else install)
     await_unready(k, (1, 2, 3), "before init")
-    k.shell(init + "replog tls client certs shop --role logs")
+    k.shell(init + certify)
     c = Cluster(k.t, [Node(k.t, n, host(n), 7400) for n in (1, 2, 3)])
     for node in c.nodes:
         node.host = host(node.id)
