@@ -27,6 +27,8 @@ class KafkaFlow(Flow):
                "ssl.key.location": f"certs/{user}.key"}
         admin = AdminClient({"bootstrap.servers": INSIDE, **tls})
         admin.create_topics([NewTopic(topic, self.PARTITIONS)])[topic].result()
+        equal({broker.port for broker in admin.list_topics(timeout=60).brokers.values()}, {9092},
+              "the ports that a client within Kubernetes learns")
         self.start, self.keys, self.received = start, [], {}
         self.producer = start("producer", "produce", "linger.ms=200")
         self.member = start("member", "consume", "0", f"group.id={topic}",
