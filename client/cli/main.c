@@ -153,7 +153,7 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
     int status = command->run(cli, argc, argv);
     table_flush();
     if (status == CLI_DONE) table_end();
-    if (status == CLI_DONE && cli->help) fputs(command->help, stdout);
+    if (status == CLI_DONE && cli->help) (void)cli_write(command->help, strlen(command->help));
     if (status == CLI_DONE) status = cli_finish_output();
     if (status == CLI_DONE) cli_check_topic(cli); /* the cluster may have a leader by now */
     return status;
@@ -162,7 +162,7 @@ static int run(struct cli *cli, const struct command *command, int argc, char **
 static const struct option no_options[] = {{0}};
 
 static int print_usage(void) {
-    printf("%s%s", usage, usage_options);
+    if (cli_write(usage, strlen(usage))) (void)cli_write(usage_options, strlen(usage_options));
     return cli_finish_output();
 }
 
