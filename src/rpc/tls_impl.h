@@ -67,9 +67,6 @@ struct tls_transport {
     const char *unit; /* dial: as tls_unit of rpc_channel_options */
     bool is_optional; /* listen: streams without TLS are accepted, too */
     bool is_foreign;  /* listen: its clients do not speak HTTP/2 */
-    /* listen: the receiver of new streams */
-    uint32_t (*accepted)(void *user, struct byte_stream *stream);
-    void *user;
 };
 /* Initialises a transport. It must exist as long as its streams. */
 void tls_transport_init(struct tls_transport *transport, struct rpc_tls *tls);

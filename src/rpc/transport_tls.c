@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/address.h"
+#include "base/error.h"
 #include "base/logger.h"
 #include "rpc/buffers.h"
 #include "rpc/tls_impl.h"
@@ -557,9 +558,17 @@ static struct tls_stream *stream_new(const struct tls_transport *transport, bool
     return NULL;
 }
 
+/* The opaque struct listener of this transport. */
+struct tls_listener {
+    const struct tls_transport *transport;
+    struct listener *inner;
+    uint32_t (*accepted)(void *user, struct byte_stream *stream);
+    void *user;
+};
+
 static uint32_t on_accepted(void *user, struct byte_stream *inner) {
-    const struct tls_transport *transport = user;
-    struct tls_stream *s = stream_new(transport, true);
+    const struct tls_listener *l = user;
+    struct tls_stream *s = stream_new(l->transport, true);
     if (!s) {
         inner->ops->close(inner);
         return 0;
@@ -568,18 +577,29 @@ static uint32_t on_accepted(void *user, struct byte_stream *inner) {
     memcpy(s->base.peer, inner->peer, sizeof inner->peer);
     inner->ready = on_ready;
     inner->user = s;
-    return transport->accepted(transport->user, &s->base);
+    return l->accepted(l->user, &s->base);
 }
 
 static replog_status tls_listen(const struct transport *base, const char *address,
                                 uint32_t (*accepted)(void *user, struct byte_stream *stream),
                                 void *user, struct listener **listener, uint16_t *port,
                                 replog_error *err) {
-    struct tls_transport *transport = (struct tls_transport *)base;
-    transport->accepted = accepted;
-    transport->user = user;
-    return transport_tcp.listen(&transport_tcp, address, on_accepted, transport, listener, port,
-                                err);
+    struct tls_listener *l = malloc(sizeof *l);
+    if (!l) return error_no_memory(err, "a listener");
+    *l = (struct tls_listener){(const struct tls_transport *)base, NULL, accepted, user};
+    replog_status status =
+        transport_tcp.listen(&transport_tcp, address, on_accepted, l, &l->inner, port, err);
+    if (status == REPLOG_OK)
+        *listener = (struct listener *)l;
+    else
+        free(l);
+    return status;
+}
+
+static void tls_stop(struct listener *listener) {
+    struct tls_listener *l = (struct tls_listener *)listener;
+    transport_tcp.stop(l->inner);
+    free(l);
 }
 
 /* Requires that the server's certificate names the host. */
@@ -619,6 +639,5 @@ static struct byte_stream *tls_dial(const struct transport *base, const char *ad
 }
 
 void tls_transport_init(struct tls_transport *transport, struct rpc_tls *tls) {
-    *transport =
-        (struct tls_transport){.base = {tls_dial, tls_listen, transport_tcp.stop}, .tls = tls};
+    *transport = (struct tls_transport){.base = {tls_dial, tls_listen, tls_stop}, .tls = tls};
 }

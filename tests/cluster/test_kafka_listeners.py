@@ -94,7 +94,9 @@ def test_each_listener_has_tls_and_rights(t):
     shop.c.stop()
     add_listeners(node := shop.c[1])
     shop.c.start().ready()
-    for node.kafka_port in node.ports.values():
+    equal(shop.connect("ann").metadata()[0], {1: ("127.0.0.1", node.kafka_port)}, "the main one")
+    for listener, node.kafka_port in node.ports.items():
+        equal(shop.connect("ann").metadata()[0], {1: (node.hosts[listener], 1)}, listener)
         check(is_closed(lambda: brokers(node.kafka_port)), "a client without TLS is refused")
         check(is_closed(lambda: shop.connect().metadata()), "so is one without credentials")
         equal([shop.connect(name).produce("orders", batch(numbered(1)))[0]
