@@ -7,8 +7,10 @@ from harness import becomes, check, equal
 from http_port import fetch, metric
 from kafka_clusters import connect, kafka_cluster
 from kafka_codecs import ZSTD
+from kafka_transactions import Producer
 from kafka_wire import Connection, numbered
 from named_logs import Logs
+from operations import LAST_LEVEL
 from small_disks import healthy_disk
 from stock_grpc import fails
 
@@ -112,7 +114,8 @@ def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):
 def test_an_upgrade_that_only_begins_to_pack_is_described(t):
     c = kafka_cluster(t)
     connect(c).create("a").write("a", numbered(1))
-    becomes(lambda: c.status()["feature_level"], 14, 20, "the level")
+    Producer(connect(c)).init()
+    becomes(lambda: c.status()["feature_level"], LAST_LEVEL, 20, "the level")
     for option, is_final, packs in (("--dry-run", True, False), ("--yes", True, True),
                                     ("--yes", False, True)):
         text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()
