@@ -247,7 +247,9 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
             v[i] = combine(i, v[i], retain_ms ? from_limit(retain_ms) : INT64_MAX);
         s->values[i] = s->n_partitions ? combine(i, s->values[i], v[i]) : v[i];
     }
-    s->history_ms = s->n_partitions == 0 || s->history_ms == retain_ms ? retain_ms : 0;
+    uint64_t kept_ms = retain_ms ? retain_ms : UINT64_MAX;
+    s->shortest_ms = s->n_partitions ? min_u64(s->shortest_ms, kept_ms) : kept_ms;
+    s->longest_ms = max_u64(s->longest_ms, kept_ms);
     s->n_partitions++;
 }
 
@@ -298,7 +300,8 @@ static void put_history(const struct settings *s, struct log_record *record) {
                                 (uint64_t)v[SETTING_MIN_LAG_MS]);
     record->retain_bytes = v[SETTING_MIN_LAG_MS] ? 0 : HISTORY_BYTES;
     record->flags |= LOG_SETS_BYTES;
-    if (settings_has(s->changed, SETTING_MAX_LAG_MS) || record->retain_ms != s->history_ms)
+    if (settings_has(s->changed, SETTING_MAX_LAG_MS) || record->retain_ms != s->longest_ms ||
+        (uint64_t)v[SETTING_MIN_LAG_MS] > s->shortest_ms)
         record->flags |= LOG_SETS_MS;
 }
 

@@ -20,7 +20,7 @@ struct settings {
     uint64_t changed; /* the settings that the next LOG record sets */
     uint64_t ignored; /* the settings with an invalid edit, which version 0.6 accepted */
     unsigned n_voters, n_partitions;
-    uint64_t history_ms; /* the retain_ms of all partitions; 0: they differ */
+    uint64_t shortest_ms, longest_ms; /* of the retain_ms of the partitions; UINT64_MAX: no limit */
     int64_t values[SETTINGS];
     struct setting_text texts[SETTINGS];
 };

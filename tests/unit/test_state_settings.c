@@ -115,10 +115,28 @@ static void the_retention_in_effect_replaces_a_given_one(void **state) {
     log_table_free(t);
 }
 
+/* The other change has given only the second partition its upper lag of 9000 so far. */
+static void a_lower_lag_does_not_undo_an_unfinished_change(void **state) {
+    (void)state;
+    for (int is_above = 0; is_above < 2; is_above++) {
+        uint64_t topic[TOPIC_SETTINGS] = {[TOPIC_POLICY] = TOPIC_COMPACTS};
+        struct settings s = settings_default(1);
+        settings_add_partition(&s, 3600000, 0, topic);
+        topic[TOPIC_MAX_LAG_MS] = 9001;
+        settings_add_partition(&s, 9000, 0, topic);
+        settings_add_given(&s, (struct slice){0});
+        assert_int_equal(settings_edit(&s, slice_of_text("min.compaction.lag.ms"), EDIT_SET,
+                                       slice_of_text(is_above ? "9001" : "5"), NULL),
+                         REPLOG_OK);
+        assert_int_equal(settings_record(&s).flags & LOG_SETS_MS, is_above ? LOG_SETS_MS : 0);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(lists_merge_like_arrays), cmocka_unit_test(malformed_lists_are_rejected),
         cmocka_unit_test(concurrent_changes_all_return),
+        cmocka_unit_test(a_lower_lag_does_not_undo_an_unfinished_change),
         cmocka_unit_test(the_retention_in_effect_replaces_a_given_one)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
