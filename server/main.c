@@ -1,4 +1,5 @@
 /* replogd: one member of a replog cluster. */
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,6 +49,16 @@ static void *second_signal(void *arg) {
     server_exit(1);
 }
 
+/* Limits the heaps of glibc, unless the operator has done so. By default, each thread gets its own
+ * heap, which stays as large as its peak. The threads take turns with the same work, so the sum of
+ * those peaks would grow for hours. */
+static void limit_heaps(unsigned n_heaps) {
+    (void)n_heaps;
+#ifdef M_ARENA_MAX
+    if (!getenv("MALLOC_ARENA_MAX")) (void)mallopt(M_ARENA_MAX, (int)n_heaps);
+#endif
+}
+
 /* Serves until a signal asks the process to stop, and returns that signal. */
 static int serve(const sigset_t *set, int argc, char **argv) {
     static const struct timespec second = {.tv_sec = 1};
@@ -90,6 +101,7 @@ int main(int argc, char **argv) {
     server.argv = argv;
 
     server_use_system(&server);
+    limit_heaps(server.io.n_threads);
     transport_tcp_set_threads(server.io.n_threads);
     notify_start_begin(&start, NOTIFY_EXTEND_MS);
     if (server_start(&server, &err) != REPLOG_OK) {
