@@ -1,5 +1,6 @@
 """Faults and operators' actions. Member 1 is never restarted, and leads between the actions."""
 
+import math
 import os
 import shutil
 import time
@@ -15,15 +16,20 @@ class Actions:
     NAMES = ("kill_follower", "kill_leader", "kill_majority", "pause_follower", "pause_leader",
              "restart_follower", "restart_leader", "transfer", "replace_disk", "back_up", "verify",
              "check_archive", "renew_certificates", "change_topic", "delete_groups")
+    ELECTIONS = ("kill_leader", "kill_majority", "pause_leader", "restart_leader", "transfer")
 
     def __init__(self, c, keys):
         self.c, self.keys = c, keys
+        self.elected_s = -math.inf  # the end of the last one of ELECTIONS; inf while that runs
 
     def run(self, name, node):
+        if name in self.ELECTIONS:
+            self.elected_s = math.inf
         getattr(self, name)(node)
         for member in self.c.nodes:
             operations.takes_part(self.c, member)
         self.lead(self.c[1])
+        self.elected_s = min(self.elected_s, time.monotonic())
 
     def cli(self, *args):
         return self.c.cli(*args, call_ms=60_000, timeout=60).ok().json

@@ -32,6 +32,7 @@ class Gauges:
     def __init__(self):
         self.panels = {title: collections.defaultdict(list) for title in (MEMORY, DISK, FILES, P99)}
         self.began, self.peak_mib, self.changes = time.monotonic(), 0, {}
+        self.longest = 0, "none"  # stall, in seconds, and its counter
 
     def add(self, title, line, value):
         self.panels[title][line].append(((time.monotonic() - self.began) / 60, value))
@@ -49,11 +50,12 @@ class Gauges:
                 latencies[port] = []
                 self.add(P99, port, 1000 * sorted(times)[len(times) * 99 // 100])
 
-    def check_progress(self, counters, now_s, limit_s):
+    def check_progress(self, counters, now_s, limit_s, excused=()):
         for name, n in counters.items():
             if name not in self.changes or n > self.changes[name][0]:
                 self.changes[name] = n, now_s
-            check(now_s - self.changes[name][1] < limit_s, f"{name}: stalled for {limit_s} s")
+            self.longest = max(self.longest, (stalled_s := now_s - self.changes[name][1], name))
+            check(stalled_s < limit_s or name in excused, f"{name}: stalled for {limit_s} s")
 
     def quarters(self, minutes):
         """Returns the mean of each line in each quarter. For the p99 it is the median, because a

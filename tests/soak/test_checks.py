@@ -42,4 +42,5 @@ def test_growth_and_stalls_fail(t):
         points[3] = 3, 111
         raises(Failure, g.check_level, 4).match(title)
     g.check_progress({"busy": 1, "idle": 1}, 0, 10)
+    g.check_progress({"busy": 2, "idle": 1}, 10, 10, excused=["idle"])
     raises(Failure, g.check_progress, {"busy": 2, "idle": 1}, 10, 10).match("idle: stalled")

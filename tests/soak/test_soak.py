@@ -50,10 +50,11 @@ def start_cluster(t, keys, retention_s):
     return c
 
 
-def watch(c, traffic, gauges, limit_mib):
+def watch(c, actions, traffic, gauges, limit_mib):
     while not traffic.ended.wait(SAMPLE_S) and traffic.is_writing:
         gauges.sample(c.nodes, f"{c.test.dir}/minio/data/{BUCKET}", traffic.latencies)
-        gauges.check_progress(traffic.progress(), time.monotonic(), PATIENCE_S)
+        gauges.check_progress(traffic.progress(), now_s := time.monotonic(), PATIENCE_S,
+                              traffic.excused(now_s - actions.elected_s))
         check(gauges.peak_mib <= limit_mib, f"memory is {gauges.peak_mib} MiB, limit {limit_mib}")
 
 
@@ -63,6 +64,7 @@ def report(out, gauges, minutes):
     out.with_suffix(".svg").write_text(draw_lines(gauges.panels, "minutes"))
     for name, values in gauges.quarters(minutes).items():
         print(f"{name:30}", *(f"{value:8.1f}" for value in values))
+    print(f"longest stall: {gauges.longest[0]:.0f} s, {gauges.longest[1]}")
     print(f"peak of memory: {gauges.peak_mib:.0f} MiB; plots: {out}.svg")
 
 
@@ -85,7 +87,7 @@ def test_everything_at_once(t, pytestconfig):
 
     try:
         traffic.begin()
-        traffic.start(watch, c, traffic, gauges, limit_mib)
+        traffic.start(watch, c, actions, traffic, gauges, limit_mib)
         with open(f"{t.dir}/actions.log", "w", buffering=1) as log:
             for step, (name, member) in enumerate(plan):
                 run_until(step + 0.5)

@@ -24,7 +24,8 @@ BOOKS, COMPACTED = ("debits", "credits"), ("state", "credits")
 LOGS = {"default": 10, "app-timers": 5, "app-jobs": 1}  # likewise, through replog's own port
 TICK_S, DELAY_S = 0.3, 3
 LIFE_S = 20  # of a client that comes and goes, on average
-PATIENCE_S = 75  # without progress. A member that fails to leave keeps its partitions for 45 s
+PATIENCE_S = 75  # without progress
+SESSION_S = 45 + 5  # of a member of a group, and the rebalance after its end
 GRANTS = ", ".join([*(f"append topic {name}" for name in (*TOPICS, *BOOKS)), "admin app-*"])
 COORDINATOR_ERRORS = ("NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "_WAIT_COORD", "_TRANSPORT",
                       "COORDINATOR_LOAD_IN_PROGRESS", "_TIMED_OUT", "_TIMED_OUT_QUEUE")
@@ -48,6 +49,7 @@ class Traffic:
         self.streams = {name: [Stream(f"{name}/{i}", name == "state") for i in LANES]
                         for name in (*TOPICS, *LOGS)}
         self.cursors, self.tasks, self.counts = [], [], collections.Counter()
+        self.group_counters = []
         self.latencies = {"Kafka": [], "gRPC": []}  # in seconds, since the last sample
         self.is_writing, self.ended, self.began = True, threading.Event(), time.monotonic()
 
@@ -270,6 +272,7 @@ class Traffic:
         self.writers = self.tasks[:]
         for protocol, topic in (("classic", "events"), ("consumer", "clicks")):
             cursors = self.track(f"the {protocol} group", topic)
+            self.group_counters += [f"{protocol} commits", *(cursor.name for cursor in cursors)]
             for member, life_s in enumerate((float("inf"), LIFE_S)):
                 self.start(self.member, protocol, topic, cursors, member, life_s)
             self.start(self.visit, protocol)
@@ -292,6 +295,12 @@ class Traffic:
     def progress(self):
         """Returns counters that must keep rising. A stalled late reader fails by the retention."""
         return {**self.counts, **{cursor.name: cursor.next for cursor in self.live_cursors}}
+
+    def excused(self, term_s):
+        """Names the counters that may stand still `term_s` after an election. A member that leaves
+        in an outage keeps its partitions for its session. As in Kafka, each new coordinator begins
+        that session again."""
+        return self.group_counters if term_s < SESSION_S else ()
 
     def raise_errors(self):
         for task in self.tasks:
