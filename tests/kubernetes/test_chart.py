@@ -72,6 +72,24 @@ def test_the_schema_lists_the_options_of_replogd(t):
           "settings that only replogd or only values.schema.json has")
 
 
+def test_the_schema_knows_the_form_of_each_setting(t):
+    forms = {"N": ([8, "8"], [-1, 1.5, "8K"]),
+             "SIZE": ([16000000, "64M", "1.5GiB"], [-1, "7d", "1,5G", True]),
+             "DURATION": ([500, "7d", "1h30m"], [-1, "1M", "1.5", True])}
+    options = re.findall(r"^[ *] --(?!id |local-bytes )([-\w]+) (N|SIZE|DURATION|\w+\|\S+)$",
+                         t.run(t.replogd, "--help").ok().out.decode(), re.M)
+    check(len(options) > 30, f"too few options: {options}")
+    for turn in range(4):
+        good, bad = {}, {}
+        for option, form in options:
+            for to, values in zip((good, bad), forms.get(form, (form.split("|"), ["some", 7]))):
+                to[option.replace("-", "_")] = values[turn % len(values)]
+        render(t, json.dumps({"kafka": {"enabled": True}, "settings": good}))
+        refused = run(t, "helm", "template", CHART, "-f-", values=json.dumps({"settings": bad}))
+        for name in bad:
+            refused.fails(rf"settings.{name}\b")
+
+
 def test_the_package_has_the_version_the_alerts_and_the_dashboard(t):
     run(t, "helm", "package", CHART).ok()
     version = t.run(t.replogd, "--version").out.split()[1].decode()

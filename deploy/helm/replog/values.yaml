@@ -63,6 +63,7 @@ monitoring:
   cluster: ""
 
 # Further settings from `replogd --help`, such as log_format: json. A change restarts the members.
+# Write sizes like 1.5G, and durations like 1h30m. A member checks their range when it starts.
 settings: {}
 
 # No limit for the processor: a throttled leader misses its heartbeats.

@@ -18,8 +18,8 @@
   {{- end }}
 {{- end }}
 
-{{- $spreads := get (.Values.settings | default dict) "kafka_spread_reads" | toString | lower }}
-{{- if and (has $spreads (list "true" "on" "yes" "1")) (not .Values.kafka.enabled) }}
+{{- $spreads := get (.Values.settings | default dict) "kafka_spread_reads" | toString }}
+{{- if and (has $spreads (list "true" "on")) (not .Values.kafka.enabled) }}
   {{- fail "settings.kafka_spread_reads needs the Kafka port: set kafka.enabled to true" }}
 {{- end }}
 
