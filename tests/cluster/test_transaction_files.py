@@ -1,5 +1,6 @@
 """Tests that backups, the archive and the offline commands keep the outcomes of transactions."""
 
+import json
 import pathlib
 import random
 import struct
@@ -32,6 +33,23 @@ def test_a_dump_and_a_salvage_mark_each_record_of_a_transaction(t):
               ["commit", "abort", "write", "commit"], "the last steps")
         equal({r["change"] for r in lines if r.get("log") == "a" and "change" in r},
               {"create", "settle"}, "the changes of the log")
+
+
+def test_an_import_of_a_dump_revives_no_aborted_record(t):
+    def append(lines):
+        return c.cli("--log", "copy", "append", "--file", "-", "--format", "json",
+                     stdin="\n".join(map(json.dumps, lines)).encode())
+
+    c, _, _ = held(t)
+    c.cli("log", "create", "copy").ok()
+    dump = t.run(t.replog, "--json", "wal", "dump", c[1].dir).ok().json
+    lines = [r for r in dump if r.get("log") == "a"]
+    append(lines).fails("may have aborted")
+    append([{**r, "txn_step": "hidden"} for r in lines]).fails("may have aborted")
+    committed = {r["txn"] for r in dump if r.get("txn_step") == "commit"}
+    append([{name: r[name] for name in r if name != "txn_step"} for r in lines
+            if r.get("txn") in committed]).ok()
+    equal(values(c, "read", "copy"), "03", "the imported records")
 
 
 def test_a_restore_or_recovery_without_the_port_aborts_a_cut_transaction(t):

@@ -455,6 +455,11 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     }
     if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
+    if (is_dumped(p) && (is_text_in_any_case(get(p, TXN_STEP), "write") ||
+                         is_text_in_any_case(get(p, TXN_STEP), "hidden")))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the transaction of this record may have aborted: import only the records "
+                         "that count by 'replog wal --help', without their \"txn_step\"");
     warn_of_mistakes(p, line);
     status = get_extras(p, defaults, line);
     if (!status) status = get_items(p, IF, defaults, line);

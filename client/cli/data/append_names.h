@@ -23,6 +23,7 @@ enum field {
     EMPTY_KEY,
     NULL_VALUE,
     TIMER,
+    TXN_STEP,
     EXPIRES_US,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
