@@ -39,8 +39,9 @@ static void print_result(const struct restore *r, bool json, const char *archive
                          const char *credentials) {
     if (json) {
         printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"last_seq\":%" PRIu64
-               ",\"last_time_us\":%" PRIu64 "}\n",
-               r->member_id, r->cluster_id, r->last.seq, r->last_us);
+               ",\"last_time_us\":%" PRIu64 ",\"cut_off\":%s}\n",
+               r->member_id, r->cluster_id, r->last.seq, r->last_us,
+               r->is_cut_off ? "true" : "false");
         return;
     }
     printf("restored up to seq %" PRIu64 ", of %s%s\n"
@@ -135,6 +136,9 @@ int restore_main(int argc, char **argv) {
             archive ? restore_archive(&r, archive, argv[7], argv[8], &err) : restore_run(&r, &err);
     if (status == REPLOG_OK && r.gap.status)
         show_warning(r.gap.text, "see 'A log has a gap' in recovery.md");
+    if (status == REPLOG_OK && r.is_cut_off)
+        show_warning("the backup was cut off, so later records may be missing",
+                     "look for a complete copy of the file");
     if (status == REPLOG_OK && r.needs_archive && !archive)
         show_warning(BACKUP_ARCHIVE_WARNING, "start replogd with the same option archive");
     if (status == REPLOG_OK)

@@ -165,6 +165,7 @@ def test_damaged_and_cut_backups_are_recognised(t):
             f.write(whole[:at])
         t.run(t.replog, "backup", "verify", other).fails("was cut off")
         r, result = restored(t, other, f"cut{i}")
+        equal(result["cut_off"], True, "cut_off")
         got = [f"{key}\t{value}" for seq, _, key, value in user_records(r, result["last_seq"])
                if seq >= first]
         equal(got, lines[:len(got)], "the records before the cut")

@@ -37,7 +37,8 @@ const char help_restore[] =
     "  member        the number of the member\n"
     "  cluster       the id of the new cluster, in hexadecimal\n"
     "  last_seq      the last restored record\n"
-    "  last_time_us  the time of the last record, in microseconds since 1970\n";
+    "  last_time_us  the time of the last record, in microseconds since 1970\n"
+    "  cut_off       true if FILE broke off before the requested end\n";
 
 int cmd_restore(struct cli *cli, int argc, char **argv) {
     static const struct option own[] = {{"dir", required_argument, NULL, 'd'},
