@@ -143,3 +143,20 @@ def test_a_young_record_replaces_none_even_after_a_truncation(t):
     equal(k.read("a"), records, "the young records")
     equal(k.set("a", min_compaction_lag_ms=1), 0, "the change")
     becomes(lambda: k.read("a"), records[2:], 20, "the last record")
+
+
+def test_the_repair_of_a_partition_warns_of_each_loss(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", 2)
+    k.write("a", numbered(5))
+    c.cli("topic", "copy", "old", "--from", c.endpoints, "--from-topic", "a").ok()
+    equal(k.produce("a", wire.batch(numbered(5))), (0, 5), "records that the copy lacks")
+    equal(Group(k, "g").commit("a", {0: 1, 1: 0}), [0, 0], "the commit")
+    equal(c.cli("group", "describe", "g").ok().text, "", "the warnings")
+    check("lost their offsets" in c.cli("log", "delete", "a#1").ok().text, "the deletion")
+    c.cli("topic", "copy", "a", "--from", c.endpoints, "--from-topic", "old").fails(
+        "save the records.*'replog log copy'")
+    done = c.cli("log", "copy", "a#1", "--from", c.endpoints, "--from-log", "old#1").ok()
+    check("group seek" in done.text, str(done))
+    equal(k.cut("a", 4), (0, 4), "DeleteRecords")
+    check("3 records after" in c.cli("group", "describe", "g").ok().text, "the dropped records")

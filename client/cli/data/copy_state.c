@@ -42,10 +42,12 @@ replog_status copy_explain_end(struct copy *c, const replog_client *client, repl
 
 replog_status copy_refuse_target(struct copy *c, const char *reason) {
     c->is_refused = true;
-    return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
-                     "log %s is not the beginning of a copy: %s. It has another writer, or one "
-                     "of the logs has changed since the last run. Nothing was copied: " START_AGAIN,
-                     c->name, reason);
+    return error_set(
+        &c->err, REPLOG_FAILED_PRECONDITION,
+        "log %s is not the beginning of a copy: %s. It has another writer, or one "
+        "of the logs has changed since the last run. Nothing was copied. Copy to another name, or save the records of the target, delete it, and begin again%s",
+        c->name, reason,
+        c->n_partitions > 1 ? ". 'replog log copy' copies a single partition" : "");
 }
 
 replog_status copy_report_writer(struct copy *c) {

@@ -348,8 +348,9 @@ static int delete_log(const struct log_cmd *cmd) {
     bool is_known = find_partition(cmd, &p);
     if (replog_delete_log(cli->client, cmd->name, cmd->force, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
-    warn_of_topic(&p, is_known,
-                  "the topic is now incomplete. 'replog topic delete' deletes the rest");
+    warn_of_topic(
+        &p, is_known,
+        "the topic is now incomplete, and groups have lost their offsets for this partition. 'replog topic delete' deletes the rest");
     if (strcmp(cmd->name, GROUP_LOG) == 0)
         fprintf(
             stderr,

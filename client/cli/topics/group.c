@@ -1,6 +1,7 @@
 /* replog group: describes, moves and deletes the groups of Kafka's clients. */
 #include "client/cli/topics/group.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/error.h"
@@ -149,6 +150,28 @@ static replog_status print_pending(struct rows *r, struct kafka_caller *k,
     return REPLOG_OK;
 }
 
+static void warn_of_offsets(const struct group_cmd *cmd) {
+    bool has_offsets = false;
+    uint64_t n_dropped = 0;
+    for (size_t i = 0; i < cmd->view.n; i++) {
+        const struct group_position *p = &cmd->view.positions[i];
+        has_offsets |= p->offset >= 0;
+        if (p->offset >= 0 && (uint64_t)p->offset < p->log.start_offset)
+            n_dropped += p->log.start_offset - (uint64_t)p->offset;
+    }
+    if (n_dropped)
+        fprintf(
+            stderr,
+            "replog: warning: %" PRIu64
+            " records after the group's offsets were dropped, so auto.offset.reset decides where it goes on: 'replog group seek --to start' keeps the rest of such a partition\n",
+            n_dropped);
+    if (!has_offsets)
+        fprintf(
+            stderr,
+            "replog: warning: the group has no committed offsets%s, so its lag does not show what it has read: 'replog group seek' sets them\n",
+            cmd->topic ? " for this topic" : "");
+}
+
 /* DescribeGroups shows each group as a classic one. ListGroups has its protocol and true state. */
 static replog_status describe(struct group_cmd *cmd) {
     const struct kafka_list_groups_request request = {
@@ -162,13 +185,7 @@ static replog_status describe(struct group_cmd *cmd) {
     for (size_t i = 0; i < all.groups.n; i++)
         if (slice_compare(all.groups.items[i].group_id, slice_of_text(cmd->name)) == 0)
             listed = all.groups.items[i];
-    bool has_offsets = false;
-    for (size_t i = 0; i < cmd->view.n; i++) has_offsets |= cmd->view.positions[i].offset >= 0;
-    if (!has_offsets)
-        fprintf(
-            stderr,
-            "replog: warning: the group has no committed offsets%s, so its lag does not show what it has read: 'replog group seek' sets them\n",
-            cmd->topic ? " for this topic" : "");
+    warn_of_offsets(cmd);
     rows_list(r, "group", "GROUP\tSTATE\tPROTOCOL\tASSIGNOR\t>LAG");
     rows_text(r, "name", cmd->name);
     rows_bytes(r, "state", listed.group_state);
