@@ -14,7 +14,7 @@ add_library(sim_world OBJECT ${next_level_sources} sim_sched.c sim_thread.c sim_
             sim_health.c sim_watch_sessions.c sim_watch_time.c sim_objects.c sim_invariants.c
             sim_invariants_raft.c sim_invariants_log.c sim_invariants_tables.c
             sim_invariants_requests.c sim_invariants_jobs.c sim_invariants_effects.c
-            sim_invariants_topics.c)
+            sim_invariants_topics.c sim_kafka_call.c)
 target_link_options(sim_world INTERFACE -Wl,--wrap=core_step,--wrap=core_pump) # sim_invariants.h
 target_link_libraries(sim_world PUBLIC replog_server replog_replica test_support PRIVATE replog_options)
 target_include_directories(sim_world PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
@@ -27,7 +27,7 @@ add_executable(replog-sim sim_main.c sim_faults.c sim_depose.c sim_operator.c si
                sim_names.c sim_call.c sim_logs.c sim_logs_append.c sim_logs_read.c
                sim_jobs.c sim_jobs_work.c sim_jobs_library.c sim_restore.c sim_archive.c
                sim_archive_requests.c sim_logs_produce.c sim_logs_parts.c sim_extras.c
-               sim_timers.c sim_kafka.c sim_kafka_call.c sim_kafka_produce.c sim_kafka_settings.c
+               sim_timers.c sim_kafka.c sim_kafka_produce.c sim_kafka_settings.c
                sim_kafka_groups.c sim_kafka_consumers.c sim_kafka_session.c sim_kafka_epochs.c
                sim_kafka_txns.c sim_kafka_outcomes.c)
 target_link_libraries(replog-sim PRIVATE sim_oracle sim_world replog_client replog_options)

@@ -27,7 +27,8 @@ from mutant_build import ROOT, build, read_list
 # A change of the traffic gives other runs to the same seeds. A bug that one run in 30 finds then
 # escapes all of these with a chance below one in a million. A rarer bug needs a scenario.
 SEEDS = 500
-FIRST_TXN_SEED = 6000  # for the bugs named TXN_...: these seeds have transactions (sim_shape.c)
+# All seeds from here on have Kafka's clients, with transactions (sim_shape.c). Few earlier ones do.
+FIRST_TXN_SEED, TXN_PREFIXES = 6000, ("TXN_", "TUNNEL_")
 SCENARIO_CPU_SECONDS = 60  # far more than any takes
 SEED_SECONDS = 1200  # real time for one seed or scenario, also with the lowest priority
 HUNT_SECONDS = 30000
@@ -41,7 +42,7 @@ def run(command, seconds, **environment):
 
 
 def first_seed(mutant):
-    return FIRST_TXN_SEED if mutant.startswith("TXN_") else 1
+    return FIRST_TXN_SEED if mutant.startswith(TXN_PREFIXES) else 1
 
 
 def manner(what, out):

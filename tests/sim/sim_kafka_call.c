@@ -74,7 +74,7 @@ bool sim_kafka_connect(struct sim_kafka *k) {
     static const struct sim_conn_ops ops = {on_opened, on_bytes, on_down};
     struct sim_tenant *t = k->t;
     if (k->conn) return true;
-    uint64_t member = k->member ? k->member : sim_tenant_pick(t, 1, sim_n_nodes(t->sim));
+    uint64_t member = k->member ? k->member : rng_between(&t->rng, 1, sim_n_nodes(t->sim));
     sim_kafka_close(k);
     k->member = member;
     k->listener = (k->listener + 1) % SIM_LISTENERS;

@@ -9,7 +9,7 @@
 #include "replica_world.h"
 #include "sim_io.h"
 
-enum { KEYS = 20, QUIET_MS = 8000 };
+enum { KEYS = 20, NO_KEY = 255, QUIET_MS = 8000 };
 
 static struct world *w;
 static uint64_t leader;
@@ -36,7 +36,7 @@ static uint64_t append(replog_op op, uint8_t key) {
     struct core_event event = {.type = CORE_EV_APPEND, .append.ack = ACK_QUORUM};
     struct block_builder b;
     block_begin(&b);
-    assert_int_equal(block_add(&b, op, (struct slice){&key, 1},
+    assert_int_equal(block_add(&b, op, (struct slice){&key, key != NO_KEY},
                                (struct slice){zeros, op == REPLOG_OP_PUT ? sizeof zeros : 0}, NULL),
                      REPLOG_OK);
     block_set_log(&b, slice_of_text("a"));
@@ -113,6 +113,13 @@ static void the_trim_of_a_delete_causes_a_pass(void **state) {
     assert_true(the_log()->passes.ended_ms > ended_ms);
 }
 
+static void a_record_without_a_key_stays_only_at_the_end(void **state) {
+    (void)state;
+    (void)put(NO_KEY);
+    trim(put(NO_KEY));
+    assert_int_equal(count_kept(), KEYS + 1);
+}
+
 static void set_low_disks(bool is_low) {
     struct core_event event = {.type = CORE_EV_SPACE,
                                .space = {.kind = SPACE_OF_ROOM, .is_low = is_low}};
@@ -168,6 +175,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(only_the_trim_of_an_unseen_record_causes_a_pass),
         TEST(the_trim_of_a_delete_causes_a_pass),
+        TEST(a_record_without_a_key_stays_only_at_the_end),
         TEST(a_low_disk_postpones_a_step_that_frees_little),
         TEST(a_leader_with_a_slow_store_brings_no_record_back),
     };
