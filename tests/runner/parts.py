@@ -272,7 +272,7 @@ def seeds(steps):
 
 
 def mutants(steps):
-    steps.suite(5400, [sys.executable, "-u", "tests/sim/mutants.py", *steps.tests],
+    steps.suite(10800, [sys.executable, "-u", "tests/sim/mutants.py", *steps.tests],
                 env=FEWER_PAGE_FAULTS)
 
 

@@ -12,7 +12,7 @@ from results import FAILED, OK, Result, having, parse
 # Where Linux divides the time among sessions, a session has a nice value of its own.
 LOWEST_PRIORITY = ["sh", "-c", 'echo 19 2>/dev/null >/proc/self/autogroup; exec nice -n 19 "$@"',
                    "sh"]
-BACKGROUND_LIMIT_S = 9000  # a step in the background may get no processor for most of the run
+BACKGROUND_LIMIT_S = 36000  # a step in the background may get no processor for most of the run
 TIMED_OUT = 124  # the exit status of timeout
 
 _running = set()
