@@ -44,7 +44,8 @@ THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store
 # These take longer than all other unit tests together. --ci runs the first group optimised.
 WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", "test_state_compaction", *(
     f"test_wal_{name}" for name in (
-        "contract", "crash", "damage", "name", "recovery", "salvage", "standalone_crash"))]
+        "begin_again", "contract", "crash", "damage", "name", "recovery", "repair", "salvage",
+        "standalone_crash"))]
 SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]
 LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
 SOAK_MINUTES = 3  # in --long, and the least for --soak
@@ -284,7 +285,7 @@ PARTS = {
                  ctest("build", "-LE", "cluster|bench", "-E", exactly(LONG_SIM_TESTS))),
     "sim-and-wal": Part("the simulator, and some unit tests that unit-asan leaves out", "release",
                         ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
-                              "-E", exactly(LONG_SIM_TESTS))),
+                              "-E", exactly([*LONG_SIM_TESTS, "sim_same_trace"]))),
     "cluster": Part("cluster tests", "release", pytest("cluster", 4, "-m", "not long")),
     "java": Part("Kafka's Java client", "release", pytest("cluster", 1, tests=[
         "kafka_running.java_writes_and_reads_through_a_change_of_leader"])),
