@@ -163,7 +163,7 @@ static void warn_of_offsets(const struct group_cmd *cmd) {
         fprintf(
             stderr,
             "replog: warning: %" PRIu64
-            " records after the group's offsets were dropped, so auto.offset.reset decides where it goes on: 'replog group seek --to start' keeps the rest of such a partition\n",
+            " records after the group's offsets were dropped, so auto.offset.reset decides where it goes on: 'replog group seek NAME --topic TOPIC --partition N --to start' keeps the rest of such a partition\n",
             n_dropped);
     if (!has_offsets)
         fprintf(
