@@ -1,6 +1,7 @@
 """Tests the requests with which Kafka's tools look at a cluster."""
 
 import random
+import time
 
 import kafka_wire as wire
 from harness import check, equal, wait
@@ -25,6 +26,17 @@ def sizes(k, **request):
 def elections(k, topic):
     reply = call(k, "ElectLeaders", 2, topic_partitions=[{"name": topic, "partitions": [1, 2]}])
     return [p.error_code for p in reply.replica_election_results[0].partitions]
+
+
+def test_a_lost_leader_stays_a_broker_for_one_heartbeat_of_a_consumer(t):
+    c = kafka_cluster(t, 3)
+    old, began = c.leader(), time.monotonic()
+    connect(c).create("a", 1)  # so the others have heard the leader since `began`
+    c.wait_equal()
+    old.kill()
+    k = connect(c)
+    wait(lambda: old.id not in k.metadata()[0], 20, "the broker vanishes")
+    check(time.monotonic() - began > 4, "the broker has outlasted a heartbeat")
 
 
 def test_a_follower_describes_the_cluster(t):

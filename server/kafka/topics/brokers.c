@@ -4,6 +4,11 @@
 
 #include "server/kafka/connections/request.h"
 
+/* A lost member stays a broker for longer than a consumer's heartbeat interval of 3 s; Kafka takes
+ * 9 s. @platformatic/kafka looks for a new coordinator only after a connection to the old one has
+ * failed. Without that address, it never commits again. */
+enum { STAYS_LISTED_MS = 5000 };
+
 /* Returns false for a member that is absent, or is still being filled and has closed its port.
  * Tools that ask every broker would wait for it. */
 static bool can_serve(const struct replica_view *view, const struct replica_member *member) {
@@ -31,16 +36,17 @@ static void add_member(struct request *r, struct brokers *m, const struct replic
         if (m->all[i].value == id) return; /* the member is being replaced */
     if (member->id > INT32_MAX) return;
     m->all[m->n_all++].value = id;
-    if (!can_serve(view, member)) {
+    bool serves = can_serve(view, member);
+    if (serves)
+        m->connected[m->n_connected++].value = id;
+    else
         m->offline[m->n_offline++].value = id;
-        return;
-    }
-    m->connected[m->n_connected++].value = id;
+    if (!serves && (member->online || member->silence_ms >= STAYS_LISTED_MS)) return;
     if (!brokers_find_address(r, member->incarnation, host, &port)) return;
     const struct site site = replica_site(r->s->replica, member->incarnation);
     struct slice rack = site.rack[0] ? request_text(r, "%s", site.rack) : (struct slice){0};
     m->brokers[m->n_brokers++] = (struct kafka_broker){id, request_text(r, "%s", host), port, rack};
-    if (member->incarnation == view->leader_incarnation) m->leader = id;
+    if (serves && member->incarnation == view->leader_incarnation) m->leader = id;
 }
 
 struct brokers *brokers_list(struct request *r) {

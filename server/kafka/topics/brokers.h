@@ -6,7 +6,8 @@
 #include "server/kafka/topics/partitions.h"
 
 struct brokers {
-    struct kafka_broker brokers[CONFIG_MAX_MEMBERS]; /* connected, and with the client's listener */
+    /* The members with the client's listener that are connected, or were until seconds ago. */
+    struct kafka_broker brokers[CONFIG_MAX_MEMBERS];
     struct kafka_int32 all[CONFIG_MAX_MEMBERS], connected[CONFIG_MAX_MEMBERS];
     struct kafka_int32 offline[CONFIG_MAX_MEMBERS];
     size_t n_brokers, n_all, n_connected, n_offline;
