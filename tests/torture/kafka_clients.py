@@ -155,6 +155,7 @@ class KafkaLoop(kill_loop.KillLoop):
     def __init__(self, t: Torture) -> None:
         # The installation needs the network of the machine, and does not count as time.
         self.programs = {name: program() for name, program in clients.LOADS.items()}
+        self.topic_tool = [*clients.java(), "org.apache.kafka.tools.TopicCommand"]
         t.begun = time.monotonic()
         super().__init__(t, "sync")
         self.net, self.is_running = networks.Net(t), False
@@ -302,8 +303,8 @@ class KafkaLoop(kill_loop.KillLoop):
     def begin(self) -> None:
         self.start(self.cluster.nodes)
         self.cluster.ready()
-        self.t.run(*clients.java(), "org.apache.kafka.tools.TopicCommand", "--bootstrap-server",
-                   BROKERS, "--create", "--topic", TOPIC, "--partitions", PARTITIONS).ok()
+        self.t.run(*self.topic_tool, "--bootstrap-server", BROKERS, "--create", "--topic", TOPIC,
+                   "--partitions", PARTITIONS).ok()
 
     def run(self) -> None:
         self.begin()
