@@ -2,6 +2,7 @@
 
 import os
 import random
+import time
 from copy import deepcopy
 
 import kafka_transactions as txn
@@ -212,6 +213,7 @@ def test_transactions_end_behind_a_stalled_journal(t):
     for n in range(100):
         os.rename(os.path.join(disk, "ballast"), os.path.join(disk, f"ballast{n}"))
         fill_disk(disk, 3)  # the member frees its spare segments
+        time.sleep(1)  # until it has measured again, it takes commits that its WAL cannot write
         error = group.commit("b", dict.fromkeys(range(100), n), "m" * 4000)[0]
         if error == txn.LOADING:
             break
