@@ -42,13 +42,16 @@ def old_clients(t, old, c):
         check_once(c, load, acks, first=status["first_seq"], at=node, local=True)
 
 
-def roll(c, version, await_progress, extra=()):
+def roll(c, version, await_progress, extra=(), moves_lead=False):
     """While the second member is down, the majority consists of two versions. The options `extra`
     last until the next start."""
     for node in c.nodes:
         await_progress()
         if node.id == 2:
             node.kill()
+            await_progress()
+        elif moves_lead and c.leader() is node:
+            change(c, "lead", str(c.others(node)[0].id))
             await_progress()
         usual = node.extra
         install(node, version, [*usual, *extra])
@@ -90,14 +93,15 @@ def kafkas_clients_keep_running_on_the_way_from_and_to(t, old):
     eager = {"franz-go": {"partition_assignment_strategy": "range"}}
     flows = [Flow(c, kind, has_loner=True, **eager.get(kind, {})) for kind in clients.LOADS]
     with kafka_clients(c, [kafka_python], flows) as await_progress:
-        roll(c, current(t), await_progress, ["--feature-level", str(old.level)])
+        # As in the changelog: a stopping leader of 0.6 closes its port without naming a successor.
+        roll(c, current(t), await_progress, ["--feature-level", str(old.level)], moves_lead=True)
         install(c[1], old)
         takes_part(c, c[1])
         for leader in "1212":
             change(c, "lead", leader)
             await_progress()
         roll(c, old, await_progress)
-        roll(c, current(t), await_progress)
+        roll(c, current(t), await_progress, moves_lead=True)
         await_progress()
         time.sleep(60)  # as in the manual: franz-go keeps the old offer of an idle, dead connection
         c.cli("upgrade").ok()
