@@ -33,9 +33,6 @@ foreach(source ${unit_tests})
     continue()
   endif()
   add_executable(${name} ${source})
-  if(REPLOG_SANITIZE) # the optimiser takes longer on an instrumented test than the test runs
-    target_compile_options(${name} PRIVATE -O0)
-  endif()
   if(TARGET ${module}_helpers AND NOT name STREQUAL test_replica_threads) # needs real threads
     target_link_libraries(${name} PRIVATE ${module}_helpers ${${module}_world})
   endif()
