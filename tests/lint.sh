@@ -66,7 +66,7 @@ check_format() {
 # tidy OPTION...: checks the files that its input names. The compile commands are those of gcc, with
 # warnings that clang may not know.
 tidy() {
-    xargs -r -P 2 -n 2 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
+    xargs -r -P 2 -n 8 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
         --extra-arg=-I"$PWD" --extra-arg=-I"$(realpath "$build")/proto/gen" 2>/dev/null |
         sed -n '/: \(error\|warning\): /p'
 }
@@ -78,13 +78,16 @@ find_sources() {
     # Only a benchmark installs the headers of the systems in peers/.
     sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt)
     [ "$changed" = 1 ] || [ "${#since[@]}" != 0 ] || return 0
-    local new
+    local new included
     new=$(git diff --name-only "${since[1]:-HEAD}" -- && git ls-files -o --exclude-standard) ||
         return 0
     ! grep -qE '(^|/)\.clang-tidy$' <<<"$new" || return 0
-    # A header is checked by itself, because the files that include it may be unchanged.
-    sources=$({ echo "$sources"; c_files | grep '\.h$' | not_tests | not_exempt; } |
-        grep -xFf <(echo "$new") || true)
+    sources=$(grep -xFf <(echo "$new") <<<"$sources" || true)
+    # A changed header is checked by itself, unless one of those files of the product includes it.
+    included=$(not_tests <<<"$sources" |
+        xargs -r sed -n 's|^#include "\(.*\)"$|\1\nsrc/\1|p')
+    sources+=$'\n'$(c_files | grep '\.h$' | not_tests | not_exempt | grep -xFf <(echo "$new") |
+        grep -vxFf <(echo "$included") || true)
 }
 
 check_tidy() {

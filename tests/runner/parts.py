@@ -74,7 +74,8 @@ def build(steps, preset):
     script = 'cmake --preset "$0" && cmake --build --preset "$0" -j 2 --target "$@"'
     argv = ["sh", "-c", script, preset, *TARGETS.get(preset, ["all"])]
     with _build_locks[preset]:
-        if preset not in _built and steps.single(f"build {preset}", 1500, argv, show_progress):
+        if preset not in _built and steps.single(f"build {preset}", 1500, argv, show_progress,
+                                                 FEWER_PAGE_FAULTS):
             _built.add(preset)
         return preset in _built
 
@@ -158,7 +159,7 @@ def lint_new_code(steps: Steps) -> None:
     releases = pathlib.Path("tests/releases/releases.txt").read_text()
     commit = re.findall(r"(?m)^\w+ (\w+)", releases)[-1]
     steps.suite(2400, ["bash", "tests/lint.sh", "--since", commit,
-                       *(steps.tests or ["headers", "tidy"])])
+                       *(steps.tests or ["headers", "tidy"])], env=FEWER_PAGE_FAULTS)
 
 
 def quickstart(steps):
