@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -53,6 +54,13 @@ static void report_failure(const struct sim *sim, const char *text) {
 
 enum { SCRUB_AFTER_US = 1000000 /* between the end of all faults and a search for damage */ };
 
+static uint64_t give_up_us = UINT64_MAX; /* at this time, an attempt of --shrink counts as passed */
+
+static void run_until(struct sim *sim, uint64_t us) {
+    sim_run_until(sim, us < give_up_us ? us : give_up_us);
+    if (us > give_up_us) _exit(0);
+}
+
 static void run_one(const struct sim_options *options, struct result *result) {
     struct sim *sim = sim_new(options);
     sim_faults_new(sim);
@@ -75,15 +83,15 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_faults_start(sim);
     sim_operator_start(sim);
     sim_clients_start(sim);
-    sim_run_until(sim, sim->quiet_us);
+    run_until(sim, sim->quiet_us);
     sim_faults_quiet(sim);
     sim_clients_quiet(sim);
-    sim_run_until(sim, sim->quiet_us + SCRUB_AFTER_US);
+    run_until(sim, sim->quiet_us + SCRUB_AFTER_US);
     sim_watch_find_damage(sim);
-    sim_run_until(sim, sim->healed_us);
+    run_until(sim, sim->healed_us);
     sim_watch_healed(sim);
     sim_priority_watch(sim);
-    while (sim->now_us < sim->end_us) sim_run_until(sim, sim->end_us); /* it may be put off */
+    while (sim->now_us < sim->end_us) run_until(sim, sim->end_us); /* it may be put off */
     sim_clients_finish(sim);
     sim_watch_finish(sim);
     sim_oracle_finish(sim);
@@ -341,7 +349,9 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
 
 /* ---- Shrinking: finds fewer faults and a shorter run that break the same rule */
 
-enum { TAG_BYTES = 160 };
+enum { TAG_BYTES = 160, MAX_FAILURE_DELAY_US = 2000000 };
+
+static uint64_t *failed_us; /* is shared with the children; stays 0 after a crash */
 
 struct shrinking {
     struct sim_options options; /* with the earliest stop_us that was found */
@@ -354,7 +364,7 @@ struct shrinking {
 
 /* Reports the failure. Runs in the child. */
 static void tell_failure(const struct sim *sim, const char *text) {
-    (void)sim;
+    *failed_us = sim ? sim->now_us : 0;
     fprintf(stderr, "%s\n", text);
 }
 
@@ -475,10 +485,15 @@ static void shrink_begin(struct shrinking *s) {
 
 static int shrink(const struct sim_options *options) {
     struct shrinking s = {.options = *options};
+    failed_us =
+        mmap(NULL, sizeof *failed_us, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    CHECK(failed_us != MAP_FAILED);
     if (!find_tag(options, s.tag)) {
         printf("seed %" PRIu64 " does not fail\n", options->seed);
         return 0;
     }
+    /* Most attempts pass, and a whole run can cost ten times as much as one up to the failure. */
+    if (*failed_us) give_up_us = *failed_us + MAX_FAILURE_DELAY_US;
     shrink_begin(&s);
     size_t n_before = s.n;
     bool smaller;
@@ -486,6 +501,7 @@ static int shrink(const struct sim_options *options) {
         smaller = shorten(&s);
         smaller |= thin_out(&s);
     } while (smaller);
+    give_up_us = UINT64_MAX;
     char *text = malloc(12 * s.n + 1), command[8192];
     CHECK(text);
     list_text(s.list, s.n, text);
