@@ -42,8 +42,10 @@ NODE_TESTS = f"(in_node or test_node) and (not long or {EXITS})"
 THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store",
                 "test_wal_commit"]
 # These take longer than all other unit tests together. --ci runs the first group optimised.
-WITHOUT_ASAN = ["test_raft_random", "test_replica_slow", "test_state_compaction", *(
-    f"test_wal_{name}" for name in (
+WITHOUT_ASAN = [
+    "test_raft_random", "test_state_compaction",
+    *(f"test_replica_{name}" for name in ("cluster", "logs", "slow", "times")),
+    *(f"test_wal_{name}" for name in (
         "begin_again", "contract", "crash", "damage", "name", "recovery", "repair", "salvage",
         "standalone_crash"))]
 SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]

@@ -256,7 +256,7 @@ static void workers_say_too_much(void **state) {
 /* A member ends a stream because of a malformed message. Correct members never send one. */
 static void misunderstands_an_honest_member(void **state) {
     (void)state;
-    struct rpc_call *call = NULL;
+    struct rpc_call *volatile call = NULL; /* MUST_FAIL calls setjmp */
     for (uint64_t stream = 1; stream < 10 && !call; stream++)
         call = replica_stream_call(member(leader)->replica, stream);
     assert_non_null(call);
