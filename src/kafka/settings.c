@@ -18,8 +18,10 @@ _Static_assert(+SETTINGS < +GIVEN_NUMBERS, "each setting has a number and a bit"
 
 /* ---- Texts. The value of a word is its index. */
 
+enum { MAX_WORDS = 6 };
+
 static const char *const booleans[] = {"false", "true", NULL};
-static const char *const words[SETTINGS][7] = {
+static const char *const words[SETTINGS][MAX_WORDS + 1] = {
     [SETTING_POLICY] = {"", "delete", "compact", "compact,delete", "delete,compact"},
     [SETTING_TIME_TYPE] = {"CreateTime", "LogAppendTime"},
     [SETTING_COMPRESSION] = {[TOPIC_AS_SENT] = "producer",
@@ -41,7 +43,10 @@ struct setting_text settings_text(struct slice s) {
 
 static struct setting_text format(enum setting i, int64_t value) {
     struct setting_text t = {""};
-    if (words[i][0]) return settings_text(slice_of_text(words[i][value]));
+    /* A member of a later version may report a compression that has no name here. */
+    uint64_t last = i == SETTING_COMPRESSION ? TOPIC_ZSTD : MAX_WORDS - 1;
+    if ((uint64_t)value <= last && words[i][value])
+        return settings_text(slice_of_text(words[i][value]));
     (void)snprintf(t.text, sizeof t.text, "%" PRId64, value);
     return t;
 }

@@ -132,9 +132,24 @@ static void a_lower_lag_does_not_undo_an_unfinished_change(void **state) {
     }
 }
 
+static void an_unknown_compression_is_shown_as_its_number(void **state) {
+    const uint64_t values[] = {TOPIC_ZSTD, 4, 6, UINT32_MAX};
+    const char *const texts[] = {"zstd", "4", "6", "4294967295"};
+    (void)state;
+    for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
+        const uint64_t topic[TOPIC_SETTINGS] = {[TOPIC_COMPRESSION] = values[i]};
+        struct settings s = settings_default(1);
+        settings_add_partition(&s, 0, 0, topic);
+        settings_add_given(&s, (struct slice){0});
+        assert_string_equal(s.texts[SETTING_COMPRESSION].text, texts[i]);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(lists_merge_like_arrays), cmocka_unit_test(malformed_lists_are_rejected),
+        cmocka_unit_test(lists_merge_like_arrays),
+        cmocka_unit_test(malformed_lists_are_rejected),
+        cmocka_unit_test(an_unknown_compression_is_shown_as_its_number),
         cmocka_unit_test(concurrent_changes_all_return),
         cmocka_unit_test(a_lower_lag_does_not_undo_an_unfinished_change),
         cmocka_unit_test(the_retention_in_effect_replaces_a_given_one)};
