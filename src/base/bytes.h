@@ -47,6 +47,7 @@ static inline struct slice slice_of_text(const char *text) {
 /* Compares byte by byte, like memcmp. If one is the beginning of the other, it comes first. */
 static inline int slice_compare(struct slice a, struct slice b) {
     size_t common = a.size_bytes < b.size_bytes ? a.size_bytes : b.size_bytes;
+    // NOLINTNEXTLINE(clang-analyzer-core.NonNullParamChecker): a slice without data has size 0
     int order = common ? memcmp(a.data, b.data, common) : 0;
     return order ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
 }
