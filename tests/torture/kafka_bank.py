@@ -109,10 +109,14 @@ class BankLoop(KafkaLoop):
         orders.join(PATIENCE_S)
 
     def check_round(self) -> None:
+        times = [time.monotonic()]
         debits = self.bank.audit(4 * PATIENCE_S)
+        times.append(time.monotonic())
         for auditor in self.auditors:
             wait(lambda: auditor.has_read(debits), 2 * PATIENCE_S,
                  f"{auditor.name} reaches the end", 0.2, Loss)
+        print("faults until {:.0f} s, books complete at {:.0f} s, consumers at {:.0f} s".format(
+            *(each - self.t.begun for each in (*times, time.monotonic()))))
 
     def run(self) -> None:
         self.start(self.cluster.nodes)
