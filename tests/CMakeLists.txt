@@ -93,12 +93,14 @@ endif()
 
 # Two halves of the programs above, for tests/run.sh --ci, which builds each with one preset only:
 # unit-tests are those that ctest runs by their name, and test-tools are all others.
+set(REPLOG_OMITTED_TESTS "" CACHE STRING "Tests that the target unit-tests does not build")
 add_custom_target(unit-tests)
 add_custom_target(test-tools)
 get_directory_property(folders SUBDIRECTORIES)
 foreach(folder ${CMAKE_CURRENT_SOURCE_DIR} ${folders})
   get_directory_property(targets DIRECTORY ${folder} BUILDSYSTEM_TARGETS)
   get_directory_property(tests DIRECTORY ${folder} TESTS)
+  list(REMOVE_ITEM targets ${REPLOG_OMITTED_TESTS})
   foreach(target ${targets})
     get_target_property(type ${target} TYPE)
     if(target IN_LIST tests)

@@ -73,8 +73,9 @@ def build(steps, preset):
         if found := re.match(r"\[(\d+00)/(\d+)\]", line):
             steps.show(f"    step {found[1]} of {found[2]}")
 
-    script = 'cmake --preset "$0" && cmake --build --preset "$0" -j 2 --target "$@"'
-    argv = ["sh", "-c", script, preset, *TARGETS.get(preset, ["all"])]
+    script = 'cmake --preset "$0" "$1" && shift && cmake --build --preset "$0" -j 2 --target "$@"'
+    argv = ["sh", "-c", script, preset, f"-DREPLOG_OMITTED_TESTS={';'.join(SLOW_WITH_ASAN)}",
+            *TARGETS.get(preset, ["all"])]
     with _build_locks[preset]:
         if preset not in _built and steps.single(f"build {preset}", 1500, argv, show_progress,
                                                  FEWER_PAGE_FAULTS):
