@@ -143,6 +143,25 @@ static void idle_workers_leave_room_for_those_with_a_job(void **state) {
     assert_int_equal(use_lease(lease, LEASE_DONE), REPLOG_OK);
 }
 
+/* A queue without workers reads one record for its time. The worker arrives before, during and
+ * after that read. */
+static void the_first_worker_of_an_idle_queue_gets_a_full_batch(void **state) {
+    (void)state;
+    for (uint64_t round = 0; round < 20; round++) {
+        world_run(w, 11000);
+        append(MAX_OPEN);
+        if (round % 4) world_run(w, round % 4);
+        uint64_t token = post((struct work_request){.take = MAX_OPEN}, NULL);
+        assert_int_equal(world_wait(w, token, 5000), REPLOG_OK);
+        unsigned n_jobs = 0;
+        for (const struct job_record *job = requests[token]->jobs; job; job = job->next, n_jobs++) {
+            const struct work_lease lease = {.seq = job->record.seq, .token = job->token};
+            assert_int_equal(use_lease(lease, LEASE_DONE), REPLOG_OK);
+        }
+        assert_int_equal(n_jobs, MAX_OPEN);
+    }
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, start, finish)
     const struct CMUnitTest tests[] = {
@@ -150,6 +169,7 @@ int main(void) {
         TEST(no_job_is_opened_at_the_limit_of_parked_jobs),
         TEST(repeated_creations_do_not_keep_a_new_leader_from_its_jobs),
         TEST(idle_workers_leave_room_for_those_with_a_job),
+        TEST(the_first_worker_of_an_idle_queue_gets_a_full_batch),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

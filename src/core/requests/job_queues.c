@@ -240,6 +240,14 @@ static bool is_used(const struct core *c, const struct job_queue *q) {
     return q->taken_ms && c->now_ms - q->taken_ms < IDLE_MS;
 }
 
+void job_queues_note_worker(const struct core *c, struct job_queue *q) {
+    q->taken_ms = c->now_ms;
+    if (!q->has_peeked || q->is_fetching) return;
+    /* The worker would get a batch of one record, however many records wait. */
+    job_window_drop_records(&q->window);
+    q->has_peeked = false;
+}
+
 /* Returns the number of new records that the queue needs. Without workers, it needs the time of the
  * oldest record. */
 static size_t new_wanted(const struct core *c, const struct job_queue *q) {
@@ -366,6 +374,7 @@ static bool describe(struct core *c, struct job_queue *q, const struct consumer 
     f->from_seq = w->fetch_seq;
     f->returned_seq = w->consumer.letters.high_seq;
     f->max_new = f->upto_seq >= f->from_seq ? new_wanted(c, q) : 0;
+    q->has_peeked = f->max_new > 0 && !is_used(c, q) && !q->is_starved;
     job_window_list_lacking(w, lanes_wanted(c, q), f);
     return f->max_new > 0 || f->n_seqs > 0;
 }

@@ -20,6 +20,7 @@ struct job_queue {
     const struct named_log *log; /* NULL: the default log */
     struct job_window window;
     bool is_fetching, has_read; /* has_read: the last fetch was FETCH_RECORDS */
+    bool has_peeked;            /* the last FETCH_RECORDS was for the time of the oldest record */
     uint64_t retry_ms;          /* no fetch begins before this time */
     char error[160];            /* of the last fetch; empty: it has succeeded */
     bool has_new_error;         /* work.c has not reported `error` yet */
@@ -46,6 +47,8 @@ void job_queues_consumer_changed(struct core *c, const char *log,
                                  const struct consumer_record *record, uint64_t seq);
 /* Notes the deletion of a log that this leader has appended at `seq`. */
 void job_queues_log_deleted(struct core *c, const char *log, uint64_t seq);
+/* Notes that a worker asks a loaded queue for jobs. */
+void job_queues_note_worker(const struct core *c, struct job_queue *q);
 
 /* Has a queue served in this turn. */
 void job_queues_wake(struct core *c, struct job_queue *q);

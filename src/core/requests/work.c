@@ -346,7 +346,7 @@ static bool offer(struct core *c, struct job_queue *q, struct work_wait *w, bool
     bool is_over = c->now_ms >= w->last_ms;
     bool may_get = !q->is_starved || job_choice_has_suspects(&q->window);
     if (must_ask_again(q, w) || ((sweeps || may_get) && !has_caller(w))) return true;
-    q->taken_ms = c->now_ms;
+    job_queues_note_worker(c, q);
     if (may_get) take(c, q, w, fx);
     if (r->jobs) return true;
     if (job_choice_bars(&q->window, w->worker, c->now_ms))
