@@ -96,7 +96,7 @@ static replog_status next_block(struct walk *w, uint64_t seq, struct source_bloc
     if (b->bytes && !block_data_seq(&b->header)) b->bytes = NULL;
     w->is_pending = b->is_pending;
     w->passed_bytes += BLOCK_HEADER_BYTES + b->header.length;
-    return status == REPLOG_ABORTED ? REPLOG_OK : status;
+    return status == REPLOG_ABORTED ? REPLOG_OK : status; /* that status means "call again" */
 }
 
 static replog_status read_listed(struct walk *w) {

@@ -229,8 +229,10 @@ static replog_status hide_uncommitted(struct read_source *s, struct source_block
     if (!block_txn(&block->header)) return REPLOG_OK;
     replog_status status = replica_find_store(s->replica, &store, err);
     /* A damaged member still serves reads, but it may have lost the entry of an abort. */
-    if (!status && !s->outcome.txn && replica_is_damaged(s->replica))
+    if (!status && !s->has_counted_aborts && replica_is_damaged(s->replica)) {
         status = txn_store_check(store, &s->log, err);
+        s->has_counted_aborts = status == REPLOG_OK;
+    }
     if (!status) status = txn_store_judge(store, &s->log, &block->header, &s->outcome, err);
     block->is_aborted = s->outcome.is_aborted;
     if (block->is_aborted) block->bytes = NULL;

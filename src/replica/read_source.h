@@ -2,8 +2,9 @@
  * is in the WAL, except for its carried part. The oldest blocks of each may be in the archive. Used
  * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
  *
- * All readers, consumers and jobs get their records here. For all of them, this file hides the
- * records of aborted and open transactions (state/transactions.h). */
+ * Readers, consumers and jobs get their blocks here, and this file hides those of aborted and open
+ * transactions (state/transactions.h). Two kinds of copies are read elsewhere, and are made only
+ * of committed records: returned dead letters, and the records that a compaction keeps. */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 
@@ -30,6 +31,7 @@ struct read_source {
     bool takes_uncommitted; /* it also gets the blocks of aborted and open transactions */
     struct blob *unpacked;
     struct txn_outcome outcome;
+    bool has_counted_aborts; /* txn_store_check has passed since the member found damage */
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {

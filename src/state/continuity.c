@@ -199,6 +199,7 @@ replog_status continuity_walk_on(struct continuity_walk *w, struct store *store,
             status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
             w->seq = max_u64(w->log.first_seq, 1);
             if (status == REPLOG_OK) status = txn_store_check(store, &w->log, err);
+            if (status == REPLOG_ABORTED) status = REPLOG_OK; /* the next walk counts again */
         }
         if (status != REPLOG_OK) break;
         status = log_state_is_archived(&w->log, w->seq)

@@ -146,8 +146,9 @@ replog_status txn_store_check(struct store *store, const struct log_state *log, 
                    later.txns.n_aborted == log->txns.n_aborted && later.first_seq == log->first_seq;
     while (is_calm && next_entry(&e, 0)) n++;
     replog_status status = close_entries(&e);
-    return status || !is_calm || n == log->txns.n_aborted ? status
-                                                          : txn_store_miscount(log->name, err);
+    if (status) return status;
+    if (!is_calm) return error_set(err, REPLOG_ABORTED, "the log has changed meanwhile");
+    return n == log->txns.n_aborted ? REPLOG_OK : txn_store_miscount(log->name, err);
 }
 
 /* ---- Outcomes */

@@ -49,8 +49,8 @@ replog_status txn_store_judge(struct store *store, const struct log_state *log,
 replog_status txn_store_list_trimmed(struct store *store, uint64_t log_id, uint64_t first_seq,
                                      struct buffer *txns, replog_error *err);
 
-/* Compares the number of a log's 'q' entries with n_aborted. Skips a log that an abort or a TRIM
- * has changed since the state `log`. */
+/* Compares the number of a log's 'q' entries with n_aborted. ABORTED: nothing was compared, because
+ * an abort or a TRIM has changed the log since the state `log`, or its state cannot be read. */
 replog_status txn_store_check(struct store *store, const struct log_state *log, replog_error *err);
 /* Returns DATA_LOSS with CAUSE_STORE_GAP for a log whose entries and counts disagree. */
 replog_status txn_store_miscount(const char *log, replog_error *err);

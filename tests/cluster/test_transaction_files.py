@@ -6,6 +6,7 @@ import random
 import struct
 
 import archives
+import grpc
 from harness import equal, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_transactions import Producer
@@ -13,6 +14,7 @@ from kafka_wire import Record
 from many_logs import carry
 from named_logs import SMALL_WAL, Logs
 from operations import restored
+from stock_grpc import fails
 from test_gaps import without
 from test_transaction_readers import held
 
@@ -112,3 +114,23 @@ def test_a_lost_abort_is_found_in_a_backup_and_by_the_scrub(t):
     wait(lambda: error[1] in new[1].log(), 10, "the scrub finds the loss")
     equal(new.cli("--log", "a", "read").fails(*error).json, [], "the records")
     new.cli("verify").fails()
+
+
+def test_a_lost_abort_ends_a_reader_that_began_before_damage_was_found(t):
+    c, path = kafka_cluster(t, 1, SMALL_WAL), pathlib.Path(t.dir, "backup")
+    p = Producer(connect(c).create("a")).init()
+    p.write("a", "k=0").commit()
+    (logs := Logs(t, c[1])).fill("a", 800, size=20_000)  # more than a stream buffers
+    p.write("a", "k=1").abort()
+    logs.create("busy")
+    logs.create("b")
+    logs.put("b", b"", b"the lost record")
+    carry(logs, c[1], logs.put("b", b""))
+    c.cli("backup", path).ok()
+    path = without(without(path, b"the lost record"), b"q" + struct.pack(">Q", logs.info("a").id))
+    new, _ = restored(t, path, "restored", "--accept-gaps")
+    narrow = Logs(t, channel=grpc.insecure_channel(new[1].address, [("grpc.http2.bdp_probe", 0)]))
+    reader = narrow.open("Read", log="a")
+    equal(next(r.value for reply in reader for r in reply.records), b"0", "the first record")
+    new.cli("--log", "b", "read").fails("DATA_LOSS")
+    fails(lambda: reader, "DATA_LOSS", "wrong number of transactions for log a")

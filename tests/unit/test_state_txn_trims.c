@@ -1,4 +1,5 @@
-/* Tests the trim points of a log with transactions, in a store that lags behind its leader. */
+/* Tests the trim points of a log with transactions, in a store that lags behind its leader, and
+ * the count of its aborts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -31,6 +32,13 @@ static void add_aborted(struct store_batch *batch, struct log_state *log, uint64
     blob_unref(block);
 }
 
+static void write_with_state(struct store *store, struct store_batch *batch,
+                             const struct log_state *log) {
+    history_put_name(store_batch_key(batch, STORE_LOG_PUT, 0), slice_of_text(log->name), NULL);
+    history_put_state(store_batch_value(batch), log);
+    assert_int_equal(store_batch_write(batch, store, LAST_SEQ, NULL), REPLOG_OK);
+}
+
 /* Searches the point that drops all blocks. The leader has committed a TRIM of the first n_trimmed
  * ones, and a SETTLE of all. The store has no TRIM, and is settled up to settled_seq. */
 static struct trim_point search(uint64_t n_trimmed, uint64_t settled_seq) {
@@ -43,9 +51,7 @@ static struct trim_point search(uint64_t n_trimmed, uint64_t settled_seq) {
         if (i == n_trimmed) dropped = log.end;
         add_aborted(&batch, &log, FIRST_SEQ + i);
     }
-    history_put_name(store_batch_key(&batch, STORE_LOG_PUT, 0), slice_of_text(log.name), NULL);
-    history_put_state(store_batch_value(&batch), &log);
-    assert_int_equal(store_batch_write(&batch, store, LAST_SEQ, NULL), REPLOG_OK);
+    write_with_state(store, &batch, &log);
     log.first_seq += n_trimmed;
     log.dropped = dropped;
     log.txns.n_aborted -= n_trimmed;
@@ -75,8 +81,25 @@ static void no_abort_is_forgotten_twice(void **state) {
     assert_int_equal(point.forgotten.size_bytes, 0);
 }
 
+/* The store lacks the entry of the first abort. */
+static void a_later_abort_hides_no_lost_one(void **state) {
+    (void)state;
+    struct log_state log = {.name = "a", .id = ID, .txns = {.owed_seq = ID, .n_aborted = 1}};
+    struct store *store = store_mem_new();
+    struct store_batch batch = {0};
+    add_aborted(&batch, &log, FIRST_SEQ);
+    const struct log_state earlier = log;
+    add_aborted(&batch, &log, FIRST_SEQ + 1);
+    write_with_state(store, &batch, &log);
+    assert_int_equal(txn_store_check(store, &earlier, NULL), REPLOG_ABORTED);
+    assert_int_equal(txn_store_check(store, &log, NULL), REPLOG_DATA_LOSS);
+    store_batch_free(&batch);
+    store_close(store);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_trim_ends_at_the_settled_seq),
-                                       cmocka_unit_test(no_abort_is_forgotten_twice)};
+                                       cmocka_unit_test(no_abort_is_forgotten_twice),
+                                       cmocka_unit_test(a_later_abort_hides_no_lost_one)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
