@@ -47,6 +47,8 @@ static const struct level levels[] = {
                       "leader epochs, settings of topics as given, and groups of KIP-848"},
     [LEVEL_TXNS] = {"0.7.0", REPLOG_OP_ARCHIVE, TXNS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
                     "transactions of the Kafka port"},
+    [LEVEL_0_8] = {"0.8.0", REPLOG_OP_ARCHIVE, TXNS_FLAGS, SESSION_MAX_LARGE, 32, true, true,
+                   "the features of version 0.8"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", (replog_op)LEVEL_TEST_OP, TXNS_FLAGS, 8, REPLOG_MAX_INFLIGHT, false,
                     false, "test records"},

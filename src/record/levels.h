@@ -54,7 +54,8 @@ enum {
     LEVEL_EPOCHS = 14,   /* leader epochs, given settings, and groups of KIP-848; at the first such
                             group, or if pledged, at the first write through the Kafka port */
     LEVEL_TXNS = 15,     /* transactions; at the first transactional id, or the first PART_VOID */
-    LEVEL_LAST = LEVEL_TXNS,
+    LEVEL_0_8 = 16,      /* all formats of version 0.8; never by a use that worked with 0.7 */
+    LEVEL_LAST = LEVEL_0_8,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
 
