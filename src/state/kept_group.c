@@ -61,6 +61,10 @@ static void put_batch(struct slice batch, enum kafka_codec codec, struct buffer 
     buffer_append(out, batch.data, batch.size_bytes);
 }
 
+static uint8_t codec_of(const struct kept_item *k, enum topic_compression compression) {
+    return (uint8_t)kafka_codec_for(compression, k->codec);
+}
+
 void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint64_t last_offset,
                        enum topic_compression compression, struct buffer *out) {
     struct kept_entry group = {first_offset, last_offset, .latest_ms = INT64_MIN};
@@ -70,19 +74,23 @@ void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint
         const struct kept_item *k = &list->items[i];
         replog_record r;
         (void)block_read_record(list->bytes.data + k->at, &r);
+        bool has_other_codec = i && codec_of(k, compression) != codec_of(k - 1, compression);
+        if (has_other_codec) kafka_batches_finish(&plain);
+        if (i == 0 || has_other_codec) group.codec = i ? KAFKA_PLAIN : codec_of(k, compression);
         (void)kafka_batches_add(&plain, &r, k->offset, k->time_us, SIZE_MAX);
         put_number(&rows, k->seq ^ (i ? k[-1].seq : 0));
         const struct extras e = block_extras_of(&r);
         put_number(&rows, e.flags & EXTRA_TTL     ? e.ttl_ms + 1
                           : r.op == REPLOG_OP_PUT ? 0
                                                   : k->noted_seq);
-        group.codec = (uint8_t)kafka_codec_for(compression, k->codec ? k->codec : group.codec);
     }
     kafka_batches_finish(&plain);
     struct slice rest = {plain.bytes.data, plain.bytes.size_bytes};
+    const struct kept_item *first = list->items; /* of the batch */
     for (struct kept_batch batch; kept_group_next_batch(&rest, &batch);) {
+        while (first->offset < batch.first_offset) first++;
         if (batch.latest_ms > group.latest_ms) group.latest_ms = batch.latest_ms;
-        put_batch(batch.bytes, group.codec, &batches);
+        put_batch(batch.bytes, codec_of(first, compression), &batches);
     }
     group.rows = (struct slice){rows.data, rows.size_bytes};
     group.batches = (struct slice){batches.data, batches.size_bytes};
@@ -121,7 +129,8 @@ static enum kafka_error add_record(struct decoder *d, const struct kept_batch *b
     d->seq ^= take_number(&d->rows);
     uint64_t number = take_number(&d->rows);
     struct kept_item item = {batch->first_offset + (uint64_t)r.delta, d->seq,
-                             .codec = d->group->codec};
+                             .codec = (uint8_t)kafka_batch_codec(batch->bytes)};
+    if (item.codec == KAFKA_PLAIN) item.codec = d->group->codec;
     if (item.offset < d->next_offset || item.offset > d->group->last_offset)
         return KAFKA_INVALID_RECORD;
     d->next_offset = item.offset + 1;

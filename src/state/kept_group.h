@@ -6,8 +6,9 @@
  *   batches  Kafka's record batches with their final offsets, which may have gaps. They have no
  *            producer and no transaction. Fetch copies them
  *
- * Unless its log has a compression, a group has the codec of its last compressed record. So a
- * consumer needs only the codecs of the producers. A batch stays plain if that codec saves nothing.
+ * Unless its log has a compression, each record keeps the codec of its producer: a batch ends where
+ * the codec changes. A batch stays plain if its codec saves nothing. If all records have the same
+ * codec, the group notes that, so that such batches are compressed again once they are merged.
  * A record keeps the millisecond of its block only if it has no event time.
  * Thread-safe. */
 #ifndef STATE_KEPT_GROUP_H

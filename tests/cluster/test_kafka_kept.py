@@ -24,6 +24,18 @@ def test_kept_records_have_the_codec_of_their_producer(t):
               [str(r.offset) for r in kept], "the offsets of kcat")
 
 
+def test_no_record_gets_the_codec_of_its_neighbours(t):
+    k = connect(c := kafka_cluster(t))
+    table = Table(c, "a").write(range(10), 0).write([10, 11], LZ4).write(range(12, 20), GZIP)
+
+    def codecs():
+        return [codec for codec, records in batches(k, "a") for _ in records]
+    table.settle()
+    equal(codecs(), [0] * 10 + [LZ4] * 2 + [GZIP] * 8, "the codec of each record")
+    table.write([10, 11], 0).settle()
+    equal(codecs(), [0] * 10 + [GZIP] * 8 + [0] * 2, "the codecs after a pass")
+
+
 def test_thinned_groups_merge(t):
     k = connect(c := kafka_cluster(t))
     table = Table(c, "a").write(range(1000), ZSTD).settle()

@@ -53,6 +53,7 @@ static void encode(const struct kept_list *list, struct buffer *kept) {
         CHECK(a.offset == b.offset && a.seq == b.seq && slice_compare(a.bytes, b.bytes) == 0);
         CHECK(kafka_time_of(&r, a.time_us) == kafka_time_of(&r, b.time_us));
         CHECK(list->items[i].noted_seq == copy.items[i].noted_seq);
+        CHECK(!copy.items[i].codec || copy.items[i].codec == list->items[i].codec);
     }
     kept_list_free(&copy);
 }
@@ -65,7 +66,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct buffer kept = {0};
     for (unsigned n = fuzz_u8(&f) % 16; n > 0; n--) {
         draw_record(&f, item, &list);
-        item.offset += UINT64_C(1) << fuzz_u8(&f) % 34;
+        uint8_t gap = fuzz_u8(&f);
+        item.offset += UINT64_C(1) << gap % 34;
+        if (gap >= 200) item.codec = gap % (KAFKA_ZSTD + 1);
     }
     encode(&list, &kept);
     while (f.left > 0) {
