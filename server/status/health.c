@@ -39,6 +39,7 @@ enum finding {
     LOW,
     STORE_LAGS,
     ACCESS_INVALID,
+    UNDECODABLE,
     ARCHIVE_FAILING,
     ARCHIVE_SUSPENDED,
     ARCHIVE_LAGGING,
@@ -99,6 +100,10 @@ static const struct {
                         "have invalid access files",
                         "The old rules stay in force, and a restart would fail. Correct the "
                         "mistake that the log line access_file_invalid names."},
+    [UNDECODABLE] = {"undecodable", "undecodable", "warning", "has a batch that cannot be decoded",
+                     "have a batch that cannot be decoded",
+                     "Readers and compaction stop there. The log line batch_undecodable names "
+                     "its offsets: see 'A producer has sent a damaged batch' in recovery.md."},
     [STARTING] = {"starting", "seeding", "info", "is waiting for its first data",
                   "are waiting for their first data",
                   "If this lasts, check the network between the leader and the new member."},
@@ -214,6 +219,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     if (fitness_is_stall(ailment)) with[STALLED] |= bit;
     if (!strcmp(r->problem, INSPECT_STORE_LAGS)) with[STORE_LAGS] |= bit;
     if (!strcmp(r->problem, INSPECT_ACCESS_INVALID)) with[ACCESS_INVALID] |= bit;
+    if (!strcmp(r->problem, INSPECT_UNDECODABLE)) with[UNDECODABLE] |= bit;
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
@@ -443,7 +449,9 @@ static bool is_leader_late(const struct survey *s) {
     for (unsigned i = 0; i < s->config->n_members; i++) {
         const struct member_report *r = s->reports[i];
         if (!r || !r->is_lagging || !r->leader) continue;
-        if (r->problem[0] && strcmp(r->problem, INSPECT_ACCESS_INVALID) != 0) continue;
+        if (r->problem[0] && strcmp(r->problem, INSPECT_ACCESS_INVALID) != 0 &&
+            strcmp(r->problem, INSPECT_UNDECODABLE) != 0)
+            continue;
         is_late = true;
         for (unsigned k = 0; k < s->config->n_members; k++)
             if (s->reports[k] && s->reports[k]->id == r->leader) return false;

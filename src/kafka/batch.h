@@ -50,6 +50,8 @@ struct kafka_intake {
     bool no_kv;
     enum topic_compression compression;
     uint64_t txn; /* for a transactional batch; 0: such a batch is refused */
+    /* May be NULL. Gets the index (4 bytes) of each invalid record, if only these are at fault. */
+    struct buffer *invalid;
     /* Results. The caller releases the block, which is NULL after an error. */
     struct blob *block;
     uint32_t n_records;

@@ -57,6 +57,7 @@ struct decoder {
     struct kafka_records records;
     struct block_builder block;
     int64_t latest_ms;
+    bool has_rejected, is_listed; /* a record; all such records are in in->invalid */
 };
 
 static void begin_block(struct decoder *d, size_t size_bytes) {
@@ -64,24 +65,34 @@ static void begin_block(struct decoder *d, size_t size_bytes) {
         &d->block, size_bytes + PART_MAX_ROW_BYTES + PRODUCER_BYTES + d->in->log.size_bytes, NULL);
 }
 
+/* Lists a record that is invalid by itself. The first one explains the error. */
+static void reject(struct decoder *d, uint32_t index, const char *text) {
+    if (!d->has_rejected) (void)refuse(d->in, KAFKA_INVALID_RECORD, "%.199s", text);
+    d->has_rejected = true;
+    if (d->in->invalid) buffer_u32(d->in->invalid, index);
+}
+
 /* Checks the records, and copies them into d->block, or only counts them there. */
 static enum kafka_error take_records(struct decoder *d, bool copies) {
     struct kafka_records *all = &d->records;
-    for (struct kafka_record r; all->n_left > 0;) {
+    struct kafka_record r;
+    for (uint32_t i = 0; all->n_left > 0; i++) {
         enum kafka_error error = kafka_records_next(all, &r);
-        if (error) return error;
-        if (!r.key.data && d->in->needs_keys) {
-            (void)error_set(&all->why, REPLOG_INVALID_ARGUMENT,
-                            "a compacted topic needs a key in each record");
-            return KAFKA_INVALID_RECORD;
-        }
-        if (r.delta != d->block.n_records) all->is_unusual = true;
+        if (error == KAFKA_INVALID_RECORD && all->why.status == REPLOG_INVALID_ARGUMENT)
+            reject(d, i, all->why.text);
+        else if (error)
+            return error;
+        else if (!r.key.data && d->in->needs_keys)
+            reject(d, i, "a compacted topic needs a key in each record");
+        if (d->has_rejected) continue;
+        kafka_note_flaw(&all->flaw, KAFKA_UNUSUAL, r.delta != i);
         if (r.extras.time_ms > d->latest_ms) d->latest_ms = r.extras.time_ms;
         if ((copies ? block_add_with : block_count_with)(&d->block, r.op, r.key, r.value, &r.extras,
                                                          &all->why))
             return kafka_records_error(all);
     }
-    return KAFKA_OK;
+    d->is_listed = d->has_rejected;
+    return d->has_rejected ? KAFKA_INVALID_RECORD : KAFKA_OK;
 }
 
 /* Puts the batch in the place of the counted records, and corrects its header. */
@@ -91,6 +102,7 @@ static void keep_batch(struct decoder *d) {
     const struct packing packing = {.flags = drops_times ? PACKING_UNTIMED : 0,
                                     .plain_bytes = (uint32_t)counted.payload_bytes +
                                                    (has_commit ? BLOCK_RECORD_HEADER_BYTES : 0),
+                                    .content = PACKING_CHECKED,
                                     .batch = d->batch};
     begin_block(d, PACKING_HEAD_BYTES + d->batch.size_bytes);
     block_add_packed(&d->block, &packing, counted.n_records + has_commit,
@@ -114,8 +126,8 @@ static enum kafka_error fill_block(struct decoder *d) {
     if (in->packs && codec == sent && (sent || d->batch.size_bytes >= LEAST_KEPT_BYTES) &&
         PACKING_HEAD_BYTES + d->batch.size_bytes <= REPLOG_MAX_BATCH_BYTES) {
         error = take_records(d, false);
-        if (!error && !d->records.is_unusual) keep_batch(d);
-        if (error || !d->records.is_unusual) return error;
+        if (!error && !d->records.flaw) keep_batch(d);
+        if (error || !d->records.flaw) return error;
         d->records.bytes.offset = 0;
         d->records.n_left = n;
     }
@@ -123,7 +135,7 @@ static enum kafka_error fill_block(struct decoder *d) {
     if ((error = take_records(d, true))) return error;
     if (n > 1) block_add_control(&d->block, REPLOG_OP_COMMIT, (struct slice){0});
     struct block_builder packed;
-    if (in->packs && !d->block.failed && kafka_pack(&d->block, codec, 0, &packed)) {
+    if (in->packs && !d->block.failed && kafka_pack(&d->block, codec, PACKING_CHECKED, &packed)) {
         block_builder_free(&d->block);
         d->block = packed;
     }
@@ -201,8 +213,16 @@ enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *in) {
         .in = in, .batch = batch, .records.drops_times = in->drops_times, .latest_ms = INT64_MIN};
     error = kafka_records_open(&d.records, batch);
     if (kafka_batch_codec(batch)) in->inflated_bytes = d.records.bytes.size_bytes;
-    if (!error) error = fill_block(&d);
-    error = error ? refuse(in, error, "%.199s", d.records.why.text) : finish_block(&d);
+    if (!error && d.records.flaw >= KAFKA_INVALID) {
+        error = refuse(in, KAFKA_CORRUPT_MESSAGE,
+                       "the batch breaks the format of codec %d: check the producer's library",
+                       (int)kafka_batch_codec(batch));
+    } else if (!error && !(error = fill_block(&d))) {
+        error = finish_block(&d);
+    } else if (!d.is_listed) {
+        (void)refuse(in, error, "%.199s", d.records.why.text);
+        if (in->invalid) buffer_clear(in->invalid);
+    }
     block_builder_free(&d.block);
     kafka_records_close(&d.records);
     return error;

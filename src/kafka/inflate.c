@@ -8,20 +8,28 @@
 #include <zstd_errors.h>
 
 #include "kafka/codec.h"
+#include "kafka/zstd_frames.h"
 
 enum { LIMIT = KAFKA_MAX_INFLATED_BYTES, ZSTD_LEVEL = 1 };
-/* In the header of a frame: the magic number (4), the flags (1), and zstd's window (1). */
 enum {
-    AT_FLAGS = 4,
-    AT_WINDOW = 5,
     GZIP_MAGIC = 0x8b1f,
+    GZIP_AT_FLAGS = 3,
+    GZIP_TEXT = 1, /* the other flags add fields, whose size some decoders limit */
     LZ4_MAGIC = 0x184d2204,
-    LZ4_SKIPPABLE_MAGIC = 0x184d2a50, /* with any lowest four bits */
-    LZ4_INDEPENDENT = 32,
-    LZ4_DICTIONARY = 1,
-    ZSTD_NO_WINDOW = 32,
-    ZSTD_USUAL_WINDOW = 17 << 3 /* 128 MiB, the default limit of decoders */
+    LZ4_SKIPPABLE_MAGIC = 0x184d2a50 /* with any lowest four bits */
 };
+/* The flags of an LZ4 frame. */
+enum {
+    LZ4_DICTIONARY = 1,
+    LZ4_CONTENT_CHECKSUM = 4,
+    LZ4_CONTENT_SIZE = 8,
+    LZ4_BLOCK_CHECKSUMS = 16,
+    LZ4_INDEPENDENT = 32
+};
+
+static void note_unusual(struct kafka_inflated *out, bool is_unusual) {
+    kafka_note_flaw(&out->flaw, KAFKA_UNUSUAL, is_unusual);
+}
 
 /* As in Kafka, gzip and LZ4 may have padding: bytes after a frame that begin no further one. */
 static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out) {
@@ -29,7 +37,8 @@ static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out
     z.next_out = out->data;
     if (inflateInit2(&z, 16 + MAX_WBITS) != Z_OK) return KAFKA_STORAGE_ERROR;
     int result = inflate(&z, Z_FINISH);
-    out->is_unusual = z.avail_in > 0;
+    note_unusual(out, result == Z_STREAM_END &&
+                          (z.avail_in > 0 || (in.data[GZIP_AT_FLAGS] & ~GZIP_TEXT)));
     while (result == Z_STREAM_END && z.avail_in >= 2 && get_u16(z.next_in) == GZIP_MAGIC &&
            inflateReset(&z) == Z_OK)
         result = inflate(&z, Z_FINISH); /* a further member */
@@ -50,6 +59,7 @@ static enum kafka_error add_snappy(struct slice in, struct kafka_inflated *out) 
                           &n))
         return KAFKA_CORRUPT_MESSAGE;
     out->size_bytes += n;
+    note_unusual(out, n == 0);
     return KAFKA_OK;
 }
 
@@ -60,11 +70,11 @@ static enum kafka_error inflate_snappy(struct slice in, struct kafka_inflated *o
     const uint8_t *header = cursor_bytes(&c, 16);
     if (!header || memcmp(header, magic, sizeof magic) != 0) return add_snappy(in, out);
     enum kafka_error error = KAFKA_OK;
-    out->is_unusual = kafka_get(header + 8, 4) != 1 || kafka_get(header + 12, 4) != 1;
+    note_unusual(out, kafka_get(header + 8, 4) != 1 || kafka_get(header + 12, 4) != 1);
     while (error == KAFKA_OK && c.offset < c.size_bytes) {
         if (c.size_bytes - c.offset >= 16 && memcmp(c.data + c.offset, magic, sizeof magic) == 0) {
             c.offset += 16; /* a further stream */
-            out->is_unusual = true;
+            note_unusual(out, true);
             continue;
         }
         struct slice block = {.size_bytes = __builtin_bswap32(cursor_u32(&c))};
@@ -79,17 +89,58 @@ static bool begins_lz4_frame(struct slice in) {
     return magic == LZ4_MAGIC || (magic & ~15u) == LZ4_SKIPPABLE_MAGIC;
 }
 
+/* Returns true if a block that liblz4 has decoded has a match with the offset 0. liblz4 fills that
+ * with zeros, and other decoders refuse it. */
+static bool has_null_offset(const uint8_t *at, const uint8_t *end) {
+    while (at < end) {
+        size_t token = *at++, n_literals = token >> 4;
+        for (bool goes_on = n_literals == 15; goes_on && at < end; n_literals += *at++)
+            goes_on = *at == 255;
+        if (n_literals + 2 > (size_t)(end - at)) return false;
+        if (get_u16(at + n_literals) == 0) return true;
+        at += n_literals + 2;
+        for (bool goes_on = (token & 15) == 15; goes_on && at < end;) goes_on = *at++ == 255;
+    }
+    return false;
+}
+
+/* Finds the flaws of the frames that liblz4 has decoded. */
+static void check_lz4(struct slice in, struct kafka_inflated *out) {
+    struct cursor c = {.data = in.data, .size_bytes = in.size_bytes};
+    while (begins_lz4_frame((struct slice){c.data + c.offset, c.size_bytes - c.offset}) &&
+           !c.failed) {
+        bool is_skipped = cursor_u32(&c) != LZ4_MAGIC;
+        note_unusual(out, is_skipped || c.offset > 4);
+        if (is_skipped) {
+            (void)cursor_bytes(&c, cursor_u32(&c));
+            continue;
+        }
+        unsigned flags = cursor_u8(&c);
+        (void)cursor_u8(&c); /* the size of the blocks */
+        note_unusual(out, (flags & (LZ4_INDEPENDENT | LZ4_DICTIONARY)) != LZ4_INDEPENDENT);
+        note_unusual(out, (flags & LZ4_CONTENT_SIZE) && cursor_u64(&c) != out->size_bytes);
+        (void)cursor_bytes(&c, flags & LZ4_DICTIONARY ? 5 : 1); /* its id, and a checksum */
+        for (uint32_t head; (head = cursor_u32(&c));) {
+            size_t n = head & INT32_MAX; /* the highest bit marks a block without compression */
+            const uint8_t *block = cursor_bytes(&c, n + (flags & LZ4_BLOCK_CHECKSUMS ? 4 : 0));
+            note_unusual(out, n == 0 || head == 1); /* an empty block ends the frame for Java */
+            kafka_note_flaw(&out->flaw, KAFKA_INVALID,
+                            block && n == head && has_null_offset(block, block + n));
+        }
+        (void)cursor_bytes(&c, flags & LZ4_CONTENT_CHECKSUM ? 4 : 0);
+    }
+    note_unusual(out, c.offset < c.size_bytes);
+}
+
 static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out) {
     static const LZ4F_decompressOptions_t options = {.stableDst = 1};
     LZ4F_dctx *context;
     size_t result = 1; /* 0: a frame has ended */
     if (LZ4F_isError(LZ4F_createDecompressionContext(&context, LZ4F_VERSION)))
         return KAFKA_STORAGE_ERROR;
-    out->is_unusual = in.size_bytes <= AT_FLAGS || get_u32(in.data) != LZ4_MAGIC ||
-                      (in.data[AT_FLAGS] & (LZ4_INDEPENDENT | LZ4_DICTIONARY)) != LZ4_INDEPENDENT;
+    const struct slice whole = in;
     for (size_t taken = 1; in.size_bytes > 0 && taken > 0 && !LZ4F_isError(result);) {
         size_t written = LIMIT - out->size_bytes;
-        out->is_unusual |= result == 0;
         if (result == 0 && !begins_lz4_frame(in)) break;
         taken = in.size_bytes;
         result = LZ4F_decompress(context, out->data + out->size_bytes, &written, in.data, &taken,
@@ -98,22 +149,20 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
         out->size_bytes += written;
     }
     (void)LZ4F_freeDecompressionContext(context);
+    if (result == 0 && !out->is_checked) check_lz4(whole, out);
     if (result == 0) return KAFKA_OK;
     return out->size_bytes == LIMIT ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_CORRUPT_MESSAGE;
 }
 
 /* In a single pass, the output is the window. So a frame cannot demand memory. */
 static enum kafka_error inflate_zstd(struct slice in, struct kafka_inflated *out) {
+    if (!out->is_checked) return zstd_frames_decode(in, out);
     size_t result = ZSTD_decompress(out->data, LIMIT, in.data, in.size_bytes);
     ZSTD_ErrorCode code = ZSTD_getErrorCode(result);
     if (code == ZSTD_error_dstSize_tooSmall) return KAFKA_MESSAGE_TOO_LARGE;
     if (code == ZSTD_error_memory_allocation) return KAFKA_STORAGE_ERROR;
     if (code != ZSTD_error_no_error) return KAFKA_CORRUPT_MESSAGE;
     out->size_bytes = result;
-    out->is_unusual =
-        in.size_bytes <= AT_WINDOW || get_u32(in.data) != ZSTD_MAGICNUMBER ||
-        (!(in.data[AT_FLAGS] & ZSTD_NO_WINDOW) && in.data[AT_WINDOW] > ZSTD_USUAL_WINDOW) ||
-        ZSTD_findFrameCompressedSize(in.data, in.size_bytes) != in.size_bytes;
     return KAFKA_OK;
 }
 

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "base/cause.h"
 #include "base/error.h"
 #include "kafka/codec.h"
 #include "kafka/records.h"
@@ -12,6 +13,8 @@ _Static_assert(+PACKING_LEAST_BATCH_BYTES == +KAFKA_BATCH_HEADER_BYTES, "block_c
 enum { LEAST_PLAIN_BYTES = 384, LEAST_GAIN = 16 };
 
 enum kafka_codec kafka_codec_for(enum topic_compression compression, enum kafka_codec sent) {
+    if (compression == TOPIC_GZIP) return KAFKA_GZIP;
+    if (compression == TOPIC_SNAPPY) return KAFKA_SNAPPY;
     if (compression == TOPIC_LZ4) return KAFKA_LZ4;
     if (compression == TOPIC_ZSTD) return KAFKA_ZSTD;
     return compression == TOPIC_UNCOMPRESSED ? KAFKA_PLAIN : sent;
@@ -57,13 +60,32 @@ bool kafka_pack(const struct block_builder *plain, enum kafka_codec codec, uint6
     return is_packed;
 }
 
-replog_status kafka_unpack(const uint8_t **bytes, struct block_header *h, struct blob **plain,
-                           replog_error *err) {
+/* zlib and snappy have always checked every rule of their formats. */
+bool kafka_is_unchecked(const uint8_t *bytes, const struct block_header *h) {
+    if (!(h->flags & BLOCK_PACKED)) return false;
+    const struct packing p = block_packing(bytes);
+    return !p.content && kafka_batch_codec(p.batch) >= KAFKA_LZ4;
+}
+
+replog_status kafka_name_offsets(replog_status status, const struct block_header *h,
+                                 uint64_t offset, replog_error *err) {
+    if (status != REPLOG_DATA_LOSS) return status;
+    return error_caused(err, status, CAUSE_UNDECODABLE,
+                        "the batch at offsets %" PRIu64 " to %" PRIu64 " (seqs %" PRIu64
+                        " to %" PRIu64 ") was damaged when its producer sent it, and cannot be "
+                        "decoded: continue after it, or truncate the log up to its end",
+                        offset, offset + block_data_count(h) - 1, h->first_seq, block_last_seq(h));
+}
+
+replog_status kafka_unpack_judging(const uint8_t **bytes, struct block_header *h,
+                                   struct blob **plain, enum kafka_flaw *flaw, replog_error *err) {
+    *flaw = KAFKA_SOUND;
     if (!(h->flags & BLOCK_PACKED)) return REPLOG_OK;
     const struct packing p = block_packing(*bytes);
     const uint8_t *end = p.batch.data + p.batch.size_bytes;
     const struct slice trailers = {end, h->length - (size_t)(end - *bytes)};
-    struct kafka_records records = {.is_stored = true};
+    struct kafka_records records = {.is_stored = true,
+                                    .is_checked = !kafka_is_unchecked(*bytes, h)};
     struct block_builder b;
     block_begin_sized(&b, p.plain_bytes + trailers.size_bytes, *plain);
     enum kafka_error error = kafka_records_open(&records, p.batch);
@@ -76,9 +98,12 @@ replog_status kafka_unpack(const uint8_t **bytes, struct block_header *h, struct
         return error_no_memory(err, "the records of a packed block");
     if (error || b.n_records != h->n_records || ((b.flags ^ h->flags) & BLOCK_EXTRAS) ||
         (h->flags & ~b.flags & BLOCK_KEYED) ||
-        b.blob->size_bytes != BLOCK_HEADER_BYTES + p.plain_bytes + trailers.size_bytes)
-        return error_set(err, REPLOG_DATA_LOSS,
-                         "the batch in the block of seq %" PRIu64 " is malformed", h->first_seq);
+        b.blob->size_bytes != BLOCK_HEADER_BYTES + p.plain_bytes + trailers.size_bytes) {
+        *flaw = KAFKA_AMBIGUOUS;
+        return error_caused(err, REPLOG_DATA_LOSS, CAUSE_UNDECODABLE,
+                            "the batch in the block of seq %" PRIu64 " is malformed", h->first_seq);
+    }
+    *flaw = records.flaw;
     if (h->flags & BLOCK_PARTS)
         part_set_records(b.blob->data + BLOCK_HEADER_BYTES + p.plain_bytes, p.plain_bytes, b.flags);
     *bytes = b.blob->data;

@@ -16,9 +16,20 @@ bool kafka_pack(const struct block_builder *plain, enum kafka_codec codec, uint6
                 struct block_builder *packed);
 /* Makes the records of a valid block readable. If it is packed, points *bytes to a plain copy in
  * *plain, and changes the flags and the length in *h. The copy has no header of its own. *plain is
- * NULL or an earlier copy, and the caller releases it. Returns RESOURCE_EXHAUSTED or DATA_LOSS. */
-replog_status kafka_unpack(const uint8_t **bytes, struct block_header *h, struct blob **plain,
-                           replog_error *err);
+ * NULL or an earlier copy, and the caller releases it. Sets *flaw to that of the batch. Returns
+ * RESOURCE_EXHAUSTED, or DATA_LOSS with CAUSE_UNDECODABLE and the flaw KAFKA_AMBIGUOUS. All other
+ * results are the same on every member. */
+replog_status kafka_unpack_judging(const uint8_t **bytes, struct block_header *h,
+                                   struct blob **plain, enum kafka_flaw *flaw, replog_error *err);
+static inline replog_status kafka_unpack(const uint8_t **bytes, struct block_header *h,
+                                         struct blob **plain, replog_error *err) {
+    return kafka_unpack_judging(bytes, h, plain, &(enum kafka_flaw){0}, err);
+}
+/* Returns true if the batch of a block may have a flaw, because version 0.7 has taken it. */
+bool kafka_is_unchecked(const uint8_t *bytes, const struct block_header *h);
+/* Rewords the error of kafka_unpack for the block at `offset` of its log, and returns it. */
+replog_status kafka_name_offsets(replog_status status, const struct block_header *h,
+                                 uint64_t offset, replog_error *err);
 /* Returns the greatest kafka_time_of in a stored block of a log. Does not decompress it. */
 int64_t kafka_latest_ms(const uint8_t *bytes, const struct block_header *h);
 

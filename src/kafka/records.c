@@ -20,11 +20,12 @@ enum kafka_error kafka_records_error(const struct kafka_records *r) {
 
 static enum kafka_error decompress(struct kafka_records *r, enum kafka_codec codec) {
     const struct slice packed = {r->bytes.data, r->bytes.size_bytes};
-    struct kafka_inflated out = {.data = malloc(KAFKA_MAX_INFLATED_BYTES)};
+    struct kafka_inflated out = {.data = malloc(KAFKA_MAX_INFLATED_BYTES),
+                                 .is_checked = r->is_checked};
     enum kafka_error error = out.data ? kafka_inflate(codec, packed, &out) : KAFKA_STORAGE_ERROR;
     r->bytes.data = r->inflated = out.data;
     r->bytes.size_bytes = error ? KAFKA_MAX_INFLATED_BYTES : out.size_bytes;
-    r->is_unusual = out.is_unusual;
+    r->flaw = out.flaw;
     if (error == KAFKA_MESSAGE_TOO_LARGE)
         (void)error_set(&r->why, REPLOG_INVALID_ARGUMENT,
                         "the batch has over %d bytes without compression, limit %u: split it",
@@ -60,7 +61,8 @@ static inline int64_t take_varint(struct kafka_records *r, struct cursor *c) {
         uint8_t byte = c->data[c->offset++];
         value |= (uint64_t)(byte & 0x7f) << shift;
         if (byte >= 0x80) continue;
-        if (shift && (byte == 0 || shift == 63)) r->is_unusual = true; /* an overlong varint */
+        kafka_note_flaw(&r->flaw, KAFKA_UNUSUAL,
+                        shift && (byte == 0 || shift == 63)); /* overlong */
         return (int64_t)(value >> 1 ^ -(value & 1));
     }
     c->failed = true;
@@ -104,7 +106,7 @@ enum kafka_error kafka_records_next(struct kafka_records *r, struct kafka_record
     const struct slice value = record->value = take_slice(r, &c);
     record->op = key.size_bytes && !value.data ? REPLOG_OP_DELETE : REPLOG_OP_PUT;
     record->extras = (struct extras){0};
-    if (attributes) r->is_unusual = true;
+    kafka_note_flaw(&r->flaw, KAFKA_UNUSUAL, attributes);
     if (r->drops_times == (r->is_stored && attributes == KAFKA_OTHER_TIME))
         record->extras = (struct extras){.flags = EXTRA_TIME, .time_ms = (int64_t)time_ms};
     if (key.size_bytes == 0)

@@ -2,7 +2,7 @@
 #ifndef KAFKA_RECORDS_H
 #define KAFKA_RECORDS_H
 
-#include "kafka/errors.h"
+#include "kafka/inflate.h"
 #include "record/block.h"
 
 /* A missing key and a missing value have a NULL pointer. */
@@ -13,11 +13,12 @@ struct kafka_record {
     int64_t delta;        /* of its offset */
 };
 
-/* Set `is_stored` and `drops_times` as needed, and leave the rest zero. */
+/* Set the first three fields as needed, and leave the rest zero. */
 struct kafka_records {
     bool is_stored;   /* replog has written the attributes, which show the records without a time */
     bool drops_times; /* no record gets an event time */
-    bool is_unusual;  /* some clients may fail to read the bytes so far */
+    bool is_checked;  /* as in struct kafka_inflated */
+    enum kafka_flaw flaw; /* of the bytes so far */
     uint32_t n_left;
     struct cursor bytes; /* without compression */
     int64_t first_ms;
@@ -29,7 +30,9 @@ struct kafka_records {
 /* Decompresses a batch with a whole header. Has the errors of kafka_inflate, and INVALID_RECORD.
  * Close the records after any result. */
 enum kafka_error kafka_records_open(struct kafka_records *r, struct slice batch);
-/* Reads one of the n_left records. Only block_add_with checks the limits of its key and value. */
+/* Reads one of the n_left records. Only block_add_with checks the limits of its key and value. If
+ * INVALID_RECORD concerns only this record, r->why has INVALID_ARGUMENT, and the next one can be
+ * read. */
 enum kafka_error kafka_records_next(struct kafka_records *r, struct kafka_record *record);
 /* Adds all further records to a block, without a COMMIT. */
 enum kafka_error kafka_records_add(struct kafka_records *r, struct block_builder *block);

@@ -28,8 +28,8 @@ static const char *const words[SETTINGS][MAX_WORDS + 1] = {
                              [TOPIC_UNCOMPRESSED] = "uncompressed",
                              [TOPIC_LZ4] = "lz4",
                              [TOPIC_ZSTD] = "zstd",
-                             "gzip",
-                             "snappy"}};
+                             [TOPIC_GZIP] = "gzip",
+                             [TOPIC_SNAPPY] = "snappy"}};
 
 struct setting_text settings_text(struct slice s) {
     struct setting_text t = {""};
@@ -210,8 +210,6 @@ const char *settings_caveat(const struct settings *s, enum setting i) {
         return "a topic with both policies only deletes, and is not compacted";
     if (i == SETTING_MAX_BYTES && v[i] > KAFKA_BATCH_BYTES)
         return "the limit of a record's value stays 1 MiB, and that of a batch 3 MiB";
-    if (i == SETTING_COMPRESSION && v[i] == TOPIC_AS_SENT)
-        return "batches keep the codec of their producer: use lz4 or zstd";
     if (i == SETTING_MIN_COPIES && v[i] > majority(s)) return "a single member keeps one copy";
     return setting_rows[i].caveat;
 }
@@ -293,6 +291,16 @@ void settings_add_given(struct settings *s, struct slice list) {
         else if (has_effect(s, i) && s->values[i] != usual_value(i))
             set(s, i, format(i, s->values[i]), s->values[i]);
     }
+}
+
+enum topic_compression settings_given_codec(struct slice list) {
+    struct given given = {0};
+    (void)given_decode(list, &given);
+    for (enum topic_compression c = TOPIC_GZIP; c <= TOPIC_SNAPPY; c++)
+        if (!slice_compare(given.texts[SETTING_COMPRESSION],
+                           slice_of_text(words[SETTING_COMPRESSION][c])))
+            return c;
+    return TOPIC_AS_SENT;
 }
 
 /* ---- To logs */

@@ -37,6 +37,8 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
                             const uint64_t topic[TOPIC_SETTINGS]);
 /* Adds the given list of partition 0, which may be empty. Follows settings_add_partition. */
 void settings_add_given(struct settings *s, struct slice list);
+/* Returns the compression of a log with TOPIC_AS_SENT, from that list of its topic. */
+enum topic_compression settings_given_codec(struct slice list);
 
 /* Returns the setting with that name; SETTINGS: there is none. */
 enum setting settings_find(struct slice name);

@@ -78,8 +78,16 @@ enum topic_setting {
     TOPIC_SETTINGS
 };
 enum { TOPIC_USUAL_TOMBSTONE_MS = 86400000 };
-/* How the leader stores the batches of a log, also of one that is no partition. */
-enum topic_compression { TOPIC_AS_SENT, TOPIC_UNCOMPRESSED, TOPIC_LZ4, TOPIC_ZSTD };
+/* How the leader stores the batches of a log, also of one that is no partition. The last two are
+ * stored as TOPIC_AS_SENT, and follow from the given settings (kafka/settings.h). */
+enum topic_compression {
+    TOPIC_AS_SENT,
+    TOPIC_UNCOMPRESSED,
+    TOPIC_LZ4,
+    TOPIC_ZSTD,
+    TOPIC_GZIP,
+    TOPIC_SNAPPY
+};
 enum topic_policy {
     TOPIC_DELETES,
     TOPIC_COMPACTS, /* see state/compaction.h */

@@ -212,7 +212,11 @@ static replog_status next_logged(struct read_source *s, uint64_t readable_seq,
 
 replog_status read_source_unpack(struct read_source *s, struct source_block *block,
                                  replog_error *err) {
-    return kafka_unpack(&block->bytes, &block->header, &s->unpacked, err);
+    struct block_header *h = &block->header;
+    replog_status status = kafka_unpack_judging(&block->bytes, h, &s->unpacked, &block->flaw, err);
+    if (block->flaw >= KAFKA_INVALID)
+        (void)replica_report_invalid_batch(s->replica, s->log.id, h->first_seq);
+    return kafka_name_offsets(status, h, block->offset, err);
 }
 
 /* Turns a block at or after the stable place into the end, and an aborted block into a gap. The

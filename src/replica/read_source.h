@@ -8,6 +8,7 @@
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 
+#include "kafka/inflate.h"
 #include "replica/cold_cache.h"
 #include "replica/replica.h"
 #include "state/txn_store.h"
@@ -69,13 +70,14 @@ struct source_block {
     bool is_aborted;   /* the gap is an aborted block, with its header and its offset */
     bool is_pending;   /* the block is on its way from the archive: call again later */
     uint64_t offset;   /* of its first record, in a named log */
+    enum kafka_flaw flaw; /* of its batch, after read_source_unpack */
 };
 /* Returns the next block from `seq` on, which is the end of the last one plus 1. Reads the WAL only
  * up to readable_seq. If a gap ends below `seq`, there is nothing to pass. Errors:
  *   NOT_FOUND     the log was deleted
  *   OUT_OF_RANGE  `seq` was dropped; `bounds` is set
  *   UNAVAILABLE   also if the archive cannot be read
- *   DATA_LOSS     also if the block is missing there, or damaged
+ *   DATA_LOSS     also if the block is missing there, is damaged, or cannot be decoded
  *   ABORTED       call it again */
 replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t readable_seq,
                                struct source_block *block, replog_error *err);

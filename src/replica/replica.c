@@ -176,12 +176,17 @@ static void give_up_store(struct replica *r, const char *text) {
 /* A damaged run counts as a gap, because the other runs may be the last copies. */
 void replica_report_store_damage(struct replica *r, const replog_error *err) {
     replog_cause cause = replog_error_cause(err);
+    if (cause == CAUSE_UNDECODABLE) return; /* every copy of the store has that batch */
     if (cause == CAUSE_STORE_GAP)
         report_gap(r, err->text);
     else if (cause != CAUSE_RUN_DAMAGED || wal_base(r->wal).seq == 0 || !replica_store(r))
         give_up_store(r, err->text);
     else if (!atomic_exchange(&r->has_gap, true))
         log_store_damage(r, err->text);
+}
+
+bool replica_report_invalid_batch(struct replica *r, uint64_t log_id, uint64_t seq) {
+    return store_worker_note_invalid(r->applying, log_id, seq);
 }
 
 void replica_review_gap(struct replica *r, bool is_damaged_run) {

@@ -168,7 +168,10 @@ void replica_report_damage(struct replica *r, const char *text);
  * the process has to start again (replica_must_reopen). If no other member could fill a new store,
  * or if the cause is CAUSE_STORE_GAP or CAUSE_RUN_DAMAGED, only marks the replica as damaged. */
 void replica_report_store_damage(struct replica *r, const replog_error *err);
-/* Sets such a store aside if another member can fill a new one by now. Not within a turn. */
+/* Reports the block at `seq` of a named log, whose batch is invalid (workers/invalid_batches.h).
+ * Returns false if too many reports wait. */
+bool replica_report_invalid_batch(struct replica *r, uint64_t log_id, uint64_t seq);
+/* Sets a damaged store aside if another member can fill a new one by now. Not within a turn. */
 void replica_review_store_damage(struct replica *r);
 /* Does the same for a store with a confirmed gap (gap_check.h). */
 void replica_review_gap(struct replica *r, bool is_damaged_run);

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/logger.h"
+#include "kafka/packed.h"
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
 #include "replica/gap_check.h"
@@ -117,6 +118,20 @@ static void check_small_files(const struct scrub_worker *s) {
             report(s, REPLOG_DATA_LOSS, &err);
         disk->close(file);
     }
+}
+
+/* Reports a batch of version 0.7 if it is invalid. Waits for room only if keys depend on it. */
+static bool check_batch(void *user, const struct history_block *b) {
+    const struct scrub_worker *s = user;
+    struct block_header h = b->header;
+    struct blob *plain = NULL;
+    enum kafka_flaw flaw;
+    if (!kafka_is_unchecked(b->bytes, &h)) return true;
+    (void)kafka_unpack_judging(&(const uint8_t *){b->bytes}, &h, &plain, &flaw, NULL);
+    blob_unref(plain);
+    return flaw < KAFKA_INVALID ||
+           replica_report_invalid_batch(s->options.replica, b->log_id, h.first_seq) ||
+           flaw != KAFKA_AMBIGUOUS;
 }
 
 /* Checks the next slice of the store. Returns false at its end, and after an error. */
@@ -240,6 +255,7 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
     if (!s) return NULL;
     s->options = *options;
     s->gaps.replica = s->room.replica = options->replica;
+    s->walk = (struct continuity_walk){.visit = check_batch, .user = s};
     s->due_ms = clock_mono_ms() + options->first_round_ms;
     s->repair = repair_new(options->replica, options->writer, wake, s);
     if (s->repair) return s;

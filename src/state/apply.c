@@ -522,6 +522,12 @@ void apply_on_log(struct applier *a, void (*fn)(void *user, uint64_t id), void *
     a->log_user = user;
 }
 
+void apply_on_invalid(struct applier *a, void (*fn)(void *user, uint64_t log_id, uint64_t seq),
+                      void *user) {
+    a->logs.on_invalid = fn;
+    a->logs.user = user;
+}
+
 replog_status apply_flush(struct applier *a, uint64_t *checkpoint, replog_error *err) {
     /* an open reader would keep an old segment from being recycled */
     close_reader(a);

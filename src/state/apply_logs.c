@@ -84,15 +84,16 @@ static void add_keys(struct log_applier *a, const struct log_state *s, const str
         compaction_note(a->batch, s->id, h, bytes);
 }
 
-/* The leader has checked the batch, so only a lack of memory can prevent its unpacking. */
+/* A batch that cannot be decoded has no keys, on every member. */
 static void add_packed_keys(struct log_applier *a, const struct log_state *s, struct block_header h,
                             const uint8_t *bytes) {
     if (!(h.flags & BLOCK_KEYED) && !log_state_compacts(s)) return;
     a->unpacked_bytes += block_packing(bytes).plain_bytes;
-    if (kafka_unpack(&bytes, &h, &a->unpacked, NULL) == REPLOG_OK)
-        add_keys(a, s, &h, bytes);
-    else
-        a->batch->bytes.failed = true;
+    enum kafka_flaw flaw;
+    replog_status status = kafka_unpack_judging(&bytes, &h, &a->unpacked, &flaw, NULL);
+    if (status == REPLOG_OK) add_keys(a, s, &h, bytes);
+    if (status == REPLOG_RESOURCE_EXHAUSTED) a->batch->bytes.failed = true;
+    if (flaw >= KAFKA_INVALID && a->on_invalid) a->on_invalid(a->user, s->id, h.first_seq);
 }
 
 static inline void update_view(struct log_applier *a, const struct log_state *s,

@@ -13,6 +13,8 @@ struct log_applier {
     size_t unpacked_bytes; /* of all such blocks in the batch */
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */
     bool indexes_times;    /* LEVEL_PACKS is in force */
+    void (*on_invalid)(void *user, uint64_t log_id, uint64_t seq); /* see apply_on_invalid */
+    void *user;
     /* The logs that the batch changes. */
     struct touched_log {
         uint64_t id;

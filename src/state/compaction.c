@@ -323,6 +323,11 @@ static replog_status keep_read(struct step *s, uint64_t cleanable_seq,
     return status;
 }
 
+static bool is_undecodable(replog_status status, const replog_error *err) {
+    return status == REPLOG_DATA_LOSS && replog_error_cause(err) == CAUSE_UNDECODABLE;
+}
+
+/* Only a client's truncation drops a block that cannot be decoded. Other trims end before it. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
@@ -332,6 +337,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     struct history_cursor cursor;
     struct history_block block;
     struct txn_outcome outcome = {0};
+    bool is_omitted = false;
     replog_status status = history_open(&cursor, store, log, log->first_seq, err);
     if (status == REPLOG_OK && may_read(&s)) status = remove_invalid(&s, err);
     while (status == REPLOG_OK && done.before.records < place->before.records && may_read(&s)) {
@@ -343,16 +349,22 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
         if (status == REPLOG_OK && !outcome.is_aborted)
             status =
                 kept_list_add_block(&s.read, block.bytes, block.header, done.before.records, err);
-        if (status != REPLOG_OK) break;
-        if (outcome.is_aborted) spend(&budget->read_bytes, block.header.length);
+        bool is_dropped =
+            is_undecodable(status, err) &&
+            block.header.first_seq + block_data_count(&block.header) <= log->drop_upto + 1;
+        if (status != REPLOG_OK && !is_dropped) break;
+        status = REPLOG_OK;
+        is_omitted = is_dropped || outcome.is_aborted;
+        if (is_omitted) spend(&budget->read_bytes, block.header.length);
         done.seq = block_last_seq(&block.header) + 1;
         log_mark_add(&done.before, log_mark_of(&block.header));
         if (!may_read(&s)) status = keep_read(&s, cleanable_seq, tally, err);
     }
     history_close(&cursor);
+    if (is_undecodable(status, err) && done.seq > log->first_seq) status = REPLOG_OK;
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;
-    if (outcome.is_aborted && budget->group_bytes) { /* the last group covers these offsets */
+    if (is_omitted && budget->group_bytes) { /* the last group covers these offsets */
         s.end_offset = done.before.records;
         s.is_changed = true;
     }
@@ -492,7 +504,7 @@ static replog_status find_new_keys(struct step *s, struct compaction_pass *pass,
         if (find_key(&record, &key)) s->kept->failed |= !key_offsets_set(&pass->waiting, key, 0);
     }
     forget_read(s);
-    return pass->has_new_keys ? REPLOG_OK : status;
+    return pass->has_new_keys || is_undecodable(status, err) ? REPLOG_OK : status;
 }
 
 /* Moves a pass from its limit to its sweep, to its next lap, or to its end. */

@@ -6,6 +6,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "kafka/packed.h"
 #include "state/archived.h"
 #include "state/timer_store.h"
 #include "state/txn_store.h"
@@ -176,14 +177,22 @@ static replog_status walk_piece(struct continuity_walk *w, struct store *store, 
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+/* The visitor unpacks the blocks that may have a flaw. */
+static uint64_t cost_of(const struct history_block *b) {
+    enum { MAX_INFLATION = 8 };
+    if (!kafka_is_unchecked(b->bytes, &b->header)) return b->header.length;
+    return max_u64(b->header.length, block_packing(b->bytes).plain_bytes / MAX_INFLATION);
+}
+
 static replog_status walk_log(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
                               uint64_t *bytes, replog_error *err) {
     struct history_cursor c;
     struct history_block b;
     replog_status status = history_open(&c, store, &w->log, w->seq, err);
     while (!status && *bytes < max_bytes && !(status = history_next(&c, &b, err))) {
-        w->seq = block_last_seq(&b.header) + 1;
-        *bytes += b.header.length;
+        bool is_visited = !w->visit || w->visit(w->user, &b);
+        w->seq = is_visited ? block_last_seq(&b.header) + 1 : b.header.first_seq;
+        *bytes += is_visited ? cost_of(&b) : max_bytes;
     }
     history_close(&c);
     if (status != REPLOG_NOT_FOUND) return status;

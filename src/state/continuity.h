@@ -45,6 +45,9 @@ void continuity_clear(struct continuity *c);
 struct continuity_walk {
     struct log_state log; /* as the walk has found it; later blocks are left to the next walk */
     uint64_t seq;         /* of the log's next block; 0: the walk has not begun */
+    /* May be NULL. Gets each block, and returns false to get it again in the next call. */
+    bool (*visit)(void *user, const struct history_block *block);
+    void *user;
 };
 /* Checks about max_bytes of blocks. NOT_FOUND: the walk has passed the last log. */
 replog_status continuity_walk_on(struct continuity_walk *w, struct store *store, uint64_t max_bytes,

@@ -157,7 +157,7 @@ static enum kafka_error add_group(struct kept_list *list, const struct kept_entr
     block_begin_sized(&d.block, rest.size_bytes, NULL);
     enum kafka_error error = d.block.failed ? KAFKA_STORAGE_ERROR : KAFKA_OK;
     for (struct kept_batch batch; !error && kept_group_next_batch(&rest, &batch);) {
-        struct kafka_records records = {.is_stored = true};
+        struct kafka_records records = {.is_stored = true, .is_checked = true};
         error = kafka_records_open(&records, batch.bytes);
         while (!error && records.n_left) error = add_record(&d, &batch, &records, list);
         kafka_records_close(&records);
@@ -187,7 +187,8 @@ replog_status kept_list_add_block(struct kept_list *list, const uint8_t *bytes,
     struct kept_item item = {offset, h.first_seq, h.timestamp_us, .codec = KAFKA_PLAIN};
     struct blob *plain = NULL;
     if (h.flags & BLOCK_PACKED) item.codec = (uint8_t)kafka_batch_codec(block_packing(bytes).batch);
-    replog_status status = kafka_unpack(&bytes, &h, &plain, err);
+    replog_status status =
+        kafka_name_offsets(kafka_unpack(&bytes, &h, &plain, err), &h, offset, err);
     bytes += BLOCK_HEADER_BYTES;
     for (; !status && item.offset < offset + block_data_count(&h); item.offset++, item.seq++) {
         const struct slice record = {bytes, block_read_record(bytes, &(replog_record){0})};

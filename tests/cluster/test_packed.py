@@ -67,9 +67,11 @@ def test_the_leader_changes_what_a_consumer_must_not_get(t):
     time = Logs(t, c[1]).read("timed")[0].time_us // 1000
     equal(consumed(c, "timed", "-f", "%T\n").split(), [str(time)] * 200, "the append time")
     check(max(info(c, name)["bytes"] for name in ("linked", "timed")) < 10_000, "the sizes")
-    for name, codec in (("uncompressed", 0), ("lz4", LZ4), ("zstd", ZSTD)):
-        k.create(name, compression_type=name).write(name, records, codec=SNAPPY)
-        (data,) = fetch(k, name, {0: 0})
+    for name, codec in (("uncompressed", 0), ("lz4", LZ4), ("zstd", ZSTD), ("gzip", GZIP),
+                        ("snappy", SNAPPY)):
+        k.create(name, 2, compression_type=name).write(
+            name, [r._replace(partition=1) for r in records], codec=SNAPPY if codec == LZ4 else LZ4)
+        (data,) = fetch(k, name, {1: 0})
         equal((data[22], records_of(data, 0)), (codec, records), f"compression.type={name}")
 
 

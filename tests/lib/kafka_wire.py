@@ -126,7 +126,8 @@ def crc32c(data):
 def encoded(records):
     return b"".join(sized(
         b"\0" + varint(r.time - PAST) + varint(i) + sized(r.key) + sized(r.value)
-        + varint(len(r.headers)) + b"".join(sized(n.encode()) + sized(v) for n, v in r.headers))
+        + varint(len(r.headers))
+        + b"".join(sized(n.encode(errors=ANY_BYTES)) + sized(v) for n, v in r.headers))
         for i, r in enumerate(records))
 
 

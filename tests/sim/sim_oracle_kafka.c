@@ -116,7 +116,7 @@ static bool is_batch(struct oracle *o, const struct oracle_log *log, const struc
     for (struct kafka_record r; is_right && records.n_left > 0; ++*offset) {
         int64_t own = kafka_records_next(&records, &r) ? -1 : first + r.delta;
         while (*offset < own && is_omitted(log, a, *offset)) ++*offset;
-        is_right = *offset == own && own < (int64_t)log->records && !records.is_unusual &&
+        is_right = *offset == own && own < (int64_t)log->records && !records.flaw &&
                    !(a->reads_committed && oracle_is_aborted(log, (uint64_t)own));
         if (!is_right) break;
         if (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME)

@@ -101,10 +101,59 @@ static void padded_frames_and_joined_streams_are_encoded_again(void **state) {
     assert_false(is_kept(KAFKA_SNAPPY, kafka_stage_pack(KAFKA_PLAIN, streams)));
 }
 
+/* Returns the error for a batch of two records. */
+static enum kafka_error error_of(unsigned codec, struct slice frame) {
+    struct buffer body = kafka_stage_pack(KAFKA_PLAIN, frame);
+    struct buffer batch = kafka_stage_batch(codec, 2, &body);
+    struct kafka_intake in = {.log = slice_of_text("a"), .packs = true};
+    enum kafka_error error = kafka_batch_take(kafka_stage_slice(&batch), &in);
+    blob_unref(in.block);
+    buffer_free(&batch);
+    buffer_free(&body);
+    return error;
+}
+
+#define LZ4_HEAD   4, 0x22, 0x4d, 0x18, 0x60, 0x40, 0x82
+#define LZ4_RAW(n) n, 0, 0, 0x80
+#define LZ4_END    0, 0, 0, 0
+
+static void invalid_frames_are_refused_although_the_libraries_take_them(void **state) {
+    (void)state;
+    for (uint8_t is_invalid = 0; is_invalid <= 1; is_invalid++) {
+        enum kafka_error wanted = is_invalid ? KAFKA_CORRUPT_MESSAGE : KAFKA_OK;
+        /* The value of the first record is a zero and a match of it; of the offset 0 if invalid. */
+        const struct slice lz4 = BYTES(LZ4_HEAD, 19, 0, 0, 0, 0x70, 22, 0, 0, 0, 1, 10, 0,
+                                       !is_invalid, 0, 0x80, 0, SECOND, LZ4_END);
+        /* Likewise; with a reserved bit in the modes of the tables if invalid. */
+        const struct slice zstd = BYTES(0x28, 0xb5, 0x2f, 0xfd, 0, 0, 0xb5, 0, 0, 15 << 3, 22, 0, 0,
+                                        0, 1, 10, 0, 0, SECOND, 1, 0x54 | is_invalid, 7, 0, 1, 1);
+        assert_int_equal(error_of(KAFKA_LZ4, lz4), wanted);
+        assert_int_equal(error_of(KAFKA_ZSTD, zstd), wanted);
+    }
+}
+
+static void empty_blocks_and_named_gzip_streams_are_encoded_again(void **state) {
+    const struct slice whole = BYTES(LZ4_HEAD, LZ4_RAW(7), FIRST, LZ4_RAW(7), SECOND, LZ4_END);
+    const struct slice with_empty =
+        BYTES(LZ4_HEAD, LZ4_RAW(7), FIRST, LZ4_RAW(0), LZ4_RAW(7), SECOND, LZ4_END);
+    struct buffer gzip = kafka_stage_pack(KAFKA_GZIP, BYTES(FIRST, SECOND)), named = {0};
+    (void)state;
+    assert_true(is_kept(KAFKA_LZ4, kafka_stage_pack(KAFKA_PLAIN, whole)));
+    assert_false(is_kept(KAFKA_LZ4, kafka_stage_pack(KAFKA_PLAIN, with_empty)));
+    gzip.data[3] = 8;
+    buffer_append(&named, gzip.data, 10);
+    buffer_append(&named, "name", 5);
+    buffer_append(&named, gzip.data + 10, gzip.size_bytes - 10);
+    assert_false(is_kept(KAFKA_GZIP, named));
+    buffer_free(&gzip);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_append_unpacks_to_its_plain_block),
         cmocka_unit_test(every_batch_unpacks_to_its_plain_block),
+        cmocka_unit_test(invalid_frames_are_refused_although_the_libraries_take_them),
+        cmocka_unit_test(empty_blocks_and_named_gzip_streams_are_encoded_again),
         cmocka_unit_test(padded_frames_and_joined_streams_are_encoded_again),
         cmocka_unit_test(only_batches_that_every_client_reads_are_kept)};
     return cmocka_run_group_tests(tests, NULL, NULL);

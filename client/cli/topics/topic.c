@@ -52,7 +52,7 @@ const char help_topic[] =
     "  min.compaction.lag.ms   compaction leaves younger records alone\n"
     "  max.compaction.lag.ms   compaction reaches a record within this time\n"
     "  delete.retention.ms     compaction keeps a tombstone for this time\n"
-    "  compression.type        producer, lz4, zstd or uncompressed\n"
+    "  compression.type        producer, gzip, snappy, lz4, zstd or uncompressed\n"
     "  message.timestamp.type  CreateTime or LogAppendTime\n"
     "  max.message.bytes       limits a batch, up to 3M\n"
     "\n"

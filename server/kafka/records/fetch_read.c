@@ -111,11 +111,15 @@ static void add_batch(struct filling *g, const struct source_block *block) {
 static enum read_result add_block(struct filling *g, struct source_block *block) {
     struct partition *p = g->reader.p;
     uint64_t end = block->offset + block_data_count(&block->header);
-    if (takes_batch(g, block)) {
-        add_batch(g, block);
-    } else {
+    const struct source_block stored = *block;
+    bool takes = takes_batch(g, block);
+    if (!takes || kafka_is_unchecked(block->bytes, &block->header)) {
         enum read_result result = reader_unpack(&g->reader, block);
         if (result != READ_OK) return result;
+    }
+    if (takes && block->flaw == KAFKA_SOUND) {
+        add_batch(g, &stored);
+    } else {
         g->place.block_bytes = block->header.length;
         bool is_whole =
             is_reply_empty(g) && !g->is_scarce && block->header.length >= LARGE_BLOCK_BYTES;

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "kafka/batch.h"
+#include "kafka/settings.h"
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/connections/request.h"
@@ -21,7 +22,8 @@ enum {
     LEAST_TIMEOUT_MS = 5000, /* with Kafka, the timeout only concerns acks=all */
     MOST_TIMEOUT_MS = 120000,
     PREPARE_MS = 2000, /* how long a request waits for this member to become ready */
-    RETRY_MS = 10
+    RETRY_MS = 10,
+    MOST_RECORD_ERRORS = 1 << 17 /* in a reply; further batches are refused without their list */
 };
 
 /* A batch from its decoding to its answer. */
@@ -47,6 +49,7 @@ struct produce {
     atomic_int pacing;   /* enum pacing, of `held` */
     atomic_bool is_left; /* the connection is closed */
     uint64_t deadline_ms, retry_ms;
+    size_t n_record_errors;
     bool has_indexed;
     bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
     struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
@@ -185,6 +188,20 @@ static const struct topic_log *find_log(const struct request *r, const struct pa
     return p->index == 0 ? first : topics_find(r->topics, slice_of_text(p->log));
 }
 
+/* Names the invalid records of a refused batch, so that its client can send the others again. */
+static void list_invalid(struct request *r, struct partition *p, const struct buffer *indexes) {
+    struct produce *x = r->state;
+    struct kafka_produced_partition *out = p->out;
+    size_t n = indexes->failed ? 0 : indexes->size_bytes / 4;
+    if (n == 0 || n > MOST_RECORD_ERRORS - x->n_record_errors) return;
+    struct kafka_record_error *errors = kafka_allocate(&r->arena, n, sizeof *errors);
+    if (!errors) return;
+    for (size_t i = 0; i < n; i++) errors[i].batch_index = get_u32(indexes->data + 4 * i);
+    out->record_errors.items = errors;
+    out->record_errors.n = n;
+    x->n_record_errors += n;
+}
+
 /* Returns NULL if it has refused the partition. The core refuses the batch for a missing log, so
  * that no later batch of its producer overtakes it when the log appears. */
 static struct batch *decode(struct request *r, struct partition *p) {
@@ -195,10 +212,17 @@ static struct batch *decode(struct request *r, struct partition *p) {
     if (!log || topics_is_copying(r->topics, p->topic)) log = &missing;
     p->log_id = log->id;
     struct kafka_intake intake = kafka_intake_for(slice_of_text(p->log), log->topic);
+    struct buffer invalid = {0};
+    if (log->id && !intake.compression)
+        intake.compression =
+            settings_given_codec(given_list(topics_find(r->topics, p->topic)->given));
+    intake.invalid = &invalid;
     intake.packs = x->packs;
     intake.no_kv = log->no_kv;
     intake.txn = txn_of(x, in->records);
     enum kafka_error error = kafka_batch_take(in->records, &intake);
+    if (log->id) list_invalid(r, p, &invalid);
+    buffer_free(&invalid);
     r->c->work_bytes += in->records.size_bytes + intake.inflated_bytes;
     ((struct kafka_produced_partition *)p->out)->log_start_offset =
         (int64_t)log->topic[TOPIC_START_OFFSET];

@@ -44,6 +44,8 @@ static enum read_result result_of(struct reader *reader, replog_status status,
     if (status == REPLOG_OK) return READ_OK;
     if (status == REPLOG_ABORTED || status == REPLOG_OUT_OF_RANGE) return READ_AGAIN;
     reader->p->error = status == REPLOG_NOT_FOUND ? KAFKA_UNKNOWN_TOPIC : KAFKA_STORAGE_ERROR;
+    if (status == REPLOG_DATA_LOSS && replog_error_cause(err) == CAUSE_UNDECODABLE)
+        reader->p->error = KAFKA_CORRUPT_MESSAGE; /* a repetition would not help */
     if (status != REPLOG_NOT_FOUND) request_log_refusal(reader->r, reader->p->log, err->text);
     return READ_FAILED;
 }

@@ -25,7 +25,8 @@ static const char *problem_text(const struct replica *r, const struct replica_vi
     if (a != AILMENT_NONE)
         return fitness_is_refusal(a) && v->refused[0] ? v->refused : fitness_text(a);
     if (v->store_lag_ms >= CORE_STORE_LAGS_MS) return INSPECT_STORE_LAGS;
-    return atomic_load(&replica_stats(r)->has_invalid_access_file) ? INSPECT_ACCESS_INVALID : "";
+    if (atomic_load(&replica_stats(r)->has_invalid_access_file)) return INSPECT_ACCESS_INVALID;
+    return atomic_load(&replica_stats(r)->has_undecodable_batch) ? INSPECT_UNDECODABLE : "";
 }
 
 static uint32_t copy_buckets(const struct stats_histogram *histogram, uint64_t *buckets) {

@@ -13,6 +13,8 @@
 #define INSPECT_STORE_LAGS "its store is seconds behind its log"
 /* The problem of a member that has refused a changed access file; also compared. */
 #define INSPECT_ACCESS_INVALID "its access file is invalid, so the old rules stay in force"
+/* The problem of a member that has met such a batch (workers/invalid_batches.h); also compared. */
+#define INSPECT_UNDECODABLE "a log has a batch that cannot be decoded"
 
 /* On a slow link, this much data on the way to a member can delay a report beyond its timeout. */
 enum { INSPECT_BACKLOG_BYTES = 128 << 10 };

@@ -5,13 +5,15 @@
 /* The core asks again later. For the retention, most errors mean that the question is outdated. */
 static void report(const struct search_worker *k, enum search_kind kind, const replog_error *err) {
     struct logger *log = k->inbox->io->log;
-    if (err->status == REPLOG_DATA_LOSS)
+    bool is_undecodable = err->status && replog_error_cause(err) == CAUSE_UNDECODABLE;
+    if (err->status == REPLOG_DATA_LOSS && !is_undecodable)
         (kind == SEARCH_CARRY ? k->log_damaged : k->store_damaged)(k->user, err);
     else if (err->status && kind == SEARCH_TIMERS)
         log_problem(log, LOG_WARN, "timers_failed", log_text("error", err->text));
     else if (err->status && kind == SEARCH_PRODUCERS)
         log_problem(log, LOG_WARN, "producers_failed", log_text("error", err->text));
-    else if (err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_RESOURCE_EXHAUSTED)
+    else if (err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_RESOURCE_EXHAUSTED ||
+             is_undecodable)
         log_problem(log, LOG_WARN, "retention_failed", log_text("error", err->text));
 }
 

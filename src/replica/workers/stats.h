@@ -33,6 +33,7 @@ struct replica_stats {
     _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
     atomic_bool cannot_open_kafka;
     atomic_bool has_invalid_access_file;
+    atomic_bool has_undecodable_batch; /* see invalid_batches.h */
 };
 
 static inline void stats_add(_Atomic uint64_t *counter, uint64_t n) {

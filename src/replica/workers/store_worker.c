@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "base/thread.h"
 #include "replica/workers/apply_worker.h"
+#include "replica/workers/invalid_batches.h"
 
 enum { MAX_STEP_NS = 200 * 1000 * 1000 };
 
@@ -23,6 +24,7 @@ struct store_worker {
     struct blob_slice given[APPLY_MAX_GIVEN]; /* blocks that were not passed to the applier yet */
     size_t n_given;
     bool flush, stop;
+    struct invalid_batches invalid; /* has its own lock */
 
     struct apply_worker apply; /* fields from here on are only used in a step */
     struct store *store;
@@ -108,6 +110,19 @@ static void run(struct store_worker *s, uint64_t target_seq, bool flush, uint64_
                                             : 0;
 }
 
+/* Returns the time until the next look. */
+static uint64_t watch_invalid(struct store_worker *s) {
+    if (s->apply.failed) return WORKER_SLEEPS; /* the applier's table may be ahead of the store */
+    uint64_t wait_ms = invalid_batches_step(&s->invalid, s->store, s->apply.applier, s->apply.log);
+    bool has_one = s->invalid.undecodable.log_id != 0;
+    if (has_one != s->stats->has_undecodable_batch) s->stats->has_undecodable_batch = has_one;
+    return wait_ms;
+}
+
+static void note_invalid(void *user, uint64_t log_id, uint64_t seq) {
+    (void)store_worker_note_invalid(user, log_id, seq);
+}
+
 /* ---- Filling the store */
 
 static void post_seeded(struct store_worker *s, struct apply_state *state) {
@@ -191,7 +206,7 @@ static uint64_t step(void *user) {
     if (stop) s->apply.must_block = true;
     run(s, stop ? 0 : target_seq, flush || stop, &wait_ms);
     if (stop) return WORKER_ENDS;
-    uint64_t look_ms = s->apply.dead ? WORKER_SLEEPS : watch_room(s);
+    uint64_t look_ms = s->apply.dead ? WORKER_SLEEPS : min_u64(watch_room(s), watch_invalid(s));
     return look_ms < wait_ms ? look_ms : wait_ms;
 }
 
@@ -212,6 +227,12 @@ void store_worker_apply(struct store_worker *s, struct core_effect *fx) {
                                           log */
     fx->apply.blocks.blob = NULL;
     store_worker_wake(s);
+}
+
+bool store_worker_note_invalid(struct store_worker *s, uint64_t log_id, uint64_t seq) {
+    bool is_noted = invalid_batches_note(&s->invalid, (struct invalid_batch){log_id, seq});
+    store_worker_wake(s);
+    return is_noted;
 }
 
 void store_worker_flush(struct store_worker *s) {
@@ -240,6 +261,8 @@ struct store_worker *store_worker_new(const struct store_worker_options *options
                                      .waits_for_repair = options->can_repair,
                                      .slice_bytes = options->slice_bytes};
     mutex_init(&s->lock);
+    mutex_init(&s->invalid.lock);
+    apply_on_invalid(options->applier, note_invalid, s);
     return s;
 }
 
@@ -261,6 +284,7 @@ void store_worker_free(struct store_worker *s) {
     const struct replica_io *io = s->inbox->io;
     if (s->worker) io->release(io->ctx, s->worker);
     for (size_t i = 0; i < s->n_given; i++) blob_unref(s->given[i].blob);
+    invalid_batches_free(&s->invalid);
     mutex_destroy(&s->lock);
     free(s);
 }

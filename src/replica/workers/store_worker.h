@@ -34,6 +34,8 @@ replog_status store_worker_start(struct store_worker *s, replog_error *err);
 void store_worker_apply(struct store_worker *s, struct core_effect *fx);
 /* Makes the worker run soon. Any thread. */
 void store_worker_wake(struct store_worker *s);
+/* Calls invalid_batches_note, and returns its result. Any thread. */
+bool store_worker_note_invalid(struct store_worker *s, uint64_t log_id, uint64_t seq);
 /* Carries out FLUSH. Any thread. */
 void store_worker_flush(struct store_worker *s);
 /* Stops the worker after a last flush. Remaining blocks are applied after the next start. Returns
