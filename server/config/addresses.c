@@ -25,8 +25,41 @@ static replog_status check_address(const char *name, const char *address, bool i
     return REPLOG_OK;
 }
 
+/* Returns true for any spelling of 0.0.0.0 and ::. */
 static bool is_wildcard(const char *host) {
-    return strcmp(host, "0.0.0.0") == 0 || strcmp(host, "::") == 0;
+    struct in_addr v4;
+    struct in6_addr v6;
+    if (inet_aton(host, &v4)) return v4.s_addr == INADDR_ANY;
+    return inet_pton(AF_INET6, host, &v6) == 1 && IN6_IS_ADDR_UNSPECIFIED(&v6);
+}
+
+#define HOST_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789.-_"
+
+/* Returns the reason for which no machine can have this host, or NULL. Changes the text. */
+static const char *flaw_of_host(char *host) {
+    bool is_v6 = strchr(host, ':') != NULL;
+    const char *name = host;
+    if (is_v6) {
+        char *zone = host + strcspn(host, "%");
+        name = *zone ? zone + 1 : zone;
+        *zone = '\0';
+        if (inet_pton(AF_INET6, host, &(struct in6_addr){0}) != 1) return "it is no IPv6 address";
+    }
+    if (name[strspn(name, HOST_CHARACTERS)])
+        return "a host has only letters, digits and .-_, and replogd expands no variables";
+    if (is_v6) return NULL;
+    if (*host == '.' || strstr(host, "..")) return "a part of the name is empty";
+    bool is_number = !host[strspn(host, "0123456789.")];
+    return is_number && !inet_aton(host, &(struct in_addr){0}) ? "it is no IPv4 address" : NULL;
+}
+
+static replog_status check_host(const char *name, const char *address, replog_error *err) {
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    const char *flaw = options_split_address(address, host, &port) ? flaw_of_host(host) : NULL;
+    if (!flaw) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: \"%s\" has no valid host: %s", name,
+                     address, flaw);
 }
 
 /* Checks an address that this member gives to others. */
@@ -41,7 +74,7 @@ static replog_status check_given(const char *name, const char *address, replog_e
                          "%s: other machines cannot connect to %s: name an address of this one%s",
                          name, address,
                          strcmp(name, "--listen") ? "" : ", or add --cluster ID=HOST:PORT");
-    return REPLOG_OK;
+    return check_host(name, address, err);
 }
 
 /* Writes the first IPv4 address that other machines can reach. Without any, `host` stays. */
@@ -129,6 +162,9 @@ static replog_status check_kafka(const struct options *o, replog_error *err) {
 replog_status addresses_complete(struct options *o, replog_error *err) {
     const struct config_member *self = config_find(&o->cluster, o->id);
     bool is_open = o->insecure || o->tls_cert[0]; /* other machines may reach this member */
+    for (uint32_t i = 0; i < o->cluster.n_members; i++)
+        if (check_host("--cluster", o->cluster.members[i].address, err))
+            return REPLOG_INVALID_ARGUMENT;
     replog_status st = check_address("--listen", o->listen, is_open, err);
     if (st == REPLOG_OK && !self) st = check_given("--listen", o->listen, err);
     if (st == REPLOG_OK && o->advertise[0]) st = check_given("--advertise", o->advertise, err);
