@@ -49,6 +49,7 @@ replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_frames.c
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_names.c
+  ${CMAKE_SOURCE_DIR}/client/cli/data/append_order.c
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_utf16.c
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_values.c
   ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)

@@ -1,7 +1,9 @@
 /* Tests the parser of `replog append --file` (client/cli/data/append_file.c). Byte 0 is the batch
  * size, and the rest is the file. With --format bytes, its lines must arrive as records, in order,
  * in batches of that size. In the other formats, batches must not depend on the size of reads.
- * Each input runs with and without --skip-blank. */
+ * Each input runs with and without --skip-blank. For a topic, all records before a refused one must
+ * be sent, and the advised --skip must pass that one. */
+#include "base/error.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/data/append_file.h"
 #include "client/lib/batch.h"
@@ -123,6 +125,52 @@ static void check_formats(uint8_t choice, bool skips_blank, struct fuzz f) {
     compare_reads(APPEND_JSON, choice, skips_blank, f);
 }
 
+struct topic {
+    struct placer placer; /* must be the first field */
+    size_t n_placed, n_sent;
+    uint64_t last_line;
+};
+
+/* Refuses a record without a value and a key. */
+static replog_status place(struct placer *self, struct line_record *r, replog_error *err) {
+    if (r->value && !r->value->size_bytes && !r->key.size_bytes)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "it is empty");
+    ((struct topic *)(void *)self)->n_placed++;
+    r->partition = r->key.size_bytes % 3;
+    return REPLOG_OK;
+}
+
+static bool count_batch(void *user, const replog_batch *batch, bool single, uint64_t last_line) {
+    struct topic *t = user;
+    CHECK(!single && last_line > t->last_line);
+    t->n_sent += replog_batch_count(batch);
+    t->last_line = last_line;
+    return true;
+}
+
+/* Imports into a topic, and follows the advice for the first few refused records. */
+static void check_topic(enum append_format format, struct fuzz input) {
+    uint64_t skip = 0;
+    for (int round = 0; round < 4; round++) {
+        struct topic t = {{place, .is_by_key = true}, .last_line = skip};
+        struct append_file file = {.format = format,
+                                   .skip_lines = skip,
+                                   .defaults = {.log = "a", .is_topic = true},
+                                   .placer = &t.placer,
+                                   .user = &t,
+                                   .send = count_batch};
+        replog_status status =
+            append_file_feed(&file, (struct slice){input.data, input.left}, NULL);
+        if (!status) status = append_file_end(&file, NULL);
+        CHECK(!append_file_has_unsent(&file));
+        CHECK(t.n_sent == t.n_placed || (file.omitting_skip && t.n_sent + 1 == t.n_placed));
+        CHECK(!file.omitting_skip || (status && file.omitting_skip > t.last_line));
+        skip = file.omitting_skip;
+        append_file_free(&file);
+        if (!skip) return;
+    }
+}
+
 static void export_extras(struct buffer *out, const replog_extras *extras) {
     buffer_printf(out, "{\"key\":\"\",\"value\":\"\"");
     extras_json_members(out, extras);
@@ -152,6 +200,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     uint8_t choice = fuzz_u8(&f);
     check_formats(choice, false, f);
     check_formats(choice, true, f);
+    check_topic(APPEND_TSV, f);
+    check_topic(APPEND_JSON, f);
     if (f.left) check_export(f);
     return 0;
 }

@@ -20,7 +20,7 @@ static void warn_once(struct append_file *f, const char *text) {
         return;
     if (!f->warned) f->warned = json_object();
     (void)json_object_set_new(f->warned, text, json_true());
-    char warning[200];
+    char warning[400];
     (void)snprintf(warning, sizeof warning, "line %" PRIu64 ": %s", first_line(f), text);
     f->warn(warning);
 }
@@ -36,8 +36,12 @@ static replog_status send_batch(struct append_file *f, bool single, replog_error
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
 
+bool append_file_has_unsent(const struct append_file *f) {
+    return f->batch && replog_batch_count(f->batch) > 0;
+}
+
 bool append_file_can_flush(const struct append_file *f) {
-    return f->batch && replog_batch_count(f->batch) > 0 && !f->in_exported_batch;
+    return append_file_has_unsent(f) && !f->in_exported_batch;
 }
 
 replog_status append_file_flush(struct append_file *f, replog_error *err) {
@@ -97,10 +101,69 @@ static replog_status split_batch(struct append_file *f, struct line_record r, si
     return status ? status : add_to(f->batch, f, r, err);
 }
 
+/* ---- The order of keys */
+
+/* Returns true if the current line has a key, and a partition of an exported topic. */
+static bool has_origin(const struct append_file *f) {
+    const struct append_line *line = &f->parsed;
+    bool is_record = line->kind == APPEND_LINE_PUT || line->kind == APPEND_LINE_DELETE;
+    return is_record && line->partition != APPEND_NO_PARTITION && !line->log[0] &&
+           (line->key.size_bytes || replog_extras_empty_key(line->extras));
+}
+
+static enum order_verdict note_origin(struct append_file *f, struct origin *last) {
+    struct origin origin = {f->parsed.partition, INT64_MIN};
+    if (!replog_extras_event_time(f->parsed.extras, &origin.time_ms)) origin.time_ms = INT64_MIN;
+    return order_note(&f->order, contents(&f->parsed.key), origin, last);
+}
+
+#define SORT_ADVICE "sort the input by time, as with jq -sc 'sort_by(.event_time_ms // .ts)[]'"
+
+static void warn_of_move(struct append_file *f, const char *text) {
+    if (!f->has_moved_key) warn_once(f, text);
+    f->has_moved_key = true;
+}
+
+/* Refuses a record that would follow a newer one of its key, and warns if that may happen. The
+ * record goes to the partition `index`. */
+static replog_status check_placed(struct append_file *f, uint64_t index, replog_error *err) {
+    const struct placer *p = f->placer;
+    struct origin last;
+    if (!has_origin(f) || (p->keeps_partitions && !p->drops_times)) return REPLOG_OK;
+    enum order_verdict verdict = note_origin(f, &last);
+    if (verdict == ORDER_REVERSED)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "this record of partition %" PRIu64
+                         " would follow a newer one of its key, from partition %" PRIu64
+                         ": import into an empty topic, and %s" SORT_ADVICE,
+                         f->parsed.partition, last.partition,
+                         p->drops_times ? "" : "add --keep-partitions, or ");
+    if (p->is_by_key && index != f->parsed.partition)
+        warn_of_move(f, "its key moves to the partition that Java's client chooses. Records of a "
+                        "key from several partitions, or from clients with another hash, can "
+                        "change their order: add --keep-partitions, or confirm by removing "
+                        "\"partition\"");
+    else if (verdict != ORDER_KEPT)
+        warn_of_move(f, "records of a key from several partitions take the order of the input: "
+                        "make sure that it is that of their times");
+    return REPLOG_OK;
+}
+
+/* Does the same for a single log, but only warns: other data may have "partition" by chance. */
+static void check_joined(struct append_file *f) {
+    if (has_origin(f) && note_origin(f, &(struct origin){0}) != ORDER_KEPT)
+        warn_of_move(f, "records of a key from several partitions take the order of the input, "
+                        "so an old one can follow a newer one: " SORT_ADVICE);
+}
+
+/* ---- Records */
+
 static replog_status add_placed(struct append_file *f, struct line_record r, replog_error *err) {
     if (f->parsed.n_conditions)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "a topic has no conditions: remove \"if\"");
+    r.partition = f->format == APPEND_JSON ? f->parsed.partition : APPEND_NO_PARTITION;
     replog_status status = f->placer->place(f->placer, &r, err);
+    if (!status) status = check_placed(f, r.partition, err);
     if (status) return status;
     size_t size_bytes =
         r.key.size_bytes + (r.value ? r.value->size_bytes : 0) + replog_extras_bytes(r.extras);
@@ -109,9 +172,10 @@ static replog_status add_placed(struct append_file *f, struct line_record r, rep
         status = append_file_flush(f, err);
         if (!status) status = add_to(f->batch, f, r, err);
     }
+    if (status) return status;
     f->may_be_rejected = true;
     f->batch_last_line = f->lines;
-    return status;
+    return REPLOG_OK;
 }
 
 static replog_status add_record(struct append_file *f, struct line_record r, replog_error *err) {
@@ -131,6 +195,7 @@ static replog_status add_record(struct append_file *f, struct line_record r, rep
     if (!status && f->format == APPEND_JSON && (f->parsed.log[0] || f->defaults.log))
         status = note_log(f, err);
     if (status) return status;
+    check_joined(f);
     f->may_be_rejected |= f->has_conditions;
     f->batch_last_line = f->lines;
     bool is_full = f->split_records + replog_batch_count(f->batch) >= f->batch_records;
@@ -209,11 +274,24 @@ static void warn_of_bytes(struct append_file *f, struct slice text) {
                   "tr -s '\\r' '\\n', or confirm with --format tsv");
 }
 
+static bool is_number(struct slice text) {
+    for (size_t i = 0; i < text.size_bytes; i++)
+        if (text.data[i] < '0' || text.data[i] > '9') return false;
+    return text.size_bytes > 0;
+}
+
+/* Returns true for a partition that OFFSET<TAB>OP<TAB> follows. */
+static bool is_from_consume(struct slice partition, struct slice rest) {
+    struct slice offset, op;
+    return is_number(partition) && split(&rest, '\t', &offset) && is_number(offset) &&
+           split(&rest, '\t', &op) && append_op_named(op);
+}
+
 static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
     warn_of_bytes(f, text);
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key") ||
-        begins_with(text, "{\"partition\":"))
+        begins_with(text, "{\"partition\":") || append_is_from_kcat(text))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
                   "use --format json, or confirm with --format tsv");
     else if (begins_with(text, "[{\"") ||
@@ -222,12 +300,18 @@ static void warn_of_format(struct append_file *f, struct slice text) {
                   "use --format json, or confirm with --format tsv");
     else if (!split(&text, '\t', &seq))
         warn_of_csv(f, text);
+    else if (is_from_consume(seq, text))
+        advise(f, "input looks like the output of 'replog topic consume', whose partitions become "
+                  "keys: use 'consume --json' and --format json, or confirm with --format tsv");
     else if (split(&text, '\t', &op) && split(&text, '\t', &key) && append_op_named(op))
         advise(f, "input looks like the output of 'replog read', whose seqs become keys: "
                   "use 'read --json' and --format json, or confirm with --format tsv");
     else if (begins_with(seq, "\"") && seq.data[seq.size_bytes - 1] == '"')
         advise(f, "input has fields in quotes, which become part of keys and values: export it "
                   "without quotes, or confirm with --format tsv");
+    else if (f->has_title)
+        advise(f, "the first lines have no tab, and become records without a key: omit a title "
+                  "with --skip, or confirm with --format tsv");
     else
         f->is_recognized = true;
 }
@@ -245,18 +329,25 @@ static void warn_of_blank(struct append_file *f) {
     f->has_blank = true;
     char warning[200];
     (void)snprintf(warning, sizeof warning,
-                   "line %" PRIu64 " is blank, and each blank line becomes a record. This import "
-                   "continues; in later ones, --skip-blank ignores such lines",
+                   "line %" PRIu64 " is blank, and each blank line becomes a record: "
+                   "--skip-blank ignores such lines",
                    f->lines);
     f->warn(warning);
 }
 
 static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
     struct slice key = {0};
-    if (is_blank(f, text)) warn_of_blank(f);
+    bool is_empty = is_blank(f, text);
     if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
-    (void)split(&text, '\t', &key);
-    return add_record(f, (struct line_record){key, &text, f->defaults.all}, err);
+    f->has_title |= !split(&text, '\t', &key) && !is_empty;
+    const struct line_record record = {key, &text, .extras = f->defaults.all};
+    replog_status status = add_record(f, record, err);
+    if (is_empty && !status) warn_of_blank(f);
+    if (is_empty && status == REPLOG_INVALID_ARGUMENT) {
+        const replog_error cause = *err;
+        return error_set(err, status, "it is blank: add --skip-blank (%s)", cause.text);
+    }
+    return status;
 }
 
 static replog_status take_json_record(struct append_file *f, replog_error *err) {
@@ -271,8 +362,9 @@ static replog_status take_json_record(struct append_file *f, replog_error *err) 
     }
     f->whole_batches |= line->log[0] != '\0';
     struct slice value = contents(&line->value);
-    const struct line_record record = {
-        contents(&line->key), line->kind == APPEND_LINE_DELETE ? NULL : &value, line->extras};
+    const struct line_record record = {contents(&line->key),
+                                       line->kind == APPEND_LINE_DELETE ? NULL : &value,
+                                       .extras = line->extras};
     return add_record(f, record, err);
 }
 
@@ -297,6 +389,7 @@ static replog_status skip_line(struct append_file *f, struct slice text, replog_
     const struct append_line *line = &f->parsed;
     if (f->format != APPEND_JSON) return REPLOG_OK;
     bool is_sound = append_json_parse(text, &f->defaults, &f->parsed, NULL) == REPLOG_OK;
+    if (is_sound && has_origin(f)) (void)note_origin(f, &(struct origin){0});
     if (!is_sound || line->kind != APPEND_LINE_EMPTY) {
         f->in_scan = f->has_scan = is_sound && line->kind == APPEND_LINE_SCAN_PAIR;
         f->is_skip_unclear = !is_sound || !line->has_ends_batch;
@@ -304,8 +397,8 @@ static replog_status skip_line(struct append_file *f, struct slice text, replog_
     }
     if (f->lines < f->skip_lines || !f->in_skipped_batch || f->placer) return REPLOG_OK;
     if (f->is_skip_unclear) {
-        advise(f, "--skip may divide an atomic batch: no skipped line ends the last one. The "
-                  "import continues without its skipped records");
+        advise(f, "--skip may divide an atomic batch: no skipped line ends the last one, so "
+                  "it may lack its skipped records");
         return REPLOG_OK;
     }
     f->has_wrong_skip = true;
@@ -340,6 +433,14 @@ static uint64_t last_line(const struct append_file *f, struct slice text) {
     return line;
 }
 
+/* Notes that the record up to this line is refused. Without it, other lines must keep their atomic
+ * batches. */
+static void note_refusal(struct append_file *f, uint64_t line) {
+    bool is_alone = f->batch_records == 1 && !f->in_exported_batch &&
+                    (!f->parsed.has_ends_batch || f->parsed.ends_batch);
+    if (f->placer || is_alone) f->omitting_skip = line;
+}
+
 static replog_status take_text(struct append_file *f, struct slice text, bool has_newline,
                                replog_error *err) {
     if (f->format != APPEND_BYTES) {
@@ -359,7 +460,9 @@ static replog_status take_text(struct append_file *f, struct slice text, bool ha
                          "--skip divides an object: skip up to its last line, %" PRIu64, f->lines);
     }
     if (f->skips_blank && is_blank(f, text)) return REPLOG_OK;
-    return f->format == APPEND_JSON ? take_json(f, text, err) : take_tsv(f, text, err);
+    replog_status status = (f->format == APPEND_JSON ? take_json : take_tsv)(f, text, err);
+    if (status == REPLOG_INVALID_ARGUMENT) note_refusal(f, last_line(f, text));
+    return status;
 }
 
 /* Processes f->text, which ends with the line f->lines. */
@@ -378,13 +481,15 @@ static replog_status take_line(struct append_file *f, bool has_newline, replog_e
 }
 
 static replog_status extend_line(struct append_file *f, struct slice part, replog_error *err) {
-    if (f->text.size_bytes + part.size_bytes <= APPEND_MAX_LINE_BYTES)
+    if (f->text.size_bytes + part.size_bytes <= APPEND_MAX_LINE_BYTES) {
         buffer_append(&f->text, part.data, part.size_bytes);
-    else if (f->lines >= f->skip_lines)
+    } else if (f->lines >= f->skip_lines) {
+        if (!f->open_lines) note_refusal(f, f->lines + 1);
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "line %" PRIu64 ": longer than %d bytes: end each record with a newline; "
                          "the limit of a value is %u bytes",
                          first_line(f) + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
+    }
     return f->text.failed ? error_no_memory(err, "a line") : REPLOG_OK;
 }
 
@@ -452,7 +557,7 @@ static void detect_utf16(struct append_file *f) {
     f->frames = (struct frames){0};
 }
 
-replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+static replog_status feed(struct append_file *f, struct slice bytes, replog_error *err) {
     while (f->format != APPEND_BYTES && f->n_first_bytes < 2 && bytes.size_bytes) {
         replog_status status = feed_lines(f, (struct slice){bytes.data, 1}, err);
         if (status) return status;
@@ -462,7 +567,7 @@ replog_status append_file_feed(struct append_file *f, struct slice bytes, replog
     return f->is_utf16 ? feed_utf16(f, bytes, err) : feed_lines(f, bytes, err);
 }
 
-replog_status append_file_end(struct append_file *f, replog_error *err) {
+static replog_status take_end(struct append_file *f, replog_error *err) {
     if (f->utf16.n_bytes) return malformed_utf16(f, err);
     replog_status status = f->text.size_bytes ? take_line(f, false, err) : REPLOG_OK;
     if (status) return status;
@@ -484,7 +589,23 @@ replog_status append_file_end(struct append_file *f, replog_error *err) {
     return append_file_flush(f, err);
 }
 
+/* Sends the lines before a fault of the input. Only the batches of a placer are its own choice: all
+ * others are atomic because the user has asked for that. */
+static replog_status send_rest(struct append_file *f, replog_status status) {
+    if (status == REPLOG_INVALID_ARGUMENT && f->placer) (void)append_file_flush(f, NULL);
+    return status;
+}
+
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+    return send_rest(f, feed(f, bytes, err));
+}
+
+replog_status append_file_end(struct append_file *f, replog_error *err) {
+    return send_rest(f, take_end(f, err));
+}
+
 void append_file_free(struct append_file *f) {
+    order_free(&f->order);
     replog_batch_free(f->batch);
     buffer_free(&f->text);
     json_decref(f->logs);

@@ -1,11 +1,13 @@
 /* append_file.h: turns the input of `replog append --file` into batches. Does no I/O.
  * docs/use/shell.md describes the formats. Lines are numbered from 1. After an error, whose text
- * names the line, only append_file_free may be called. */
+ * names the line, only append_file_free may be called. All lines before a malformed one have been
+ * sent by then, except those of its atomic batch. */
 #ifndef CLIENT_CLI_DATA_APPEND_FILE_H
 #define CLIENT_CLI_DATA_APPEND_FILE_H
 
 #include "client/cli/data/append_frames.h"
 #include "client/cli/data/append_json.h"
+#include "client/cli/data/append_order.h"
 #include "client/cli/data/append_utf16.h"
 
 /* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
@@ -17,13 +19,18 @@ struct line_record {
     struct slice key;
     const struct slice *value; /* NULL: a DELETE */
     const replog_extras *extras;
+    uint64_t partition; /* in the exported topic, or APPEND_NO_PARTITION; for a placer only */
 };
 
 /* Chooses the log of each record, for a topic. Batches then have no meaning for the user: any limit
  * ends one, and only one is in flight. */
 struct placer {
-    /* Checks a record, and gives it extras that name its log, and last until the next call. */
+    /* Checks a record, and gives it extras that name its log, and last until the next call. Sets
+     * its partition to the chosen one. INVALID_ARGUMENT: the record is refused. */
     replog_status (*place)(struct placer *self, struct line_record *r, replog_error *err);
+    bool keeps_partitions; /* each record stays in the partition of its line */
+    bool is_by_key;        /* the hash of the key chooses the partition */
+    bool drops_times;      /* `place` sets it if the topic replaces the times of records */
 };
 
 struct append_file {
@@ -51,9 +58,13 @@ struct append_file {
     uint64_t open_lines;      /* those of them that are in `text`, as a part of a JSON object */
     uint64_t split_records;   /* of the current batch_records, those that were sent at a limit */
     uint64_t batch_last_line; /* of `batch` */
+    /* After an error: the --skip that omits only the refused line; 0: there is none. */
+    uint64_t omitting_skip;
     bool in_exported_batch, in_scan;
     bool is_recognized;    /* no further advice is needed */
     bool has_blank;        /* a blank line has become a record */
+    bool has_title;        /* a line so far has text, but no tab */
+    bool has_moved_key;    /* a warning has named a key that changes its partition */
     bool has_scan;         /* the input has a line of a scan */
     bool has_wrong_skip;   /* skip_lines is the cause of the error */
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
@@ -66,6 +77,7 @@ struct append_file {
     replog_batch *batch;
     struct buffer text; /* the incomplete line */
     struct append_line parsed;
+    struct key_order order;
     struct frames frames;
     size_t n_first_bytes; /* up to the two of a byte order mark */
     bool is_utf16;
@@ -76,6 +88,8 @@ struct append_file {
 replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err);
 /* Returns true if there is a partial batch that may be sent: one that is not an exported batch. */
 bool append_file_can_flush(const struct append_file *f);
+/* Returns true if records were read, but not sent. */
+bool append_file_has_unsent(const struct append_file *f);
 /* Sends the partial batch if append_file_can_flush. */
 replog_status append_file_flush(struct append_file *f, replog_error *err);
 /* Processes the end of the input. INVALID_ARGUMENT: it is cut off, or shorter than skip_lines. */

@@ -22,11 +22,19 @@ int append_op_named(struct slice name) {
     return 0;
 }
 
+bool append_is_from_kcat(struct slice text) {
+    static const char first[] = "{\"topic\":\"", last[] = ",\"payload\":";
+    return text.size_bytes > strlen(first) && memcmp(text.data, first, strlen(first)) == 0 &&
+           memmem(text.data, text.size_bytes, last, strlen(last));
+}
+
 /* ---- Fields */
 
 /* The fields of one object. */
 struct parser {
-    bool is_item; /* the object is a header or a condition */
+    bool is_item;  /* the object is a header or a condition */
+    bool is_topic; /* it is a record for a topic */
+    bool is_from_kcat;
     struct value exact[N_FIELDS], other_case[N_FIELDS];
     bool is_respelled[N_FIELDS]; /* the name in other_case differs in more than its letter case */
     json_t *near_miss[N_FIELDS]; /* the first unknown name that resembles the field */
@@ -47,10 +55,15 @@ static bool is_text_in_any_case(const json_t *string, const char *text) {
            strcasecmp(json_string_value(string), text) == 0;
 }
 
+static bool is_known(const struct parser *p, enum field f) {
+    if (p->is_item) return f <= NAME_B64;
+    return f < NAME || f == PARTITION || (p->is_topic && f > PARTITION && f < N_FIELDS);
+}
+
 static replog_status keep_field(void *user, const struct value *name, const struct value *v) {
     struct parser *p = user;
     enum field f = field_named(value_string(name));
-    if (f >= (p->is_item ? N_FIELDS : NAME)) {
+    if (!is_known(p, f)) {
         f = value_is_set(v) ? field_resembling(value_string(name)) : N_FIELDS;
         if (f < N_FIELDS && !p->near_miss[f]) p->near_miss[f] = json_incref(name->json);
         return REPLOG_OK;
@@ -125,6 +138,15 @@ static replog_status get_bytes(const struct parser *p, enum field f, struct buff
     return out->failed ? error_no_memory(err, "a record") : REPLOG_OK;
 }
 
+static bool has_key(const struct parser *p) {
+    return has(p, KEY) || has(p, KEY_B64);
+}
+
+/* Returns the field with the value of a record. kcat calls it "payload". */
+static enum field value_field(const struct parser *p) {
+    return get(p, PAYLOAD) && !get(p, VALUE) && !get(p, VALUE_B64) ? PAYLOAD : VALUE;
+}
+
 /* Writes the field "log". Writes "" for the log of the defaults, which older members accept. */
 static replog_status get_log(const struct parser *p, const struct append_defaults *defaults,
                              char log[REPLOG_MAX_NAME_BYTES + 1]) {
@@ -144,6 +166,7 @@ struct items {
     const struct append_defaults *defaults;
     struct append_line *line;
     size_t n, n_in_pair;
+    bool is_flat;       /* the headers are ["a","b"], as kcat writes them */
     size_t n_like_item; /* headers of an object that are called "name" or "value" */
     replog_error cause;
 };
@@ -188,7 +211,11 @@ static replog_status take_half_of_pair(void *user, const struct value *name,
 static replog_status take_header(void *user, const struct value *name, const struct value *v) {
     struct items *items = user;
     int first = value_first_byte(v->text);
-    items->n++;
+    if (!items->n++) items->is_flat = items->defaults->is_topic && !name->json && first == '"';
+    if (items->is_flat) {
+        items->n_in_pair %= 2;
+        return take_half_of_pair(items, name, v);
+    }
     if (name->json) {
         items->n_like_item +=
             is_text_in_any_case(name->json, "name") || is_text_in_any_case(name->json, "value");
@@ -253,12 +280,15 @@ static replog_status get_items(const struct parser *p, enum field f,
         f == IF && first == '{'
             ? take_condition(&items, NULL, v)
             : value_each(v->text, f == IF ? take_condition : take_header, &items, &items.cause);
+    if (!status && items.is_flat && items.n % 2) status = no_header(&items);
     if (status)
         return error_set(p->err, status, "item %zu of \"%s\": %s", items.n, field_names[f],
                          items.cause.text);
     if (items.n == 2 && items.n_like_item == 2)
         warn(line,
              "\"name\" and \"value\" become two headers: for one, put the object into an array");
+    if (items.is_flat && line->key.size_bytes && memchr(line->key.data, '=', line->key.size_bytes))
+        warn(line, "strings in \"headers\" are names and values in turn, also if they have a '='");
     return REPLOG_OK;
 }
 
@@ -332,6 +362,23 @@ static bool applies(const struct parser *p, enum field f, bool is_named, struct 
     return false;
 }
 
+/* Takes the event time from a field of kcat or rpk. Other data has such names with any unit, so a
+ * number must look like milliseconds. Kafka has -1 for no time. */
+static void get_kafka_time(const struct parser *p, struct append_line *line, struct scalars *s) {
+    const int64_t thirteen_digits = 1000000000000;
+    enum field f = has(p, TS) ? TS : TIMESTAMP;
+    int64_t *ms = &s->value[EVENT_TIME_MS];
+    if (s->has[EVENT_TIME_MS] || !has(p, f)) return;
+    bool is_number = value_to_integer(find(p, f), ROUND_NEVER, ms);
+    if (is_number && *ms == -1) return;
+    s->has[EVENT_TIME_MS] =
+        is_number && (p->is_from_kcat || (*ms >= thirteen_digits && *ms < 10 * thirteen_digits));
+    if (!s->has[EVENT_TIME_MS])
+        warn(line,
+             "\"%s\" is ignored unless it has the 13 digits of milliseconds: use \"event_time_ms\"",
+             field_names[f]);
+}
+
 static replog_status get_scalars(const struct parser *p, const struct append_defaults *defaults,
                                  struct append_line *line, struct scalars *s) {
     bool is_named = defaults->log || line->log[0];
@@ -343,6 +390,7 @@ static replog_status get_scalars(const struct parser *p, const struct append_def
         if (f > AT_MS && !json_is_boolean(get(p, f))) return must_be(p, f, "true or false");
         if (f <= AT_MS && get_ms(p, f, now_us, line, &s->value[f])) return REPLOG_INVALID_ARGUMENT;
     }
+    get_kafka_time(p, line, s);
     if (s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE ||
         !applies(p, EXPIRES_US, is_named, line))
         return REPLOG_OK;
@@ -410,7 +458,7 @@ static replog_status get_kind(const struct parser *p, enum append_line_kind *kin
                               replog_error *err) {
     if (!has(p, OP) && !value_is_set(&p->other_case[OP])) {
         *kind = has(p, SEQ) ? APPEND_LINE_SCAN_PAIR : APPEND_LINE_PUT;
-        if (!has(p, KEY) && !has(p, KEY_B64) && has(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
+        if (!has_key(p) && has(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
         return REPLOG_OK;
     }
     int op = op_of(get(p, OP)), other = op_of(p->other_case[OP].json);
@@ -432,12 +480,39 @@ static bool is_python_bytes(const struct value *v) {
 
 static void warn_of_mistakes(const struct parser *p, struct append_line *line) {
     for (enum field f = 0; f < N_FIELDS; f++)
-        if (p->near_miss[f] && !has(p, f) && !is_dumped(p))
+        if (p->near_miss[f] && !has(p, f) && !is_dumped(p) &&
+            !(has_key(p) && (f == KEY || f == KEY_B64)))
             warn(line, "the unknown field \"%s\" is ignored: did you mean \"%s\"?",
                  json_string_value(p->near_miss[f]), field_names[f]);
     if (is_python_bytes(find(p, KEY)) || is_python_bytes(find(p, VALUE)))
         warn(line,
              "b'...' is stored with the b and the quotes: decode Python's bytes for json.dumps");
+}
+
+/* Reads the key and the value as Kafka means them: both may be null, and the key may be absent. */
+static replog_status get_kafka_pair(const struct parser *p, struct append_line *line) {
+    enum field f = value_field(p);
+    if ((has(p, KEY_ERROR) && !has_key(p)) || (has(p, PAYLOAD_ERROR) && !has(p, f)))
+        return error_set(p->err, REPLOG_INVALID_ARGUMENT,
+                         "kcat could not decode this record: export it without -s");
+    buffer_clear(&line->key);
+    buffer_clear(&line->value);
+    replog_status status = has_key(p) ? get_bytes(p, KEY, &line->key, p->err) : REPLOG_OK;
+    if (status || line->kind == APPEND_LINE_DELETE) return status;
+    /* In the lines of replog, "" is no key. */
+    if (has_key(p) && !line->key.size_bytes && f == PAYLOAD)
+        replog_extras_set_empty_key(line->extras, true);
+    bool is_null = get(p, f) && !has(p, f) && !has(p, VALUE_B64);
+    if (is_null && !line->key.size_bytes) {
+        replog_extras_set_null_value(line->extras, true);
+    } else if (is_null && !has(p, OP)) {
+        line->kind = APPEND_LINE_DELETE;
+    } else if (f == PAYLOAD && !is_null) {
+        value_to_bytes(find(p, f), &line->value);
+    } else {
+        return get_bytes(p, VALUE, &line->value, p->err);
+    }
+    return line->value.failed ? error_no_memory(p->err, "a record") : REPLOG_OK;
 }
 
 static replog_status get_line(const struct parser *p, const struct append_defaults *defaults,
@@ -463,6 +538,10 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     warn_of_mistakes(p, line);
     status = get_extras(p, defaults, line);
     if (!status) status = get_items(p, IF, defaults, line);
+    int64_t partition;
+    if (value_to_integer(find(p, PARTITION), ROUND_NEVER, &partition) && partition >= 0)
+        line->partition = (uint64_t)partition;
+    if (!status && p->is_topic) return get_kafka_pair(p, line);
     if (!status) status = get_bytes(p, KEY, &line->key, err);
     if (status || line->kind == APPEND_LINE_DELETE) return status;
     return get_bytes(p, VALUE, &line->value, err);
@@ -484,6 +563,7 @@ replog_status append_json_parse(struct slice text, const struct append_defaults 
     line->kind = APPEND_LINE_EMPTY;
     line->has_ends_batch = line->ends_batch = false;
     line->n_warnings = 0;
+    line->partition = APPEND_NO_PARTITION;
     line->log[0] = '\0';
     free_conditions(line);
     int first = value_first_byte(text);
@@ -492,8 +572,11 @@ replog_status append_json_parse(struct slice text, const struct append_defaults 
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,
             "expected a JSON object like {\"key\":\"k\",\"value\":\"v\"}, or an array of them");
-    struct parser p = {.err = err};
-    replog_status status = value_each(text, keep_field, &p, err);
+    struct parser p = {.is_topic = defaults->is_topic,
+                       .is_from_kcat = defaults->is_topic && append_is_from_kcat(text),
+                       .err = err};
+    replog_status status =
+        (p.is_from_kcat ? value_each : value_each_in_utf8)(text, keep_field, &p, err);
     if (!status) status = get_line(&p, defaults, line, err);
     free_fields(&p);
     return status;

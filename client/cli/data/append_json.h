@@ -20,6 +20,7 @@ struct append_defaults {
     /* Both are NULL without such options. `immediate` lacks the delay and the due time. */
     replog_extras *all, *immediate;
     uint64_t (*clock_us)(void); /* returns the time since 1970; NULL: that is always 0 */
+    bool is_topic;              /* `log` is a topic: lines may have the forms of Kafka's tools */
 };
 
 struct line_condition {
@@ -29,6 +30,7 @@ struct line_condition {
 };
 
 enum { APPEND_MAX_WARNINGS = 20 };
+#define APPEND_NO_PARTITION UINT64_MAX
 
 /* Begins as all zero, and can be reused. */
 struct append_line {
@@ -40,6 +42,7 @@ struct append_line {
 
     /* The rest is only valid for a record. */
     struct buffer key, value;
+    uint64_t partition;                  /* in the exported topic, or APPEND_NO_PARTITION */
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: that of the defaults */
     replog_extras *extras;               /* with the log, and those of the defaults */
     struct line_condition conditions[REPLOG_MAX_CONDITIONS];
@@ -50,6 +53,8 @@ struct append_line {
 replog_status append_json_parse(struct slice text, const struct append_defaults *defaults,
                                 struct append_line *line, replog_error *err);
 void append_line_free(struct append_line *line);
+/* Returns true if a text begins like a line of `kcat -J`. */
+bool append_is_from_kcat(struct slice text);
 /* Returns the operation that replog_op_name calls `name`, or 0. */
 int append_op_named(struct slice name);
 

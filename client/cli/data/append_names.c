@@ -5,10 +5,11 @@
 #include "client/cli/common/typo.h"
 
 const char *const field_names[N_FIELDS] = {
-    "op",       "key",        "key_b64", "value",     "value_b64",  "ends_batch",
-    "seq",      "as_of_seq",  "log",     "if",        "headers",    "event_time_ms",
-    "ttl_ms",   "delay_ms",   "at_ms",   "empty_key", "null_value", "timer",
-    "txn_step", "expires_us", "name",    "name_b64"};
+    "op",       "key",        "key_b64",   "value",        "value_b64",  "ends_batch",
+    "seq",      "as_of_seq",  "log",       "if",           "headers",    "event_time_ms",
+    "ttl_ms",   "delay_ms",   "at_ms",     "empty_key",    "null_value", "timer",
+    "txn_step", "expires_us", "name",      "name_b64",     "partition",  "payload",
+    "ts",       "timestamp",  "key_error", "payload_error"};
 
 enum { WORD_BYTES = 32 };
 
@@ -82,6 +83,11 @@ enum field field_resembling(struct slice name) {
                 {"ifseq", IF, TYPO},
                 {"ifabsent", IF, TYPO},
                 {"conditions", IF, TYPO},
+                {"key", KEY, TYPO},
+                {"messagekey", KEY, EXACT},
+                {"recordkey", KEY, EXACT},
+                {"partitionkey", KEY, EXACT},
+                {"keybase64", KEY_B64, EXACT},
                 {"op", OP, EXACT},
                 {"operation", OP, EXACT},
                 {"delete", OP, EXACT},

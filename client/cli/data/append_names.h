@@ -27,6 +27,12 @@ enum field {
     EXPIRES_US,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
+    PARTITION,
+    PAYLOAD, /* this and the next ones are those of Kafka's tools, and only for a topic */
+    TS,
+    TIMESTAMP,
+    KEY_ERROR,
+    PAYLOAD_ERROR,
     N_FIELDS
 };
 extern const char *const field_names[N_FIELDS];

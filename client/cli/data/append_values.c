@@ -1,5 +1,6 @@
 #include "client/cli/data/append_values.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <openssl/evp.h>
 #include <stdlib.h>
@@ -14,6 +15,7 @@ struct parser {
     value_visitor *visit;
     void *user;
     replog_error *err;
+    bool takes_bytes; /* strings need not be UTF-8 */
 };
 
 static replog_status malformed(const struct parser *p, const char *cause) {
@@ -36,6 +38,43 @@ static bool take(struct parser *p, int byte) {
     return true;
 }
 
+/* Decodes the escape after a backslash, and moves *at to its last byte. Returns -1 unless it is
+ * one for ASCII. */
+static int unescape(struct slice text, size_t *at) {
+    static const char letters[] = "\"\\/bfnrt", bytes[] = "\"\\/\b\f\n\r\t";
+    const uint8_t *b = text.data + *at;
+    size_t left = text.size_bytes - *at;
+    const char *letter = left && *b ? strchr(letters, *b) : NULL;
+    if (letter) return bytes[letter - letters];
+    if (left < 5 || memcmp(b, "u00", 3) != 0 || b[3] < '0' || b[3] > '7' || !isxdigit(b[4]))
+        return -1;
+    *at += 4;
+    return (int)strtol((const char[]){(char)b[3], (char)b[4], '\0'}, NULL, 16);
+}
+
+/* Parses a string whose bytes above ASCII stand for themselves. Returns NULL for other text. */
+static json_t *parse_bytes(struct parser *p) {
+    struct buffer bytes = {0};
+    json_t *string = NULL;
+    for (size_t at = p->at + 1; at < p->text.size_bytes && p->text.data[at] >= ' '; at++) {
+        int byte = p->text.data[at];
+        if (byte == '"') {
+            if (!bytes.failed)
+                string = json_stringn_nocheck((const char *)bytes.data, bytes.size_bytes);
+            if (string) p->at = at + 1;
+            break;
+        }
+        if (byte == '\\') {
+            at++;
+            byte = unescape(p->text, &at);
+        }
+        if (byte < 0) break;
+        buffer_u8(&bytes, (uint8_t)byte);
+    }
+    buffer_free(&bytes);
+    return string;
+}
+
 static replog_status parse_scalar(struct parser *p, json_t **value) {
     /* Some numbers exceed the signed integers of Jansson. */
     size_t flags =
@@ -43,9 +82,11 @@ static replog_status parse_scalar(struct parser *p, json_t **value) {
     json_error_t error;
     *value =
         json_loadb((const char *)p->text.data + p->at, p->text.size_bytes - p->at, flags, &error);
-    if (!*value) return malformed(p, error.text);
-    p->at += (size_t)error.position;
-    return REPLOG_OK;
+    if (*value)
+        p->at += (size_t)error.position;
+    else if (p->takes_bytes && peek(p) == '"')
+        *value = parse_bytes(p);
+    return *value ? REPLOG_OK : malformed(p, error.text);
 }
 
 /* Parses a name with its colon. */
@@ -80,11 +121,19 @@ static replog_status parse_value(struct parser *p, int depth, json_t **json) {
     return malformed(p, is_object ? "expected ',' or '}'" : "expected ',' or ']'");
 }
 
-replog_status value_each(struct slice text, value_visitor *visit, void *user, replog_error *err) {
-    struct parser p = {.text = text, .visit = visit, .user = user, .err = err};
+static replog_status parse_text(struct parser p) {
     if (peek(&p) != '{' && peek(&p) != '[') return malformed(&p, "expected '{'");
     replog_status status = parse_value(&p, 0, &(json_t *){NULL});
     return status || peek(&p) < 0 ? status : malformed(&p, "expected the end of the line");
+}
+
+replog_status value_each(struct slice text, value_visitor *visit, void *user, replog_error *err) {
+    return parse_text((struct parser){text, 0, visit, user, err, .takes_bytes = true});
+}
+
+replog_status value_each_in_utf8(struct slice text, value_visitor *visit, void *user,
+                                 replog_error *err) {
+    return parse_text((struct parser){text, 0, visit, user, err, .takes_bytes = false});
 }
 
 int value_first_byte(struct slice text) {

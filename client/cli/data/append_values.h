@@ -16,8 +16,12 @@ struct value {
 /* Receives a member of an object, or an item of an array with an absent name. Both are borrowed. */
 typedef replog_status value_visitor(void *user, const struct value *name, const struct value *v);
 
-/* Checks that the text is one object or array, and visits its members up to the first failure. */
+/* Checks that the text is one object or array, and visits its members up to the first failure.
+ * Strings may also have bytes that are not UTF-8, as kcat writes them. */
 replog_status value_each(struct slice text, value_visitor *visit, void *user, replog_error *err);
+/* Does the same, but refuses such strings. */
+replog_status value_each_in_utf8(struct slice text, value_visitor *visit, void *user,
+                                 replog_error *err);
 /* Returns the first byte of a text after white space, or -1. */
 int value_first_byte(struct slice text);
 

@@ -46,6 +46,7 @@ struct import {
     uint64_t doubtful_line; /* the last later line that may be in the log; 0: none */
     bool has_failed_append, has_failed_output;
     replog_error cause; /* the first reason to stop; status 0: none */
+    char advice[200];   /* for a refused line; it precedes the safe --skip */
 };
 
 bool import_print_result(struct buffer *b, const replog_append_result *r, bool json) {
@@ -258,6 +259,21 @@ static const char *skip_caveat(const struct import *im, const struct append_file
     return file->has_scan ? ", but only with a saved scan: import a new scan without --skip" : "";
 }
 
+/* Writes the advice for a fault of the input, unless something else has failed, too. */
+static void advise_on_line(struct import *im, const struct append_file *file) {
+    if (im->cause.status || im->has_failed_append) return;
+    if (file->omitting_skip)
+        (void)snprintf(im->advice, sizeof im->advice,
+                       "--skip %" PRIu64 " omits that record. After correcting it, ",
+                       file->omitting_skip);
+    else if (append_file_has_unsent(file))
+        (void)snprintf(
+            im->advice, sizeof im->advice,
+            "the lines up to %" PRIu64
+            " share its atomic batch, so a higher --skip loses lines. After correcting the input, ",
+            file->batch_last_line);
+}
+
 static int report_failure(const struct import *im, const replog_error *cause, const char *caveat) {
     const char *log = im->cli->log;
     if (im->doubtful_line && im->options->placer)
@@ -279,8 +295,8 @@ static int report_failure(const struct import *im, const replog_error *cause, co
             im->last_seq, caveat);
     return cli_failedf(cause->status,
                        "stopped before line %" PRIu64
-                       ": %s; it is safe to continue with --skip %" PRIu64 "%s",
-                       im->safe_line + 1, cause->text, im->safe_line, caveat);
+                       ": %s; %sit is safe to continue with --skip %" PRIu64 "%s",
+                       im->safe_line + 1, cause->text, im->advice, im->safe_line, caveat);
 }
 
 static void print_summary(const struct import *im) {
@@ -354,6 +370,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
     mutex_unlock(&im.mu);
     replog_client_close(cli->client);
     cli->client = NULL;
+    if (input_error.status == REPLOG_INVALID_ARGUMENT) advise_on_line(&im, &file);
     append_file_free(&file);
     buffer_free(&im.out);
     cond_destroy(&im.answer);

@@ -23,6 +23,7 @@ static const char help[] =
     "                            [--time TIME]\n"
     "       replog topic produce NAME --delete KEY\n"
     "       replog topic produce NAME --file FILE|- [--format FORMAT] [--skip N] [--skip-blank]\n"
+    "                            [--keep-partitions]\n"
     "\n"
     "Appends records to an existing topic, with the checks of the Kafka port. A key goes to the\n"
     "partition that Kafka's Java client chooses; records without a key go to any. Write '--'\n"
@@ -36,12 +37,21 @@ static const char help[] =
     "      --file FILE      appends each line of a file. '-' is standard input\n"
     "      --format FORMAT  tsv (default), json or bytes: as for 'replog append'. tsv has\n"
     "                       KEY<TAB>VALUE or VALUE; json also takes 'topic consume --json'\n"
+    "                       and 'kcat -J'. There, a null value is a tombstone\n"
+    "      --keep-partitions  writes each line of json to its \"partition\". Otherwise, a record\n"
+    "                       is refused if it would follow a newer one of its key\n"
     "      --skip N         ignores the first N lines\n"
     "      --skip-blank     ignores blank lines\n"
     "\n"
+    "To export and import a topic, with each key in its partitions and in its order:\n"
+    "\n"
+    "    replog topic consume orders --json >orders.jsonl\n"
+    "    replog topic produce again --file orders.jsonl --format json --keep-partitions\n"
+    "\n"
     "After a failure or Ctrl-C, --file names the --skip with which the same command continues.\n"
-    "Without that option, it appends its records again. Lines for several partitions share an\n"
-    "atomic batch, which compression.type does not compress.\n"
+    "Without that option, it appends its records again. The lines before a refused one are\n"
+    "appended, and the error also names the --skip that omits it. Lines for several partitions\n"
+    "share an atomic batch, which compression.type does not compress.\n"
     "\n"
     "JSON:\n"
     "  partition, offset  of a single record. The offset may be null if others write to the\n"
@@ -64,6 +74,7 @@ struct produce {
     uint64_t index;               /* these two are those of the last record */
     replog_extras *extras;
     const char *file, *delete_key;
+    bool has_end_of_options; /* an argument is "--" */
     struct extra_options given;
     struct import_options options;
 };
@@ -94,6 +105,28 @@ static replog_status check_record(const struct line_record *r, struct kafka_inta
     return status;
 }
 
+/* Sets p->index. */
+static replog_status choose_partition(struct produce *p, const struct line_record *r,
+                                      replog_error *err) {
+    const struct lookup *t = &p->topic;
+    if (p->placer.keeps_partitions)
+        p->index = r->partition;
+    else if (t->partition != ALL_PARTITIONS)
+        p->index = t->partition;
+    else if (r->key.size_bytes || replog_extras_empty_key(r->extras))
+        p->index = lookup_partition_of(t, r->key);
+    else
+        p->index = p->n_keyless++ / STICKY_RECORDS % t->n_partitions;
+    if (p->index < t->n_partitions) return REPLOG_OK;
+    if (p->index == APPEND_NO_PARTITION)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--keep-partitions needs a number from 0 in the field \"partition\"");
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "topic %s has no partition %" PRIu64
+                     ": add partitions with 'replog topic set', or omit --keep-partitions",
+                     t->name, p->index);
+}
+
 static replog_status place(struct placer *placer, struct line_record *r, replog_error *err) {
     struct produce *p = (struct produce *)(void *)placer;
     struct lookup *t = &p->topic;
@@ -109,17 +142,14 @@ static replog_status place(struct placer *placer, struct line_record *r, replog_
     if (status) return status;
     struct kafka_intake rules = kafka_intake_for(slice_of_text(t->name), t->first.topic);
     r->extras = p->extras;
+    placer->drops_times = rules.drops_times;
     if (rules.drops_times)
         client_extras_clear_time(p->extras);
     else if (!replog_extras_event_time(p->extras, &(int64_t){0}))
         replog_extras_set_event_time(p->extras, (int64_t)(clock_wall_us() / 1000));
-    if (t->partition != ALL_PARTITIONS)
-        p->index = t->partition;
-    else if (r->key.size_bytes || replog_extras_empty_key(p->extras))
-        p->index = lookup_partition_of(t, r->key);
-    else
-        p->index = p->n_keyless++ / STICKY_RECORDS % t->n_partitions;
-    status = check_record(r, &rules, err);
+    status = choose_partition(p, r, err);
+    r->partition = p->index;
+    if (!status) status = check_record(r, &rules, err);
     return status ? status
                   : replog_extras_set_log(p->extras, lookup_log(t->name, p->index).text, err);
 }
@@ -158,7 +188,8 @@ static void print_place(const struct produce *p, uint64_t seq) {
 /* Appends a PUT, or a tombstone if `value` is NULL. */
 static int produce_one(struct produce *p, const char *key, const char *value) {
     const struct slice bytes = slice_of_text(value ? value : "");
-    struct line_record r = {slice_of_text(key), value ? &bytes : NULL, p->options.defaults.all};
+    struct line_record r = {slice_of_text(key), value ? &bytes : NULL,
+                            .extras = p->options.defaults.all};
     replog_append_result result;
     replog_error err;
     int failed = p->cli->client ? CLI_DONE : cli_connect(p->cli, NULL);
@@ -211,6 +242,7 @@ static bool take_option(struct produce *p, int option) {
     if (option == 'F') return import_set_format(&p->options, optarg);
     if (option == 'k') return cli_number("--skip", optarg, 0, INT64_MAX, &p->options.skip_lines);
     if (option == 'B') p->options.skips_blank = true;
+    if (option == 'K') p->placer.keeps_partitions = true;
     if (option == 'T') p->given.time = optarg;
     if (option == 'd') p->delete_key = optarg;
     if (option == 'f') p->file = optarg;
@@ -225,8 +257,16 @@ static int run(struct produce *p, int n, char **words) {
         return cli_usage(
             NULL,
             "expected one of [KEY] VALUE, --delete KEY and --file FILE; --file - reads standard input");
+    bool has_partition = p->topic.partition != ALL_PARTITIONS;
+    if (p->placer.keeps_partitions && (o->format != APPEND_JSON || has_partition))
+        return cli_usage(NULL, "--keep-partitions needs --format json, and excludes --partition");
+    if (n > 0 && strcmp(words[n - 1], "-") == 0 && !p->has_end_of_options)
+        return cli_usage(
+            NULL, "VALUE is '-': --file - reads standard input, and '--' before it stores a dash");
+    p->placer.is_by_key = !p->placer.keeps_partitions && !has_partition;
     o->placer = &p->placer;
-    o->defaults = (struct append_defaults){.log = p->topic.name, .clock_us = clock_wall_us};
+    o->defaults =
+        (struct append_defaults){.log = p->topic.name, .clock_us = clock_wall_us, .is_topic = true};
     if (!append_extras_parse(&p->given, p->cli, true, &o->defaults)) return CLI_USAGE;
     p->n_keyless = random_u64() % UINT32_MAX * STICKY_RECORDS;
     p->extras = replog_extras_new();
@@ -238,17 +278,15 @@ static int run(struct produce *p, int n, char **words) {
 }
 
 int topic_produce(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"partition", required_argument, NULL, 'p'},
-                                        {"header", required_argument, NULL, 'H'},
-                                        {"time", required_argument, NULL, 'T'},
-                                        {"delete", required_argument, NULL, 'd'},
-                                        {"file", required_argument, NULL, 'f'},
-                                        {"format", required_argument, NULL, 'F'},
-                                        {"skip", required_argument, NULL, 'k'},
-                                        {"skip-blank", no_argument, NULL, 'B'},
-                                        {0}};
+    static const struct option own[] = {
+        {"partition", required_argument, NULL, 'p'}, {"header", required_argument, NULL, 'H'},
+        {"time", required_argument, NULL, 'T'},      {"delete", required_argument, NULL, 'd'},
+        {"file", required_argument, NULL, 'f'},      {"format", required_argument, NULL, 'F'},
+        {"skip", required_argument, NULL, 'k'},      {"skip-blank", no_argument, NULL, 'B'},
+        {"keep-partitions", no_argument, NULL, 'K'}, {0}};
     struct produce p = {.placer.place = place, .cli = cli, .topic.partition = ALL_PARTITIONS};
     cli_set_command("topic produce");
+    for (int i = 1; i < argc; i++) p.has_end_of_options |= strcmp(argv[i], "--") == 0;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
         if (!take_option(&p, option)) return CLI_USAGE;
     if (cli->help) return topic_print_help(cli, help);
