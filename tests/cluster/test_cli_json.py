@@ -103,8 +103,9 @@ def kafka_group(t, run):
     run("group", "list", at=c.endpoints)
     run("group", "show", "g", at=c.endpoints)
     for line in ("group describe g", "group seek h --topic a --to 0", "group delete h",
-                 "topic describe a", "topic create z", "topic set z --partitions 2", "topic list",
-                 "topic delete z", "transaction list", "transaction abort t"):
+                 "topic describe a", "topic create z", "topic list",
+                 "topic set z --partitions 2 --reset retention.ms", "topic delete z",
+                 "transaction list", "transaction abort t"):
         run(*line.split(), at=c.endpoints)
     c.stop()
 

@@ -64,7 +64,7 @@ def test_a_consume_reads_free_partitions_first_and_ignores_aborted_times(t):
     late = Producer(connect(c).create("a", 3), "late").init()
     late.write("a", "x y").write("a", "x", 1)
     for partition in (1, 2):
-        c.cli("topic", "produce", "a", "v", "--partition", partition, "--time", 1000).ok()
+        c.cli("topic", "produce", "a", "v", "--partition", partition, "--time", "2000-01-01").ok()
     (result := c.cli("topic", "consume", "a", call_ms=3000)).fails("partition 1", NAMED)
     equal([r["partition"] for r in result.json], [2], "the records before the timeout")
     equal(c.cli("topic", "consume", "a", "--partition", 0, "--offset", 1).ok().out, b"",

@@ -102,7 +102,10 @@ bool cli_set_log(struct cli *cli, const char *name);
 /* Parses a time (base/time_text.h), and warns of assumptions. Returns false after an error
  * message. */
 bool cli_time(const char *name, const char *text, uint64_t *time_us);
-/* Does the same for --at, but rejects a duration. Rounds up to milliseconds, at least 1. */
+/* Does the same for a command that changes something. It rejects a number such as 4711, which would
+ * lie before 2001. `advice` names what the user may have meant instead. */
+bool cli_sure_time(const char *name, const char *text, const char *advice, uint64_t *time_us);
+/* Does the same for --at, and also rejects a duration. Rounds up to whole ms, at least 1. */
 bool cli_due_time(const char *text, uint64_t *at_ms);
 /* Parses an enum topic_compression. Returns false after an error message. */
 bool cli_compression(const char *text, uint64_t *compression);

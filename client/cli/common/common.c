@@ -432,7 +432,9 @@ bool cli_is_in_memory(const char *dir) {
 
 /* ---- Times */
 
-static bool take_time(const char *name, const char *text, bool is_due, uint64_t *time_us) {
+/* Refuses an early time with `advice`. If that is NULL, only warns of it. */
+static bool take_time(const char *name, const char *text, bool is_due, const char *advice,
+                      uint64_t *time_us) {
     char utc[CLI_TIME_BYTES];
     enum time_doubt doubt;
     replog_error err;
@@ -442,6 +444,8 @@ static bool take_time(const char *name, const char *text, bool is_due, uint64_t 
     }
     if (doubt == TIME_CERTAIN) return true;
     cli_format_time(*time_us, utc);
+    if (doubt == TIME_EARLY && advice)
+        return !cli_usage(NULL, "%s '%.60s' would mean %s: %s", name, text, utc, advice);
     fprintf(stderr, "replog: warning: %s %s means %s: %s\n", name, text, utc,
             doubt == TIME_LOCAL
                 ? "it is local time; add Z for UTC"
@@ -450,12 +454,16 @@ static bool take_time(const char *name, const char *text, bool is_due, uint64_t 
 }
 
 bool cli_time(const char *name, const char *text, uint64_t *time_us) {
-    return take_time(name, text, false, time_us);
+    return take_time(name, text, false, NULL, time_us);
+}
+
+bool cli_sure_time(const char *name, const char *text, const char *advice, uint64_t *time_us) {
+    return take_time(name, text, false, advice, time_us);
 }
 
 bool cli_due_time(const char *text, uint64_t *at_ms) {
     uint64_t time_us;
-    if (!take_time("--at", text, true, &time_us)) return false;
+    if (!take_time("--at", text, true, "write a date, or 'in 30m'", &time_us)) return false;
     *at_ms = max_u64(1, (time_us + 999) / 1000);
     return true;
 }

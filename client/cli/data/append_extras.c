@@ -78,7 +78,7 @@ void append_extras_take_time(struct extra_options *o, struct cli *cli, const cha
 
 static bool set_time(replog_extras *extras, const char *text) {
     uint64_t time_us;
-    if (!cli_time("--time", text, &time_us)) return false;
+    if (!cli_sure_time("--time", text, "write a date, or '1h ago'", &time_us)) return false;
     replog_extras_set_event_time(extras, (int64_t)(time_us / 1000));
     if (time_us || strcmp(text, "0") == 0) return true;
     cli_usage(NULL, "--time must be 0, or after the beginning of 1970: for earlier times, use "

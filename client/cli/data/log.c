@@ -5,11 +5,11 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
+#include "client/cli/common/drops.h"
 #include "client/cli/common/partition.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/verbs.h"
 #include "client/lib/logs.h"
-#include "client/lib/probe.h"
 #include "kafka/group_record.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
@@ -91,6 +91,7 @@ struct log_cmd {
     struct cli *cli;
     const char *name;         /* or the prefix */
     struct log_record record; /* of create or set */
+    const char *tiny_limit;   /* an option whose number is probably one of days or gigabytes */
     bool force, is_dry_run;
 };
 
@@ -138,29 +139,9 @@ static void put_compression(struct buffer *b, const struct listed_log *log, bool
         buffer_printf(b, "; compression: %s", log_compression_name(log->topic[TOPIC_COMPRESSION]));
 }
 
-static void put_drops(struct buffer *b, const struct log_cmd *cmd, const struct log_preview *p) {
-    if (cmd->cli->json) {
-        buffer_printf(b,
-                      ",\"drops\":{\"records\":%" PRIu64 ",\"bytes\":%" PRIu64
-                      ",\"upto_seq\":%" PRIu64 ",\"held_records\":%" PRIu64 "}",
-                      p->records, p->bytes, p->upto_seq, p->held_records);
-    } else if (p->records) {
-        buffer_printf(b,
-                      "\nthis %s %" PRIu64 " of %" PRIu64 " records (%" PRIu64
-                      " bytes), up to seq %" PRIu64,
-                      cmd->is_dry_run ? "would drop" : "drops", p->records,
-                      p->log.info.base.records, p->bytes, p->upto_seq);
-        if (p->held_records)
-            buffer_printf(b, "; %" PRIu64 " of them stay while a consumer holds them",
-                          p->held_records);
-    } else if (cmd->is_dry_run) {
-        buffer_printf(b, "\nthis would drop no record now");
-    }
-}
-
-/* Prints the result of create, or of set if `created` is NULL. `preview` may be NULL. */
+/* Prints the result of create, or of set if `created` is NULL. `drops` may be NULL. */
 static int print_changed(const struct log_cmd *cmd, const struct listed_log *log,
-                         const bool *created, const struct log_preview *preview) {
+                         const bool *created, const struct drops *drops) {
     struct buffer line = {0};
     if (cmd->cli->json) {
         begin_json(&line, log);
@@ -172,7 +153,7 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
         put_settings(&line, &log->info.base.settings);
         put_compression(&line, log, cmd->record.topic_mask != 0);
     }
-    if (preview) put_drops(&line, cmd, preview);
+    if (drops) drops_put(&line, drops, drops->total.log.info.base.records, false);
     if (cmd->cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
@@ -265,15 +246,9 @@ static int list_logs(const struct log_cmd *cmd) {
     return CLI_DONE;
 }
 
-/* A change does not depend on its warning or its preview. These need a working store, and the
- * change may have to free a full disk. */
-static uint32_t brief_timeout_ms(const struct cli *cli) {
-    return (cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS) / 4 + 1;
-}
-
 /* Returns false if the cluster has not answered. */
 static bool find_partition(const struct log_cmd *cmd, struct partition *p) {
-    return !partition_find(cmd->cli->client, cmd->name, brief_timeout_ms(cmd->cli), p, NULL);
+    return !partition_find(cmd->cli->client, cmd->name, drops_brief_timeout_ms(cmd->cli), p, NULL);
 }
 
 static void warn_of_topic(const struct partition *p, bool is_known, const char *advice) {
@@ -303,7 +278,7 @@ static int create_log(const struct log_cmd *cmd) {
 }
 
 static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
-                     const struct log_preview *preview) {
+                     const struct drops *drops) {
     struct partition p;
     bool is_known = find_partition(cmd, &p);
     bool sets_retention = cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
@@ -315,30 +290,23 @@ static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
             stderr,
             "replog: warning: log %s is a compacted partition: its retention only decides when compaction begins, in place of max.compaction.lag.ms\n",
             cmd->name);
-    return print_changed(cmd, log, NULL, preview);
+    return print_changed(cmd, log, NULL, drops);
 }
 
 static int set_log(const struct log_cmd *cmd) {
     const struct cli *cli = cmd->cli;
-    uint32_t timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
-    struct log_preview preview;
+    struct drops drops = {cli, .is_dry_run = cmd->is_dry_run};
     struct listed_log log;
-    replog_error why, err;
-    replog_status status = client_preview_set_log(
-        cli->client, cmd->name, &cmd->record, cmd->is_dry_run ? timeout_ms : brief_timeout_ms(cli),
-        &preview, &why);
-    const char *text = status == REPLOG_UNIMPLEMENTED
-                           ? "a preview needs members of version 0.5 or later"
-                           : why.text;
+    replog_error err;
+    replog_status status = drops_add(&drops, cmd->name, &cmd->record, &err);
     if (cmd->is_dry_run)
-        return status ? cli_failed(status, text) : print_set(cmd, &preview.log, &preview);
-    if (client_change_log(cli->client, cmd->name, &cmd->record, timeout_ms, &log, NULL, &err))
+        return status ? cli_failed(status, err.text) : print_set(cmd, &drops.total.log, &drops);
+    if (cmd->tiny_limit && drops.total.log.info.base.records)
+        return cli_usage(NULL, "%s has no unit, and would drop nearly all records: add its unit",
+                         cmd->tiny_limit);
+    if (client_change_log(cli->client, cmd->name, &cmd->record, cli->timeout_ms, &log, NULL, &err))
         return cli_failed(err.status, err.text);
-    if (status)
-        fprintf(
-            stderr,
-            "replog: warning: it is unknown what this drops: 'replog log list' shows what is left\n");
-    return print_set(cmd, &log, status ? NULL : &preview);
+    return print_set(cmd, &log, &drops);
 }
 
 static int delete_log(const struct log_cmd *cmd) {
@@ -374,10 +342,13 @@ static const struct verb {
     int (*run)(const struct log_cmd *cmd);
 } verbs[] = {{"mbnc", create_log}, {"mbdc", set_log}, {"", list_logs}, {"f", delete_log}, {0}};
 
-static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plausible,
-                       uint64_t *value) {
+/* The limit 1 is no mistake: it is the usual way to empty a log. */
+static bool take_limit(struct log_cmd *cmd, const char *name, enum quantity_unit unit,
+                       uint64_t plausible, uint64_t *value) {
+    enum { TINY = 1000 };
     if (!cli_quantity(name, optarg, unit, 0, INT64_MAX, value)) return false;
     cli_doubt(name, optarg, unit, plausible);
+    if (*value > 1 && quantity_is_doubtful(optarg, unit, TINY, NULL)) cmd->tiny_limit = name;
     return true;
 }
 
@@ -393,10 +364,11 @@ static bool take_option(struct log_cmd *cmd, int option) {
     switch (option) {
     case 'm':
         r->flags |= LOG_SETS_MS;
-        return take_limit("--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &r->retain_ms);
+        return take_limit(cmd, "--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &r->retain_ms);
     case 'b':
         r->flags |= LOG_SETS_BYTES;
-        return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &r->retain_bytes);
+        return take_limit(cmd, "--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES,
+                          &r->retain_bytes);
     case 'n':
         r->flags |= LOG_NO_KV;
         return true;

@@ -60,7 +60,9 @@ int cmd_restore(struct cli *cli, int argc, char **argv) {
         if (option == 'i' && !cli_number("--id", optarg, 1, UINT64_MAX, &id)) return CLI_USAGE;
         if (option == 's' && !cli_number("--to-seq", optarg, 1, UINT64_MAX - 1, &to_seq))
             return CLI_USAGE;
-        if (option == 't' && !cli_time("--to-time", optarg, &to_us)) return CLI_USAGE;
+        if (option == 't' &&
+            !cli_sure_time("--to-time", optarg, "write a date, or use --to-seq", &to_us))
+            return CLI_USAGE;
         if (option == 't' && to_us > clock_wall_us())
             return cli_usage("restore", "--to-time lies in the future");
     }

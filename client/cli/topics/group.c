@@ -34,8 +34,9 @@ const char help_group[] =
     "            committed offset or is assigned. Without a commit, OFFSET is -1\n"
     "\n"
     "      --to WHERE     start or end: of each partition. A number is an offset from\n"
-    "                     START to END of a single partition. A time, as in '2h ago' or\n"
-    "                     2026-12-26T10:00Z, means the first record from then on, or the end.\n"
+    "                     START to END of a single partition. A time means the first record\n"
+    "                     from then on, or the end: '2h ago', 2026-12-26T10:00Z, or Unix\n"
+    "                     time in seconds or milliseconds after an @, as in @1798279200.\n"
     "                     end stops at the first record of an open transaction\n"
     "      --topic TOPIC  only this topic (default: all topics of the group that you may read)\n"
     "      --partition N  only this partition of a single topic\n"
@@ -247,6 +248,17 @@ static const struct verb {
              {"t", 1, delete_group},
              {"", 1, group_list}};
 
+/* Removes the white space and the double quotes that files and jq leave around a value. */
+static char *trim(char *text) {
+    static const char blanks[] = " \t\r\n";
+    text += strspn(text, blanks);
+    size_t n = strlen(text);
+    while (n && strchr(blanks, text[n - 1])) text[--n] = '\0';
+    if (n < 2 || text[0] != '"' || text[n - 1] != '"') return text;
+    text[n - 1] = '\0';
+    return text + 1;
+}
+
 /* A distance such as +1 is refused, because a repeated command would move the group again. */
 static bool take_target(struct group_cmd *cmd, const char *text) {
     const char *digits = text + (*text == '+' || *text == '-');
@@ -260,13 +272,16 @@ static bool take_target(struct group_cmd *cmd, const char *text) {
         return !cli_usage(NULL,
                           "--to takes no distance: give the offset, from 'replog group describe'");
     if (cmd->to == TO_OFFSET) return cli_number("--to", text, 0, INT64_MAX, &cmd->offset);
-    return cmd->to != TO_TIME || cli_time("--to", text, &cmd->time_us);
+    if (*text == '@' && text[1] >= '0' && text[1] <= '9') text++;
+    return cmd->to != TO_TIME ||
+           cli_sure_time("--to", text, "write an offset with digits only, or a time as a date",
+                         &cmd->time_us);
 }
 
 static bool take_option(struct group_cmd *cmd, int option) {
     switch (option) {
     case 'w':
-        return take_target(cmd, optarg);
+        return take_target(cmd, trim(optarg));
     case 't':
         if (cmd->topic) return !cli_usage(NULL, "give --topic only once");
         cmd->topic = optarg;

@@ -6,6 +6,11 @@
 #include "client/cli/topics/group.h"
 #include "client/cli/topics/offsets.h"
 
+/* Returns a hint if the offset of --to may be meant as a time, and otherwise "". */
+static const char *time_hint(const struct group_cmd *cmd) {
+    return cmd->offset >= 1000000000 ? ", or write '@' before a Unix time" : "";
+}
+
 /* Leaves only the chosen partitions in the view. */
 static replog_status choose(struct group_cmd *cmd) {
     struct group_view *v = &cmd->view;
@@ -15,9 +20,10 @@ static replog_status choose(struct group_cmd *cmd) {
     const struct group_position last = v->positions[v->n - 1];
     bool has_one_topic = slice_compare(v->positions[0].topic, last.topic) == 0;
     if (cmd->partition == UINT64_MAX && cmd->to == TO_OFFSET && v->n > 1)
-        return kafka_call_fail(k, REPLOG_INVALID_ARGUMENT,
-                               "each of the %zu partitions has its own offsets: add %s--partition",
-                               v->n, has_one_topic ? "" : "--topic and ");
+        return kafka_call_fail(
+            k, REPLOG_INVALID_ARGUMENT,
+            "each of the %zu partitions has its own offsets: add %s--partition%s", v->n,
+            has_one_topic ? "" : "--topic and ", time_hint(cmd));
     if (cmd->partition == UINT64_MAX) return REPLOG_OK;
     if (!has_one_topic)
         return kafka_call_fail(k, REPLOG_INVALID_ARGUMENT, "it reads several topics: add --topic");
@@ -45,8 +51,9 @@ static replog_status aim(struct group_cmd *cmd, const struct group_position *p,
     if (offset < p->log.start_offset || offset > p->log.end_offset)
         return kafka_call_fail(&cmd->k, REPLOG_OUT_OF_RANGE,
                                "partition %" PRIu64 " has no offset %" PRIu64
-                               ": give one from %" PRIu64 " to %" PRIu64,
-                               p->index, offset, p->log.start_offset, p->log.end_offset);
+                               ": give one from %" PRIu64 " to %" PRIu64 "%s",
+                               p->index, offset, p->log.start_offset, p->log.end_offset,
+                               time_hint(cmd));
     *to = (struct kafka_commit_partition){(int64_t)p->index, (int64_t)offset, -1,
                                           .committed_metadata = slice_of_text("")};
     return REPLOG_OK;

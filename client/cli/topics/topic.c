@@ -12,6 +12,7 @@
 const char help_topic[] =
     "usage: replog topic create NAME [--partitions N] [--config KEY=VALUE]...\n"
     "       replog topic set NAME [--partitions N] [--config KEY=VALUE]... [--reset KEY]...\n"
+    "                        [--dry-run]\n"
     "       replog topic list [PREFIX]\n"
     "       replog topic describe NAME\n"
     "       replog topic delete NAME\n"
@@ -27,7 +28,7 @@ const char help_topic[] =
     "\n"
     "  create    creates a topic, unless it exists with the given partitions and settings.\n"
     "            The first one raises the feature level: see 'replog upgrade --help'\n"
-    "  set       changes settings, or adds partitions\n"
+    "  set       changes settings, or adds partitions. Prints what a new retention drops\n"
     "  list      shows the partitions, records, size and retention of each topic\n"
     "  describe  also shows its settings and limits, the offsets of each partition, and\n"
     "            the lag of its groups and consumers\n"
@@ -43,6 +44,8 @@ const char help_topic[] =
     "      --config KEY=VALUE  a setting of Kafka's topics. Times and sizes may have a unit,\n"
     "                          which a retention below 1h or 64K needs\n"
     "      --reset KEY         returns a setting to its default\n"
+    "      --dry-run           checks what set would change, prints what it would drop now,\n"
+    "                          and changes nothing\n"
     "\n"
     "settings:\n"
     "  retention.ms            drops older records, as in 30d (default 7d; -1: never)\n"
@@ -60,6 +63,9 @@ const char help_topic[] =
     "create and set print one object.\n"
     "  name, partition_count  the topic, and the number of its partitions\n"
     "  created                only create: false if the topic existed\n"
+    "  drops.records          only set with a retention: the records that exceed it\n"
+    "  drops.bytes            their size\n"
+    "  drops.held_records     those of them that a consumer holds\n"
     "\n"
     "list and describe print one object for each topic.\n"
     "  name, partition_count  the topic, and the number of its partitions\n"
@@ -89,6 +95,7 @@ const char help_topic[] =
 static const struct option own[] = {{"partitions", required_argument, NULL, 'p'},
                                     {"config", required_argument, NULL, 'c'},
                                     {"reset", required_argument, NULL, 'r'},
+                                    {"dry-run", no_argument, NULL, 'd'},
                                     {0}};
 
 static const char verb_names[] = "create set list describe delete produce consume get copy";
@@ -98,9 +105,9 @@ static const struct verb {
     /* Replaces those two for a verb with its own options and help text. argv[0] is the verb. */
     int (*command)(struct cli *cli, int argc, char **argv);
 } verbs[] = {
-    {"pc", topic_create, NULL}, {"pcr", topic_set, NULL}, {"", topic_list, NULL},
-    {"", topic_describe, NULL}, {"", topic_delete, NULL}, {.command = topic_produce},
-    {.command = topic_consume}, {.command = topic_get},   {.command = topic_copy},
+    {"pc", topic_create, NULL}, {"pcrd", topic_set, NULL}, {"", topic_list, NULL},
+    {"", topic_describe, NULL}, {"", topic_delete, NULL},  {.command = topic_produce},
+    {.command = topic_consume}, {.command = topic_get},    {.command = topic_copy},
 };
 
 /* Returns a value without its unit. The leader judges all other values. */
@@ -113,15 +120,19 @@ static const char *plain_value(enum setting i, const char *text, char number[QUA
 }
 
 /* Returns false after an error message for a retention that probably lacks its unit. */
-static bool check_retention(enum setting i, const char *text) {
+static bool check_retention(enum setting i, const char *given) {
     if (i != SETTING_RETAIN_MS && i != SETTING_RETAIN_BYTES) return true;
+    const struct setting_text trimmed = settings_text(slice_of_text(given));
+    /* The leader takes a sign. */
+    const char *text = trimmed.text + (trimmed.text[0] == '+');
     bool is_time = i == SETTING_RETAIN_MS;
     replog_error hint;
     if (quantity_is_doubtful(text, topic_unit_of(i),
                              is_time ? PLAUSIBLE_RETAIN_MS : PLAUSIBLE_RETAIN_BYTES, &hint))
         return !cli_usage(NULL, "%s %s", setting_rows[i].name, hint.text);
     /* For `replog log`, 0 means the opposite. */
-    if (!*text || text[strspn(text, "0 ")]) return true;
+    text += *text == '-';
+    if (!*text || text[strspn(text, "0")]) return true;
     return !cli_usage(
         NULL, "%s=0 drops the records at once: add a unit, as in 0%s, or give -1 for no limit",
         setting_rows[i].name, is_time ? "ms" : "B");
@@ -138,6 +149,10 @@ static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
     for (size_t k = 0; k < cmd->n_edits; k++)
         if (slice_compare(cmd->edits[k].name, name) == 0)
             return !cli_usage(NULL, "give %s only once", setting_rows[i].name);
+    /* An unset variable would make a topic that never drops a record, and that choice is final. */
+    if (edit == EDIT_SET && i == SETTING_POLICY && !text[n + 1])
+        return !cli_usage(NULL, "cleanup.policy is empty: give delete or compact. "
+                                "retention.ms=-1 keeps all records");
     if (edit == EDIT_SET && !check_retention(i, text + n + 1)) return false;
     struct slice value = {0};
     if (edit == EDIT_SET) value = slice_of_text(plain_value(i, text + n + 1, cmd->numbers[i]));
@@ -146,6 +161,7 @@ static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
 }
 
 static bool take_option(struct topic_cmd *cmd, int option) {
+    if (option == 'd') return cmd->is_dry_run = true;
     if (option == 'p')
         return cli_number("--partitions", optarg, 1, REPLOG_MAX_LOGS, &cmd->n_partitions);
     return option != '?' && take_edit(cmd, option == 'c' ? EDIT_SET : EDIT_RESET, optarg);

@@ -14,6 +14,7 @@ struct topic_cmd {
     struct kafka_alterable_config edits[SETTINGS];
     char numbers[SETTINGS][QUANTITY_BYTES]; /* the values of edits that were given with a unit */
     size_t n_edits;
+    bool is_dry_run;
 
     /* cmd_topic frees these. */
     struct kafka_caller k;

@@ -3,26 +3,55 @@
 #include <unistd.h>
 
 #include "base/json.h"
+#include "client/cli/common/drops.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/topic.h"
 
-/* Prints the result of create, or of set if `created` is NULL. */
-static replog_status print_changed(struct topic_cmd *cmd, uint64_t n, const bool *created) {
+/* Writes the result of create, or of set if `created` is NULL, without its end. */
+static void begin_result(struct topic_cmd *cmd, uint64_t n, const bool *created) {
     struct buffer *b = &cmd->rows.line;
     if (cmd->cli->json) {
         buffer_u8(b, '{');
         json_text_member(b, "name", cmd->name);
         json_number_member(b, "partition_count", n);
-        if (created) json_member(b, "created");
-        buffer_printf(b, "%s}", !created ? "" : *created ? "true" : "false");
+        if (created) buffer_printf(b, ",\"created\":%s", *created ? "true" : "false");
     } else {
+        const char *state = !created ? "changed" : *created ? "created" : "exists already";
         buffer_printf(b, "topic %s %s; partitions: %" PRIu64, cmd->name,
-                      !created   ? "changed"
-                      : *created ? "created"
-                                 : "exists already",
-                      n);
+                      cmd->is_dry_run ? "would change" : state, n);
     }
-    (void)cli_print(b);
+}
+
+static replog_status end_result(struct topic_cmd *cmd) {
+    if (cmd->cli->json) buffer_u8(&cmd->rows.line, '}');
+    (void)cli_print(&cmd->rows.line);
+    return REPLOG_OK;
+}
+
+static replog_status print_created(struct topic_cmd *cmd, uint64_t n, bool created) {
+    begin_result(cmd, n, &created);
+    return end_result(cmd);
+}
+
+/* Refuses a wrong time or size with its cause, because the leader knows no units. Also refuses a
+ * value that the leader would ignore in a new topic, as it does for Kafka's programs. */
+static replog_status check_values(struct topic_cmd *cmd) {
+    for (const struct kafka_alterable_config *e = cmd->edits; e < cmd->edits + cmd->n_edits; e++) {
+        struct settings s = settings_default(1);
+        enum setting i = settings_find(e->name);
+        replog_error why;
+        bool is_refused =
+            settings_edit(&s, e->name, (enum edit)e->config_operation, e->value, NULL);
+        if (!is_refused && !s.ignored) continue;
+        if (topic_unit_of(i) != UNIT_NONE &&
+            quantity_parse(settings_text(e->value).text, topic_unit_of(i), 0, INT64_MAX,
+                           &(uint64_t){0}, &why))
+            return kafka_call_fail(&cmd->k, why.status, "%s needs another value: %s%s",
+                                   setting_rows[i].name, why.text,
+                                   setting_rows[i].lowest == -1 ? "; -1 means no limit" : "");
+        if (s.ignored && settings_check(&s, &s, &why))
+            return kafka_call_fail(&cmd->k, why.status, "%s", why.text);
+    }
     return REPLOG_OK;
 }
 
@@ -75,7 +104,7 @@ static replog_status accept_existing(struct topic_cmd *cmd) {
                                        "it exists with %s=%s: use 'replog topic set'",
                                        settings_text(c->name).text, settings_text(c->value).text);
     }
-    return print_changed(cmd, topic.partitions.n, &(bool){false});
+    return print_created(cmd, topic.partitions.n, false);
 }
 
 replog_status topic_create(struct topic_cmd *cmd) {
@@ -84,12 +113,13 @@ replog_status topic_create(struct topic_cmd *cmd) {
     struct kafka_creatable_topic topic = {slice_of_text(cmd->name), (int64_t)n, -1,
                                           .configs = {configs, cmd->n_edits}};
     const struct kafka_create_topics_request request = {.topics = {&topic, 1}};
+    if (check_values(cmd)) return cmd->k.err.status;
     for (size_t i = 0; i < cmd->n_edits; i++)
         configs[i] = (struct kafka_config){cmd->edits[i].name, cmd->edits[i].value};
     replog_status status =
         kafka_call_create_topics(&cmd->k, &request, &(struct kafka_create_topics_reply){0});
     if (status == REPLOG_ALREADY_EXISTS) return accept_existing(cmd);
-    return status ? status : print_changed(cmd, n, &(bool){true});
+    return status ? status : print_created(cmd, n, true);
 }
 
 /* ---- set */
@@ -111,26 +141,93 @@ static replog_status widen(struct topic_cmd *cmd, bool validate_only) {
     return status;
 }
 
-/* The settings change first, so that the new partitions begin with them. */
-replog_status topic_set(struct topic_cmd *cmd) {
+static bool changes_retention(const struct topic_cmd *cmd) {
+    for (size_t n = 0; n < cmd->n_edits; n++) {
+        enum setting i = settings_find(cmd->edits[n].name);
+        if (i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES) return true;
+    }
+    return false;
+}
+
+/* Finds the limits that the edits give each partition. There are none unless the policy deletes. */
+static replog_status find_limits(struct topic_cmd *cmd, struct log_record *limits) {
+    struct kafka_described_resource present;
+    struct settings s = settings_default(1);
+    if (topic_ask_settings(cmd, &present)) return cmd->k.err.status;
+    for (size_t i = 0; i < present.configs.n; i++) {
+        const struct kafka_described_config *c = &present.configs.items[i];
+        if (settings_find(c->name) == SETTING_POLICY)
+            (void)settings_edit(&s, c->name, EDIT_SET, c->value, NULL);
+    }
+    s.changed = 0;
+    for (const struct kafka_alterable_config *e = cmd->edits; e < cmd->edits + cmd->n_edits; e++)
+        (void)settings_edit(&s, e->name, (enum edit)e->config_operation, e->value, NULL);
+    const struct log_record all = settings_record(&s);
+    *limits = (struct log_record){
+        .change = LOG_SET, .retain_ms = all.retain_ms, .retain_bytes = all.retain_bytes};
+    if (settings_have_effect(&s, SETTING_RETAIN_MS))
+        limits->flags = all.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
+    return REPLOG_OK;
+}
+
+/* Adds the drops of n partitions, and counts their records. */
+static replog_status preview(struct topic_cmd *cmd, uint64_t n, struct drops *drops,
+                             uint64_t *n_records) {
+    struct kafka_caller *k = &cmd->k;
+    struct log_record limits;
+    struct progress progress;
+    uint32_t timeout_ms = k->timeout_ms;
+    if (!cmd->is_dry_run) k->timeout_ms = drops_brief_timeout_ms(cmd->cli);
+    replog_status status = find_limits(cmd, &limits);
+    if (!status && !cmd->catalog.logs) status = catalog_load(&cmd->catalog, k, cmd->name);
+    k->timeout_ms = timeout_ms;
+    drops->is_known = !status;
+    progress_start(&progress);
+    for (uint64_t i = 0; !status && limits.flags && i < n; i++) {
+        const struct listed_log *log =
+            catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
+        if (!log || !log->info.base.records) continue;
+        if (progress_due(&progress)) progress_line("%" PRIu64 " of %" PRIu64 " partitions", i, n);
+        status = drops_add(drops, log->info.base.name, &limits, &k->err);
+        *n_records += drops->total.log.info.base.records;
+    }
+    progress_end(&progress);
+    return status;
+}
+
+static replog_status alter(struct topic_cmd *cmd) {
     struct kafka_alterable_resource resource = {
         TYPE_TOPIC, slice_of_text(cmd->name), {cmd->edits, cmd->n_edits}};
-    const struct kafka_incremental_alter_configs_request request = {.resources = {&resource, 1}};
-    struct kafka_incremental_alter_configs_reply reply;
+    const struct kafka_incremental_alter_configs_request request = {{&resource, 1},
+                                                                    cmd->is_dry_run};
+    return kafka_call_incremental_alter_configs(&cmd->k, &request,
+                                                &(struct kafka_incremental_alter_configs_reply){0});
+}
+
+/* The settings change first, so that the new partitions begin with them. */
+replog_status topic_set(struct topic_cmd *cmd) {
     struct kafka_metadata_topic topic;
-    replog_status status = catalog_ask(&cmd->k, cmd->name, &topic);
+    struct drops drops = {cmd->cli, .is_dry_run = cmd->is_dry_run};
+    uint64_t n_records = 0;
+    if (check_values(cmd) || catalog_ask(&cmd->k, cmd->name, &topic) ||
+        (cmd->n_partitions && check_whole(cmd)))
+        return cmd->k.err.status;
     bool widens = cmd->n_partitions && cmd->n_partitions != topic.partitions.n;
-    if (!status && cmd->n_partitions) status = check_whole(cmd);
-    if (!status && widens && cmd->n_edits) status = widen(cmd, true);
-    if (!status && cmd->n_edits)
-        status = kafka_call_incremental_alter_configs(&cmd->k, &request, &reply);
-    if (!status && widens) status = widen(cmd, false);
-    if (!status && widens)
-        fputs(
-            "replog: warning: most keys now get another partition, while their earlier records stay: consumers may read the records of a key out of order\n",
-            stderr);
-    return status ? status
-                  : print_changed(cmd, max_u64(cmd->n_partitions, topic.partitions.n), NULL);
+    replog_status status = widens && cmd->n_edits ? widen(cmd, true) : REPLOG_OK;
+    if (!status && changes_retention(cmd) && preview(cmd, topic.partitions.n, &drops, &n_records) &&
+        cmd->is_dry_run)
+        return cmd->k.err.status;
+    if (!status && cmd->n_edits) status = alter(cmd);
+    if (!status && widens) status = widen(cmd, cmd->is_dry_run);
+    if (status) return status;
+    if (widens)
+        fprintf(
+            stderr,
+            "replog: warning: most keys %s get another partition, while their earlier records stay: consumers may read the records of a key out of order\n",
+            cmd->is_dry_run ? "would" : "now");
+    begin_result(cmd, max_u64(cmd->n_partitions, topic.partitions.n), NULL);
+    if (changes_retention(cmd)) drops_put(&cmd->rows.line, &drops, n_records, true);
+    return end_result(cmd);
 }
 
 /* ---- delete */
