@@ -648,19 +648,22 @@ static const char *name_of(int flag, const struct option *table) {
 
 /* Processes one option. The first pass only reads the configuration file, the second pass processes
  * all other options. */
-static replog_status take_flag(int flag, const char *value, bool first_pass, bool *cluster_seen,
+static replog_status take_flag(int flag, const char *value, bool first_pass, bool seen[N_SPECS],
                                struct options *o, replog_error *err) {
     if (flag == OPT_CONFIG) return first_pass ? options_read_file(value, o, err) : REPLOG_OK;
     if (first_pass) return REPLOG_OK;
     const struct spec *spec = &specs[flag];
     if (spec->kind == KIND_FLAG) return set_word(spec, o, "on", err);
-    if (spec->kind == KIND_CLUSTER) {
-        if (*cluster_seen) {
-            return error_set(err, REPLOG_INVALID_ARGUMENT, "--cluster is given twice");
-        }
-        *cluster_seen = true;
-        o->cluster.n_members = 0; /* replaces the value from the file */
-    }
+    /* A second one looks like an addition to the list, but would replace it. */
+    if (seen[flag] && (spec->kind == KIND_CLUSTER || spec->offset == AT(kafka_advertise)))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--%s is given twice: write one list, with commas",
+                         spec->kind == KIND_CLUSTER ? "cluster" : "kafka-advertise");
+    /* Other listeners need other addresses. */
+    if (seen[flag] && spec->offset == AT(kafka_listen))
+        seen[find_spec("kafka_advertise") - specs] = false;
+    seen[flag] = true;
+    if (spec->kind == KIND_CLUSTER) o->cluster.n_members = 0; /* replaces the value from the file */
     if (spec->kind == KIND_JOIN) o->join.n_members = 0;
     replog_error why;
     replog_status st = set_option(spec, o, value, &why);
@@ -673,7 +676,7 @@ static enum options_outcome parse(int argc, char **argv, struct options *options
     char names[N_SPECS][40];
     make_table(table, names);
     set_defaults(options);
-    bool cluster_seen = false;
+    bool seen[N_SPECS] = {false};
     const char *file = NULL;
     for (int pass = 0; pass < 2; pass++) {
         optind = 0; /* makes glibc start again */
@@ -696,7 +699,7 @@ static enum options_outcome parse(int argc, char **argv, struct options *options
                 return OPTIONS_REFUSED;
             }
             if (flag == OPT_CONFIG) file = optarg;
-            if (take_flag(flag, optarg, pass == 0, &cluster_seen, options, err) != REPLOG_OK) {
+            if (take_flag(flag, optarg, pass == 0, seen, options, err) != REPLOG_OK) {
                 return OPTIONS_REFUSED;
             }
         }

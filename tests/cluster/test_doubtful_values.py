@@ -105,3 +105,9 @@ def test_a_member_gives_no_impossible_host_to_others(t):
     for host in ("Db_1.example-1.invalid.", "127.0.0.1", "[::1]", "[::1%lo]"):
         # The next check of the options ends the process.
         refused(t.run(*node.argv(), "--kafka-advertise", f"{host}:9092", "--tls-ca", "ca"), "TLS")
+
+
+def test_a_second_list_of_advertised_addresses_is_refused(t):
+    node = add_port(t.cluster(1, start=False)[1])
+    refused(t.run(*node.argv(), "--kafka-advertise", "a.invalid:1", "--kafka-advertise",
+                  "b.invalid:1"), "--kafka-advertise is given twice")
