@@ -127,11 +127,17 @@ static struct setting_text choices_of(enum setting i) {
     const struct setting_row *row = &setting_rows[i];
     const char *const *choices = row->type == AS_BOOLEAN ? booleans : words[i];
     struct setting_text t = {""};
+    if (i == SETTING_POLICY) return settings_text(slice_of_text("either delete or compact"));
     if (row->type == AS_STRING || row->type == AS_LIST)
         (void)snprintf(t.text, sizeof t.text, "up to %d characters of ASCII", GIVEN_TEXT_BYTES);
     else
         (void)snprintf(t.text, sizeof t.text, "a number from %" PRId64, row->lowest);
-    for (size_t k = 0; choices[k]; k++) t = join(k ? t.text : "", choices[k], "");
+    for (size_t k = 0, n = 0; choices[k]; k++, n = strlen(t.text))
+        (void)snprintf(t.text + n, sizeof t.text - n, "%s%s",
+                       !k               ? ""
+                       : choices[k + 1] ? ", "
+                                        : " or ",
+                       choices[k]);
     return t;
 }
 

@@ -52,6 +52,7 @@ def test_doubtful_times_and_values_change_nothing(t):
     for verb in ("set a", "create b"):
         for setting, words in {"retention.ms=1y": "units are ms.*-1 means",
                                "retention.bytes=1,5G": "comma", "segment.ms=1M": "months",
+                               "cleanup.policy=Compact": "either delete or compact",
                                "compression.type=ZSTD": "zstd"}.items():
             run(c, f"topic {verb} --config {setting}").fails("INVALID_ARGUMENT", words)
     equal([(x["name"], x["retention_ms"]) for x in run(c, "topic list").ok().json],
