@@ -45,8 +45,6 @@ def test_doubtful_times_and_values_change_nothing(t):
                         "topic produce a -": "--file -", "topic produce a k -": "--file -"}.items():
         refused(run(c, line), words)
     run(c, "topic produce a -- -").ok()
-    for option in ("--retain-ms 7", "--retain-bytes 500"):
-        refused(run(c, f"log set a {option}"), "add its unit")
     for value in ("+0", "-0", "0\r", "+7", " 7"):
         refused(c.cli("topic", "set", "a", "--config", f"retention.ms={value}"), "add a unit")
     for verb in ("set a", "create b"):
@@ -58,8 +56,8 @@ def test_doubtful_times_and_values_change_nothing(t):
     equal([(x["name"], x["retention_ms"]) for x in run(c, "topic list").ok().json],
           [("a", 604800000)], "the topics")
     equal([r.value for r in consume(c, "a")], [b"-"], "the records")
-    for option in ("--retain-ms 60000", "--retain-bytes 500B", "--retain-ms 1"):
-        run(c, f"log set a {option}").ok()
+    for option in ("--retain-ms 60000", "--retain-bytes 500", "--retain-ms 7"):
+        check("warning" in run(c, f"log set a {option}").ok().text, "a released form only warns")
 
 
 def test_topic_set_reports_what_a_retention_drops(t):

@@ -91,7 +91,6 @@ struct log_cmd {
     struct cli *cli;
     const char *name;         /* or the prefix */
     struct log_record record; /* of create or set */
-    const char *tiny_limit;   /* an option whose number is probably one of days or gigabytes */
     bool force, is_dry_run;
 };
 
@@ -301,9 +300,6 @@ static int set_log(const struct log_cmd *cmd) {
     replog_status status = drops_add(&drops, cmd->name, &cmd->record, &err);
     if (cmd->is_dry_run)
         return status ? cli_failed(status, err.text) : print_set(cmd, &drops.total.log, &drops);
-    if (cmd->tiny_limit && drops.total.log.info.base.records)
-        return cli_usage(NULL, "%s has no unit, and would drop nearly all records: add its unit",
-                         cmd->tiny_limit);
     if (client_change_log(cli->client, cmd->name, &cmd->record, cli->timeout_ms, &log, NULL, &err))
         return cli_failed(err.status, err.text);
     return print_set(cmd, &log, &drops);
@@ -342,13 +338,10 @@ static const struct verb {
     int (*run)(const struct log_cmd *cmd);
 } verbs[] = {{"mbnc", create_log}, {"mbdc", set_log}, {"", list_logs}, {"f", delete_log}, {0}};
 
-/* The limit 1 is no mistake: it is the usual way to empty a log. */
-static bool take_limit(struct log_cmd *cmd, const char *name, enum quantity_unit unit,
-                       uint64_t plausible, uint64_t *value) {
-    enum { TINY = 1000 };
+static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plausible,
+                       uint64_t *value) {
     if (!cli_quantity(name, optarg, unit, 0, INT64_MAX, value)) return false;
     cli_doubt(name, optarg, unit, plausible);
-    if (*value > 1 && quantity_is_doubtful(optarg, unit, TINY, NULL)) cmd->tiny_limit = name;
     return true;
 }
 
@@ -364,11 +357,10 @@ static bool take_option(struct log_cmd *cmd, int option) {
     switch (option) {
     case 'm':
         r->flags |= LOG_SETS_MS;
-        return take_limit(cmd, "--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &r->retain_ms);
+        return take_limit("--retain-ms", UNIT_MS, PLAUSIBLE_RETAIN_MS, &r->retain_ms);
     case 'b':
         r->flags |= LOG_SETS_BYTES;
-        return take_limit(cmd, "--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES,
-                          &r->retain_bytes);
+        return take_limit("--retain-bytes", UNIT_BYTES, PLAUSIBLE_RETAIN_BYTES, &r->retain_bytes);
     case 'n':
         r->flags |= LOG_NO_KV;
         return true;
