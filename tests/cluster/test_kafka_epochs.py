@@ -8,10 +8,11 @@ from kafka_clusters import connect, kafka_cluster, restore_in_place
 from kafka_consumers import Consumer, settle
 from kafka_epochs import FENCED_EPOCH, UNKNOWN_EPOCH, epoch_end, leader_epoch, one
 from kafka_messages import call, send
+from kafka_transactions import Producer, stable_offset
 from kafka_wire import Connection, batch, numbered
 from operations import change
 
-UNKNOWN_MEMBER, UNKNOWN_TOPIC_ID = 25, 100
+OLD_GENERATION, UNKNOWN_MEMBER, UNSUPPORTED_VERSION, UNKNOWN_TOPIC_ID = 22, 25, 35, 100
 
 
 def fetch(k, epoch):
@@ -68,9 +69,45 @@ def test_a_commit_for_a_deleted_topic_does_not_reach_its_successor(t):
     settle(member := Consumer(k, "g", "m", ["a"]))
     equal((k.delete("a"), k.try_create("a")[0]), (0, 0), "replacing the topic")
     for when in ("before", "during"):
-        equal((commit(k, 9, -1, **identity(member)), member.beat()), ((-1, -1), 0),
-              f"a commit {when} the revocation")
+        equal((commit(k, 9, -1, **identity(member)), stable_offset(k, "g", "a"), member.beat()),
+              (FENCED_EPOCH, (0, -1), 0), f"a commit {when} the revocation")
     equal((settle(member), commit(k, 1, -1, **identity(member))[0]), ([1], 1), "the new topic")
+
+
+def test_a_transaction_gets_its_offset_or_an_error_while_its_topic_is_replaced(t):
+    k = connect(kafka_cluster(t)).create("a")
+    settle(member := Consumer(k, "g", "m", ["a"]))
+    old, p = leader_epoch(k, "a"), Producer(k).init()
+    equal((k.delete("a"), k.try_create("a")[0]), (0, 0), "replacing the topic")
+
+    def transact(epoch):
+        reply = p.call("TxnOffsetCommit", 5, group_id="g", **identity(member),
+                       topics=one("a", committed_offset=9, committed_leader_epoch=epoch))
+        p.commit()
+        return reply.topics[0].partitions[0].error_code, stable_offset(k, "g", "a")[1]
+
+    equal([transact(epoch) for epoch in (-1, old, leader_epoch(k, "a"))],
+          [(OLD_GENERATION, -1), (OLD_GENERATION, -1), (0, 9)], "the errors and the offsets")
+
+
+def test_a_committed_offset_has_an_epoch_only_where_that_does_no_harm(t):
+    def fetched(version, software=None, topics=({"name": "a", "partitions": [0]},)):
+        client, asked = connect(c), {"group_id": "g", "topics": topics and list(topics)}
+        if software:
+            call(client, "ApiVersions", 3, client_software_name=software,
+                 client_software_version="2.2.0")
+        reply = (call(client, "OffsetFetch", version, **asked) if version < 8 else
+                 call(client, "OffsetFetch", version, groups=[asked]).groups[0])
+        return reply.topics[0].partitions[0].committed_leader_epoch
+
+    k = connect(c := kafka_cluster(t)).create("a")
+    k.write("a", numbered(3))
+    epoch = leader_epoch(k, "a")
+    equal([commit(k, offset, -1) for offset in (4, -1, 0, 3)],
+          [(4, -1), (-1, -1), (0, epoch), (3, epoch)], "offsets outside and within the partition")
+    equal([fetched(7, "librdkafka"), fetched(7, "ClickHouse"), fetched(9, topics=None)], [-1] * 3,
+          "for old versions of librdkafka, and for tools")
+    equal([fetched(9, "librdkafka"), fetched(7, "apache-kafka-java")], [epoch] * 2, "for others")
 
 
 def test_a_restore_ends_the_epoch_at_its_offset(t):
@@ -89,8 +126,9 @@ def test_a_restore_ends_the_epoch_at_its_offset(t):
     member.k = k
     equal([member.beat(), commit(k, 7, -1), member.join()], [UNKNOWN_MEMBER, UNKNOWN_MEMBER, 0],
           "a member that the backup lacks")
-    equal([commit(k, offset, old, **identity(member))[0] for offset in (2, 7)], [2, 3],
-          "its commits with that epoch")
+    equal([commit(k, offset, old, **identity(member)) for offset in (3, 2, 4)],
+          [(3, new := leader_epoch(k, "a")), (2, new), FENCED_EPOCH], "its commits with that epoch")
+    equal(stable_offset(k, "g", "a"), (0, 2), "the offset after the refusal")
     equal(describe(k, name="a").topic_id, old_id, "the id")
 
 
@@ -140,14 +178,18 @@ def test_new_versions_wait_for_the_last_member(t):
     check(leader_epoch(connect(c), "a") > 0, "the topic has an epoch")
 
 
-def test_clients_that_break_with_a_new_topic_id_get_no_ids(t):
+def test_clients_that_break_with_a_new_topic_id_get_no_ids_and_no_partitions(t):
     k = connect(kafka_cluster(t))
     for name, version, highest in (
             ("librdkafka", "2.4.0", 9), ("librdkafka", "2.3.0", 12), ("librdkafka", "2.10.0", 12),
             ("librdkafka", "2.40.0", 12), ("confluent-kafka-go", "2.8.0", 9),
             ("confluent-kafka-python", "1.7.0-rdkafka-2.8.0", 9), ("a" * 500, "2.8.0", 12),
             ("confluent-kafka-python", "2.8.0-rdkafka-2.12.0", 12),
+            ("karafka", "v2.4.18-rdkafka-ruby-v0.19.1-librdkafka-v2.8.0", 9),
+            ("karafka", "v2.5.0-rdkafka-ruby-v0.22.0-librdkafka-v2.11.0", 12),
             ("apache-kafka-java", "2.8.0", 12)):
         apis = call(k, "ApiVersions", 3, client_software_name=name, client_software_version=version)
         equal([api.max_version for api in apis.api_keys if api.api_key == wire.METADATA], [highest],
               f"the version of Metadata for {name} {version}")
+        equal(Consumer(k, "g", "m", ["a"]).join(), UNSUPPORTED_VERSION if highest < 10 else 0,
+              f"KIP-848 for {name} {version}")

@@ -5,6 +5,7 @@
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
+#include "server/kafka/groups/position.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/groups/transactions.h"
 
@@ -60,30 +61,24 @@ static enum kafka_error check_committer(struct request *r, struct group_table *t
                                                                    : error;
 }
 
-/* Returns the offset to commit. A position from before a break may lie in records that are undone,
- * and whose offsets are used again. A member goes back to the break anyway. Any other client gets
- * an error, because it may have copied the epoch from another cluster. */
-static int64_t valid_offset(const struct request *r, struct partition *p) {
-    const struct kafka_offset_commit_request *in = r->in;
-    const struct kafka_commit_partition *given = p->in;
-    const struct topic_log *log = topics_find(r->topics, slice_of_text(p->log));
-    uint64_t end = epochs_valid_end(&log->epochs, given->committed_leader_epoch);
-    if (given->committed_offset < 0 || (uint64_t)given->committed_offset <= end)
-        return given->committed_offset;
-    if (in->generation_id_or_member_epoch >= 0) return (int64_t)end;
-    p->error = KAFKA_FENCED_LEADER_EPOCH;
-    request_log_refusal(
-        r, p->log,
-        "the leader epoch of an offset precedes a restore, or the topic's creation: if the offset is right, commit it without an epoch");
-    return -1;
+static bool is_void(const struct request *r, const struct named_group *g,
+                    const struct partition *p) {
+    const struct topic_log *first = topics_find(r->topics, p->topic);
+    return position_is_void(p->in, &topics_find(r->topics, slice_of_text(p->log))->epochs,
+                            g && consumer_group_has_predecessor(&g->consumers, p->topic,
+                                                                first ? first->id : UINT64_MAX));
 }
 
-/* Returns true if a member of KIP-848 means a deleted topic, whose offsets are not kept. */
-static bool is_of_deleted_topic(const struct request *r, const struct named_group *g,
-                                const struct partition *p) {
-    const struct topic_log *first = topics_find(r->topics, p->topic);
-    return g &&
-           consumer_group_has_predecessor(&g->consumers, p->topic, first ? first->id : UINT64_MAX);
+/* ILLEGAL_GENERATION aborts a transaction, whereas Java would repeat FENCED_LEADER_EPOCH there. A
+ * plain commit must not cause a rebalance: the member would lose the epoch that resets it. */
+static void refuse_as_void(const struct request *r, struct partition *p, bool in_txn) {
+    const struct kafka_commit_partition *given = p->in;
+    p->error = in_txn ? KAFKA_ILLEGAL_GENERATION : KAFKA_FENCED_LEADER_EPOCH;
+    request_log_refusal(
+        r, p->log,
+        given->committed_leader_epoch < EPOCHS_LOWEST
+            ? "the topic was created again, and the group still owns the deleted one: commit after the next assignment"
+            : "the leader epoch of an offset precedes a restore, or the topic's creation: if the offset is right, commit it without an epoch");
 }
 
 /* Commits an offset, or adds it to the transaction of `x`. Returns why it cannot, or NULL. */
@@ -102,6 +97,7 @@ static const char *store_offset(struct request *r, struct tables *all, struct tx
     return txn_table_add_offset(&all->txns, x, pending, r->c->now_ms);
 }
 
+/* Each partition either gets its offset as it was sent, or an error. */
 static void store_offsets(struct request *r, struct tables *all, struct txn_id *x) {
     const struct kafka_offset_commit_request *in = r->in;
     const struct partitions *list = r->state;
@@ -109,12 +105,13 @@ static void store_offsets(struct request *r, struct tables *all, struct txn_id *
     const char *limit = NULL, *reason;
     for (struct partition *p = list->items; p < list->items + list->n; p++) {
         const struct kafka_commit_partition *given = p->in;
-        if (!partitions_find_log(r, p) || is_of_deleted_topic(r, g, p)) continue;
-        const struct kafka_stored_offset offset = {(int64_t)p->log_id, valid_offset(r, p),
+        if (!partitions_find_log(r, p)) continue;
+        const struct kafka_stored_offset offset = {(int64_t)p->log_id, given->committed_offset,
                                                    given->committed_metadata,
                                                    group_table_last_rank(g, slice_of_text(p->log))};
-        if (p->error) continue;
-        if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
+        if (is_void(r, g, p)) {
+            refuse_as_void(r, p, x != NULL);
+        } else if (kafka_text_length(offset.metadata) > GROUPS_MAX_METADATA_LENGTH) {
             p->error = KAFKA_OFFSET_METADATA_TOO_LARGE;
             request_log_refusal(
                 r, p->log, "the metadata of an offset has more than 4096 characters: shorten it");

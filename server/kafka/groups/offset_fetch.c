@@ -7,7 +7,7 @@
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
 
-enum { MEMBER_VERSION = 9, REDIRECT_MS = 10000 };
+enum { GROUPS_VERSION = 8, MEMBER_VERSION = 9, REDIRECT_MS = 10000 };
 
 /* The request's `state` is an array with one item for each group. */
 struct asked_group {
@@ -21,7 +21,7 @@ static void finish(struct request *r, size_t i, enum kafka_error error) {
     struct kafka_committed_group *group = &out->groups.items[i];
     const struct asked_group *asked = (const struct asked_group *)r->state + i;
     if (asked->refusal) error = asked->refusal;
-    if (error && (r->version >= 8 || asked->list.n == 0)) group->topics.n = 0;
+    if (error && (r->version >= GROUPS_VERSION || asked->list.n == 0)) group->topics.n = 0;
     for (const struct partition *p = asked->list.items;
          error && p < asked->list.items + asked->list.n; p++)
         *(struct kafka_committed_partition *)p->out =
@@ -51,12 +51,35 @@ static bool is_current(const struct request *r, const struct group_offset *o) {
 static struct kafka_committed_partition describe(struct request *r, uint64_t index,
                                                  const struct group_offset *o) {
     return (struct kafka_committed_partition){
-        (int64_t)index, o ? o->stored.offset : -1,
-        o && o->stored.offset >= 0
-            ? epochs_at(&topics_find(r->topics, o->log)->epochs, r->epoch_term)
-            : -1,
+        (int64_t)index, o ? o->stored.offset : -1, -1,
         o ? kafka_text_copy(&r->arena, o->stored.metadata, INT16_MAX) : (struct slice){0},
         KAFKA_OK};
+}
+
+/* Notes the end and the epoch of each named partition, as of the read index. */
+static void note_ends(struct request *r, const struct log_table *logs) {
+    const struct kafka_offset_fetch_request *in = r->in;
+    const struct asked_group *asked = r->state;
+    for (size_t i = 0; i < in->groups.n; i++)
+        for (struct partition *p = asked[i].list.items; p < asked[i].list.items + asked[i].list.n;
+             p++) {
+            const struct named_log *log =
+                p->error ? NULL : log_table_find(logs, slice_of_text(p->log));
+            p->end_offset = log ? log->state.end.records : 0;
+            p->leader_epoch = log ? epochs_at(&log->epochs, r->epoch_term) : -1;
+        }
+}
+
+/* Returns the leader epoch for a committed offset. None is stored, but a consumer needs one to
+ * notice a restore before it has read a record. So it gets the present epoch, unless that harms:
+ *
+ *   - With an epoch, Java takes an offset beyond the end for a truncation, and skips to the end.
+ *   - librdkafka 2.1 and 2.2 take each later offset without an epoch for an older one, and never
+ *     commit it. They ask in version 7, whatever name their program has given them.
+ *   - A tool may copy the epoch to Kafka, where it is far too high. So list_all has none. */
+static int64_t epoch_of(const struct request *r, const struct partition *p, int64_t offset) {
+    if (r->version < GROUPS_VERSION && r->c->may_be_librdkafka) return -1;
+    return offset >= 0 && (uint64_t)offset <= p->end_offset ? p->leader_epoch : -1;
 }
 
 /* Withholds an offset that an open transaction may change, if the client asks for that. */
@@ -97,6 +120,7 @@ static void list_named(struct request *r, const struct named_group *g,
         const struct group_offset *o =
             p->error ? NULL : group_table_offset(g, slice_of_text(p->log));
         *out = describe(r, p->index, is_current(r, o) ? o : NULL);
+        out->committed_leader_epoch = epoch_of(r, p, out->committed_offset);
         if (!p->error) check_stable(r, g, slice_of_text(p->log), out);
         if (p->error == KAFKA_TOPIC_AUTHORIZATION_FAILED) out->error_code = p->error;
     }
@@ -135,7 +159,7 @@ enum step offset_fetch_begin(struct request *r) {
                                                  .needs_index = true};
     struct kafka_offset_fetch_request *in = r->in;
     struct kafka_offset_fetch_reply *out = r->out;
-    if (r->version < 8 && KAFKA_FILL(&r->arena, in->groups, 1))
+    if (r->version < GROUPS_VERSION && KAFKA_FILL(&r->arena, in->groups, 1))
         *in->groups.items = (struct kafka_offset_fetch_group){
             in->group_id, {0}, -1, {in->topics.items, in->topics.n}};
     if (!coordinator_bound(r, in->groups.n, 0)) return STEP_DONE;
@@ -151,5 +175,6 @@ enum step offset_fetch_begin(struct request *r) {
         n_partitions += asked[i].list.n;
         if (!coordinator_bound(r, 0, n_partitions)) return STEP_DONE;
     }
+    r->on_index = note_ends;
     return coordinator_serve(r, &handler);
 }
