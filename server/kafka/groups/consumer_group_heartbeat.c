@@ -30,6 +30,8 @@ struct beating {
     struct buffer matches;
     size_t n_matched_logs;
     uint64_t matched_version;
+    bool
+        has_same_pattern; /* the member had it before, so no limit for its topics ends the member */
 };
 
 static void release(struct request *r) {
@@ -55,22 +57,44 @@ static enum step explain(struct request *r, enum kafka_error error, const char *
 
 /* ---- Patterns */
 
+/* Lets a running member go on with the topics of its last match. */
+static void keep_matches(struct request *r, const char *reason) {
+    struct beating *x = r->state;
+    x->heartbeat.member.matches = (struct slice){0};
+    request_log_refusal(
+        r, NULL,
+        (const char *)request_text(r, "a member gets no further topics for its pattern: %s", reason)
+            .data);
+}
+
+static replog_status match_log(struct request *r, const char *log, size_t *n_steps,
+                               replog_error *err) {
+    struct beating *x = r->state;
+    const struct slice name = slice_of_text(log);
+    if (x->matches.size_bytes > CONSUMER_MAX_NAMES_BYTES || !topics_is_name(name) ||
+        access_client_role(&r->c->client, name) < ROLE_READ)
+        return REPLOG_OK;
+    replog_status status = pattern_match(x->pattern, name, n_steps, err);
+    bool skips = status == REPLOG_INVALID_ARGUMENT && x->has_same_pattern;
+    if (skips) request_log_refusal(r, log, err->text);
+    if (status == REPLOG_OK) buffer_append(&x->matches, name.data, name.size_bytes + 1);
+    return skips || status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 static enum step match(struct request *r) {
     struct beating *x = r->state;
     size_t n_steps = 0;
     replog_error err;
     replog_status status = x->pattern ? REPLOG_OK : pattern_new(x->pattern_text, &x->pattern, &err);
-    while (!status && n_steps++ < MATCH_STEPS && x->n_matched_logs < r->topics->n) {
-        const struct slice name = slice_of_text(r->topics->logs[x->n_matched_logs++].name);
-        if (x->matches.size_bytes > CONSUMER_MAX_NAMES_BYTES || !topics_is_name(name) ||
-            access_client_role(&r->c->client, name) < ROLE_READ)
-            continue;
-        status = pattern_match(x->pattern, name, &n_steps, &err);
-        if (status == REPLOG_OK) buffer_append(&x->matches, name.data, name.size_bytes + 1);
-        if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
-    }
+    while (!status && n_steps++ < MATCH_STEPS && x->n_matched_logs < r->topics->n)
+        status = match_log(r, r->topics->logs[x->n_matched_logs++].name, &n_steps, &err);
     r->c->work_bytes += n_steps * MATCH_STEP_BYTES;
-    if (status == REPLOG_INVALID_ARGUMENT)
+    if (status == REPLOG_OUT_OF_RANGE && x->has_same_pattern) {
+        keep_matches(r, err.text);
+        release(r);
+        return coordinator_resume(r);
+    }
+    if (status == REPLOG_INVALID_ARGUMENT || status == REPLOG_OUT_OF_RANGE)
         return explain(r, KAFKA_INVALID_REGULAR_EXPRESSION, err.text);
     if (status || x->matches.failed) return explain(r, KAFKA_COORDINATOR_NOT_AVAILABLE, NULL);
     if (x->n_matched_logs < r->topics->n) return STEP_AGAIN;
@@ -92,9 +116,8 @@ static bool needs_match(struct request *r, const struct group_consumer *m) {
     if (!text.size_bytes) sent->matches = slice_of_text("");
     if (!text.size_bytes || sent->epoch < EPOCH_JOINS || slice_compare(text, x->pattern_text) == 0)
         return false;
-    if (goes_on && !x->matched_version && m->matched_version >= version &&
-        slice_compare(text, m->stored.pattern) == 0)
-        return false;
+    x->has_same_pattern = goes_on && slice_compare(text, m->stored.pattern) == 0;
+    if (x->has_same_pattern && !x->matched_version && m->matched_version >= version) return false;
     x->pattern_text = request_copy(r, text);
     x->matched_version = version;
     x->n_matched_logs = 0;
@@ -160,6 +183,10 @@ static enum step beat(struct request *r, struct group_table *t, struct named_gro
     if (r->arena.failed) return STEP_DONE;
     enum kafka_error error =
         consumer_group_heartbeat(&g->consumers, &x->heartbeat, &catalog, r->c->now_ms, &m);
+    if (error == KAFKA_GROUP_MAX_SIZE_REACHED && x->has_same_pattern) {
+        keep_matches(r, reason_of(error));
+        error = consumer_group_heartbeat(&g->consumers, &x->heartbeat, &catalog, r->c->now_ms, &m);
+    }
     if (m && sent->epoch == EPOCH_JOINS) group_table_note_join(t, g, r->c->now_ms);
     group_table_note(t, g);
     coordinator_await(r, g->marks.members_bytes);
@@ -182,7 +209,8 @@ static bool grows(const struct kafka_stored_consumer *sent, const struct group_c
  * Kafka's GROUP_ID_NOT_FOUND, clients would give up. */
 static enum step serve(struct request *r, struct tables *all) {
     const struct kafka_consumer_group_heartbeat_request *in = r->in;
-    const struct kafka_stored_consumer *sent = &((struct beating *)r->state)->heartbeat.member;
+    const struct beating *x = r->state;
+    const struct kafka_stored_consumer *sent = &x->heartbeat.member;
     struct group_table *t = &all->groups;
     struct named_group *g = group_table_find(t, in->group_id);
     struct group_consumer *m = NULL;
@@ -204,6 +232,8 @@ static enum step serve(struct request *r, struct tables *all) {
     if (needs_match(r, m)) return r->arena.failed ? STEP_DONE : request_continue(r, match);
     if (!m && coordinator_view(r)->level < LEVEL_EPOCHS)
         return first_use_raise(r, LEVEL_EPOCHS, "group.protocol=consumer", explain);
+    if (x->has_same_pattern && grows(sent, m) && !members_have_room(r, t))
+        keep_matches(r, GROUPS_ARE_FULL);
     if ((sent->epoch >= EPOCH_JOINS && grows(sent, m) && !members_have_room(r, t)) ||
         (!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))))
         return explain(r, KAFKA_GROUP_MAX_SIZE_REACHED, GROUPS_ARE_FULL);
@@ -289,6 +319,11 @@ enum step consumer_group_heartbeat_begin(struct request *r) {
     const struct kafka_consumer_group_heartbeat_request *in = r->in;
     const char *fault = find_fault(r);
     if (fault) return explain(r, KAFKA_INVALID_REQUEST, fault);
+    if (r->c->lacks_topic_ids && in->member_epoch >= EPOCH_JOINS) /* it could read no assignment */
+        return explain(
+            r, KAFKA_UNSUPPORTED_VERSION,
+            "group.protocol=consumer needs librdkafka 2.10 or later: upgrade the client, "
+            "or set group.protocol=classic");
     struct beating *x = r->state = REQUEST_NEW(r, struct beating);
     if (!x) return STEP_DONE;
 
