@@ -1,6 +1,8 @@
 #include "server/call/grants.h"
 
+#include <ctype.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -9,6 +11,10 @@
 #include "record/topic_names.h"
 #include "wire/consumer.h"
 
+#define ID_RULES "A group or a transactional id has up to 255 bytes: write others in hex, like %%20"
+
+enum { ID_BYTES = 255, ESCAPE_BYTES = 3 };
+
 static const char letters[] = {[ROLE_READ] = 'r', [ROLE_APPEND] = 'w', [ROLE_ADMIN] = 'a'};
 static const char topic_letters[] = {[ROLE_READ] = 'R', [ROLE_APPEND] = 'W', [ROLE_ADMIN] = 'A'};
 
@@ -16,12 +22,31 @@ struct grant {
     enum role level; /* ROLE_NONE: malformed */
     struct slice name;
     enum { ONE_NAME, PREFIX, TOPIC } form;
+    bool has_escapes; /* it applies only to groups and transactional ids */
 };
 
 static void set_pattern(struct grant *g, struct slice pattern, bool is_topic) {
     size_t n = pattern.size_bytes;
     g->form = is_topic ? TOPIC : n > 0 && pattern.data[n - 1] == '*' ? PREFIX : ONE_NAME;
     g->name = (struct slice){pattern.data, n - (g->form == PREFIX)};
+}
+
+static bool is_plain(uint8_t c) {
+    return name_is_valid((struct slice){&c, 1});
+}
+
+/* Replaces each %XX by its byte. Returns an empty name if the text is malformed or too long. */
+static struct slice unescape(struct slice text, uint8_t id[ID_BYTES]) {
+    size_t n = 0;
+    for (size_t i = 0; i < text.size_bytes; n++) {
+        const uint8_t *at = text.data + i;
+        bool is_escape =
+            *at == '%' && i + ESCAPE_BYTES <= text.size_bytes && isxdigit(at[1]) && isxdigit(at[2]);
+        if (n == ID_BYTES || (!is_escape && !is_plain(*at))) return (struct slice){0};
+        id[n] = is_escape ? (uint8_t)strtoul((char[]){(char)at[1], (char)at[2], 0}, NULL, 16) : *at;
+        i += is_escape ? ESCAPE_BYTES : 1;
+    }
+    return (struct slice){id, n};
 }
 
 /* ---- The access file */
@@ -61,15 +86,17 @@ static replog_status parse_grant(const char *text, size_t n, struct grant *g, re
                          "\"%.*s\" is no grant: write read, append or admin, and then a log, "
                          "PREFIX* or topic NAME. Separate grants with commas%s",
                          (int)(text + n - (const char *)level.data), (const char *)level.data,
-                         pattern.size_bytes ? "" : ". " GRANTS_QUOTE);
+                         pattern.size_bytes ? ", and write %20 for a space in the name of a group"
+                                            : ". " GRANTS_QUOTE);
     if (is_topic && !topics_is_name(pattern))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "\"%.*s\" is no topic: " TOPICS_NAME_RULES
                          ". For one log or PREFIX*, omit the word topic",
                          (int)pattern.size_bytes, (const char *)pattern.data);
-    if (g->name.size_bytes > 0 && !name_is_valid(g->name))
+    g->has_escapes = memchr(g->name.data, '%', g->name.size_bytes) != NULL;
+    if (g->name.size_bytes > 0 && unescape(g->name, (uint8_t[ID_BYTES]){0}).size_bytes == 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "\"%.*s\" is neither a log nor PREFIX*: " NAME_RULES,
+                         "\"%.*s\" is neither a log nor PREFIX*: " NAME_RULES ". " ID_RULES,
                          (int)pattern.size_bytes, (const char *)pattern.data);
     return REPLOG_OK;
 }
@@ -95,10 +122,10 @@ replog_status grants_parse(const char *value, char grants[GRANTS_BYTES], replog_
         size_t n = strcspn(value, ",");
         replog_status status = parse_grant(value, n, &g, err);
         if (status != REPLOG_OK) return status;
-        size += (size_t)snprintf(grants + size, GRANTS_BYTES - size, "%s%c:%.*s%s", size ? " " : "",
-                                 (g.form == TOPIC ? topic_letters : letters)[g.level],
-                                 (int)g.name.size_bytes, (const char *)g.name.data,
-                                 g.form == PREFIX ? "*" : "");
+        size += (size_t)snprintf(
+            grants + size, GRANTS_BYTES - size, "%s%c%c%.*s%s", size ? " " : "",
+            (g.form == TOPIC ? topic_letters : letters)[g.level], g.has_escapes ? '%' : ':',
+            (int)g.name.size_bytes, (const char *)g.name.data, g.form == PREFIX ? "*" : "");
         value += n;
         if (!value[strspn(value, ", \t")]) return REPLOG_OK;
     }
@@ -114,6 +141,20 @@ struct grant_text grants_for_partition(enum role level, const char *log) {
     return grant;
 }
 
+struct id_grant_text grants_for_id(enum role level, struct slice id) {
+    struct id_grant_text grant;
+    char *at = stpcpy(stpcpy(grant.text, role_name(level)), " ");
+    const char *end = at + GRANTS_ADVISED_BYTES;
+    size_t i = 0;
+    for (; i < id.size_bytes; i++) {
+        bool stays = is_plain(id.data[i]) && (i > 0 || id.data[i] != '#'); /* begins a comment */
+        if (at + (stays ? 1 : ESCAPE_BYTES) > end) break;
+        at += snprintf(at, ESCAPE_BYTES + 1, stays ? "%c" : "%%%02X", id.data[i]);
+    }
+    (void)stpcpy(at, i < id.size_bytes ? "*" : "");
+    return grant;
+}
+
 /* ---- Lists */
 
 /* Takes the first grant from a list. Returns false at its end. */
@@ -123,7 +164,8 @@ static bool take(const char **grants, struct grant *g) {
     size_t n = strcspn(text, " ");
     *grants += n + (text[n] != '\0');
     *g = (struct grant){.level = ROLE_NONE};
-    if (n < 3 || text[1] != ':') return true;
+    if (n < 3 || (text[1] != ':' && text[1] != '%')) return true;
+    g->has_escapes = text[1] == '%';
     for (enum role role = ROLE_READ; role <= ROLE_ADMIN; role++)
         if (text[0] == letters[role] || text[0] == topic_letters[role]) g->level = role;
     set_pattern(g, (struct slice){(const uint8_t *)text + 2, n - 2},
@@ -156,11 +198,18 @@ static bool applies(const struct grant *g, struct slice name) {
            begins_with(name, g->name);
 }
 
+/* Returns false for a grant that no access file can have. */
+static bool is_sound(const struct grant *g) {
+    return g->form != TOPIC || topics_is_name(g->name);
+}
+
 static enum role find_level(const char *grants, struct slice name, bool is_log) {
     enum role highest = ROLE_NONE;
     for (struct grant g; take(&grants, &g);) {
-        if (g.form == TOPIC && !is_log) continue;
-        if (g.level > highest && applies(&g, name)) highest = g.level;
+        uint8_t id[ID_BYTES];
+        if (is_log ? g.has_escapes : g.form == TOPIC) continue;
+        if (g.has_escapes && (g.name = unescape(g.name, id)).size_bytes == 0) continue;
+        if (g.level > highest && applies(&g, name) && is_sound(&g)) highest = g.level;
     }
     return highest;
 }
@@ -176,7 +225,7 @@ enum role grants_id_level(const char *grants, struct slice id) {
 enum role grants_highest(const char *grants) {
     enum role highest = ROLE_NONE;
     for (struct grant g; take(&grants, &g);)
-        if (g.level > highest) highest = g.level;
+        if (g.level > highest && is_sound(&g)) highest = g.level;
     return highest;
 }
 

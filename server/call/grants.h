@@ -6,6 +6,9 @@
  * each level (r, w, a), and spaces between the grants: "a:billing* r:orders". "" has no grant.
  * The grant for a topic has a capital letter, to which versions before 0.7 give no level.
  *
+ * A grant may have %XX for any byte, and then covers only groups and transactional ids. In a list,
+ * it has '%' instead of ':', to which versions before 0.8 give no level.
+ *
  * Thread-safe. The functions that read a list accept any text. */
 #ifndef SERVER_CALL_GRANTS_H
 #define SERVER_CALL_GRANTS_H
@@ -29,6 +32,13 @@ struct grant_text {
 /* Returns the grant that a refusal recommends: "read topic orders" for the log "orders#1". If no
  * partition can have that log, returns the grant for the log alone. */
 struct grant_text grants_for_partition(enum role level, const char *log);
+enum { GRANTS_ADVISED_BYTES = 255 }; /* of a name with its escapes, so that a refusal has room */
+struct id_grant_text {
+    char text[sizeof "append *" + GRANTS_ADVISED_BYTES];
+};
+/* Returns the grant that a refusal recommends for a group or a transactional id, such as
+ * "read Order%20Service". If that would be too long, returns the grant for a prefix. */
+struct id_grant_text grants_for_id(enum role level, struct slice id);
 /* Returns the level for a log; ROLE_NONE: no grant applies. */
 enum role grants_level(const char *grants, struct slice log);
 /* Returns the level for a group or a transactional id. The grant for a topic covers neither, since

@@ -21,10 +21,17 @@ static char *take_text(struct fuzz *f) {
 static void check_grants(const char *grants, const char *name) {
     struct slice log = slice_of_text(name), topic, next;
     enum role level = grants_level(grants, log), id_level = grants_id_level(grants, log);
-    CHECK(id_level <= level && level <= grants_highest(grants));
+    CHECK(level <= grants_highest(grants) && id_level <= grants_highest(grants));
+    CHECK(id_level <= level || strchr(grants, '%'));
     if (level > id_level && topics_split_name(name, &topic, &(uint64_t){0}))
         CHECK(grants_level(grants, topic) >= level);
     if (grants_next(grants, log, &next)) CHECK(slice_compare(next, log) >= 0);
+}
+
+static void check_advice(struct slice id) {
+    char grants[GRANTS_BYTES];
+    CHECK(grants_parse(grants_for_id(ROLE_READ, id).text, grants, NULL) == REPLOG_OK);
+    CHECK(grants_id_level(grants, id) == ROLE_READ);
 }
 
 static void check_rules(const struct access_rules *rules) {
@@ -41,7 +48,8 @@ static void check_rules(const struct access_rules *rules) {
         CHECK(grants_level(rule->grants, slice_of_text(rule->name)) <= highest);
         check_grants(rule->grants, rule->name);
         struct slice name = slice_of_text(rule->name);
-        if (!topics_split_name(rule->name, &(struct slice){0}, &(uint64_t){0}))
+        if (!topics_split_name(rule->name, &(struct slice){0}, &(uint64_t){0}) &&
+            !strchr(rule->grants, '%'))
             CHECK(grants_level(rule->grants, name) == grants_id_level(rule->grants, name));
     }
 }
@@ -91,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     snprintf(identity.name, sizeof identity.name, "%s", name);
     snprintf(identity.units, sizeof identity.units, "%s", units);
     check_grants(units, name);
+    if (name[0]) check_advice(slice_of_text(name));
     int fd = fuzz_file(f.data, f.left, path);
     replog_status status = access_rules_read(path, &rules, &err);
     fuzz_accepted(status == REPLOG_OK);

@@ -99,6 +99,37 @@ static void the_grant_in_a_refusal_covers_the_log(void **state) {
     }
 }
 
+static void the_grant_in_a_refusal_covers_any_id(void **state) {
+    char grants[GRANTS_BYTES];
+    uint8_t bytes[256];
+    (void)state;
+    for (uint64_t seed = 1; seed <= 3000; seed++) {
+        uint64_t rng = seed;
+        const struct slice id = {bytes, rng_between(&rng, 1, seed % 2 ? 4 : 255)};
+        for (size_t i = 0; i < sizeof bytes; i++)
+            bytes[i] = (uint8_t)(seed % 3 ? rng_between(&rng, 1, 255) : 'a');
+        const struct id_grant_text grant = grants_for_id(ROLE_APPEND, id);
+        assert_int_equal(grants_parse(grant.text, grants, NULL), REPLOG_OK);
+        assert_int_equal(grants_id_level(grants, id), ROLE_APPEND);
+        if (strchr(grant.text, '%')) assert_int_equal(grants_level(grants, id), ROLE_NONE);
+        if (id.size_bytes > GRANTS_ADVISED_BYTES / 3 && seed % 3) continue; /* may be a prefix */
+        assert_int_equal(grants_id_level(grants, (struct slice){bytes, id.size_bytes + 1}),
+                         ROLE_NONE);
+    }
+}
+
+static void a_malformed_grant_gives_no_level(void **state) {
+    static const char *const lists[] = {"A:a#1", "a%a#1", "A%a#1", "a%%*"};
+    char grants[GRANTS_BYTES];
+    (void)state;
+    for (size_t i = 0; i < sizeof lists / sizeof lists[0]; i++)
+        assert_int_equal(grants_level(lists[i], slice_of_text("a#1")), ROLE_NONE);
+    assert_int_equal(grants_id_level("a%%*", slice_of_text("%a")), ROLE_NONE);
+    assert_int_equal(grants_parse("read a%2", grants, NULL), REPLOG_INVALID_ARGUMENT);
+    assert_int_equal(grants_parse("read a%zz*", grants, NULL), REPLOG_INVALID_ARGUMENT);
+    assert_int_equal(grants_parse("read topic %61", grants, NULL), REPLOG_INVALID_ARGUMENT);
+}
+
 static void a_wrong_grant_for_a_topic_is_explained(void **state) {
     static const char *const cases[][2] = {
         {"read topic a*", "\"a*\" is no topic"}, {"read topic *", "omit the word topic"},
@@ -118,6 +149,8 @@ static void a_wrong_grant_for_a_topic_is_explained(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {cmocka_unit_test(random_grants_cover_exactly_their_names),
                                        cmocka_unit_test(the_grant_in_a_refusal_covers_the_log),
+                                       cmocka_unit_test(the_grant_in_a_refusal_covers_any_id),
+                                       cmocka_unit_test(a_malformed_grant_gives_no_level),
                                        cmocka_unit_test(a_wrong_grant_for_a_topic_is_explained)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

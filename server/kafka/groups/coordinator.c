@@ -11,6 +11,7 @@
 #include "base/error.h"
 #include "kafka/text.h"
 #include "replica/peer/log_change.h"
+#include "server/call/grants.h"
 #include "server/kafka/connections/chore.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/partitions.h"
@@ -287,8 +288,8 @@ bool coordinator_has_role(struct request *r, struct slice name, enum role role, 
     if (access_client_id_role(client, name) >= role) return true;
     (void)snprintf(
         text, sizeof text,
-        "\"%s\" needs the grant \"%s %.*s\" for that %s: see section [logs] of the access file",
-        client->name, role_name(role), (int)name.size_bytes, (const char *)name.data, kind);
+        "\"%s\" needs the grant \"%s\" for that %s: see section [logs] of the access file",
+        client->name, grants_for_id(role, name).text, kind);
     request_log_refusal(r, NULL, text);
     return false;
 }
