@@ -86,3 +86,33 @@ void subscription_encode(const struct kafka_stored_consumer *m, struct buffer *o
         kafka_encode(&kafka_name_type, 0, &topic, out);
     put_number(out, 0);
 }
+
+/* ---- Filters */
+
+static bool skip_partitions(struct cursor *c) {
+    struct kafka_int32 n;
+    return take_number(c, &n) && n.value >= 0 && cursor_bytes(c, 4 * (size_t)n.value);
+}
+
+bool assignment_filter(struct slice bytes, bool is_subscription, struct topic_filter filter,
+                       struct buffer *out) {
+    struct cursor c = {.data = bytes.data, .size_bytes = bytes.size_bytes};
+    struct kafka_int32 left;
+    struct kafka_name topic;
+    size_t count_at = out->size_bytes + 2;
+    int64_t n_kept = 0, n = 0;
+    if (!cursor_bytes(&c, 2) || !take_number(&c, &left)) return false;
+    buffer_append(out, (uint8_t[6]){0}, 6);
+    for (; n < left.value; n++) {
+        size_t from = c.offset;
+        if (!kafka_decode(&kafka_name_type, 0, &c, NULL, &topic) ||
+            (!is_subscription && !skip_partitions(&c)))
+            break;
+        if (!filter.keeps(filter.user, topic.name)) continue;
+        buffer_append(out, bytes.data + from, c.offset - from);
+        n_kept++;
+    }
+    put_number(out, 0);
+    if (!out->failed) kafka_put(out->data + count_at, 4, n_kept);
+    return n_kept < n;
+}

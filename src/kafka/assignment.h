@@ -30,4 +30,13 @@ const struct assigned_partition *assignments_find(const struct assignments *all,
 void assignment_encode(const struct kafka_stored_consumer *member, struct buffer *out);
 void subscription_encode(const struct kafka_stored_consumer *member, struct buffer *out);
 
+struct topic_filter {
+    bool (*keeps)(const void *user, struct slice topic);
+    const void *user;
+};
+/* Appends a subscription or an assignment with only the topics that the filter keeps, and without
+ * the data of its assignor. A malformed one ends early. Returns true if it has left out a topic. */
+bool assignment_filter(struct slice bytes, bool is_subscription, struct topic_filter filter,
+                       struct buffer *out);
+
 #endif

@@ -132,7 +132,7 @@ enum step describe_quorum_begin(struct request *r) {
 }
 
 /* ---- DescribeLogDirs. It leaves out the partitions that do not exist, or that the client may not
- * read. */
+ * read. A tenant does not get the real path. */
 
 static step_fn list_sizes;
 
@@ -182,7 +182,8 @@ static enum step list_sizes(struct request *r) {
         return STEP_DONE;
     struct kafka_log_dir *dir = out->results.items;
     bool is_known = replica_store_space(r->s->replica, &free_bytes, &total_bytes);
-    dir->log_dir = kafka_text_copy(&r->arena, slice_of_text(r->s->options.dir), INT16_MAX);
+    const char *path = r->c->client.role > ROLE_LOGS ? r->s->options.dir : "/replog";
+    dir->log_dir = kafka_text_copy(&r->arena, slice_of_text(path), INT16_MAX);
     dir->total_bytes = is_known ? (int64_t)total_bytes : -1;
     dir->usable_bytes = is_known ? (int64_t)free_bytes : -1;
     return partitions_index(r, *list, 0, answer_sizes);

@@ -37,15 +37,14 @@ static bool has_id(const struct plan *plan) {
     return !kafka_uuid_equals(plan->id, (struct kafka_uuid){0});
 }
 
-/* Gives a plan both the name and the id of its topic. Only a reader of the topic gets its name. */
+/* Gives a plan both the name and the id of its topic. An id can be computed from a name, so only a
+ * reader of the topic learns that it exists. */
 static void identify(struct request *r, struct plan *plan) {
     const struct topic_log *log = has_id(plan) ? topics_find_id(r->topics, plan->id)
                                                : plan_find(r, plan, plan->topic, ROLE_ADMIN);
-    if (!log)
-        (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC_ID, "no topic has this id");
-    else if (!partitions_permit(r, log->name, ROLE_READ))
-        (void)plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED,
-                          "this needs the grant \"admin\" for the topic");
+    if (!log || !partitions_may_know(r, log->name))
+        (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC_ID,
+                          "no topic that the client may read has this id");
     else if (plan_name(r, plan, request_text(r, "%s", log->name), ROLE_ADMIN))
         plan->id = topics_id(log);
 }

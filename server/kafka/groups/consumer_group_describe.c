@@ -20,7 +20,7 @@ static void refuse(struct request *r, enum kafka_error error) {
                                                     .authorized_operations = RIGHTS_OMITTED};
 }
 
-/* Returns false if the client may not read one of the member's assigned topics. */
+/* Returns false if the client may not read a topic that the member has named or been assigned. */
 static bool describe_member(struct request *r, const struct kafka_stored_consumer *m,
                             struct kafka_described_consumer *out) {
     struct kafka_described_assignment *both = kafka_allocate(&r->arena, 2, sizeof *both);
@@ -39,13 +39,15 @@ static bool describe_member(struct request *r, const struct kafka_stored_consume
         .target_assignment = {both ? both + 1 : NULL, 1},
         .member_type = MEMBER_TYPE_CONSUMER};
     if (!both || !KAFKA_FILL(&r->arena, out->subscribed_topic_names, n)) return false;
-    for (size_t i = 0; i < n; i++)
-        (void)group_next_name(&names, &out->subscribed_topic_names.items[i].name);
+    for (size_t i = 0; i < n; i++) {
+        struct slice *name = &out->subscribed_topic_names.items[i].name;
+        if (group_next_name(&names, name) && !partitions_may_know(r, (const char *)name->data))
+            return false;
+    }
     both[0] = members_partitions(r, m, PARTITION_OWNED);
     both[1] = members_partitions(r, m, PARTITION_TARGET);
     for (size_t i = 0; i < m->topics.n; i++)
-        if (!partitions_permit(r, topics_log_name(m->topics.items[i].name, 0).text, ROLE_READ))
-            return false;
+        if (!partitions_may_know(r, topics_log_name(m->topics.items[i].name, 0).text)) return false;
     return true;
 }
 

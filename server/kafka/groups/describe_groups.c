@@ -1,5 +1,6 @@
 /* DescribeGroups. */
 #include "kafka/assignment.h"
+#include "record/topic_names.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
@@ -64,6 +65,47 @@ static void describe_consumers(struct request *r, const struct consumer_group *g
     }
 }
 
+/* A name that no topic can have is no secret. */
+static bool may_read(const void *client, struct slice topic) {
+    return !topics_is_name(topic) || access_client_role(client, topic) >= ROLE_READ;
+}
+
+/* Appends the bytes without the topics that the client may not read. Returns true if any exist. */
+static bool filter(struct request *r, struct slice bytes, bool is_subscription,
+                   struct buffer *out) {
+    r->c->work_bytes += bytes.size_bytes;
+    return assignment_filter(bytes, is_subscription, (struct topic_filter){may_read, &r->c->client},
+                             out);
+}
+
+/* Removes the topics that the client may not read. Then it also removes the data of the assignor
+ * from all members, which may name those topics. */
+static void hide_topics(struct request *r, struct kafka_described_group *group) {
+    struct kafka_described_member *first = group->members.items;
+    struct buffer b = {0};
+    bool hides = false;
+    for (size_t i = 0; i < group->members.n && !hides; i++) {
+        hides = filter(r, first[i].member_metadata, true, &b) ||
+                filter(r, first[i].member_assignment, false, &b);
+        buffer_free(&b);
+    }
+    for (size_t i = 0; i < group->members.n && hides; i++) {
+        (void)filter(r, first[i].member_metadata, true, &b);
+        first[i].member_metadata = take_bytes(r, &b);
+        (void)filter(r, first[i].member_assignment, false, &b);
+        first[i].member_assignment = take_bytes(r, &b);
+    }
+}
+
+/* Runs outside the coordinator's lock, because each topic needs a search in all grants. */
+static enum step hide_all_topics(struct request *r) {
+    struct kafka_describe_groups_reply *out = r->out;
+    for (size_t i = 0; i < out->groups.n && r->c->client.role < ROLE_ADMIN && !r->arena.failed; i++)
+        if (group_has_consumers(out->groups.items[i].protocol_type))
+            hide_topics(r, &out->groups.items[i]);
+    return STEP_DONE;
+}
+
 static enum step serve(struct request *r, struct tables *all) {
     struct group_table *t = &all->groups;
     const struct kafka_describe_groups_request *in = r->in;
@@ -84,8 +126,8 @@ static enum step serve(struct request *r, struct tables *all) {
 }
 
 enum step describe_groups_begin(struct request *r) {
-    static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
-                                                 .needs_index = true};
+    static const struct group_handler handler = {
+        serve, refuse, NULL, WAITS_FOR_MARKS, .needs_index = true, .then = hide_all_topics};
     const struct kafka_describe_groups_request *in = r->in;
     return coordinator_bound(r, in->groups.n, 0) ? coordinator_serve(r, &handler) : STEP_DONE;
 }

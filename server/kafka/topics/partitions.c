@@ -22,6 +22,12 @@ bool partitions_permit(struct request *r, const char *log, enum role role) {
     return false;
 }
 
+bool partitions_may_know(struct request *r, const char *log) {
+    /* A caller through gRPC would receive the text of the refusal. */
+    return r->c->carriage ? access_client_role(&r->c->client, slice_of_text(log)) >= ROLE_READ
+                          : partitions_permit(r, log, ROLE_READ);
+}
+
 static enum kafka_error name_partition(struct request *r, struct partition *p, enum role role) {
     if (p->index >= REPLOG_MAX_LOGS) return KAFKA_UNKNOWN_TOPIC;
     struct log_name name = topics_log_name(p->topic, p->index);

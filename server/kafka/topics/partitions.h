@@ -65,6 +65,8 @@ void partitions_fail(struct partitions list, enum kafka_error error);
 void partitions_check_epoch(struct partition *p, int64_t current_leader_epoch);
 /* Returns true if the client has that role for the log. Otherwise logs a refusal. */
 bool partitions_permit(struct request *r, const char *log, enum role role);
+/* Checks the right to read a log that the request has not named. A refusal reaches no client. */
+bool partitions_may_know(struct request *r, const char *log);
 
 enum index_flag {
     INDEX_TOPICS = 1,  /* sets `topics` of the request */
