@@ -108,15 +108,17 @@ static void list_features(struct request *r, uint32_t level) {
 enum { METADATA_WITHOUT_IDS = 9 };
 
 /* Recognizes librdkafka in the versions that match a pattern of fnmatch. A binding reports either
- * that library's version, or its own version followed by "rdkafka-2.8.0". */
+ * that library's version, or its own version followed by "rdkafka-2.8.0" or "rdkafka-v2.8.0". */
 static bool is_librdkafka(const struct kafka_api_versions_request *in, const char *versions) {
     const struct slice name = in->client_software_name, version = in->client_software_version;
     char text[128], pattern[40];
     if (!name.data || !version.data) return false;
     (void)snprintf(text, sizeof text, "%.*s-%.*s", (int)name.size_bytes, (const char *)name.data,
                    (int)version.size_bytes, (const char *)version.data);
-    (void)snprintf(pattern, sizeof pattern, "%s-%s",
-                   strstr(text, "rdkafka-") ? "*rdkafka" : "confluent-kafka-*", versions);
+    const char *prefix = strstr(text, "rdkafka-v")  ? "*rdkafka-v"
+                         : strstr(text, "rdkafka-") ? "*rdkafka-"
+                                                    : "confluent-kafka-*-";
+    (void)snprintf(pattern, sizeof pattern, "%s%s", prefix, versions);
     return fnmatch(pattern, text, 0) == 0;
 }
 
@@ -131,12 +133,15 @@ enum step api_versions_begin(struct request *r) {
     const struct topics_view view = replica_topics(r->s->replica);
     if (r->header.version != r->version) out->error_code = KAFKA_UNSUPPORTED_VERSION;
     if (!KAFKA_FILL(&r->arena, out->api_keys, N_APIS)) return STEP_DONE;
+    const struct slice name = ((struct kafka_api_versions_request *)r->in)->client_software_name;
     r->c->is_librdkafka = is_librdkafka(r->in, "*");
+    r->c->may_be_librdkafka = name.size_bytes > 0 && !slice_is(name, "apache-kafka-java");
+    /* These versions crash or spin when a topic's id changes. */
+    r->c->lacks_topic_ids = is_librdkafka(r->in, "2.[4-9].*");
     out->api_keys.n = 0;
     for (const struct api *api = apis; api < apis + N_APIS; api++) {
         int64_t version = view.supports_epochs ? api->highest_version : api->old_version;
-        if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS &&
-            is_librdkafka(r->in, "2.[4-9].*")) /* these crash or spin when a topic's id changes */
+        if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS && r->c->lacks_topic_ids)
             version = METADATA_WITHOUT_IDS;
         if (version >= 0 && (!out->error_code || api == r->api))
             out->api_keys.items[out->api_keys.n++] = (struct kafka_api_range){api->key, 0, version};

@@ -72,13 +72,14 @@ static bool may_read(struct request *r, const char *topic) {
     return false;
 }
 
-/* Returns partition 0 of the topic, or NULL after it has set the error. */
+/* Returns partition 0 of the topic, or NULL after it has set the error. An id can be computed from
+ * a name, so only a reader of the topic learns that it exists. */
 static const struct topic_log *find_by_id(struct request *r, struct kafka_uuid id,
                                           struct kafka_metadata_topic *out) {
     const struct topic_log *log = topics_find_id(r->topics, id);
     out->topic_id = id;
-    if (log && may_read(r, log->name)) return log;
-    out->error_code = log ? KAFKA_TOPIC_AUTHORIZATION_FAILED : KAFKA_UNKNOWN_TOPIC_ID;
+    if (log && partitions_may_know(r, log->name)) return log;
+    out->error_code = KAFKA_UNKNOWN_TOPIC_ID;
     return NULL;
 }
 
