@@ -45,6 +45,7 @@ replog_fuzz(text replog_client replog_server)
 replog_fuzz(options replog_server)
 replog_fuzz(s3 replog_server)
 replog_fuzz(access replog_server)
+replog_fuzz(pattern replog_server)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c
   ${CMAKE_SOURCE_DIR}/client/cli/data/append_frames.c
