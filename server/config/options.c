@@ -213,7 +213,9 @@ static const char *const releases[] = {
     /* 0.5 */
     "archive archive-credentials local-bytes",
     /* 0.6 */
-    "kafka-listen kafka-advertise", NULL};
+    "kafka-listen kafka-advertise",
+    /* 0.7 */
+    "kafka-spread-reads transactional-id-ms rack trial threads", NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {

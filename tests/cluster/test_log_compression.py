@@ -7,10 +7,8 @@ from harness import becomes, check, equal
 from http_port import fetch, metric
 from kafka_clusters import connect, kafka_cluster
 from kafka_codecs import ZSTD
-from kafka_transactions import Producer
 from kafka_wire import Connection, numbered
 from named_logs import Logs
-from operations import LAST_LEVEL
 from small_disks import healthy_disk
 from stock_grpc import fails
 
@@ -109,18 +107,6 @@ def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):
     check(c.cli("upgrade").ok().json[0]["begins_packing"], "the upgrade")
     expect_advice(False)
     log(c, "set a --compression lz4").ok()
-
-
-def test_an_upgrade_that_only_begins_to_pack_is_described(t):
-    c = kafka_cluster(t)
-    connect(c).create("a").write("a", numbered(1))
-    Producer(connect(c)).init()
-    becomes(lambda: c.status()["feature_level"], LAST_LEVEL, 20, "the level")
-    for option, is_final, packs in (("--dry-run", True, False), ("--yes", True, True),
-                                    ("--yes", False, True)):
-        text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()
-        equal(("no longer make a backup" in text, "raises" in text, c.status()["packs"]),
-              (is_final, False, packs), text)
 
 
 def test_a_copy_has_the_compression_and_loses_no_record_without_it(t):

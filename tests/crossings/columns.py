@@ -243,7 +243,6 @@ def upgrade(x):
     old = release(x.t, NEWEST)
     for node in x.stage.c.nodes:
         node.program = old.replogd
-    x.stage.packs = False
     x.begin()
     x.stage.turn_over_wal()
     for node in x.stage.c.nodes:
@@ -252,7 +251,6 @@ def upgrade(x):
     with x.traffic():
         done = x.stage.cli("upgrade").ok().json[0]
     equal((done["previous_level"], done["feature_level"]), (old.level, LAST_LEVEL), "the levels")
-    x.stage.packs = True
     x.cross()
 
 

@@ -12,7 +12,7 @@ import urllib.request
 from harness import Cluster, needs, spawn, wait
 
 LEVEL = 3  # the feature level that a cluster of this version takes by itself (src/record/levels.h)
-LAST_LEVEL = 15  # the highest one that it supports
+LAST_LEVEL = 16  # the highest one that it supports
 
 
 def restored(t, path, name, *options):

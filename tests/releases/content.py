@@ -8,6 +8,7 @@ from jobs import HOUR_MS, Jobs, new_queue
 from many_logs import carry
 from named_logs import Logs
 from topics import LOAD, Topics
+from transactions import ABORTED, OPEN, Transactions
 from versions import current, missing
 
 SMALL_SEGMENTS = ["--segment-bytes", "128K"]
@@ -44,10 +45,10 @@ def consumers_of(c, *log):
 
 def named_logs_of(c, node):
     """Returns the settings, records, keys, consumers and timers of the named logs on one member.
-    Leaves out the logs that running clients of Kafka change."""
+    Leaves out the logs that running clients of Kafka change, or in which readers wait."""
     found = {}
     for info in c.cli("log", "list").ok().json:
-        if info["name"].startswith(("#kafka", LOAD)):
+        if info["name"].startswith(("#kafka", LOAD, OPEN)):
             continue
         log = ("--log", info["name"])
         found[info["name"]] = {
@@ -64,7 +65,8 @@ def check_offsets(c, node, logs):
     for name, log in logs.items():
         records = [r for r in log["records"] if r["op"] in ("PUT", "DELETE")]
         end = log["info"]["appended_records"]
-        equal([r["offset"] for r in records], [*range(end - len(records), end)], f"log {name}")
+        offsets = [n for n in range(end) if n not in ABORTED.get(name, ())]
+        equal([r["offset"] for r in records], offsets[len(offsets) - len(records):], f"log {name}")
         for r in records[3::100]:
             (found,) = c.read("--log", name, "--from-offset", r["offset"], "--count", 1, at=node,
                               local=True)
@@ -176,7 +178,7 @@ class Content:
     def __init__(self, old, c):
         self.has_names, self.store, self.logs = old.level >= 2, {}, None
         self.has_archive, self.jobs = "--archive" in c[1].extra, {}
-        self.topics = self.timer_seq = None
+        self.topics = self.transactions = self.timer_seq = None
         c = old.client_of(c)
         if self.has_names:
             old.python(WRITER, c.endpoints, SESSIONS[0])
@@ -199,6 +201,8 @@ class Content:
         if old.level >= 4:
             if old.has_topics:
                 self.topics, self.timer_seq = Topics(c), begin_extras(c)
+            if old.has_transactions:
+                self.transactions = Transactions(c)
             fill_named_logs(c)
             if old.level >= 5:
                 check(all(glob.glob(f"{n.dir}/store/runs/*.run") for n in c.nodes), "runs exist")
@@ -208,6 +212,8 @@ class Content:
                 fill_archive(c)
             if self.topics:
                 self.topics.add_recent(c)
+            if self.transactions:
+                self.transactions.add_recent(c)
             c.cli("--log", "a/keyed", "get", "key1").ok()  # waits for the leader's store
             self.logs = named_logs_of(c, c.leader())
             equal([name for name, log in self.logs.items() if len(log["records"]) > 100],
@@ -225,6 +231,8 @@ class Content:
         """Checks logs, store, consumers and topics. Ignores keys that begin with `other_prefix`."""
         if self.topics:
             self.topics.check(c)
+        if self.transactions:
+            self.transactions.check(c)
         end = c.wait_equal()["last_seq"]
         for node in c.nodes:
             log = c.read("--markers", "--from", self.log[0]["seq"], at=node, local=True)
@@ -256,6 +264,10 @@ class Content:
         if self.topics:
             self.topics.go_on(c)
             finish_extras(c, self.timer_seq)
+        if self.transactions:
+            self.transactions.go_on(c)
+            equal(c.cli("--log", "q", "consumer", "retry", "w", "--dead-letters").ok().json[0]
+                  ["retried"], 3, "the retried dead letters")
         if self.has_archive:
             archives.check_is_sound(c)
         c.cli("verify", call_ms=60000, timeout=90).ok()

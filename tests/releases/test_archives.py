@@ -36,7 +36,7 @@ def this_version_restores_and_continues_the_archive_of(t: Test, old: Version) ->
 @for_releases(min_level=7)
 def a_new_archive_is_checked_and_restored_by(t: Test, old: Version) -> None:
     """In a new cluster, the TTLs of 0.6 use level 12 unless the setting prevents that."""
-    held = ["--feature-level", str(old.level)] if old.has_topics else []
+    held = ["--feature-level", str(old.level)] if old.level == 10 else []
     c = current(t).cluster(1, [*options_of(old), *held], old.has_topics)
     content = Content(old, c)
     await_backup(old.client_of(c))

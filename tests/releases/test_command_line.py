@@ -51,13 +51,25 @@ SCRIPT_OF_LEVEL_10 = ["log create x", "--log x append --header a=1 --time 2020-0
                       "--log x consumer jobs w", "--log x consumer skip w --parked",
                       "--log x consumer set w", "group list", "group show absent", "group",
                       "archive logs", "archive list", "archive list --archive ."]
-# It runs last, after a client of Kafka has written the topic "t" and committed for the group "g".
+# It runs after a client of Kafka has written the topic "t" and committed for the group "g".
 SCRIPT_FOR_TOPICS = ["group list", "group show g", "log list t", "--log t#1 read",
                      "log set t --retain-ms 30d", "log copy u --from {endpoints} --from-log t#1",
                      "log copy v --from {endpoints} --from-log t", "--log t truncate --upto 1",
                      "log delete t#1", "log delete t"]
+SCRIPT_OF_LEVEL_15 = ["topic create n --partitions 2 --config cleanup.policy=compact",
+                      "topic create n", "topic set n --config retention.ms=1d",
+                      "topic set n --reset retention.ms", "topic list n", "topic describe n",
+                      "topic produce n k 1 --header a=1", "topic produce n --delete gone",
+                      "topic consume n --partition 0", "topic get n k", "topic get n absent",
+                      "topic copy m --from {endpoints} --from-topic n", "topic delete m",
+                      "group describe g", "group seek g --to 0 --topic n --partition 0",
+                      "group seek g --to 0 --topic n --partition 0 --dry-run", "group delete g",
+                      "transaction list", "transaction abort absent", "version",
+                      "log create z --compression zstd", "log set z --compression lz4",
+                      "--log x consumer retry w --delayed",
+                      "--log x consumer retry w --dead-letters", "upgrade --dry-run"]
 SCRIPTS = {1: SCRIPT, 2: SCRIPT_OF_LEVEL_2, 4: SCRIPT_OF_LEVEL_4, 7: SCRIPT_OF_LEVEL_7,
-           10: SCRIPT_OF_LEVEL_10 + SCRIPT_FOR_TOPICS}
+           10: SCRIPT_OF_LEVEL_10 + SCRIPT_FOR_TOPICS, 15: SCRIPT_OF_LEVEL_15}
 DATA = ("op", "key", "value", "value_b64", "offset", "headers")
 
 
@@ -69,7 +81,7 @@ def transcript(t, old, server, client):
     replog = (client.replog, "-e", c.endpoints)
     script = [line for level, lines in SCRIPTS.items() if old.level >= level for line in lines]
     for i, line in enumerate(script):
-        if script[i:] == SCRIPT_FOR_TOPICS:
+        if script[i:i + len(SCRIPT_FOR_TOPICS)] == SCRIPT_FOR_TOPICS:
             use_port(c)
         words = line.format(endpoints=c.endpoints).split()
         got = t.run(*replog, "--json", *words, stdin=b"x\t1\n\xfe\ny\t2\n", cwd=directory)

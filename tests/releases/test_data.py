@@ -82,7 +82,7 @@ def backups_by_the_command_line_of(t, old):
         content.check_data(restored(t, path, f"restored-{os.path.basename(path)}")[0])
 
 
-@for_releases(min_level=2)
+@for_releases(min_level=2, is_long=True)
 def a_new_cluster_is_backed_up_by(t, old):
     c = current(t).cluster(1, SMALL_SEGMENTS, old.has_topics)
     path = os.path.join(t.dir, "backup")

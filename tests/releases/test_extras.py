@@ -59,7 +59,7 @@ def use_all(client: Driver) -> list[str]:
 def check_refusal(result: Result) -> None:
     sound(not re.search("DATA_LOSS|damage|corrupt", result.text + result.out.decode(), re.I),
           f"the level is taken for damage: {result}")
-    result.fails(r"use replog 0\.[67]\.0|(use|with) a later version")
+    result.fails(r"use replog 0\.[678]\.0|(use|with) a later version")
 
 
 def check_files_refused(t: Test, old: Version, c: Cluster) -> None:

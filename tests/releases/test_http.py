@@ -9,6 +9,8 @@ import tempfile
 from archives import await_backup
 from harness import becomes, check, equal, wait
 from http_port import fetch, scrape
+from kafka_clusters import connect
+from kafka_transactions import Producer
 from topics import use_port
 from versions import current, for_releases, missing, types_of
 
@@ -19,6 +21,8 @@ SAMPLED = ["replog_consumer_lag_seqs{", "replog_named_log_bytes{", "replog_round
            "replog_disk_size_bytes"]
 SAMPLED_BY_LEADER_OF_LEVEL_10 = ["replog_kafka_group_lag_records{", "replog_named_log_timers{",
                                  "replog_consumer_jobs_open{"]
+SAMPLED_BY_LEADER_OF_LEVEL_15 = ["replog_transactions_ended_total{", "replog_kafka_errors_total{",
+                                 "replog_transactions_oldest_seconds"]
 
 
 def answer(node, method, path):
@@ -67,6 +71,11 @@ def routes_and_metrics_of(t, old):
         if old.has_topics:
             c.cli("--log", "named", "append", "--delay", "1d", "key", "later").ok()
             use_port(c)
+        if old.has_transactions:
+            k = connect(c).create("open")
+            Producer(k).init().write("open", "a=1").commit().write("open", "a=2").abort().write(
+                "open", "a=3")
+            check(k.fetch("absent").error, "a request fails")
         if old.level >= 7:
             c.cli("--log", "named", "consumer", "create", "jobs", "--shared").ok()
             c.cli("archive", "enable").ok()
@@ -77,6 +86,9 @@ def routes_and_metrics_of(t, old):
     if old.has_topics:
         wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER_OF_LEVEL_10), 20,
              "the release shows its groups, timers and jobs")
+    if old.has_transactions:
+        wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER_OF_LEVEL_15), 20,
+             "the release shows its transactions and errors")
     for before, after in (leaders, followers):
         if old.level >= 4:
             wait(lambda: has_all_figures(before, SAMPLED), 20, "the release shows all its figures")

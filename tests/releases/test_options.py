@@ -8,6 +8,8 @@ import pytest
 from harness import PATIENCE, SLOW, check, equal
 from versions import NEWEST, RELEASES, release
 
+TOPIC_COMMANDS = ["topic consume", "topic copy", "topic get", "topic produce"]
+
 
 def answer(*argv):
     """Returns all output of a command that ends at once. Much faster than Test.run."""
@@ -43,7 +45,7 @@ def check_replog(t, releases, limit=None):
     for old in (release(t, name) for name in releases):
         listed = re.findall(r"(?m)^  ([a-z][-a-z]+)  ", answer(old.replog, "--help"))
         for command in ("", *listed, *["wal bench"] * (not old.is_0_1),
-                        *["log copy"] * (old.level >= 7)):
+                        *["log copy"] * (old.level >= 7), *TOPIC_COMMANDS * old.has_transactions):
             names = options_of(old.replog, *command.split())
             add_spellings(commands.setdefault(command, {}), names)
     for command, spellings in commands.items():

@@ -19,7 +19,7 @@ def c_sources(t, old):
     example = pathlib.Path(t.dir, "readme.c")
     is_in_readme = "```c\n" in (old.source / "README.md").read_text()  # up to 0.5
     example.write_text(old.examples("README.md" if is_in_readme else "docs/use/linking.md", "c")[0])
-    levels = {"client.c": 1, "named.c": 4, "worker.c": 6, "extras.c": 9}
+    levels = {"client.c": 1, "named.c": 4, "worker.c": 6, "extras.c": 9, "runner.c": 15}
     return example, *(PROGRAMS / name for name, level in levels.items() if old.level >= level)
 
 

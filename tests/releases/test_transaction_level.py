@@ -46,7 +46,10 @@ def only_committed_records_reach_the_clients_of(t, old):
     reason = "DEADLINE_EXCEEDED" if old.name == "0_4" else 'transaction "t"'  # 0.4 omits failures
     cli("--log", "a", "read", call_ms=11000).fails(reason)
     p.abort()
-    if old.name != "0_4":  # which cannot copy
+    if old.has_transactions:
+        cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").ok()
+        equal([r["offset"] for r in c.read("--log", "b")], [0, 2, 4], "the copy")
+    elif old.name != "0_4":  # which cannot copy
         cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("differ")
 
 

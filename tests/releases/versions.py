@@ -16,7 +16,8 @@ from kafka_clusters import add_port
 # The commit of each release, and its highest feature level. Level 2 came with backups, consumers,
 # named sessions, the shared library and the modules for Python and Node; level 4 with named logs;
 # levels 5 to 7 with runs, shared consumers and the archive; levels 8 to 10 with the policies of
-# jobs, headers, timers and topics.
+# jobs, headers, timers and topics; levels 11 to 15 with packed blocks, groups of KIP-848 and
+# transactions.
 RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
     r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
 NEWEST = list(RELEASES)[-1]
@@ -36,6 +37,11 @@ class Version:
     def has_topics(self):
         """True for a release with a port for Kafka's clients."""
         return (self.level or 0) >= 10
+
+    @property
+    def has_transactions(self):
+        """True for a release that also has packed blocks, and groups of KIP-848."""
+        return (self.level or 0) >= 15
 
     def cluster(self, size, extra=(), kafka=False, **options):
         """Starts a cluster of this version. Its `cli` is the command line of this build."""

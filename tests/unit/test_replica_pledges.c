@@ -166,6 +166,23 @@ static void no_compression_is_stored_before_the_cluster_packs(void **state) {
     world_free(w);
 }
 
+/* Member 3 has version 0.7 at the first use, or only afterwards. */
+static void a_first_use_keeps_the_way_back_to_0_7(void **state) {
+    (void)state;
+    for (uint32_t level = LEVEL_TXNS; level <= LEVEL_LAST; level++) {
+        struct world *w = world_new(3, 1);
+        sim_member(w->sim, 3)->level = OLDER;
+        world_start_all(w);
+        assert_true(world_leader(w, WAIT_MS));
+        restart_with(w, 3, level);
+        assert_int_equal(create_compressed(w, TOPIC_LZ4, false), REPLOG_OK);
+        check_directories(w, LEVEL_PACKS, LEVEL_TXNS);
+        replace(w, 2, LEVEL_LAST);
+        check_directories(w, LEVEL_PACKS, LEVEL_TXNS);
+        world_free(w);
+    }
+}
+
 static void a_rise_outdates_no_list_of_the_members(void **state) {
     (void)state;
     struct world *w = new_cluster(5, 1);
@@ -190,6 +207,7 @@ int main(void) {
         cmocka_unit_test(the_setting_of_an_absent_member_holds_the_level),
         cmocka_unit_test(an_upgraded_cluster_pledges_only_on_command),
         cmocka_unit_test(no_compression_is_stored_before_the_cluster_packs),
+        cmocka_unit_test(a_first_use_keeps_the_way_back_to_0_7),
         cmocka_unit_test(a_rise_outdates_no_list_of_the_members)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

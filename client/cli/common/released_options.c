@@ -11,7 +11,7 @@
 
 static const struct {
     const char *command;
-    const char *releases[5]; /* ends with NULL */
+    const char *releases[6]; /* ends with NULL */
 } released[] = {
     {"", {SHARED_0_1 "version", SHARED_0_3, SHARED_0_4}},
     {"append",
@@ -34,7 +34,7 @@ static const struct {
     {"backup", {SHARED "follow stale", SHARED_0_4}},
     {"consumer",
      {SHARED "hold hold-limit from", SHARED_0_4, "attempts lease-ms ordered shared",
-      "backoff dead-letter no-dead-letter parked time-limit"}},
+      "backoff dead-letter no-dead-letter parked time-limit", "dead-letters delayed to"}},
     {"health", {SHARED, SHARED_0_4}},
     {"init", {SHARED, SHARED_0_4}},
     {"log-level", {SHARED "seconds", SHARED_0_4}},
@@ -49,13 +49,23 @@ static const struct {
     {"top", {SHARED "interval count", SHARED_0_4}},
     {"verify", {SHARED "at", SHARED_0_4}},
     {"wal bench", {SHARED "threads size sync seconds warmup dir", SHARED_0_4}},
-    {"log", {SHARED SHARED_0_4 "force no-kv retain-bytes retain-ms", "dry-run"}},
+    {"log", {SHARED SHARED_0_4 "force no-kv retain-bytes retain-ms", "dry-run", "compression"}},
     {"archive", {SHARED SHARED_0_4 "keep-ms", "archive archive-credentials"}},
     {"log copy",
-     {SHARED SHARED_0_4 "from from-log from-default-log from-tls-ca from-tls-cert from-tls-key"}},
+     {SHARED SHARED_0_4 "from from-log from-default-log from-tls-ca from-tls-cert from-tls-key",
+      "compression"}},
     {"work", {SHARED SHARED_0_4 "until-empty"}},
-    {"group", {SHARED SHARED_0_4}},
+    {"group", {SHARED SHARED_0_4, "dry-run partition to topic"}},
     {"timer", {SHARED SHARED_0_4 "limit"}},
+    {"topic", {SHARED SHARED_0_4 "config partitions reset"}},
+    {"topic consume", {SHARED SHARED_0_4 "follow limit offset partition since"}},
+    {"topic copy",
+     {SHARED SHARED_0_4 "compression from from-tls-ca from-tls-cert from-tls-key from-topic"}},
+    {"topic get", {SHARED SHARED_0_4 "partition raw"}},
+    {"topic produce",
+     {SHARED SHARED_0_4 "delete file format header partition skip skip-blank time"}},
+    {"transaction", {SHARED SHARED_0_4}},
+    {"upgrade", {SHARED SHARED_0_4 "dry-run yes"}},
 };
 
 const char *const *cli_released_options(const char *command) {

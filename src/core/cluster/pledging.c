@@ -2,8 +2,8 @@
  * level can then rise without a member: no version that lacks the level can open its directory.
  *
  * Pledges begin with a new cluster (init, restore, recover), or with `replog upgrade`. Every other
- * member then follows, also a later one. An upgraded cluster keeps its way back, unless it begins
- * to use the Kafka port or a later feature (upgrade.c).
+ * member then follows, also a later one. An upgraded cluster keeps its way back. Only if it begins
+ * to use the Kafka port or a later feature, it pledges the levels of version 0.7 (upgrade.c).
  *
  * A member announces its pledge in its hello, once the pledge is durable. The receivers keep it in
  * their manifests, because any of them may lead after a restart. The log contains no pledges: older

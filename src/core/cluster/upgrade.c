@@ -374,9 +374,10 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) u->wanted = 0;
     waits_advance(c, WAIT_UPGRADE, settle, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
+    /* The levels of version 0.7 only: a later pledge would end the way back to that version. */
     if (u->wanted >= LEVEL_TOPICS && u->wanted <= u->demanded &&
-        !upgrade_has_level(c, LEVEL_TOPICS) && !find_lacking(c, LEVEL_LAST, &(bool){0}))
-        pledging_give(c, LEVEL_LAST, fx);
+        !upgrade_has_level(c, LEVEL_TOPICS) && !find_lacking(c, LEVEL_TXNS, &(bool){0}))
+        pledging_give(c, LEVEL_TXNS, fx);
     if (leader) upgrade_save(c, leader->link.hello.level_needed, fx);
     upgrade_save(c, upgrade_needed(c), fx);
     if (u->sent != upgrade_needed(c)) {
