@@ -38,8 +38,9 @@ __attribute__((constructor)) static void watch_forks(void) {
     (void)thread_at_fork(NULL, NULL, forget_parent);
 }
 
-/* Runs after the destructors of all libraries. Unlike fflush, fcloseall does not wait for a thread
- * that reads from a stream. */
+/* Runs after the destructors of all libraries. fcloseall flushes the streams as exit does. Unlike
+ * fflush, it does not wait for a thread that reads from a stream in glibc 2.36. In 2.39 it waits,
+ * and so does a plain exit. */
 static void fail_process(int status, void *unused) {
     (void)unused;
     if (status & 0xff) return;
