@@ -55,7 +55,10 @@ static void *second_signal(void *arg) {
 static void limit_heaps(unsigned n_heaps) {
     (void)n_heaps;
 #ifdef M_ARENA_MAX
-    if (!getenv("MALLOC_ARENA_MAX")) (void)mallopt(M_ARENA_MAX, (int)n_heaps);
+    const char *tunables = getenv("GLIBC_TUNABLES");
+    if (getenv("MALLOC_ARENA_MAX") || (tunables && strstr(tunables, "glibc.malloc.arena_max=")))
+        return;
+    (void)mallopt(M_ARENA_MAX, (int)n_heaps);
 #endif
 }
 

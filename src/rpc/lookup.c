@@ -1,10 +1,12 @@
 #include "rpc/lookup.h"
 
+#include <errno.h>
 #include <netdb.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #include "base/check.h"
 #include "base/thread.h"
@@ -39,16 +41,26 @@ bool lookup_numeric(const char *host, struct lookup_result *result) {
     return ask(host, AI_NUMERICHOST, result) == 0 && result->n > 0;
 }
 
+/* Returns true if this machine uses the family of a numeric address. The resolver alone can accept
+ * IPv6 although the kernel or a sandbox refuses its sockets. */
+static bool has_family(const char *address) {
+    struct lookup_result ignored;
+    if (ask(address, AI_ADDRCONFIG, &ignored) != 0) return false;
+    if (!strchr(address, ':')) return true;
+    int fd = socket(AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return errno != EAFNOSUPPORT && errno != EPROTONOSUPPORT;
+    (void)close(fd);
+    return true;
+}
+
 const char *lookup_usable(const char *address) {
     /* ::ffff:127.0.0.1 is 127.0.0.1, written for an IPv6 socket. */
     static const char *const pairs[][2] = {{"127.0.0.1", "::ffff:127.0.0.1"},
                                            {"0.0.0.0", "::"},
                                            {"::1", "127.0.0.1"},
                                            {"::", "0.0.0.0"}};
-    struct lookup_result ignored;
     for (size_t i = 0; i < sizeof pairs / sizeof pairs[0]; i++)
-        if (strcmp(address, pairs[i][0]) == 0 && ask(address, AI_ADDRCONFIG, &ignored) != 0)
-            return pairs[i][1];
+        if (strcmp(address, pairs[i][0]) == 0 && !has_family(address)) return pairs[i][1];
     return address;
 }
 
