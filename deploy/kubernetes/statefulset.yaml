@@ -28,22 +28,23 @@ spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
+      # On OpenShift, remove runAsUser, runAsGroup and fsGroup.
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 7400
-        runAsGroup: 7400
         fsGroup: 7400
         fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 7400
+        runAsNonRoot: true
+        runAsUser: 7400
         seccompProfile:
           type: RuntimeDefault
       # Two members on one node would fail together. Remove this for a trial on a single node.
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  app.kubernetes.io/name: replog
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/name: replog
+            topologyKey: kubernetes.io/hostname
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -68,7 +69,8 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # For `kubectl exec POD -- replog ...`.
+            # For `kubectl exec POD -- replog ...`. The certificate may not name localhost.
+            - {name: REPLOG_ENDPOINTS, value: "replog-$(MEMBER).replog.$(NAMESPACE).svc:7400"}
             - {name: REPLOG_TLS_CA, value: /etc/replog/tls/ca.crt}
             - {name: REPLOG_TLS_CERT, value: /etc/replog/tls/tls.crt}
             - {name: REPLOG_TLS_KEY, value: /etc/replog/tls/tls.key}
@@ -94,10 +96,11 @@ spec:
               cpu: 500m
               memory: 1Gi
           securityContext:
-            readOnlyRootFilesystem: true
             allowPrivilegeEscalation: false
             capabilities:
-              drop: [ALL]
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
           terminationMessagePolicy: FallbackToLogsOnError
           # Without subPath, which would hide renewed certificates.
           volumeMounts:
@@ -119,7 +122,9 @@ spec:
             defaultMode: 0440
             optional: true
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]

@@ -85,7 +85,7 @@ static const struct spec specs[] = {
      "DURATION", "604800000",
      "time after which an unused transactional id of a Kafka producer is forgotten"},
     {"rack", KIND_TEXT, TEXT(site.rack), 0, 0, "NAME", NULL,
-     "zone of this member; Kafka's consumers with that client.rack read there"},
+     "zone of this member; Kafka's consumers with that client.rack read there; empty: none"},
     {"sync", KIND_SYNC, AT(sync), 0, 0, 0, "sync|batch|none", "sync",
      "when an append counts as durable"},
     {"insecure", KIND_FLAG, AT(insecure), 0, 0, 0, NULL, NULL,
@@ -324,7 +324,8 @@ static replog_status set_option(const struct spec *spec, struct options *o, cons
     if (spec->kind == KIND_JOIN) return options_parse_join(value, &o->join, err);
     if (!spec->size_bytes) return set_word(spec, o, value, err);
     size_t n = strlen(value);
-    if (n == 0 || n >= spec->size_bytes) {
+    bool may_be_empty = spec->offset == AT(site.rack); /* for a machine without a zone */
+    if ((n == 0 && !may_be_empty) || n >= spec->size_bytes) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: must have 1 to %zu characters",
                          spec->name, spec->size_bytes - 1);
     }

@@ -1,23 +1,19 @@
 """Renders the chart, without a cluster."""
 
 import json
-import os
 import re
 
 import yaml
 from documents import ROOT, text_of
 from harness import check, equal
-from kube_programs import conda_programs
+from helm import CHART, render, run
 
-CHART = f"{ROOT}/deploy/helm/replog"
 OUTSIDE = "kafka: {enabled: true, outside: {%s}}"
 MISTAKES = {
     "replicas: 3": "replicas.* not allowed",
     "members: 16": "members.*15",
     "image: {tag: 0.7}": "tag.*string",
     "image: {repository: 'replog:0.7'}": "repository",
-    "storage: {size: 20GB}": "size.*Gi",
-    "resources: {limits: {memory: 2000m}}": "memory.*Mi",
     "access: {certificates: {ann: write}}": "ann.*append",
     "access: {tokens: {ann: read secret}}": "ann.*64",
     "access: {logs: {ann: orders}}": "ann.*read",
@@ -40,16 +36,6 @@ MISTAKES = {
     OUTSIDE % "address: 'k{member}:30090', type: NodePort": "a node port for each member",
     OUTSIDE % "sourceRanges: [10.0.0.0/8], type: NodePort": "only the type LoadBalancer",
 }
-
-
-def run(t, *argv, values=""):
-    env = {"PATH": f"{conda_programs(t)}:{os.environ['PATH']}", "HOME": t.dir}
-    return t.run(*argv, stdin=values.encode(), env=env, cwd=t.dir)
-
-
-def render(t, values, chart=CHART):
-    text = run(t, "helm", "template", "bus", chart, "-n", "shop", "-f-", values=values).ok().out
-    return {f"{o['kind']}/{o['metadata']['name']}": o for o in yaml.safe_load_all(text) if o}
 
 
 def test_the_manifests_are_rendered_from_the_chart(t):
@@ -94,7 +80,7 @@ def test_the_package_has_the_version_the_alerts_and_the_dashboard(t):
     run(t, "helm", "package", CHART).ok()
     version = t.run(t.replogd, "--version").out.split()[1].decode()
     objects = render(t, "monitoring: {podMonitor: true, alerts: true, dashboard: true}",
-                     f"replog-{version}.tgz")
+                     chart=f"replog-{version}.tgz")
     equal(objects["PrometheusRule/bus"]["spec"],
           yaml.safe_load(text_of("deploy/prometheus/alerts.yml")), "the alerts")
     equal(json.loads(objects["ConfigMap/bus-dashboard"]["data"]["replog.json"]),

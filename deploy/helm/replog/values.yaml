@@ -1,27 +1,37 @@
-# docs/operate/kubernetes.md has the commands. All objects are named after the release.
+# docs/operate/kubernetes.md has the commands.
+
+# The NAME of all objects and claims. Never change it for existing members.
+# Empty: RELEASE-nameOverride, or else the release. A dependency is RELEASE-replog if the name of
+# the release contains that of the parent chart.
+fullnameOverride: ""
+nameOverride: ""
 
 # The number of pods. A change restarts none, and neither adds nor removes a member of the cluster:
 # run `replog member add` after you raise it, and `replog member remove` before you lower it.
 members: 3
 
 image:
+  # global.imageRegistry replaces its registry.
   repository: localhost/replog
+  # Empty: the version of the chart.
   tag: latest
   pullPolicy: IfNotPresent
-  # Names of secrets.
+  # Secrets, as SECRET or {name: SECRET}. Those of global.imagePullSecrets are added.
   pullSecrets: []
 
-# The volume of each member. Kubernetes refuses a later change of these values.
+# The volume of each member. A later change needs the steps in docs/operate/kubernetes.md.
 storage:
   size: 20Gi
-  # Empty: the default class.
+  # Empty: the inherited class, or else the default one.
   className: ""
+  # Permits global.storageClass or global.defaultStorageClass for a new StatefulSet.
+  inheritClass: true
 
 tls:
-  # The secret with ca.crt, tls.crt and tls.key. Empty: RELEASE-tls.
+  # The secret with ca.crt, tls.crt and tls.key. Empty: NAME-tls.
   secret: ""
 
-# The sections of deploy/access.conf.example, with NAME: RULE. Changes need no restart.
+# The sections of deploy/access.conf.example, with CALLER: RULE. Changes need no restart.
 access:
   certificates: {}
   tokens: {}
@@ -32,7 +42,7 @@ kafka:
   enabled: false
   outside:
     # HOST:PORT at which other clients reach a member, with {member} for its number, such as
-    # kafka-{member}.example.com:9094. Each member gets the Service RELEASE-N-outside with that
+    # kafka-{member}.example.com:9094. Each member gets the Service NAME-N-outside with that
     # port. The certificate must name the hosts. Empty: no such listener.
     address: ""
     # LoadBalancer, NodePort, or ClusterIP for a proxy of your own.
@@ -59,7 +69,7 @@ monitoring:
   dashboard: false
   # Labels of these three objects, by which Prometheus or Grafana selects them.
   labels: {}
-  # The label "cluster" of the metrics. Empty: NAMESPACE/RELEASE.
+  # The label "cluster" of the metrics. Empty: NAMESPACE/NAME.
   cluster: ""
 
 # Further settings from `replogd --help`, such as log_format: json. A change restarts the members.
@@ -77,10 +87,28 @@ resources:
 # Two members on one node would fail together. Turn this off only for a trial.
 oneMemberPerNode: true
 
+# The zones of the members 1, 2 and so on, for Kafka's consumers. They do not place the pods.
+# A change restarts the members.
+racks: []
+# Takes the zone from each pod's node instead. Before Kubernetes 1.35, the pods then have none.
+rackFromNode: false
+
+# Entries for the security contexts of the pod and of its container. They replace those of the
+# chart, and null removes one.
+podSecurityContext:
+  runAsUser: 7400
+  runAsGroup: 7400
+  fsGroup: 7400
+securityContext: {}
+# Omits runAsUser, runAsGroup and fsGroup, so that OpenShift assigns them.
+openShift: false
+
 # These are passed to the pods as they are.
 serviceAccountName: ""
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+affinity: {}
+podLabels: {}
 podAnnotations: {}
 env: []

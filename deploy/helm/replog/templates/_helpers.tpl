@@ -1,10 +1,26 @@
+{{/* Names all objects, and so the claims. The default is the release, unless that is the name of a
+parent chart's objects: by Helm's convention, if it contains the name of that chart. A release whose
+members have its name already keeps it. */}}
+{{- define "replog.name" -}}
+{{- $suffix := .Values.nameOverride }}
+{{- range splitList "/charts/" .Template.BasePath | initial }}
+  {{- if and (not $suffix) (ne . "replog") (contains . $.Release.Name) }}
+    {{- $existing := lookup "v1" "ConfigMap" $.Release.Namespace $.Release.Name }}
+    {{- if not (dig "data" "replogd.conf" "" $existing) }}
+      {{- $suffix = lower $.Chart.Name | replace "_" "-" }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- .Values.fullnameOverride | default (list .Release.Name $suffix | compact | join "-") }}
+{{- end }}
+
 {{/* Also the selector, which cannot change in an existing StatefulSet. */}}
 {{- define "replog.label" -}}
-app.kubernetes.io/name: {{ .Release.Name }}
+app.kubernetes.io/name: {{ include "replog.name" . }}
 {{- end }}
 
 {{- define "replog.tlsSecret" -}}
-{{ .Values.tls.secret | default (printf "%s-tls" .Release.Name) }}
+{{ .Values.tls.secret | default (printf "%s-tls" (include "replog.name" .)) }}
 {{- end }}
 
 {{/* The settings whose change restarts the pods. None may depend on the number of members. */}}
@@ -34,4 +50,72 @@ access = /etc/replog/settings/access.conf
 {{- else if regexMatch "[#;=]" . }}"{{ . }}"
 {{- else }}{{ . }}
 {{- end }}
+{{- end }}
+
+{{/* A parent's registry replaces the one in image.repository. */}}
+{{- define "replog.image" -}}
+{{- $repository := .Values.image.repository }}
+{{- with get (.Values.global | default dict) "imageRegistry" }}
+  {{- $registry := printf "%s/" (trimSuffix "/" .) }}
+  {{- if not (hasPrefix $registry $repository) }}
+    {{- $repository = print $registry (regexReplaceAll "^(localhost|[^/]*[.:][^/]*)/" $repository "") }}
+  {{- end }}
+{{- end }}
+{{- $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+
+{{/* Quoted, or empty for the default class. A parent's class is only for a new StatefulSet, because
+Kubernetes refuses a change. */}}
+{{- define "replog.storageClass" -}}
+{{- $global := .Values.global | default dict }}
+{{- $inherited := $global.storageClass | default $global.defaultStorageClass }}
+{{- if .Values.storage.className }}
+  {{- quote .Values.storage.className }}
+{{- else if and $inherited .Values.storage.inheritClass }}
+  {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "replog.name" .) }}
+    {{- $claim := (first .spec.volumeClaimTemplates).spec }}
+    {{- if hasKey $claim "storageClassName" }}{{ quote $claim.storageClassName }}{{ end }}
+  {{- else }}
+    {{- eq $inherited "-" | ternary "" $inherited | quote }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Takes two maps. Prints the first with the entries of the second, of which null removes one. */}}
+{{- define "replog.overridden" -}}
+{{- $result := first . }}
+{{- range $key, $value := last . }}
+  {{- $_ := set $result $key $value }}
+  {{- if kindIs "invalid" $value }}{{ $_ = unset $result $key }}{{ end }}
+{{- end }}
+{{- toYaml $result }}
+{{- end }}
+
+{{/* The value is missing if it is null, or after `helm upgrade --reuse-values` from a chart without
+it. Only OpenShift would then give the pod a group that can read its secrets. */}}
+{{- define "replog.podSecurityContext" -}}
+{{- $context := dict "runAsNonRoot" true "fsGroupChangePolicy" "OnRootMismatch"
+    "seccompProfile" (dict "type" "RuntimeDefault") }}
+{{- $given := .Values.podSecurityContext | default dict }}
+{{- if .Values.openShift }}
+  {{- $given = omit $given "runAsUser" "runAsGroup" "fsGroup" }}
+{{- else if not (or (hasKey .Values "podSecurityContext")
+    (.Capabilities.APIVersions.Has "security.openshift.io/v1")) }}
+  {{- $given = dict "runAsUser" 7400 "runAsGroup" 7400 "fsGroup" 7400 }}
+{{- end }}
+{{- include "replog.overridden" (list $context $given) }}
+{{- end }}
+
+{{/* The value `affinity`, with the rule of oneMemberPerNode. */}}
+{{- define "replog.affinity" -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy }}
+{{- if .Values.oneMemberPerNode }}
+  {{- $key := "requiredDuringSchedulingIgnoredDuringExecution" }}
+  {{- $anti := $affinity.podAntiAffinity | default dict }}
+  {{- $term := dict "topologyKey" "kubernetes.io/hostname"
+      "labelSelector" (dict "matchLabels" (include "replog.label" . | fromYaml)) }}
+  {{- $terms := prepend (get $anti $key | default list) $term }}
+  {{- $_ := set $affinity "podAntiAffinity" (set $anti $key $terms) }}
+{{- end }}
+{{- with $affinity }}{{ toYaml . }}{{ end }}
 {{- end }}

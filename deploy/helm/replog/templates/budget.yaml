@@ -1,8 +1,9 @@
+{{- $name := include "replog.name" . -}}
 # A node is drained of a member only while all other members are ready.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{ include "replog.label" . }}
 spec:

@@ -1,6 +1,38 @@
 {{- /* Refuses the mistakes that values.schema.json cannot find, or cannot explain. */}}
-{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" .Release.Name) }}
-  {{- fail (printf "the release %q cannot name pods: use a letter, then up to 51 letters, digits or '-'" .Release.Name) }}
+{{- $name := include "replog.name" . }}
+{{- if not (regexMatch "^[a-z][-a-z0-9]{0,51}$" $name) }}
+  {{- fail (printf "%q cannot name pods: use a letter, then up to 51 letters, digits or '-', for the release or for fullnameOverride" $name) }}
+{{- end }}
+{{- /* All charts of a release share this map. */}}
+{{- if hasKey .Release (print "replog/" $name) }}
+  {{- fail (printf "two dependencies have the name %q: set nameOverride for the new one" $name) }}
+{{- end }}
+{{- $_ := set .Release (print "replog/" $name) true }}
+
+{{- $sizes := dict "storage.size" .Values.storage.size }}
+{{- range $kind, $amounts := .Values.resources }}
+  {{- if hasKey ($amounts | default dict) "memory" }}
+    {{- $_ := set $sizes (printf "resources.%s.memory" $kind) $amounts.memory }}
+  {{- end }}
+{{- end }}
+{{- range $key, $size := $sizes }}
+  {{- $text := toString $size }}
+  {{- $number := regexFind `^\+?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][-+]?[0-9]+)?` $text }}
+  {{- $unit := trimPrefix $number $text }}
+  {{- $least := regexMatch "^[MGTPE]i?$" $unit | ternary 0.001 (get (dict "" 1e6 "k" 1e3 "Ki" 1e3) $unit) }}
+  {{- if or (not $least) (lt (float64 $number) (float64 $least)) }}
+    {{- fail (printf "%s is %s: write a size of Kubernetes from 1M on, such as 512Mi or 20Gi" $key $text) }}
+  {{- end }}
+{{- end }}
+
+{{- range $key := list "app.kubernetes.io/name" "apps.kubernetes.io/pod-index" }}
+  {{- if hasKey ($.Values.podLabels | default dict) $key }}
+    {{- fail (printf "podLabels has %s, which identifies the members: remove it" $key) }}
+  {{- end }}
+{{- end }}
+
+{{- if gt (list .Values.racks .Values.rackFromNode (get (.Values.settings | default dict) "rack") | compact | len) 1 }}
+  {{- fail "racks, rackFromNode and settings.rack exclude each other: keep one" }}
 {{- end }}
 
 {{- $values := dict "cluster" "members" "join" "members" "access" "access"
@@ -8,13 +40,13 @@
     "kafka_listen" "kafka.enabled" "kafka_advertise" "kafka.outside.address"
     "archive" "archive.location" "archive_credentials" "archive.secret"
     "local_bytes" "archive.localBytes" }}
-{{- range $name, $_ := .Values.settings }}
-  {{- if hasKey $values $name }}
-    {{- fail (printf "settings.%s belongs to the chart: use the value %s" $name (get $values $name)) }}
-  {{- else if has $name (list "insecure" "trial") }}
-    {{- fail (printf "settings.%s is unsafe in production: remove it, or try replog in one container" $name) }}
-  {{- else if has $name (list "id" "listen" "advertise" "http" "dir" "config") }}
-    {{- fail (printf "settings.%s belongs to the chart: remove it" $name) }}
+{{- range $key, $_ := .Values.settings }}
+  {{- if hasKey $values $key }}
+    {{- fail (printf "settings.%s belongs to the chart: use the value %s" $key (get $values $key)) }}
+  {{- else if has $key (list "insecure" "trial") }}
+    {{- fail (printf "settings.%s is unsafe in production: remove it, or try replog in one container" $key) }}
+  {{- else if has $key (list "id" "listen" "advertise" "http" "dir" "config") }}
+    {{- fail (printf "settings.%s belongs to the chart: remove it" $key) }}
   {{- end }}
 {{- end }}
 

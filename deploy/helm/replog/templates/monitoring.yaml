@@ -1,10 +1,11 @@
+{{- $name := include "replog.name" . -}}
 {{- $labels := merge (include "replog.label" . | fromYaml) (.Values.monitoring.labels | default dict) }}
 {{- if .Values.monitoring.podMonitor }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec:
   selector:
@@ -16,7 +17,7 @@ spec:
       interval: 15s
       tlsConfig:
         # The members share one certificate.
-        serverName: {{ .Release.Name }}-1.{{ .Release.Name }}.{{ .Release.Namespace }}.svc
+        serverName: {{ $name }}-1.{{ $name }}.{{ .Release.Namespace }}.svc
         ca:
           secret:
             name: {{ include "replog.tlsSecret" . | toYaml }}
@@ -26,14 +27,14 @@ spec:
         - {targetLabel: job, replacement: replog}
         - {targetLabel: instance, sourceLabels: [__meta_kubernetes_pod_name]}
         - targetLabel: cluster
-          replacement: {{ .Values.monitoring.cluster | default (printf "%s/%s" .Release.Namespace .Release.Name) | quote }}
+          replacement: {{ .Values.monitoring.cluster | default (printf "%s/%s" .Release.Namespace $name) | quote }}
 {{- end }}
 {{- if .Values.monitoring.alerts }}
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels: {{- toYaml $labels | nindent 4 }}
 spec: {{- .Files.Get "files/alerts.yml" | nindent 2 }}
 {{- end }}
@@ -42,7 +43,7 @@ spec: {{- .Files.Get "files/alerts.yml" | nindent 2 }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ .Release.Name }}-dashboard
+  name: {{ $name }}-dashboard
   labels: {{- merge $labels (dict "grafana_dashboard" "1") | toYaml | nindent 4 }}
 data:
   replog.json: | {{- .Files.Get "files/dashboard.json" | nindent 4 }}

@@ -1,3 +1,4 @@
+{{- $name := include "replog.name" . -}}
 {{- $outside := .Values.kafka.outside }}
 {{- if $outside.address }}
 {{- range $member := seq (int .Values.members) | splitList " " }}
@@ -7,13 +8,13 @@
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ $.Release.Name }}-{{ $member }}-outside
+  name: {{ $name }}-{{ $member }}-outside
   labels:
     {{ include "replog.label" $ }}
   {{- with $outside.annotations }}
   annotations:
-    {{- range $name, $value := . }}
-    {{ quote $name }}: {{ replace "{member}" $member $value | quote }}
+    {{- range $key, $value := . }}
+    {{ quote $key }}: {{ replace "{member}" $member $value | quote }}
     {{- end }}
   {{- end }}
 spec:
@@ -24,7 +25,7 @@ spec:
   # Clients must reach a new leader before its next probe.
   publishNotReadyAddresses: true
   selector:
-    statefulset.kubernetes.io/pod-name: {{ $.Release.Name }}-{{ $member }}
+    statefulset.kubernetes.io/pod-name: {{ $name }}-{{ $member }}
   ports:
     - name: kafka
       port: {{ $port }}

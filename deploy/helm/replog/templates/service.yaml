@@ -1,8 +1,9 @@
+{{- $name := include "replog.name" . -}}
 # Gives each pod a name that outlasts its address: replog-1.replog.NAMESPACE.svc.
 apiVersion: v1
 kind: Service
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{ include "replog.label" . }}
 spec:

@@ -1,12 +1,13 @@
+{{- $name := include "replog.name" . -}}
 # The members. docs/operate/kubernetes.md creates their secret, and then the cluster.
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
-  name: {{ .Release.Name }}
+  name: {{ $name }}
   labels:
     {{ include "replog.label" . }}
 spec:
-  serviceName: {{ .Release.Name }}
+  serviceName: {{ $name }}
   replicas: {{ .Values.members }}
   # Pod replog-N is member N.
   ordinals:
@@ -21,41 +22,34 @@ spec:
     metadata:
       labels:
         {{ include "replog.label" . }}
+        {{- with .Values.podLabels }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
-        {{- $sum := dict "checksum/settings" (include "replog.settings" . | sha256sum) }}
+        {{- $settings := print (include "replog.settings" .) (.Values.racks | default list | join "\n") }}
+        {{- $sum := dict "checksum/settings" (sha256sum $settings) }}
         {{- merge $sum (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
-      {{- range $name := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
-      {{- with get $.Values $name }}
-      {{ $name }}: {{ toJson . }}
+      {{- range $key := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
+      {{- with get $.Values $key }}
+      {{ $key }}: {{ toJson . }}
       {{- end }}
       {{- end }}
-      {{- with .Values.image.pullSecrets }}
-      imagePullSecrets:
-        {{- range . }}
-        - name: {{ quote . }}
-        {{- end }}
+      {{- $secrets := list }}
+      {{- range concat (.Values.image.pullSecrets | default list) (get (.Values.global | default dict) "imagePullSecrets" | default list) }}
+      {{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
+      {{- end }}
+      {{- with uniq $secrets }}
+      imagePullSecrets: {{ toJson . }}
       {{- end }}
       automountServiceAccountToken: false
       enableServiceLinks: false
       terminationGracePeriodSeconds: 30
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 7400
-        runAsGroup: 7400
-        fsGroup: 7400
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile:
-          type: RuntimeDefault
-      {{- if .Values.oneMemberPerNode }}
+      # On OpenShift, remove runAsUser, runAsGroup and fsGroup.
+      securityContext: {{- include "replog.podSecurityContext" . | nindent 8 }}
+      {{- with include "replog.affinity" . }}
       # Two members on one node would fail together. Remove this for a trial on a single node.
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels:
-                  {{ include "replog.label" . }}
+      affinity: {{- nindent 8 . }}
       {{- end }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
@@ -66,17 +60,20 @@ spec:
               {{ include "replog.label" . }}
       containers:
         - name: replogd
-          image: {{ .Values.image.repository }}:{{ .Values.image.tag }}
+          image: {{ include "replog.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           args:
-            - --config=/etc/replog/settings/replogd.conf
+            - --config=/etc/replog/settings/replogd{{ if .Values.racks }}-$(MEMBER){{ end }}.conf
             - --id=$(MEMBER)
-            {{- $host := printf "%s-$(MEMBER).%s.$(NAMESPACE).svc" .Release.Name .Release.Name }}
+            {{- $host := printf "%s-$(MEMBER).%s.$(NAMESPACE).svc" $name $name }}
             - --advertise={{ $host }}:7400
             {{- with .Values.kafka.outside.address }}
             # Not in the shared settings, which an older pod reads when it restarts in a rollout.
             - --kafka-listen=[::]:9092,outside=[::]:9094
             - --kafka-advertise={{ $host }}:9092,outside={{ replace "{member}" "$(MEMBER)" . }}
+            {{- end }}
+            {{- if .Values.rackFromNode }}
+            - --rack=$(ZONE)
             {{- end }}
           env:
             - name: MEMBER
@@ -87,7 +84,18 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.namespace
-            # For `kubectl exec POD -- replog ...`.
+            {{- if .Values.rackFromNode }}
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            {{- end }}
+            # For `kubectl exec POD -- replog ...`. The certificate may not name localhost.
+            {{- $given := list }}
+            {{- range .Values.env }}{{ $given = append $given .name }}{{ end }}
+            {{- if not (has "REPLOG_ENDPOINTS" $given) }}
+            - {name: REPLOG_ENDPOINTS, value: "{{ $host }}:7400"}
+            {{- end }}
             - {name: REPLOG_TLS_CA, value: /etc/replog/tls/ca.crt}
             - {name: REPLOG_TLS_CERT, value: /etc/replog/tls/tls.crt}
             - {name: REPLOG_TLS_KEY, value: /etc/replog/tls/tls.key}
@@ -113,11 +121,8 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            readOnlyRootFilesystem: true
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop: [ALL]
+          {{- $context := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+          securityContext: {{- include "replog.overridden" (list $context .Values.securityContext) | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           # Without subPath, which would hide renewed certificates.
           volumeMounts:
@@ -128,24 +133,26 @@ spec:
       volumes:
         - name: settings
           configMap:
-            name: {{ .Release.Name }}
+            name: {{ $name }}
         - name: tls
           secret:
             secretName: {{ include "replog.tlsSecret" . | toYaml }}
             defaultMode: 0440
         - name: s3
           secret:
-            secretName: {{ .Values.archive.secret | default (printf "%s-s3" .Release.Name) | toYaml }}
+            secretName: {{ .Values.archive.secret | default (printf "%s-s3" $name) | toYaml }}
             defaultMode: 0440
             optional: {{ not .Values.archive.secret }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
+        {{- with include "replog.storageClass" . }}
+        storageClassName: {{ . }}
         {{- end }}
         resources:
           requests:
-            storage: {{ .Values.storage.size }}
+            storage: {{ kindIs "string" .Values.storage.size | ternary .Values.storage.size (toJson .Values.storage.size) }}

@@ -1,0 +1,218 @@
+"""Renders the chart for parents, policies and zones, and runs its pods as plain processes."""
+
+import re
+import shutil
+import ssl
+from pathlib import Path
+
+import pytest
+from documents import commands_of, text_of
+from faulty_system import FaultySystem
+from harness import check, equal, free_port, spawn, wait
+from helm import CHART, objects_in, parent_of, pod_of, render, run, template
+from kafka_messages import call
+from kafka_wire import Connection
+
+IDS = {"runAsUser": None, "runAsGroup": None, "fsGroup": None}
+MISTAKES = {
+    "storage: {size: 20GB}": "storage.size is 20GB.*20Gi",
+    "storage: {size: 20}": "storage.size is 20: .*from 1M on",
+    "storage: {size: 0Gi}": "storage.size is 0Gi",
+    "storage: {size: -1Gi}": "storage.size is -1Gi",
+    "storage: {size: Gi}": "storage.size is Gi",
+    "resources: {limits: {memory: 2000m}}": "resources.limits.memory is 2000m.*512Mi",
+    "image: {pullSecrets: [{secret: a}]}": "pullSecrets",
+    "access: {logs: {ann: \"read a\\nread b\"}}": "ann.*read",
+    "fullnameOverride: a.b": "cannot name pods",
+    "podLabels: {app.kubernetes.io/name: a}": "identifies the members",
+    "racks: ['a # b']": "racks",
+    "{racks: [a], rackFromNode: true}": "keep one",
+    "{racks: [a], settings: {rack: b}}": "keep one",
+}
+
+
+def manual(heading):
+    return commands_of("docs/operate/kubernetes.md", heading)
+
+
+def test_the_chart_has_copies_of_the_alerts_and_the_dashboard(t):
+    for copy, source in (("alerts.yml", "prometheus/alerts.yml"),
+                         ("dashboard.json", "grafana/replog.json")):
+        check(Path(CHART, "files", copy).read_text() == text_of(f"deploy/{source}"),
+              f"{copy} is outdated: run deploy/helm/render.sh")
+    equal([path for path in Path(CHART).rglob("*") if path.is_symlink()], [], "links in the chart")
+
+
+def test_helm_renders_a_copy(t):
+    chart = shutil.copytree(CHART, f"{t.dir}/copy", symlinks=True)
+    values = {"monitoring": {"alerts": True, "dashboard": True}}
+    equal(render(t, values, chart=chart), render(t, values), "the objects")
+    equal(run(t, "helm", "lint", "--strict", chart).ok().text, "", "the warnings")
+
+
+def test_helm_keeps_a_dependency_apart_from_its_parent(t):
+    parent = parent_of(t, CHART, "shop")
+    for release, values, name in (("shop", {}, "shop-replog"), ("shop-eu", {}, "shop-eu-replog"),
+                                  ("prod", {}, "prod"), ("shop", {"nameOverride": "a"}, "shop-a"),
+                                  ("shop", {"fullnameOverride": "bus"}, "bus")):
+        values |= {"monitoring": {"podMonitor": True},
+                   "kafka": {"enabled": True, "outside": {"address": "k{member}:1"}}}
+        objects = render(t, {"replog": values}, chart=parent, release=release)
+        alone = render(t, values | {"nameOverride": ""}, release=name)
+        equal({key: objects.get(key) for key in alone}, alone, f"the objects of {name}")
+        (theirs,) = (o["spec"]["template"]["metadata"]["labels"] for o in objects.values()
+                     if o["kind"] == "Deployment")
+        ours = objects[f"Service/{name}"]["spec"]["selector"]
+        check(not ours.items() <= theirs.items(), f"{name} selects the pods of its parent")
+    twice = parent_of(t, CHART, "shop", ("east", "west"))
+    check({"StatefulSet/shop-east", "StatefulSet/shop-west"}
+          <= {*render(t, {}, chart=twice, release="shop")}, "each alias has its name")
+    template(t, {}, chart=twice, release="prod").fails("two dependencies.*set nameOverride")
+    render(t, {"west": {"nameOverride": "west"}}, chart=twice, release="prod")
+
+
+def test_helm_obeys_the_globals(t):
+    parent = parent_of(t, CHART, "shop")
+    shared = {"imageRegistry": "m.example.com/a", "imagePullSecrets": ["b", {"name": "c"}],
+              "storageClass": "d"}
+    for repository, storage, wanted in (("localhost/replog", {}, "d"),
+                                        ("r.example.com:5000/replog", {"className": "e"}, "e"),
+                                        ("m.example.com/a/replog", {"inheritClass": False}, None),
+                                        ("replog", {}, "d")):
+        own = {"image": {"repository": repository, "pullSecrets": ["c"]}, "storage": storage}
+        objects = render(t, {"global": shared, "replog": own}, chart=parent)
+        (claim,) = objects["StatefulSet/bus"]["spec"]["volumeClaimTemplates"]
+        equal((pod_of(objects)["containers"][0]["image"], pod_of(objects)["imagePullSecrets"],
+               claim["spec"].get("storageClassName")),
+              ("m.example.com/a/replog:latest", [{"name": "c"}, {"name": "b"}], wanted), repository)
+
+
+def test_helm_leaves_the_ids_to_openshift(t):
+    usual, parent = pod_of(render(t, {}))["securityContext"], parent_of(t, CHART, "shop")
+    equal([usual.pop(key) for key in IDS], [7400] * 3, "the default ids")
+    (values,) = manual("OpenShift")
+    with open(parent / "values.yaml", "a") as f:
+        f.write(f"replog:\n  {values}")
+    for chart, given in ((CHART, {"podSecurityContext": IDS}), (CHART, "podSecurityContext: null"),
+                         (parent, {})):
+        pod = pod_of(render(t, given, "-a", "security.openshift.io/v1", chart=chart))
+        equal(pod["securityContext"], usual, f"the context with {given}")
+    equal(pod_of(render(t, values))["securityContext"], usual, "the context without a cluster")
+
+
+def test_helm_passes_the_values_of_policies(t):
+    term = {"topologyKey": "zone", "labelSelector": {"matchLabels": {"a": "b"}}}
+    key, nodes = "requiredDuringSchedulingIgnoredDuringExecution", {"nodeAffinity": {"c": "d"}}
+    usual = render(t, {})
+    objects = render(t, {"podLabels": {"team": "1"}, "podSecurityContext": {"fsGroup": 1000680000},
+                         "securityContext": {"readOnlyRootFilesystem": False},
+                         "env": [{"name": "REPLOG_ENDPOINTS", "value": "e:1"}],
+                         "affinity": {**nodes, "podAntiAffinity": {key: [term]}}})
+    pod, members = pod_of(objects), objects["StatefulSet/bus"]["spec"]
+    equal((members["selector"], members["template"]["metadata"]["labels"]),
+          ({"matchLabels": {"app.kubernetes.io/name": "bus"}},
+           {"app.kubernetes.io/name": "bus", "team": "1"}), "the selector and the labels")
+    terms = [*pod_of(usual)["affinity"]["podAntiAffinity"][key], term]
+    equal(pod["affinity"], {**nodes, "podAntiAffinity": {key: terms}}, "the affinity")
+    equal(pod["securityContext"], pod_of(usual)["securityContext"] | {"fsGroup": 1000680000},
+          "the context of the pod")
+    equal(pod["containers"][0]["securityContext"], pod_of(usual)["containers"][0]["securityContext"]
+          | {"readOnlyRootFilesystem": False}, "the context of the container")
+    equal([e["value"] for e in pod["containers"][0]["env"] if e["name"] == "REPLOG_ENDPOINTS"],
+          ["e:1"], "the endpoints")
+
+
+def test_helm_takes_the_spellings_of_kubernetes(t):
+    for size in ("0.5Gi", "0.5Ti", "2097152Ki", "5000000k", "1Pi", "129e7", ".5G", 21474836480):
+        objects = render(t, {"storage": {"size": size}, "resources": {"limits": {"memory": size}}})
+        (claim,) = objects["StatefulSet/bus"]["spec"]["volumeClaimTemplates"]
+        equal((claim["apiVersion"], claim["kind"], claim["spec"]["resources"]["requests"],
+               pod_of(objects)["containers"][0]["resources"]["limits"]),
+              ("v1", "PersistentVolumeClaim", {"storage": size}, {"memory": size}), "the sizes")
+    for size in ("0.5Gi", "2097152Ki", 6000000000):
+        objects = render(t, {"archive": {"location": "s3://a/b", "localBytes": size}})
+        check(f"local_bytes = {size}\n" in objects["ConfigMap/bus"]["data"]["replogd.conf"], size)
+        check("missing option: --id" in t.run(t.replogd, "--local-bytes", str(size)).text, size)
+    pod = pod_of(render(t, "image: {tag: '', pullSecrets: [a, {name: b}]}"))
+    equal((pod["containers"][0]["image"], pod["imagePullSecrets"]),
+          ("localhost/replog:" + t.run(t.replogd, "--version").out.split()[1].decode(),
+           [{"name": "a"}, {"name": "b"}]), "the image")
+    for style in (">", ">-", "|"):
+        objects = render(t, f"access:\n logs:\n  ann: {style}\n   read a,\n   admin topic b\n")
+        check(objects["ConfigMap/bus"]["data"]["access.conf"].endswith(
+            "ann = read a, admin topic b\n"), f"the grants after {style}")
+    equal(pod_of(render(t, "storage: {size: 1Ti}")), pod_of(render(t, "")), "the pod of a volume")
+    for values, message in MISTAKES.items():
+        template(t, values).fails(message)
+
+
+def issue_certificate(t):
+    """Does what cert-manager does with the Certificate of the manual."""
+    spec = objects_in(manual("cert-manager")[0].replace(".default.", ".shop."))[0]["spec"]
+    usages = [usage.replace(" auth", "Auth") for usage in spec["usages"] if " auth" in usage]
+    request = "openssl req -x509 -newkey rsa:2048 -nodes -days 90".split()
+    Path(t.dir, "tls").mkdir()
+    t.run(*request, *"-keyout ca.key -out tls/ca.crt -subj /CN=ca".split(), cwd=t.dir).ok()
+    t.run(*request, *"-CA tls/ca.crt -CAkey ca.key -keyout tls/tls.key -out tls/tls.crt".split(),
+          "-subj", f"/OU={spec['subject']['organizationalUnits'][0]}/CN={spec['commonName']}",
+          "-addext", "subjectAltName=" + ",".join(f"DNS:{name}" for name in spec["dnsNames"]),
+          "-addext", "extendedKeyUsage=" + ",".join(usages),
+          "-addext", "basicConstraints=CA:FALSE", cwd=t.dir).ok()
+    return spec["secretName"]
+
+
+def start_pod(t, objects, system, ports, member, zone):
+    """Starts a pod on a loopback address of its own. Returns the words that run a program there."""
+    def local(text):
+        text = re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], text)
+        text = re.sub(r":(7400|7450|9092)\b", lambda m: f":{ports[m[1]]}", text)
+        return (text.replace("[::]", f"127.0.0.{member}").replace("/etc/replog/tls", f"{t.dir}/tls")
+                .replace("/etc/replog/settings", str(home)).replace("/var/lib/replog", str(home)))
+
+    (home := Path(t.dir, f"pod-{member}")).mkdir()
+    (container,) = pod_of(objects, "replog")["containers"]
+    env = dict(re.findall(r"(REPLOG_\w+)=(\S+)", text_of("deploy/image/Containerfile")))
+    fields = {"metadata.labels['apps.kubernetes.io/pod-index']": str(member),
+              "metadata.labels['topology.kubernetes.io/zone']": zone, "metadata.namespace": "shop"}
+    for e in container["env"]:
+        env[e["name"]] = (local(e["value"]) if "value" in e
+                          else fields[e["valueFrom"]["fieldRef"]["fieldPath"]])
+    for name, text in objects["ConfigMap/replog"]["data"].items():
+        (home / name).write_text(local(text))
+    for host in (f"replog-{member}.replog", f"replog-{member}.replog.shop.svc"):
+        system.point(host, f"127.0.0.{member}")
+    inside = ["env", *map("=".join, env.items())]
+    with open(f"{home}.log", "wb") as log:
+        spawn([*inside, f"{system.dir}/run-replogd", *map(local, container["args"])], stderr=log)
+    return inside
+
+
+@pytest.mark.parametrize("values, zones", [("racks: [a, b]", ["", "", ""]),
+                                           ("rackFromNode: true", ["a", "b", ""])],
+                         ids=["listed", "of_nodes"])
+def test_helm_pods_have_another_authority_and_racks(t, values, zones):
+    objects = render(t, f"{values}\nkafka: {{enabled: true}}", release="replog")
+    equal(pod_of(objects, "replog")["volumes"][1]["secret"]["secretName"], issue_certificate(t),
+          "the secret")
+    system = FaultySystem(t, "pods")
+    ports = {port: free_port() for port in ("7400", "7450", "9092")}
+    system.wrap(t.replogd)
+    pods = [start_pod(t, objects, system, ports, i + 1, zone) for i, zone in enumerate(zones)]
+    replog = system.wrap(t.replog)
+    t.run(*pods[0], replog, "--timeout", "60000", "init", timeout=70).ok()
+    t.run(*pods[2], replog, "--timeout", "60000", "append", "key", "value", timeout=70).ok()
+    tls = ssl.create_default_context(cafile=f"{t.dir}/tls/ca.crt")
+    tls.load_cert_chain(f"{t.dir}/tls/tls.crt", f"{t.dir}/tls/tls.key")
+    tls.check_hostname = False
+
+    def racks():
+        brokers = call(Connection(ports["9092"], tls), "Metadata", 4, topics=[]).brokers
+        return len(brokers) == 3 and {b.node_id: b.rack for b in brokers}
+
+    equal(wait(racks, 20, "three brokers"), {1: "a", 2: "b", 3: None}, "the racks")
+
+
+def test_helm_restarts_the_pods_for_another_rack(t):
+    pods = [render(t, values)["StatefulSet/bus"]["spec"]["template"]
+            for values in ("racks: [a, b]", "{racks: [a, b], members: 5}", "racks: [a, c]")]
+    check(pods[0] == pods[1] != pods[2], f"the templates of the pods: {pods}")
