@@ -138,9 +138,9 @@ def test_helm_takes_the_spellings_of_kubernetes(t):
           ("localhost/replog:" + t.run(t.replogd, "--version").out.split()[1].decode(),
            [{"name": "a"}, {"name": "b"}]), "the image")
     for style in (">", ">-", "|"):
-        objects = render(t, f"access:\n logs:\n  ann: {style}\n   read a,\n   admin topic b\n")
+        objects = render(t, f"access:\n logs:\n  ann: {style}\n   read a%20,\n   admin topic b\n")
         check(objects["ConfigMap/bus"]["data"]["access.conf"].endswith(
-            "ann = read a, admin topic b\n"), f"the grants after {style}")
+            "ann = read a%20, admin topic b\n"), f"the grants after {style}")
     equal(pod_of(render(t, "storage: {size: 1Ti}")), pod_of(render(t, "")), "the pod of a volume")
     for values, message in MISTAKES.items():
         template(t, values).fails(message)
