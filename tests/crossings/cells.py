@@ -43,11 +43,6 @@ def all_clients_go_on(row):
     row.read()
 
 
-def compression_begins(row):
-    row.compress()
-    all_clients_go_on(row)
-
-
 # ---- Set
 
 

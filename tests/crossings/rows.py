@@ -191,8 +191,6 @@ class Topic(Row):
         retention = {} if self.log.is_compacted else {"retention_ms": self.log.retain_ms}
         self.stage.kafka().create(self.topic, len(self.logs), **self.SETTINGS, **self.given,
                                   **retention)
-        if not self.stage.packs:
-            self.given = {}
 
     def check_settings(self, k):
         super().check_settings(k)
@@ -208,12 +206,12 @@ class Topic(Row):
 
 
 def write_packed(row, *writers):
-    """Lets each writer send a batch of 8 KB, which must shrink if the cluster packs blocks."""
+    """Lets each writer send a batch of 8 KB, which must shrink."""
     for write in writers:
         before = row.log.info(row.client).appended_bytes
         write(row.log, mixture(2000))
         size = row.log.info(row.client).appended_bytes - before
-        sound(size < 2000 or not row.stage.packs, f"the batch takes {size} bytes")
+        sound(size < 2000, f"the batch takes {size} bytes")
 
 
 class Packed(Topic):
@@ -239,16 +237,14 @@ class Compressed(Row):
         self.compress()
 
     def compress(self):
-        if self.stage.packs:
-            self.stage.admin.set_log(self.topic, compression="lz4")
+        self.stage.admin.set_log(self.topic, compression="lz4")
 
     def write(self):
         write_packed(self, self.producer.write, functools.partial(append, self.client))
 
     def check_settings(self, k):
         super().check_settings(k)
-        equal(k.settings(self.topic)[1].get("compression.type"),
-              "lz4" if self.stage.packs else None, "the compression")
+        equal(k.settings(self.topic)[1].get("compression.type"), "lz4", "the compression")
 
 
 class Compacted(Topic):
@@ -284,9 +280,6 @@ class Committed(Compacted):
     LOGS = [Log("stocks", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
 
     def write(self):
-        if not self.stage.packs:  # the first transaction would end the upgrade
-            super().write()
-            return
         transaction = Transaction(self.stage, self.name)
         for log in self.logs:
             transaction.write(log, mixture())
@@ -302,9 +295,8 @@ class Aborted(Compacted):
     def write(self):
         for log in self.logs:
             append(self.client, log, mixture())
-        if self.stage.packs:
-            Transaction(self.stage, self.name).write(self.log, records("same", "-again", "never")
-                                                     ).end(False)
+        Transaction(self.stage, self.name).write(self.log, records("same", "-again", "never")
+                                                 ).end(False)
         self.producer.write(self.log, records("plain"))
 
 
@@ -318,8 +310,7 @@ class Open(Row):
     def write(self):
         append(self.client, self.log, mixture())
         self.commit()
-        if self.stage.packs:
-            self.transaction = Transaction(self.stage, self.name).write(self.log, mixture())
+        self.transaction = Transaction(self.stage, self.name).write(self.log, mixture())
 
     def commit(self):
         if self.log.undecided:
@@ -432,7 +423,7 @@ class Groups(Topic):
 
     def check(self):
         super().check()
-        if self.member and self.stage.packs:  # an earlier member would end the upgrade
+        if self.member:
             self.check_consumer(self.stage.kafka())
         self.check_group(self.stage.kafka(), self.IDLE, self.NOTE)
         lags = [log.end - log.commits[self.IDLE] for log in self.logs if self.IDLE in log.commits]

@@ -32,7 +32,6 @@ def refused(status, cause=None):
 
 class Stage:
     def __init__(self, t, size=3, name="n"):
-        self.packs = True  # or it keeps the format of version 0.6
         self.t, self.c = t, t.cluster(size, start=False, name=name, calm=size > 1)
         self.keys = None  # the Certificates of clients; None: they connect without TLS
         self.access = pathlib.Path(t.dir, "access.conf")

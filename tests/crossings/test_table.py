@@ -141,9 +141,8 @@ TABLE = {
         "queue": cells.page_has_its_jobs,
     },
     columns.upgrade: {
-        "compressed": cells.compression_begins,
-        "default keyed keyless topic packed compacted queue timers groups committed aborted open":
-            cells.all_clients_go_on,
+        "default keyed keyless topic packed compressed compacted": cells.all_clients_go_on,
+        "queue timers groups committed aborted open": cells.all_clients_go_on,
     },
     columns.fill_disks: {
         "default keyed compressed keyless compacted timers committed aborted": cells.only_reads,
