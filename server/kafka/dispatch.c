@@ -19,7 +19,8 @@ enum {
     RUN_BYTES = 1 << 20, /* of work_bytes; then other connections have their turn */
     STEP_BYTES = 2048,
     ARENA_BYTES = 16 << 20,
-    SMALL_READ_BYTES = 256, /* a frame up to this size does not wait at the gate `reads` */
+    PRODUCE_ARENA_BYTES = 48 << 20, /* for a batch in each of PORT_MAX_PARTITIONS */
+    SMALL_READ_BYTES = 256,         /* a frame up to this size does not wait at the gate `reads` */
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,
@@ -115,7 +116,7 @@ static bool advance(struct request *r) {
     c->work_bytes += STEP_BYTES;
     enum step step = r->step(r);
     count(r);
-    if (r->arena.failed) drop_request(r, "needs more than 16 MiB: ask for less at once");
+    if (r->arena.failed) drop_request(r, "needs too much memory: ask for less at once");
     if (step != STEP_DONE || c->is_over) return step != STEP_WAIT;
     count_outcome(r);
     if (!r->has_no_reply && !reply(r)) connection_drop(c, "out of memory for a reply");
@@ -180,7 +181,8 @@ static void begin_request(struct connection *c, const struct api *api) {
     r->s = c->port->s;
     r->api = api;
     r->frame = frames_take(c);
-    r->arena.limit_bytes = ARENA_BYTES;
+    r->is_large = r->frame.size_bytes > BUDGET_ORDINARY_BYTES;
+    r->arena.limit_bytes = api->flags & API_OVERLAPS ? PRODUCE_ARENA_BYTES : ARENA_BYTES;
     r->step = api->begin;
     r->began_ms = c->now_ms;
     r->timed_ns = clock_mono_ns();
@@ -205,6 +207,7 @@ static bool begin_next(struct connection *c) {
     int64_t key = get_u32(c->size) && c->frame.size_bytes >= 2 ? kafka_get(c->frame.data, 2) : -1;
     const struct api *api = apis_find(key, &i);
     if (c->newest && !(api && (api->flags & API_OVERLAPS))) return false;
+    if (api && (api->flags & API_OVERLAPS) && frames_awaits_arena(c)) return false;
     if (api && (api->flags & API_READS_STORE) && c->frame.size_bytes > SMALL_READ_BYTES &&
         (!admit(c, api) || gate_ticket_waits(&c->request_ticket, &c->port->reads)))
         return false;
@@ -266,6 +269,7 @@ static bool serve(struct connection *c) {
     }
     if (!c->is_over && frames_write(c)) has_moved |= frames_is_complete(c) || c->n_size == 4;
     uint64_t due_ms = frames_count(c);
+    if (!has_moved) due_ms = min_u64(due_ms, frames_check_pace(c));
     atomic_store(&c->due_ms, has_moved ? UINT64_MAX : min_u64(due_ms, check_end(c)));
     return has_moved;
 }
@@ -287,6 +291,7 @@ void connection_close(struct connection *c) {
 
 void connection_free(struct connection *c) {
     while (c->n_requests > 0) free_oldest(c);
+    budget_end(&c->share);
     fetch_session_close(c);
     crowd_remove(c);
     mutex_destroy(&c->lock);
@@ -340,7 +345,8 @@ struct connection *connection_new(struct kafka_port *port, const char *listener,
     c->pool = READ_KAFKA;
     c->moved_ms = c->opened_ms = clock_mono_ms();
     c->due_ms = UINT64_MAX;
-    c->frame_ticket.c = c->request_ticket.c = c;
+    c->request_ticket.c = c;
+    frames_init(c);
     (void)snprintf(c->peer, sizeof c->peer, "%s", stream->peer);
     mutex_init(&c->lock);
     STAILQ_INIT(&c->requests);

@@ -10,6 +10,7 @@
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/connections/crowd.h"
 #include "server/kafka/connections/entrance.h"
+#include "server/kafka/connections/frames.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/records/steering.h"
 #include "server/kafka/topics/topics.h"
@@ -20,6 +21,7 @@
 enum {
     FRAMES_BYTES = 32 << 20,
     READS_BYTES = 16 << 20,
+    ARENAS_BYTES = 16 << 20,
     LOOKUPS = 8192,
     CHANGES = 128, /* LOG records in flight; a leader takes 1024, from all members together */
     /* Above PORT_HELD_BYTES, a connection that has held memory for this time is closed. Above twice
@@ -51,9 +53,7 @@ static size_t evict_slowest_locked(struct kafka_port *port, uint64_t before_ms) 
         slowest = c;
     }
     size_t size_bytes = slowest ? slowest->held_bytes : 0;
-    if (slowest)
-        connection_evict_locked(slowest,
-                                "it sends or reads too slowly, and others need the memory");
+    if (slowest) connection_evict_locked(slowest, FRAMES_TOO_SLOW);
     return size_bytes;
 }
 
@@ -114,8 +114,10 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
         free(port);
         return error_no_memory(err, "the Kafka port");
     }
+    budget_init(&port->budget);
     gate_init(&port->frames, FRAMES_BYTES);
     gate_init(&port->reads, READS_BYTES);
+    gate_init(&port->arenas, ARENAS_BYTES);
     gate_init(&port->lookups, LOOKUPS);
     gate_init(&port->changes, CHANGES);
     mutex_init(&port->lock);
@@ -209,7 +211,8 @@ struct kafka_figures kafka_figures(struct server *s) {
     size_t n = port->n_connections;
     mutex_unlock(&port->lock);
     return (struct kafka_figures){.connections = n,
-                                  .held_bytes = port->held_bytes + port->parked_bytes,
+                                  .held_bytes = port->held_bytes + port->parked_bytes +
+                                                budget_used_bytes(&port->budget),
                                   .dropped = port->dropped,
                                   .bytes_in = port->bytes_in,
                                   .bytes_out = port->bytes_out,

@@ -47,7 +47,7 @@ def test_old_versions_and_other_apis(t):
           "SASL without TLS")
     error, offered = k.send(wire.API_VERSIONS, 0).receive("h[hhh]")
     equal((error, {lowest for _, lowest, _ in offered}), (0, {0}), "the versions")
-    others = [30, 45, 49, 76]  # new ACLs, reassignments and quotas; share groups
+    others = [30, 49, 76]  # new ACLs and quotas; share groups
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
     for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
@@ -156,7 +156,8 @@ EXPLAINED = [
     ("CreateTopics log=b .*colour", wire.INVALID_CONFIG, lambda k: k.try_create("b", colour=1)[0]),
     ("AlterConfigs log=a .*soon", wire.INVALID_CONFIG, lambda k: k.set("a", retention_ms="soon")),
     ("AlterConfigs .*configuration file", INVALID_REQUEST, edit_broker),
-    ("limit 16777216", b"", lambda k: k.socket.sendall(pack("i", 16 * MIB + 1)) or k.rest()),
+    ("limit 104857600: .*BrokerMaxWriteBytes", b"",
+     lambda k: k.socket.sendall(pack("i", 100 * MIB + 1)) or k.rest()),
     ("more than 20000 partitions", b"", lambda k: k.send(
         wire.FETCH, 5, wire.fetch_body("a", dict.fromkeys(range(20001), 0))).rest())]
 
@@ -209,8 +210,8 @@ def test_invalid_huge_and_slow_requests_disturb_nobody(t, size):
 
     request = frame(wire.PRODUCE, 3, wire.produce_body("a", {0: batch(numbered(1))}), 1)
     slow = sending(request[:2])
-    stalled = [sending(pack("i", 16 * MIB) + bytes(100)) for _ in range(40)]
-    for data in (pack("i", 16 * MIB + 1), pack("i", -1), pack("i", 0), pack("y", b"\0"),
+    stalled = [sending(pack("i", n * MIB) + bytes(100)) for n in (2, 16, 100) * 40]
+    for data in (pack("i", 100 * MIB + 1), pack("i", -1), pack("i", 0), pack("y", b"\0"),
                  b"GET / HTTP/1.1\r\n\r\n", pack("y", request[4:-9]),
                  frame(wire.METADATA, 4, pack("i", 2**31 - 1)),
                  frame(wire.METADATA, 4, pack("ih", 1, -2)),
@@ -226,7 +227,7 @@ def test_invalid_huge_and_slow_requests_disturb_nobody(t, size):
     c.append("k", "v")
     equal((c.status()["term"], k.offset("a")), (term, (0, 2)), "the term and the end")
     check(leader.memory_kib() < before_kib + 200 * KIB, f"{len(stalled)} sizes take no memory")
-    check("limit 16777216" in leader.log(), "the log explains the limit of a request")
+    check("limit 104857600" in leader.log(), "the log explains the limit of a request")
 
 
 def test_clients_that_do_not_read_are_closed(t):

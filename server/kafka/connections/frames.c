@@ -1,10 +1,14 @@
-/* Memory is limited in three ways. A Produce and a wait for a read index end without the client's
- * help, so new large requests just wait at the gates `frames` and `reads`. Fetches that wait for
- * records share PORT_PARKED_BYTES. Only clients can free the rest (held_bytes), so the port closes
- * the connections that hold it too long.
+/* A frame above SMALL_BYTES has a share of the port's budget (budget.h) until its request begins.
+ * A Produce and a large request keep that share as long as their frame.
  *
- * An announced size reserves no memory. An incomplete frame counts at the gate with up to
- * CLAIM_TIMES its received bytes, and only for CLAIM_MS. */
+ * A Produce and a wait for a read index end without the client's help, so new requests just wait at
+ * the gates `frames`, `arenas` and `reads`. Fetches that wait for records share PORT_PARKED_BYTES.
+ * Only clients can free the rest (held_bytes), so the port closes the connections that hold it too
+ * long.
+ *
+ * The gate `frames` keeps ordinary frames from beginning all at once, which would fill their lane
+ * of the budget with parts. An incomplete one counts there with up to CLAIM_TIMES its received
+ * bytes, and only for CLAIM_MS. */
 #include "server/kafka/connections/frames.h"
 
 #include <stdio.h>
@@ -13,6 +17,7 @@
 #include "server/kafka/connections/request.h"
 
 enum { SIZE_BYTES = 4, FIRST_BYTES = 1100 << 10, CLAIM_TIMES = 8, CLAIM_MS = 1000 };
+enum { SMALL_BYTES = BUDGET_FREE_BYTES }; /* also the limit before credentials */
 
 static size_t frame_bytes(const struct connection *c) {
     return __builtin_bswap32(get_u32(c->size));
@@ -20,6 +25,53 @@ static size_t frame_bytes(const struct connection *c) {
 
 bool frames_is_complete(const struct connection *c) {
     return c->frame.data && c->frame.size_bytes >= frame_bytes(c);
+}
+
+/* ---- The budget */
+
+static void resume(struct budget_share *share) {
+    connection_wake(
+        (struct connection *)(void *)((char *)share - offsetof(struct connection, share)));
+}
+
+void frames_init(struct connection *c) {
+    c->frame_ticket.c = c;
+    c->share.resume = resume;
+}
+
+static bool is_large(size_t size_bytes) {
+    return size_bytes > BUDGET_ORDINARY_BYTES;
+}
+
+static bool next_has_share(const struct connection *c) {
+    return c->frame.data && frame_bytes(c) > SMALL_BYTES;
+}
+
+/* Returns true if the share belongs to the frame of the newest request. No other frame with a share
+ * begins meanwhile, because the connection has no room for it. */
+static bool newest_has_share(const struct connection *c) {
+    const struct request *r = c->newest;
+    return r && r->frame.size_bytes > SMALL_BYTES &&
+           ((r->api->flags & API_OVERLAPS) || r->is_large);
+}
+
+static void end_unused_share(struct connection *c) {
+    if (!next_has_share(c) && !newest_has_share(c)) budget_end(&c->share);
+}
+
+uint64_t frames_check_pace(struct connection *c) {
+    bool needs_client = next_has_share(c)
+                            ? !frames_is_complete(c) || c->out.size_bytes > 0
+                            : newest_has_share(c) && !(c->newest->api->flags & API_OVERLAPS);
+    uint64_t due_ms = needs_client ? budget_check_pace(&c->share, c->now_ms) : UINT64_MAX;
+    if (due_ms == 0) connection_drop(c, FRAMES_TOO_SLOW);
+    return due_ms;
+}
+
+/* ---- Reading */
+
+bool frames_awaits_arena(struct connection *c) {
+    return is_large(frame_bytes(c)) && gate_ticket_waits(&c->frame_ticket, &c->port->arenas);
 }
 
 struct buffer frames_take(struct connection *c) {
@@ -54,14 +106,16 @@ static bool has_credentials(struct connection *c) {
 }
 
 static void drop_large(struct connection *c) {
-    char text[200];
-    (void)snprintf(text, sizeof text, "a request has %zu bytes, limit %d%s: %s", frame_bytes(c),
-                   has_credentials(c) ? FRAMES_MAX_BYTES : FRAMES_SMALL_BYTES,
-                   has_credentials(c) ? "" : " without credentials",
-                   c->size[0] == 0x16    ? "the client seems to use TLS, and this member does not"
-                   : c->size[0] >= 'A'   ? "the client does not seem to be one of Kafka"
-                   : !has_credentials(c) ? "give the client a certificate or a token"
-                                         : "lower the client's limit for a request");
+    char text[240];
+    (void)snprintf(
+        text, sizeof text, "a request has %zu bytes, limit %d%s: %s", frame_bytes(c),
+        has_credentials(c) ? BUDGET_LARGEST_BYTES : SMALL_BYTES,
+        has_credentials(c) ? "" : " without credentials",
+        c->size[0] == 0x16  ? "the client seems to use TLS, and this member does not"
+        : c->size[0] >= 'A' ? "the client does not seem to be one of Kafka"
+        : !has_credentials(c)
+            ? "give the client a certificate or a token"
+            : "lower the client's limit for a request, such as max.request.size, message.max.bytes or BrokerMaxWriteBytes");
     connection_drop(c, text);
 }
 
@@ -76,25 +130,42 @@ static bool grow_frame(struct connection *c) {
     return true;
 }
 
+/* Reads as much of the frame as the budget allows. */
+static bool read_counted(struct connection *c) {
+    size_t before_bytes = c->frame.size_bytes;
+    size_t allowed_bytes = budget_allowance(&c->share, c->now_ms);
+    if (allowed_bytes == 0) return false;
+    size_t end_bytes = min_u64(c->frame.capacity, before_bytes + allowed_bytes);
+    bool has_moved = read_into(c, c->frame.data, end_bytes, &c->frame.size_bytes);
+    budget_add(&c->share, c->frame.size_bytes - before_bytes, c->now_ms);
+    return has_moved;
+}
+
 bool frames_read(struct connection *c, bool is_wanted) {
     if (c->has_ended || frames_is_complete(c)) return false;
     if (c->n_size < SIZE_BYTES) return read_into(c, c->size, SIZE_BYTES, &c->n_size);
-    if (!c->frame.data && frame_bytes(c) > FRAMES_SMALL_BYTES) {
+    if (!c->frame.data && frame_bytes(c) > SMALL_BYTES) {
         if (!is_wanted) return false;
-        if (frame_bytes(c) > FRAMES_MAX_BYTES || !has_credentials(c)) {
+        if (frame_bytes(c) > BUDGET_LARGEST_BYTES || !has_credentials(c)) {
             drop_large(c);
             return true;
         }
-        if (gate_ticket_waits(&c->frame_ticket, &c->port->frames)) return false;
+        if (!is_large(frame_bytes(c)) && gate_ticket_waits(&c->frame_ticket, &c->port->frames))
+            return false;
+        budget_end(&c->share);
+        budget_begin(&c->port->budget, &c->share, frame_bytes(c), c->now_ms);
     }
     if (!c->frame.data) c->moved_ms = c->frame_ms = c->now_ms;
     if (c->frame.size_bytes == c->frame.capacity && !grow_frame(c)) {
         connection_drop(c, "out of memory for a request");
         return true;
     }
-    return frames_is_complete(c) ||
-           read_into(c, c->frame.data, c->frame.capacity, &c->frame.size_bytes);
+    if (frames_is_complete(c)) return true;
+    if (next_has_share(c)) return read_counted(c);
+    return read_into(c, c->frame.data, c->frame.capacity, &c->frame.size_bytes);
 }
+
+/* ---- Writing */
 
 bool frames_write(struct connection *c) {
     struct byte_stream *stream = c->stream;
@@ -168,21 +239,25 @@ static void set_share(struct gate *gate, size_t *share_bytes, size_t size_bytes)
 uint64_t frames_count(struct connection *c) {
     const struct request *r = c->newest;
     bool is_queued = frames_is_complete(c) && c->out.size_bytes == 0; /* the client is not late */
-    bool is_fresh = !is_queued && c->frame.size_bytes > 0 && c->now_ms < c->frame_ms + CLAIM_MS;
-    size_t gate_bytes = r && (r->api->flags & API_OVERLAPS) ? r->frame.size_bytes : 0;
+    bool is_gated = c->frame.size_bytes > 0 && !is_large(frame_bytes(c));
+    bool is_fresh = is_gated && !is_queued && c->now_ms < c->frame_ms + CLAIM_MS;
+    bool produces = r && (r->api->flags & API_OVERLAPS);
+    size_t gate_bytes = produces && !r->is_large ? r->frame.size_bytes : 0;
+    size_t arena_bytes = produces && r->is_large ? r->arena.size_bytes : 0;
+    size_t own_bytes = arena_bytes + (newest_has_share(c) ? r->frame.size_bytes : gate_bytes);
     size_t held_bytes = c->out.size_bytes, read_bytes = 0;
+    end_unused_share(c);
     if (r && c->request_bytes > PORT_FREE_BYTES) {
         read_bytes = r->awaits_index ? r->counted_bytes : 0;
         held_bytes +=
-            c->request_bytes - min_u64(c->request_bytes, gate_bytes + read_bytes + r->parked_bytes);
+            c->request_bytes - min_u64(c->request_bytes, own_bytes + read_bytes + r->parked_bytes);
     }
-    if (!is_queued)
-        held_bytes += c->frame.size_bytes;
-    else if (frame_bytes(c) > FRAMES_SMALL_BYTES)
-        gate_bytes += c->frame.size_bytes;
+    if (!is_queued && !next_has_share(c)) held_bytes += c->frame.size_bytes;
+    if (is_queued && is_gated && next_has_share(c)) gate_bytes += c->frame.size_bytes;
     if (is_fresh) gate_bytes += min_u64(frame_bytes(c), CLAIM_TIMES * c->frame.size_bytes);
     if (c->is_over) gate_bytes = held_bytes = read_bytes = 0;
     set_share(&c->port->frames, &c->gate_bytes, gate_bytes);
+    set_share(&c->port->arenas, &c->arena_bytes, c->is_over ? 0 : arena_bytes);
     set_share(&c->port->reads, &c->read_bytes, read_bytes);
     size_t before_bytes = atomic_exchange(&c->held_bytes, held_bytes);
     (void)atomic_fetch_add(&c->port->held_bytes, held_bytes - before_bytes);
