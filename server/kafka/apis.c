@@ -52,6 +52,7 @@ static const struct api apis[] = {
     API("DeleteGroups", 42, 2, 1, API_BY_GRPC, delete_groups),
     API("ElectLeaders", 43, 2, -1, 0, elect_leaders),
     API("IncrementalAlterConfigs", 44, 1, 0, API_BY_GRPC, incremental_alter_configs),
+    API("AlterPartitionReassignments", 45, 1, -1, 0, alter_partition_reassignments),
     API("ListPartitionReassignments", 46, 0, -1, 0, list_partition_reassignments),
     API("OffsetDelete", 47, 0, 0, API_BY_GRPC, offset_delete),
     API("DescribeClientQuotas", 48, 1, -1, 0, describe_client_quotas),
@@ -122,6 +123,14 @@ static bool is_librdkafka(const struct kafka_api_versions_request *in, const cha
     return fnmatch(pattern, text, 0) == 0;
 }
 
+/* Terraform's provider deletes a topic to change its replication factor, unless some broker offers
+ * these two APIs. If it then meets a leader without them, it only fails. */
+static bool saves_topics(const struct request *r, const struct api *api) {
+    return (api->begin == alter_partition_reassignments_begin ||
+            api->begin == list_partition_reassignments_begin) &&
+           slice_is(r->header.client_id, "terraform-provider-kafka");
+}
+
 /* While a member may run version 0.6, all members offer only `old_version`: some clients ask only
  * one broker. OffsetForLeaderEpoch is added, because franz-go sends it to all brokers once any
  * offers it.
@@ -135,12 +144,15 @@ enum step api_versions_begin(struct request *r) {
     if (!KAFKA_FILL(&r->arena, out->api_keys, N_APIS)) return STEP_DONE;
     const struct slice name = ((struct kafka_api_versions_request *)r->in)->client_software_name;
     r->c->is_librdkafka = is_librdkafka(r->in, "*");
-    r->c->may_be_librdkafka = name.size_bytes > 0 && !slice_is(name, "apache-kafka-java");
+    bool is_java = slice_is(name, "apache-kafka-java");
+    r->c->may_be_librdkafka = name.size_bytes > 0 && !is_java;
+    r->c->seat.needs_replica = is_java;
     /* These versions crash or spin when a topic's id changes. */
     r->c->lacks_topic_ids = is_librdkafka(r->in, "2.[4-9].*");
     out->api_keys.n = 0;
     for (const struct api *api = apis; api < apis + N_APIS; api++) {
         int64_t version = view.supports_epochs ? api->highest_version : api->old_version;
+        if (saves_topics(r, api)) version = api->highest_version;
         if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS && r->c->lacks_topic_ids)
             version = METADATA_WITHOUT_IDS;
         if (version >= 0 && (!out->error_code || api == r->api))

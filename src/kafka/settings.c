@@ -14,7 +14,10 @@
 enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* the uncompacted end of a log */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
 enum { KAFKA_BATCH_BYTES = REPLOG_MAX_VALUE_BYTES + 12 }; /* Kafka's default: every value fits */
-_Static_assert(+SETTINGS < +GIVEN_NUMBERS, "each setting has a number and a bit");
+/* The replication factor is a given text, but no setting of Kafka. Version 0.7 stores and copies
+ * every number of the list, and changes only those of its settings. */
+enum { GIVEN_FACTOR = GIVEN_NUMBERS - 1 };
+_Static_assert(+SETTINGS <= +GIVEN_FACTOR, "each setting has a number and a bit");
 
 /* ---- Texts. The value of a word is its index. */
 
@@ -309,6 +312,12 @@ enum topic_compression settings_given_codec(struct slice list) {
     return TOPIC_AS_SENT;
 }
 
+size_t settings_find_factor(struct slice list) {
+    struct given given = {0};
+    (void)given_decode(list, &given);
+    return strtoul(settings_text(given.texts[GIVEN_FACTOR]).text, NULL, 10);
+}
+
 /* ---- To logs */
 
 /* The retention of a compacted log decides when its compaction begins. A change of the lower lag
@@ -356,5 +365,8 @@ struct slice settings_given(const struct settings *s, enum log_change change,
     struct given given = {0};
     for (enum setting i = 0; i < SETTINGS; i++)
         if (settings_has(s->changed & s->own, i)) given.texts[i] = slice_of_text(s->texts[i].text);
+    char factor[24];
+    (void)snprintf(factor, sizeof factor, "%zu", s->factor);
+    if (s->factor) given.texts[GIVEN_FACTOR] = slice_of_text(factor);
     return given_encode(&given, change == LOG_CREATE ? 0 : s->changed, out);
 }

@@ -20,6 +20,7 @@ struct settings {
     uint64_t changed; /* the settings that the next LOG record sets */
     uint64_t ignored; /* the settings with an invalid edit, which version 0.6 accepted */
     unsigned n_voters, n_partitions;
+    size_t factor; /* the replication factor that the next LOG record sets; 0: none */
     uint64_t shortest_ms, longest_ms; /* of the retain_ms of the partitions; UINT64_MAX: no limit */
     int64_t values[SETTINGS];
     struct setting_text texts[SETTINGS];
@@ -39,6 +40,9 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
 void settings_add_given(struct settings *s, struct slice list);
 /* Returns the compression of a log with TOPIC_AS_SENT, from that list of its topic. */
 enum topic_compression settings_given_codec(struct slice list);
+
+/* Returns the replication factor in the given list of partition 0; 0: it has none. */
+size_t settings_find_factor(struct slice list);
 
 /* Returns the setting with that name; SETTINGS: there is none. */
 enum setting settings_find(struct slice name);

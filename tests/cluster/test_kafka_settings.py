@@ -96,7 +96,7 @@ def test_every_member_returns_the_given_settings_after_a_restart(t):
     equal(usual.keys(), KAFKA_DEFAULTS.keys(), "the names")
     equal((usual["min.insync.replicas"], broker["min.insync.replicas"],
            broker["default.replication.factor"], create(k, "one", copies=1)[0].replication_factor,
-           k.set("none", min_insync_replicas=3)), ("2", "2", "3", 3, INVALID_CONFIG), "the copies")
+           k.set("none", min_insync_replicas=3)), ("2", "2", "3", 1, INVALID_CONFIG), "the copies")
 
 
 def test_a_change_is_made_as_a_whole_or_refused(t):

@@ -1,5 +1,5 @@
-/* Requests for lists that replog does not have: ACLs, quotas, SCRAM users and reassignments. The
- * requests that would change them are not offered. */
+/* Requests for lists that replog does not have: ACLs, quotas and SCRAM users. The requests that
+ * would change them are not offered. */
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
 
@@ -16,11 +16,6 @@ enum step describe_acls_begin(struct request *r) {
 
 enum step describe_client_quotas_begin(struct request *r) {
     (void)r; /* the reply begins as an empty list */
-    return STEP_DONE;
-}
-
-enum step list_partition_reassignments_begin(struct request *r) {
-    (void)r; /* every member has every partition */
     return STEP_DONE;
 }
 

@@ -43,8 +43,14 @@ uint64_t configs_make_room(struct request *r, size_t n_topics) {
     return (UINT64_C(1) << (n_topics > MANY_TOPICS ? SETTING_MIN_COPIES + 1 : SETTINGS_USUAL)) - 1;
 }
 
+bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor) {
+    return i == SETTING_MIN_COPIES && !settings_has(s->own, i) && factor > 0 &&
+           factor < (size_t)s->values[i];
+}
+
 struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
-                          enum setting i) {
+                          enum setting i, size_t factor) {
+    if (configs_follows_factor(s, i, factor)) return request_text(r, "%zu", factor);
     return settings_has(s->own, i) ? request_text(r, "%s", s->texts[i].text)
                                    : slice_of_text(usual->texts[i].text);
 }

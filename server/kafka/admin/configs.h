@@ -17,9 +17,12 @@ const struct topic_log *configs_find(struct request *r, struct plan *plan, struc
 void configs_read(struct request *r, const struct topic_log *first, struct settings *s);
 /* Prepares a reply about n_topics, and returns the set of the defaults that it has room for. */
 uint64_t configs_make_room(struct request *r, size_t n_topics);
+/* Returns true for a default of min.insync.replicas above the topic's replication factor. The topic
+ * then reports that factor instead, or tools would find too few of its replicas in sync. */
+bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor);
 /* Returns the text of a setting, which lives as long as the request and `usual`. */
 struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
-                          enum setting i);
+                          enum setting i, size_t factor);
 
 /* Adds the given settings to a complete plan. Warns of their caveats, unless the request only
  * validates. */

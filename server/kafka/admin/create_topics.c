@@ -1,5 +1,5 @@
-/* CreateTopics. Every member has every partition, so placements are not used, and the replication
- * factor of each topic is the number of members. */
+/* CreateTopics. Every member has every partition, so only the size of a placement is used: as the
+ * replication factor (topics/brokers.h). */
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
@@ -11,7 +11,7 @@ struct creating {
     struct plans plans;
     const struct settings *usual;
     uint64_t listed; /* the set of the defaults in the reply */
-    int64_t n_members;
+    const struct brokers *members;
     bool validate_only;
 };
 
@@ -47,11 +47,13 @@ static bool plan_topic(struct request *r, struct plan *plan,
         return plan_refuse(r, plan, KAFKA_INVALID_REPLICATION_FACTOR,
                            "the replication factor must be positive, or -1");
     if (!take_settings(r, plan, in, &s)) return false;
+    if (in->assignments.n > 0) s.factor = in->assignments.items[0].broker_ids.n;
+    if (in->replication_factor > 0) s.factor = (size_t)in->replication_factor;
     plan->record = settings_record(&s);
     if (!plan_create(r, &x->plans, plan, 0, (size_t)n)) return false;
     configs_plan(r, plan, &s, x->validate_only);
-    if (in->replication_factor > x->n_members && !x->validate_only)
-        configs_warn(r, plan, "replication.factor", "each member keeps one copy: add members");
+    if (s.factor > x->members->n_voters && !x->validate_only)
+        configs_warn(r, plan, "replication.factor", "each voter keeps one copy: add members");
     return true;
 }
 
@@ -68,7 +70,8 @@ static void describe(struct request *r, const struct plan *plan, struct kafka_cr
         settings_add_given(&s, plan->last.given);
     }
     out->num_partitions = (int64_t)plan->end;
-    out->replication_factor = x->n_members;
+    size_t factor = first ? topics_factor(first) : settings_find_factor(plan->last.given);
+    out->replication_factor = (int64_t)brokers_replicas(x->members, factor).replica_nodes.n;
     if (!KAFKA_FILL(&r->arena, out->configs, (size_t)__builtin_popcountll(s.own | x->listed)))
         return;
     struct kafka_created_config *next = out->configs.items;
@@ -76,7 +79,7 @@ static void describe(struct request *r, const struct plan *plan, struct kafka_cr
         if (settings_has(s.own | x->listed, i))
             *next++ = (struct kafka_created_config){
                 .name = slice_of_text(setting_rows[i].name),
-                .value = configs_text(r, &s, x->usual, i),
+                .value = configs_text(r, &s, x->usual, i, factor),
                 .config_source = settings_has(s.own, i) ? SOURCE_TOPIC : SOURCE_DEFAULT};
 }
 
@@ -107,7 +110,7 @@ static enum step create_topics(struct request *r) {
     struct creating *x = r->state = REQUEST_NEW(r, struct creating);
     if (!members || !x || !(x->usual = configs_default(r))) return STEP_DONE;
     x->listed = configs_make_room(r, in->topics.n);
-    x->n_members = (int64_t)members->n_all;
+    x->members = members;
     x->validate_only = in->validate_only;
     struct plans *plans = &x->plans;
     if (!KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;

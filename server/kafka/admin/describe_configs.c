@@ -13,7 +13,7 @@ struct describing {
     struct request *r;
     const struct settings *usual;
     uint64_t listed; /* the set of the defaults that a topic reports unasked */
-    size_t n_members, n_partitions;
+    size_t n_voters, n_partitions;
     struct kafka_synonym *defaults; /* for each setting; all topics share them */
     /* The unused rest of an array that several resources share. */
     struct kafka_described_config *room;
@@ -50,18 +50,21 @@ static void describe_topic(struct describing *x, struct plan *plan) {
     if (!first) return;
     struct settings s = *x->usual;
     configs_read(x->r, first, &s);
+    size_t factor = topics_factor(first);
     for (enum setting i = 0; i < SETTINGS; i++) {
         const struct setting_row *row = &setting_rows[i];
         bool is_own = settings_has(s.own, i),
              is_asked = x->in->configuration_keys.n && i < SETTINGS_USUAL;
         if (!(is_own || is_asked || settings_has(x->listed, i)) || !is_wanted(x->in, row->name))
             continue;
+        bool differs = is_own || configs_follows_factor(&s, i, factor);
         struct kafka_synonym *chain =
-            is_own ? kafka_allocate(&x->r->arena, 2, sizeof *chain) : &x->defaults[i];
+            differs ? kafka_allocate(&x->r->arena, 2, sizeof *chain) : &x->defaults[i];
         if (!chain) return;
-        if (is_own) {
+        if (differs) {
             chain[0] = (struct kafka_synonym){slice_of_text(row->name),
-                                              configs_text(x->r, &s, x->usual, i), SOURCE_TOPIC};
+                                              configs_text(x->r, &s, x->usual, i, factor),
+                                              is_own ? SOURCE_TOPIC : SOURCE_DEFAULT};
             chain[1] = x->defaults[i];
         }
         add(x, row->name, row->type, chain, (size_t)is_own + (row->broker_name != NULL));
@@ -91,8 +94,8 @@ static void describe_broker(struct describing *x) {
     add_fixed(x, "auto.create.topics.enable", AS_BOOLEAN, "true");
     add_fixed(x, "delete.topic.enable", AS_BOOLEAN, "true");
     add_fixed(x, "inter.broker.protocol.version", AS_STRING, "3.3-IV3"); /* see apis.c */
-    add_number(x, "default.replication.factor", (int64_t)x->n_members);
-    add_number(x, "offsets.topic.replication.factor", (int64_t)x->n_members);
+    add_number(x, "default.replication.factor", (int64_t)x->n_voters);
+    add_number(x, "offsets.topic.replication.factor", (int64_t)x->n_voters);
     add_number(x, "num.partitions", 1);
     add_number(x, "log.retention.hours", x->usual->values[SETTING_RETAIN_MS] / 3600000);
     add_number(x, "offsets.retention.minutes", INT64_C(60) * GROUPS_MAX_IDLE_HOURS);
@@ -137,7 +140,7 @@ static enum step describe_all(struct request *r) {
     if (!members || !x.usual || !x.defaults ||
         !KAFKA_FILL(&r->arena, out->results, in->resources.n))
         return STEP_DONE;
-    x.n_members = members->n_all;
+    x.n_voters = members->n_voters;
     for (enum setting i = 0; i < SETTINGS; i++) {
         const char *name = setting_rows[i].broker_name;
         x.defaults[i] = (struct kafka_synonym){

@@ -7,7 +7,7 @@
 step_fn metadata_begin, find_coordinator_begin;
 step_fn describe_cluster_begin, describe_quorum_begin, describe_log_dirs_begin, elect_leaders_begin;
 step_fn describe_acls_begin, describe_client_quotas_begin, describe_user_scram_credentials_begin;
-step_fn list_partition_reassignments_begin;
+step_fn alter_partition_reassignments_begin, list_partition_reassignments_begin;
 
 step_fn create_topics_begin, create_partitions_begin, delete_topics_begin;
 step_fn describe_configs_begin, alter_configs_begin, incremental_alter_configs_begin;

@@ -22,6 +22,7 @@ static void describe(struct request *r, struct brokers *m, const struct topic_lo
         rights_operations(r, in->include_topic_authorized_operations, RESOURCE_TOPIC, out->name);
     if (!KAFKA_FILL(&r->arena, out->partitions, topics_count_partitions(first))) return;
     bool is_copying = topics_is_copying(r->topics, out->name);
+    const struct kafka_metadata_partition replicas = brokers_replicas(m, topics_factor(first));
     for (size_t i = 0; i < out->partitions.n; i++) {
         const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
         int64_t leader = log && !is_copying ? m->leader : -1;
@@ -30,9 +31,9 @@ static void describe(struct request *r, struct brokers *m, const struct topic_lo
             .partition_index = (int64_t)i,
             .leader_id = leader,
             .leader_epoch = log ? epochs_at(&log->epochs, r->epoch_term) : -1,
-            .replica_nodes = {m->all, m->n_all},
-            .isr_nodes = {m->connected, m->n_connected},
-            .offline_replicas = {m->offline, m->n_offline}};
+            .replica_nodes = replicas.replica_nodes,
+            .isr_nodes = replicas.isr_nodes,
+            .offline_replicas = replicas.offline_replicas};
     }
     r->c->work_bytes += 256 * out->partitions.n;
 }

@@ -84,16 +84,41 @@ static bool is_wanted(const struct request *r, const struct site *site) {
     return r->version >= FIRST_VERSION && (site->spreads_reads || is_near(r, site));
 }
 
+/* Returns the replicas that Metadata lists for all these partitions. The copy of the logs may be
+ * old or missing. Then the consumer may return, which is_bouncing handles. */
+static struct kafka_metadata_partition common_replicas(struct request *r, struct partitions list) {
+    const struct brokers *m = brokers_list(r);
+    struct topics *topics = topics_acquire(r->c->port, 0);
+    size_t lowest = SIZE_MAX;
+    for (size_t i = 0; topics && i < list.n; i++) {
+        const struct partition *p = partitions_at(list, i);
+        if (p->error || (i > 0 && slice_compare(p->topic, partitions_at(list, i - 1)->topic) == 0))
+            continue;
+        const struct topic_log *first = topics_find(topics, p->topic);
+        size_t factor = first ? topics_factor(first) : 0;
+        if (factor) lowest = min_u64(lowest, factor);
+    }
+    topics_release(topics);
+    return m ? brokers_replicas(m, lowest) : (struct kafka_metadata_partition){0};
+}
+
 /* Lists the fit members of the consumer's rack. Without any, lists those that share the reads. */
-static size_t list_candidates(const struct request *r, struct candidate out[RAFT_MAX_MEMBERS]) {
+static size_t list_candidates(struct request *r, struct partitions list,
+                              struct candidate out[RAFT_MAX_MEMBERS]) {
     struct replica_view view;
     char host[OPTIONS_ADDRESS_BYTES];
     bool needs_rack = !r->s->options.site.spreads_reads;
     size_t n = 0;
     if (needs_rack && (rack_of(r).size_bytes == 0 || is_near(r, &r->s->options.site))) return 0;
     replica_view(r->s->replica, &view);
+    bool needs_replica = r->c->seat.needs_replica;
+    const struct kafka_metadata_partition listed =
+        needs_replica ? common_replicas(r, list) : (struct kafka_metadata_partition){0};
     for (const struct replica_member *m = view.peers; m < view.peers + view.n_peers; m++) {
         if (!m->read_offer && m->id != view.self) continue;
+        if (needs_replica &&
+            !brokers_has(listed.isr_nodes.items, listed.isr_nodes.n, (int64_t)m->id))
+            continue;
         if (!brokers_find_address(r, m->incarnation, host, &(uint16_t){0})) continue;
         const struct site site = replica_site(r->s->replica, m->incarnation);
         if (!needs_rack && is_near(r, &site)) {
@@ -151,7 +176,7 @@ uint64_t steering_choose(struct request *r, struct partitions list) {
     struct seat *seat = &r->c->seat;
     uint64_t self = r->s->options.id, now_ms = r->c->now_ms;
     bool may_move = r->version >= FIRST_VERSION && now_ms >= seat->stays_until_ms;
-    size_t n = may_move ? list_candidates(r, all) : 0;
+    size_t n = may_move ? list_candidates(r, list, all) : 0;
     if (n > 0) balance(r, all, n);
     if (n > 0 && seat->member != self) {
         if (!is_bouncing(seat, list, now_ms)) return seat->member;

@@ -27,20 +27,30 @@ bool brokers_find_address(const struct request *r, uint64_t incarnation,
     return address && options_split_address(address, host, port);
 }
 
+bool brokers_has(const struct kafka_int32 *ids, size_t n, int64_t id) {
+    for (size_t i = 0; i < n; i++)
+        if (ids[i].value == id) return true;
+    return false;
+}
+
+static void add_voter(struct brokers *m, int64_t id, bool is_connected) {
+    size_t at = is_connected ? m->n_connected++ : m->n_voters;
+    memmove(&m->voters[at + 1], &m->voters[at], (m->n_voters++ - at) * sizeof *m->voters);
+    m->voters[at].value = id;
+}
+
 static void add_member(struct request *r, struct brokers *m, const struct replica_view *view,
                        const struct replica_member *member) {
     char host[OPTIONS_ADDRESS_BYTES];
     uint16_t port;
     int64_t id = (int64_t)member->id;
-    for (size_t i = 0; i < m->n_all; i++)
-        if (m->all[i].value == id) return; /* the member is being replaced */
+    if (brokers_has(m->members, m->n_members, id)) return; /* the member is being replaced */
     if (member->id > INT32_MAX) return;
-    m->all[m->n_all++].value = id;
+    m->members[m->n_members++].value = id;
     bool serves = can_serve(view, member);
-    if (serves)
-        m->connected[m->n_connected++].value = id;
-    else
-        m->offline[m->n_offline++].value = id;
+    const struct config_member *listed = config_find(&view->config, member->id);
+    if ((listed && config_votes(listed)) || member->incarnation == view->leader_incarnation)
+        add_voter(m, id, serves);
     if (!serves && (member->online || member->silence_ms >= STAYS_LISTED_MS)) return;
     if (!brokers_find_address(r, member->incarnation, host, &port)) return;
     const struct site site = replica_site(r->s->replica, member->incarnation);
@@ -62,6 +72,15 @@ struct brokers *brokers_list(struct request *r) {
             add_member(r, m, &view, &view.peers[i]);
     for (unsigned i = 0; i < view.n_peers; i++) add_member(r, m, &view, &view.peers[i]);
     return m;
+}
+
+struct kafka_metadata_partition brokers_replicas(const struct brokers *m, size_t factor) {
+    struct kafka_int32 *ids = (struct kafka_int32 *)m->voters;
+    size_t n = factor ? min_u64(factor, m->n_voters) : m->n_voters;
+    size_t n_in_sync = min_u64(n, m->n_connected);
+    return (struct kafka_metadata_partition){.replica_nodes = {ids, n},
+                                             .isr_nodes = {ids, n_in_sync},
+                                             .offline_replicas = {ids + n_in_sync, n - n_in_sync}};
 }
 
 /* The copy of the logs may be old. Then the epoch is too low, and the client asks for Metadata. */

@@ -1,5 +1,6 @@
 /* brokers.h: the members as Kafka's clients see them. The leader of the cluster leads every
- * partition, and all members are its replicas. */
+ * partition, and every member stores it. Only voters count as its replicas, and only as many as the
+ * topic's replication factor: tools such as Terraform compare that number with their own. */
 #ifndef SERVER_KAFKA_TOPICS_BROKERS_H
 #define SERVER_KAFKA_TOPICS_BROKERS_H
 
@@ -8,9 +9,9 @@
 struct brokers {
     /* The members with the client's listener that are connected, or were until seconds ago. */
     struct kafka_broker brokers[CONFIG_MAX_MEMBERS];
-    struct kafka_int32 all[CONFIG_MAX_MEMBERS], connected[CONFIG_MAX_MEMBERS];
-    struct kafka_int32 offline[CONFIG_MAX_MEMBERS];
-    size_t n_brokers, n_all, n_connected, n_offline;
+    struct kafka_int32 members[CONFIG_MAX_MEMBERS]; /* also learners */
+    struct kafka_int32 voters[CONFIG_MAX_MEMBERS];  /* the n_connected ones first */
+    size_t n_brokers, n_members, n_voters, n_connected;
     int64_t leader; /* -1: unknown, or without that listener. Otherwise first in each list */
     uint64_t term;
     struct slice cluster_id;
@@ -20,6 +21,10 @@ bool brokers_find_address(const struct request *r, uint64_t incarnation,
                           char host[OPTIONS_ADDRESS_BYTES], uint16_t *port);
 /* Returns the members as of now; NULL if the arena has failed. */
 struct brokers *brokers_list(struct request *r);
+/* Returns a partition with only its three lists of replicas, which point into `m`. With the factor
+ * 0, all voters are replicas. */
+struct kafka_metadata_partition brokers_replicas(const struct brokers *m, size_t factor);
+bool brokers_has(const struct kafka_int32 *ids, size_t n, int64_t id);
 
 /* Returns the leader of a partition and its epoch, for NOT_LEADER or FENCED_LEADER_EPOCH (KIP-951);
  * NULL if either is unknown. *brokers is NULL at first, and serves the whole request. */

@@ -2,6 +2,7 @@
 #ifndef SERVER_KAFKA_TOPICS_TOPICS_H
 #define SERVER_KAFKA_TOPICS_TOPICS_H
 
+#include "kafka/settings.h"
 #include "kafka/topic_id.h"
 #include "record/topic_names.h"
 #include "server/kafka/connections/state.h"
@@ -44,6 +45,10 @@ static inline struct kafka_uuid topics_id(const struct topic_log *first) {
 }
 static inline size_t topics_count_partitions(const struct topic_log *first) {
     return first->topic[TOPIC_LAST_PARTITION] + 1;
+}
+/* Returns the replication factor that was declared for a topic; 0: none. */
+static inline size_t topics_factor(const struct topic_log *first) {
+    return first->given ? settings_find_factor(given_list(first->given)) : 0;
 }
 
 #endif

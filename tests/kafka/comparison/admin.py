@@ -1,7 +1,8 @@
 """Sequences that change topics and their settings, and the questions of tools."""
 
 from comparison.pair import TIMEOUT_MS
-from comparison.sequence import Sequence, configs, deal, new_topic, one_of, some_of, topics_of
+from comparison.sequence import (ODD_PLACES, Sequence, configs, deal, new_topic, one_of, some_of,
+                                 topics_of)
 from kafka_wire import TOPIC
 
 BROKER, CLIENT_METRICS, GROUP = 4, 16, 32  # types of resources
@@ -51,7 +52,8 @@ class Topics(Sequence):
     n_steps, odd_share = 30, 0.5
 
     def steps(self):
-        return [self.create, self.create, self.delete, self.grow, self.describe, self.describe]
+        return [self.create, self.create, self.delete, self.grow, self.reassign, self.describe,
+                self.describe]
 
     def create(self):
         case, odd = self.case("CreateTopics", ODD_NAMES | {
@@ -89,6 +91,16 @@ class Topics(Sequence):
             "too many assigned": {"assignments": [{"broker_ids": [1]}] * 2}})
         self.ask("CreatePartitions", case, timeout_ms=TIMEOUT_MS, validate_only=one_of(0, 0, 1),
                  topics=listed(case, {"name": name, "count": n + 1} | odd))
+
+    def reassign(self):
+        lists = {"no replicas": [], "replica twice": [1, 1], "unknown broker": [7],
+                 "two replicas": [1, 2], "cancel": None}
+        name = one_of(*NAMES)
+        case, odd = self.case("AlterPartitionReassignments", ODD_PLACES | lists)
+        places = [(name, 0), odd] if case in ODD_PLACES else [(name, 0)]
+        self.ask("AlterPartitionReassignments", case, timeout_ms=TIMEOUT_MS,
+                 allow_replication_factor_change=one_of(0, 1),
+                 topics=topics_of(places, lambda _: {"replicas": lists.get(case, [1])}))
 
     def describe(self):
         version, creates = self.version("Metadata"), one_of(0, 0, 1)
