@@ -12,6 +12,7 @@
 #include "rpc/transport.h"
 #include "server/call/access.h"
 #include "server/kafka/connections/api_stats.h"
+#include "server/kafka/connections/budget.h"
 #include "server/methods/gate.h"
 #include "server/methods/pace.h"
 #include "wire/carried.h"
@@ -89,6 +90,7 @@ struct request {
     atomic_uint n_awaited;     /* answers of other threads; lowered under the connection's lock */
     bool needs_answers;        /* `step` is not called while any are awaited */
     bool is_submitted;         /* the request only waits for its answers */
+    bool is_large;             /* its frame was above BUDGET_ORDINARY_BYTES */
     bool has_no_reply;
     struct slice group;                  /* for logged refusals; coordinator_permit sets it */
     struct indexing *indexing;           /* partitions.c */
@@ -119,6 +121,7 @@ struct seat {
     } probe; /* a partition that the leader has sent away, and its returns without progress */
     uint64_t stays_until_ms; /* the leader serves the consumer itself until then */
     bool was_redirected;     /* its last reply has named a preferred replica */
+    bool needs_replica;      /* like Java, it reads only at the replicas that Metadata lists */
 };
 
 enum farewell { FAREWELL_NONE, FAREWELL_NO_OFFER, FAREWELL_SENDS_BACK };
@@ -171,8 +174,9 @@ struct connection {
 
     uint8_t size[4]; /* of the next frame */
     size_t n_size;
-    struct buffer frame; /* the part of the next frame that has arrived */
-    uint64_t frame_ms;   /* when its first bytes were read */
+    struct buffer frame;       /* the part of the next frame that has arrived */
+    uint64_t frame_ms;         /* when its first bytes were read */
+    struct budget_share share; /* of `frame`, and then of the frame of `newest` */
     struct buffer out;
     size_t sent_bytes; /* of `out` */
     STAILQ_HEAD(, request) requests;
@@ -181,6 +185,7 @@ struct connection {
     unsigned n_refusals; /* calls of request_log_refusal since the last end of a request */
     size_t gate_bytes;   /* its part of the port's gate `frames` */
     size_t read_bytes;   /* its part of the port's gate `reads` */
+    size_t arena_bytes;  /* its part of the port's gate `arenas` */
     uint64_t muted_ms;   /* until then, no request is read or begun */
     struct gate_ticket frame_ticket, request_ticket;
 
@@ -237,7 +242,9 @@ struct kafka_port {
     /* Limit the bytes of requests that are arriving or wait for the log, the partitions that a turn
      * of the loop looks up, and the LOG records in flight. */
     struct gate frames, lookups, changes;
-    struct gate reads; /* limits the memory of large requests with awaits_index */
+    struct budget budget;
+    struct gate arenas; /* limits the memory that large Produce requests need for their batches */
+    struct gate reads;  /* limits the memory of large requests with awaits_index */
 
     struct mutex lock; /* guards the next four fields; taken before that of a connection */
     TAILQ_HEAD(, connection) connections;
