@@ -318,6 +318,17 @@ size_t settings_find_factor(struct slice list) {
     return strtoul(settings_text(given.texts[GIVEN_FACTOR]).text, NULL, 10);
 }
 
+struct slice settings_to_copy(struct slice source, struct slice target,
+                              uint8_t out[GIVEN_MAX_BYTES]) {
+    struct given copied = {0}, own = {0};
+    (void)given_decode(source, &copied);
+    (void)given_decode(target, &own);
+    for (unsigned number = 0; number < GIVEN_FACTOR; number++)
+        if (own.texts[number].data) return (struct slice){0};
+    if (own.texts[GIVEN_FACTOR].data) copied.texts[GIVEN_FACTOR] = (struct slice){0};
+    return given_encode(&copied, 0, out);
+}
+
 /* ---- To logs */
 
 /* The retention of a compacted log decides when its compaction begins. A change of the lower lag

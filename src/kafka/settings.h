@@ -43,6 +43,10 @@ enum topic_compression settings_given_codec(struct slice list);
 
 /* Returns the replication factor in the given list of partition 0; 0: it has none. */
 size_t settings_find_factor(struct slice list);
+/* Returns the part of a given list that a copy takes over, in `out`. It is empty if the target has
+ * settings of its own. The target also keeps its own replication factor. */
+struct slice settings_to_copy(struct slice source, struct slice target,
+                              uint8_t out[GIVEN_MAX_BYTES]);
 
 /* Returns the setting with that name; SETTINGS: there is none. */
 enum setting settings_find(struct slice name);
