@@ -112,6 +112,16 @@ def test_a_learner_is_no_replica_and_a_new_voter_changes_no_declared_factor(t):
     equal((apply(k, "f-1", 1), factors(k)["f-1"]), (0, 1), "a topic that had no factor")
 
 
+def test_a_copy_takes_the_factor_unless_it_has_its_own(t):
+    c = kafka_cluster(t, 3)
+    create(k := connect(c), "a", 2, 1, configs=[{"name": "segment.ms", "value": "5"}])
+    create(k, "existing", 1, 1)
+    for name in ("new", "existing"):
+        c.cli("log", "copy", name, "--from", c.endpoints, "--from-log", "a").ok()
+        equal(connect(c).settings(name)[1], {"segment.ms": "5"}, f"the settings of {name}")
+    equal(factors(connect(c)), {"a": 2, "new": 2, "existing": 1}, "the factors")
+
+
 def test_an_impossible_reassignment_changes_nothing(t):
     c = kafka_cluster(t, 3, calm=True)
     k, wrong = connect(c), WRONG_REPLICAS

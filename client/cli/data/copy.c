@@ -25,6 +25,7 @@
 #include "client/lib/batch.h"
 #include "client/lib/halt.h"
 #include "client/lib/probe.h"
+#include "kafka/settings.h"
 #include "replog/logs.h"
 
 enum {
@@ -614,9 +615,11 @@ static replog_status copy_given(const struct copy *c, replog_error *err) {
     struct buffer given = {0}, found = {0};
     replog_status status = client_find_given(c->source, c->from_log, &given, err);
     if (!status && given.size_bytes) status = client_find_given(c->target, c->name, &found, err);
-    if (!status && given.size_bytes && !found.size_bytes) {
-        status = client_set_partition(c->target, &c->found, c->found_topic,
-                                      (struct slice){given.data, given.size_bytes}, err);
+    uint8_t bytes[GIVEN_MAX_BYTES];
+    const struct slice list = settings_to_copy((struct slice){given.data, given.size_bytes},
+                                               (struct slice){found.data, found.size_bytes}, bytes);
+    if (!status && list.size_bytes) {
+        status = client_set_partition(c->target, &c->found, c->found_topic, list, err);
         if (!status) status = client_find_given(c->target, c->name, &found, err);
         if (!status && !found.size_bytes)
             status = error_set(err, REPLOG_FAILED_PRECONDITION,
