@@ -185,7 +185,7 @@ def test_ids_and_lists_reveal_no_foreign_topic(t):
     ann = shop.connect("ann")
     equal(listed(ann, TOPIC), ["own", "seen"], "the topics")
     equal(delete(ann, *((None, i) for i in ids)),
-          list(zip((None, "seen", "own"), ids, (DENIED, DENIED, 0))), "the deletions")
+          list(zip((None, "seen", "own"), ids, (UNKNOWN_ID, DENIED, 0))), "the deletions")
     equal([(r.error_code, values(r).get("consumer.session.timeout.ms"))
            for r in describe(ann, "seen", "secret", kind=GROUP)],
           [(0, "45000"), (GROUP_DENIED, None)], "the groups")
