@@ -15,8 +15,11 @@ export interface JobBatch extends ReadonlyArray<Job> {
    * Finishes the jobs, except those that the program has seen lost. Releases those whose release
    * was refused. The same call leases the next batch.
    *
-   * After a loop that has ended early, its present job and the later ones return. Loops over a
-   * copy, such as `[...batch]`, are not visible: call `giveBack` after leaving one, or use `run`.
+   * Use `run` with `batch` instead, or end each job singly. For other jobs, this method has to
+   * guess from the program's accesses whether they have run, and warns once on stderr. It finishes
+   * the jobs that the program has gone past, or all if it has accessed none. After a loop that has
+   * ended early, its present job and the later ones return. The guess errs both ways: it misses a
+   * `break` from a loop over a copy, and takes `const [job] = batch` for one.
    */
   done(): Promise<void>;
   /** Works like {@link Job.fail} for each job. */

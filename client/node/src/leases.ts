@@ -105,6 +105,8 @@ export class Leases {
   readonly all: HeldLease[];
   /** True if jobs that are not reached count as unused, as after a loop over the batch. */
   returnsUnreached = false;
+  /** Is called when a job returns for that reason. */
+  onUnreached?: () => void;
   readonly #periodMs: number;
   readonly #waiters = new Waiters();
   #timer?: NodeJS.Timeout;
@@ -200,6 +202,7 @@ export class Leases {
   async #sendAll(leases: HeldLease[], ending: Ending): Promise<void> {
     const ends = leases.map((lease): HeldEnd => [lease, lease.ending
       ?? (this.#isUnused(lease) ? UNUSED : ending === DONE ? lease.instead ?? DONE : ending)]);
+    if (leases.some((lease) => !lease.ending && this.#isUnused(lease))) this.onUnreached?.();
     const persists = ends.some(([, own]) => own === DONE) ? this.taker.persists : undefined;
     if (ends.length) await this.#send(ends, { persists });
   }

@@ -6,6 +6,21 @@ const LEFT_EARLY: Ending = {
   reason: "its batch was left before the end of any job: call job.done(), or use log.run",
 };
 
+let hasWarned = false;
+
+/** Warns once. Programs may turn the warnings of `process` into errors, so it prints a line. */
+function warnOfGuess({ taker: { queue: { consumer, log } } }: Leases): void {
+  if (hasWarned) return;
+  hasWarned = true;
+  try {
+    console.warn(`replog: a loop over batches of consumer ${consumer}${log ? ` of log ${log}` : ""}`
+      + " lets the library guess which jobs have run, so jobs may be lost or run again: use the "
+      + "runner, log.run(consumer, handler, { batch: N }), or end each job yourself");
+  } catch {
+    // the program has replaced `console`
+  }
+}
+
 /** A job has run if the program has taken it out, and has not broken off at it or before it. */
 export class Progress {
   readonly #taken = new Set<HeldLease>(); // since a loop last ended at its first job
@@ -15,7 +30,9 @@ export class Progress {
   #isNewestLate = false; // it was taken after a stop
 
   /** `held` returns the leases in the present order of the batch, which a program may sort. */
-  constructor(readonly leases: Leases, readonly held: () => HeldLease[]) {}
+  constructor(readonly leases: Leases, readonly held: () => HeldLease[]) {
+    leases.onUnreached = () => warnOfGuess(leases);
+  }
 
   get #isStopping(): boolean {
     return !this.leases.taker.persists();
@@ -53,6 +70,8 @@ export class Progress {
   /** Makes `done` return the jobs that the program has not gone past. */
   holdBack(): void {
     const { leases } = this, held = this.held();
+    if (held.some((l) => !(l.hasEnded || l.isEnding || l.ending || l.instead || l.isAbandoned)))
+      warnOfGuess(leases);
     if (!this.#isStopping && !held.some((lease) => lease.isReached)) return; // it is discarded
     leases.returnsUnreached = true;
     const isSample = this.#taken.size === 1 && !this.#isStopping;

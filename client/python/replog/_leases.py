@@ -8,6 +8,7 @@ import re
 import socket
 import threading
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from math import ceil, inf
 from time import monotonic
@@ -51,6 +52,7 @@ class Lease:
         self.seq: int = job.record.seq
         self.left: Ending | None = None  # the program has gone on without ending it
         self.is_reached = True  # false while a loop or a runner has not come to it
+        self.on_unreached: Callable[[], None] | None = None  # called if it returns for that reason
         self.is_cancelled = False  # its block was cancelled, by a shutdown or by a timeout
         self.wants_done = False  # the last call of the program was a plain `done`
         self.is_given_back = False  # by the worker, not by the program
@@ -65,6 +67,8 @@ class Lease:
 
     def leave(self, ending: Ending) -> None:
         """Chooses the ending that the worker sends. The first choice stays."""
+        if self.on_unreached and not (self.left or self.wants_done or self.is_reached):
+            self.on_unreached()
         self.left = self.left or (
             DONE if self.wants_done else UNUSED if not self.is_reached else
             CANCELLED if self.is_cancelled and ending is RELEASE else ending)

@@ -19,7 +19,7 @@ from ._errors import LeaseLost, ReplogError
 from ._extras import MAX_JOB_DELAY, Duration, duration_ms
 from ._io import run
 from ._leases import MAX_JOBS, Lease, Slot, check_none_lost, close_slots
-from ._progress import Progress
+from ._progress import Progress, warn_of_guess
 from ._records import decode_extras
 from ._types import Appended, HeaderPairs, last_header
 
@@ -258,6 +258,9 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
 
     def _hold_back(self, is_explicit: bool) -> None:
         """Makes the jobs that may not have run return instead of finishing."""
+        if any(not (job._lease.wants_done or job._lease.is_ended or job._is_failed
+                    or job._is_loss_seen) for job in self._all()):
+            warn_of_guess(str(self._slot))
         worked = self._progress.worked(is_explicit, not is_explicit and self._is_stop_seen())
         rest = [job for job in self._all()
                 if not (job._lease in worked or job._lease.wants_done or job._lease.is_ended)]
@@ -447,9 +450,11 @@ class JobBatch(BaseJobBatch[Job]):
     Each job may also end singly, in any thread. A `with` block treats the others like that of a
     `Job`. If leases were lost, `done` and `release` end the other jobs, and raise LeaseLost.
 
-    `done` and the block finish only jobs that the program has gone past. After a loop that ends
-    early, its present job and the later ones return. Loops over a copy, such as `list(batch)`, are
-    not visible: call `give_back` when you leave one, or use `Log.run` with `batch`.
+    Use `Log.run` with `batch` instead, or end each job singly. For other jobs, `done` and the block
+    have to guess from the program's accesses whether they have run, and the logger `replog` warns
+    once. They finish the jobs that the program has gone past, or all if it has accessed none. After
+    a loop that ends early, its present job and the later ones return. The guess errs both ways: it
+    misses a `break` from a loop over a copy, and takes `any` or `zip` for one.
     """
 
     def done(self, *, timeout: float | None = None) -> None:
