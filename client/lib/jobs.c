@@ -284,6 +284,15 @@ replog_status replog_retry_delayed_jobs(replog_client *log, const char *consumer
 replog_status replog_retry_dead_letters(replog_client *log, const char *consumer, uint64_t from_seq,
                                         uint64_t to_seq, uint32_t timeout_ms, uint64_t *n_retried,
                                         replog_error *err) {
+    char earlier_log[REPLOG_MAX_NAME_BYTES + 1];
+    return client_retry_dead_letters(log, consumer, from_seq, to_seq, timeout_ms, n_retried,
+                                     earlier_log, err);
+}
+
+replog_status client_retry_dead_letters(replog_client *log, const char *consumer, uint64_t from_seq,
+                                        uint64_t to_seq, uint32_t timeout_ms, uint64_t *n_retried,
+                                        char earlier_log[REPLOG_MAX_NAME_BYTES + 1],
+                                        replog_error *err) {
     struct letters_ask q = {.from_seq = from_seq, .to_seq = to_seq, .is_again = from_seq > 0};
     if (n_retried) *n_retried = 0;
     replog_status status = client_check_consumer_name(consumer, err);
@@ -301,5 +310,6 @@ replog_status replog_retry_dead_letters(replog_client *log, const char *consumer
         if (valid && n_retried) *n_retried += n;
         status = client_finish_reply(&reply, "RetryDeadLetters", valid, err);
     } while (!status && q.from_seq);
+    memcpy(earlier_log, q.earlier_log, sizeof q.earlier_log);
     return status;
 }

@@ -20,4 +20,11 @@ replog_status client_unary_of_new_jobs(replog_client *client, const char *method
                                        struct buffer *request, uint32_t timeout_ms,
                                        struct client_reply *reply, replog_error *err);
 
+/* Does the same as replog_retry_dead_letters. After success, earlier_log names a former dead-letter
+ * log of the consumer that may have further letters, or is empty. */
+replog_status client_retry_dead_letters(replog_client *log, const char *consumer, uint64_t from_seq,
+                                        uint64_t to_seq, uint32_t timeout_ms, uint64_t *n_retried,
+                                        char earlier_log[REPLOG_MAX_NAME_BYTES + 1],
+                                        replog_error *err);
+
 #endif

@@ -5,6 +5,7 @@
 #include "base/array.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "record/bookmark.h"
 #include "base/hash.h"
 #include "kafka/group_lag.h"
 #include "kafka/text.h"
@@ -123,7 +124,7 @@ static replog_status add_consumer(struct inventory *v, const struct log_state *s
     replog_status status = consumer_table_load_stored(table, name, e->value, err);
     const struct consumer *c = consumer_table_at(table, 0);
     v->topics.items[log->topic].consumers++;
-    if (c && !log_has_lost(s, c) &&
+    if (c && !log_has_lost(s, c) && !bookmark_has_name(c->name) &&
         c->next_seq < lower_limit(log->consumer_seq, s->end.data_seq + 1)) {
         log->consumer_seq = c->next_seq;
         log->consumer = copy_name(v, name);

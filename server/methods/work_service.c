@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "record/bookmark.h"
 #include "replica/job_reader.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
@@ -193,9 +194,10 @@ static void letters_returned(struct replica_request *request, const struct repli
     struct unary *u = (struct unary *)(void *)request;
     const struct work_request *r = request_of(u);
     const struct job_fetch *f = &letters_of(u)->fetch;
-    struct letters_ask next = {.from_seq = r->left_seq ? r->left_seq : f->next_seq,
-                               .to_seq = f->upto_seq};
+    struct letters_ask next = letters_of(u)->ask;
     struct buffer out = {0};
+    next.from_seq = r->left_seq ? r->left_seq : f->next_seq;
+    next.to_seq = f->upto_seq;
     job_records_free(f->records);
     if (unary_is_refused(u, reply)) return;
     if (next.from_seq > next.to_seq) next.from_seq = 0;
@@ -214,6 +216,7 @@ static void read_letters(struct task *task) {
     if (err.status == REPLOG_OUT_OF_RANGE) /* a repeated call begins after the dropped letters */
         (void)error_set(&err, REPLOG_UNAVAILABLE, "the dead-letter log was trimmed: retry");
     request_of(u)->letters = f->records;
+    request_of(u)->letters_log_id = f->log_id;
     request_of(u)->mark_seq = letters_of(u)->moves_mark ? f->next_seq : 0;
     u->request.done = letters_returned;
     const struct core_event event = {.type = CORE_EV_WORK, .work = request_of(u)};
@@ -222,11 +225,24 @@ static void read_letters(struct task *task) {
     unary_fail(u, &err);
 }
 
+/* Returns a log other than `present` that has records beyond the bookmark, or "". */
+static const char *find_earlier_log(const struct log_table *logs, const char *bookmark,
+                                    const struct named_log *present) {
+    const struct named_log *log;
+    for (size_t i = 0; (log = log_table_at(logs, i)); i++) {
+        const struct consumer *saved = consumer_table_find(log->consumers, bookmark);
+        if (saved && log != present &&
+            max_u64(saved->next_seq, log->state.first_seq) <= log->state.end.data_seq)
+            return log->state.name;
+    }
+    return "";
+}
+
 /* Sets *is_held if an open transaction precedes some of the letters. */
 static replog_status plan_letters(struct unary *u, const struct replica_reply *reply, bool *is_held,
                                   replog_error *err) {
     const struct log_table *logs = reply->read_index.logs;
-    const struct letters_ask *q = &letters_of(u)->ask;
+    struct letters_ask *q = &letters_of(u)->ask;
     struct job_fetch *f = &letters_of(u)->fetch;
     const struct consumer *consumer;
     replog_status status = log_table_find_shared(logs, u->log, q->consumer, &consumer, err);
@@ -237,7 +253,12 @@ static replog_status plan_letters(struct unary *u, const struct replica_reply *r
         return error_set(err, REPLOG_FAILED_PRECONDITION,
                          "consumer %s has no dead-letter log%s%s: see 'replog consumer set'",
                          q->consumer, name[0] ? " any more, which was " : "", name);
-    uint64_t from_seq = max_u64(q->from_seq, q->is_again ? 0 : consumer->letters.next_seq);
+    const struct bookmark_name bookmark = bookmark_name(u->log, q->consumer);
+    const struct consumer *saved = consumer_table_find(log->consumers, bookmark.text);
+    uint64_t mark_seq = max_u64(consumer->letters.next_seq, saved ? saved->next_seq : 0);
+    uint64_t from_seq = max_u64(q->from_seq, q->is_again ? 0 : mark_seq);
+    (void)snprintf(q->earlier_log, sizeof q->earlier_log, "%s",
+                   find_earlier_log(logs, bookmark.text, log));
     *f = (struct job_fetch){.kind = FETCH_RECORDS,
                             .log_id = log->state.id,
                             .from_seq = max_u64(from_seq, log->state.first_seq),
@@ -246,8 +267,7 @@ static replog_status plan_letters(struct unary *u, const struct replica_reply *r
     if (q->to_seq) f->upto_seq = min_u64(f->upto_seq, q->to_seq);
     if (log->state.txns.owed_seq) f->upto_seq = min_u64(f->upto_seq, log->state.txns.owed_seq);
     *is_held = log_state_cap_seq(&log->state, f->upto_seq) < f->upto_seq;
-    letters_of(u)->moves_mark =
-        !q->is_again || from_seq <= max_u64(consumer->letters.next_seq, log->state.first_seq);
+    letters_of(u)->moves_mark = !q->is_again || from_seq <= max_u64(mark_seq, log->state.first_seq);
     memcpy(f->log, name, sizeof f->log);
     return REPLOG_OK;
 }

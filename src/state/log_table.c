@@ -9,6 +9,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
+#include "record/bookmark.h"
 #include "base/hash.h"
 #include "record/given.h"
 #include "record/levels.h"
@@ -75,8 +76,10 @@ void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info 
                               .appended_bytes = s->end.bytes,
                               .consumers = (uint32_t)consumer_table_count(log->consumers)};
     memcpy(info->name, s->name, sizeof info->name);
-    for (size_t i = 0; i < info->consumers; i++)
-        info->lost_consumers += log_has_lost(s, consumer_table_at(log->consumers, i));
+    for (size_t i = 0; i < info->consumers; i++) {
+        const struct consumer *c = consumer_table_at(log->consumers, i);
+        info->lost_consumers += log_has_lost(s, c) && !bookmark_has_name(c->name);
+    }
     if (then->ms == 0) return;
     uint64_t ms = now_ms > then->ms + 1000 ? now_ms - then->ms : 1000;
     info->records_per_s = ((s->end.records - then->records) * 1000 + ms - 1) / ms;
@@ -87,7 +90,8 @@ uint64_t log_slowest_seq(const struct named_log *log) {
     const struct consumer *c;
     uint64_t seq = UINT64_MAX;
     for (size_t i = 0; (c = consumer_table_at(log->consumers, i)); i++)
-        if (c->next_seq < seq && !log_has_lost(&log->state, c)) seq = c->next_seq;
+        if (c->next_seq < seq && !log_has_lost(&log->state, c) && !bookmark_has_name(c->name))
+            seq = c->next_seq;
     return seq;
 }
 

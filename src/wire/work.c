@@ -340,16 +340,17 @@ bool letters_decode_request(const uint8_t *bytes, size_t size_bytes, struct lett
 
 void letters_encode_reply(struct buffer *out, uint64_t n_retried, const struct letters_ask *next) {
     MESSAGE_PACK(out, retry_dead_letters_reply, .retried = n_retried, .from_seq = next->from_seq,
-                 .to_seq = next->to_seq);
+                 .to_seq = next->to_seq, .earlier_log = (char *)next->earlier_log);
 }
 
 bool letters_decode_reply(const uint8_t *bytes, size_t size_bytes, uint64_t *n_retried,
                           struct letters_ask *next) {
-    struct unpacked u = {0};
+    struct unpacked u = {.accepts = name_is_valid};
     const Replog__V1__RetryDeadLettersReply *m =
         MESSAGE_UNPACK(&u, retry_dead_letters_reply, bytes, size_bytes);
     *n_retried = m->retried;
     next->from_seq = m->from_seq;
     next->to_seq = m->to_seq;
+    MESSAGE_TEXT(next->earlier_log, m->earlier_log);
     return message_finish(&u);
 }

@@ -99,6 +99,7 @@ struct letters_ask {
     char consumer[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t from_seq, to_seq;
     bool is_again;
+    char earlier_log[REPLOG_MAX_NAME_BYTES + 1]; /* only in a reply */
 };
 void letters_encode_request(struct buffer *out, const struct letters_ask *ask);
 bool letters_decode_request(const uint8_t *bytes, size_t size_bytes, struct letters_ask *ask);

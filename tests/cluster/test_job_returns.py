@@ -59,6 +59,51 @@ def test_letters_return_once_and_only_to_their_consumer(t):
             [2, 3], 20, "the metrics")
 
 
+def test_letters_return_once_to_a_consumer_that_is_created_again(t):
+    c, jobs = start(t)
+    paid, unpaid = jobs.add(2)
+    kill(jobs, 2)
+    equal((retry(c, "--to", jobs.logs.seqs("dead")[0]), jobs.finish(1)), (1, [paid]), "the first")
+    for wanted in ([unpaid], []):
+        c.cli("--log", "q", "consumer", "delete", "w").ok()
+        Jobs(jobs.logs, "q", first_seq=unpaid + 2).create(ordered=True, dead_letter="dead")
+        equal((retry(c), jobs.finish(len(wanted))), (len(wanted), wanted), "the other letter")
+    equal((retry(c, "--from", 1), jobs.finish(2)), (2, [paid, unpaid]), "on purpose again")
+    (mark,) = c.cli("--log", "dead", "consumer", "list").ok().json
+    c.cli("--log", "dead", "consumer", "seek", mark["name"], 1).fails("reserved")
+    jobs.logs("Truncate", log="dead", upto=jobs.logs.put("dead", b"k"))
+    becomes(lambda: jobs.logs.info("dead").records, 0, 20, "the records after the truncation")
+    equal(jobs.logs.info("dead").lost_consumers, 0, "the lost consumers")
+    c.cli("log", "delete", "dead").ok()
+
+
+def test_each_dead_letter_log_has_its_own_mark(t):
+    c, jobs = start(t)
+    jobs.logs.create("other")
+
+    def switch(*option):
+        c.cli("--log", "q", "consumer", "set", "w", *option).ok()
+        c[1].kill()
+        c[1].start()
+        jobs.follow(c)
+
+    paid, old = jobs.add(2)
+    kill(jobs, 2)
+    equal((retry(c, "--to", jobs.logs.seqs("dead")[0]), jobs.finish(1)), (1, [paid]), "the first")
+    switch("--dead-letter", "other")
+    new = jobs.add(1)
+    jobs.fail(1, no_retry=True)
+    becomes(lambda: jobs.logs.info("other").records, 1, 20, "the letter in the other log")
+    check("dead-letter log dead may have" in command(c, "--dead-letters").ok().text, "the warning")
+    equal(jobs.finish(1), new, "the letter of the other log")
+    switch("--no-dead-letter")
+    switch("--dead-letter", "dead")
+    equal((retry(c), jobs.finish(1)), (1, [old]), "the letter that was left")
+    switch("--dead-letter", "other")
+    result = command(c, "--dead-letters").ok()
+    equal((result.json[0]["retried"], result.text), (0, ""), "the last retry")
+
+
 def test_a_range_marks_its_letters_unless_it_leaves_some_out(t):
     c, jobs = start(t)
     records = [append(jobs, value=bytes(600_000)) for _ in range(5)]

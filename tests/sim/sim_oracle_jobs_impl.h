@@ -115,6 +115,8 @@ struct oracle_death {
     uint64_t job_seq, letter_seq;
     unsigned log;
     const struct oracle_letter *letter;
+    unsigned dead_log;
+    bool is_marked; /* as retried, by any consumer of its name */
 };
 
 struct oracle_jobs {

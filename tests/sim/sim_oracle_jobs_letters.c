@@ -66,8 +66,8 @@ void oracle_add_letter(struct oracle *o, const struct block_header *h, const uin
     o->appends[append].letter = expect_letter(o, q, job);
     struct oracle_jobs *k = o->jobs;
     k->deaths = oracle_grow(k->deaths, k->n_deaths, &k->deaths_capacity, sizeof *k->deaths);
-    k->deaths[k->n_deaths++] =
-        (struct oracle_death){job->seq, h->first_seq, q->log, o->appends[append].letter};
+    k->deaths[k->n_deaths++] = (struct oracle_death){
+        job->seq, h->first_seq, q->log, o->appends[append].letter, plan.log, false};
     q->n_uncounted++;
     oracle_end_job(o, q, job, END_REVOKED);
     oracle_add_records(o, h, bytes, append);
@@ -96,7 +96,8 @@ struct cursor oracle_decode_letters(struct cursor *c, struct job_letters *next) 
 
 static bool is_marked_now(const struct oracle_queue *q, const struct oracle_death *d,
                           const struct job_letters *next) {
-    return d->letter_seq >= q->letters.next_seq && d->letter_seq < next->next_seq;
+    return !d->is_marked && d->log == q->log && d->letter_seq < next->next_seq &&
+           strcmp(sim_log_name(d->dead_log), q->policy.dead_letter) == 0;
 }
 
 void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
@@ -114,15 +115,14 @@ void oracle_check_return(const struct oracle *o, const struct oracle_queue *q,
                     "changes after its end, but has no letter that is to be retried");
 }
 
-/* The leader may have read a letter's log before a change of the settings, or after a trim. */
+/* The leader may have read a letter's log after a trim. */
 static void check_none_is_left(const struct oracle *o, const struct oracle_queue *q,
                                const struct job_letters *next) {
     const struct oracle_log *dead =
         oracle_find_log(o, oracle_log_number(o, slice_of_text(q->policy.dead_letter)));
     for (size_t i = 0; dead && i < o->jobs->n_deaths; i++) {
         const struct oracle_death *d = &o->jobs->deaths[i];
-        if (d->log == q->log && is_marked_now(q, d, next) &&
-            d->letter_seq > max_u64(dead->lost_seq, max_u64(q->id, q->managed_seq)) &&
+        if (is_marked_now(q, d, next) && d->letter_seq > max_u64(dead->lost_seq, q->id) &&
             oracle_find_job(q, d->job_seq)->stage == STAGE_ENDED &&
             oracle_find_job(q, d->job_seq)->returned_seq < d->letter_seq)
             oracle_fail_job(o, "[dead-letter]", d->job_seq, "counts as retried, but stays ended");
@@ -140,7 +140,9 @@ void oracle_take_letters(const struct oracle *o, struct oracle_queue *q,
         q->content += *hash;
     }
     if (next->next_seq > q->letters.next_seq) check_none_is_left(o, q, next);
-    if (next->next_seq < q->letters.next_seq ||
+    for (size_t i = 0; next->next_seq > q->letters.next_seq && i < o->jobs->n_deaths; i++)
+        o->jobs->deaths[i].is_marked |= is_marked_now(q, &o->jobs->deaths[i], next);
+    if ((next->next_seq && next->next_seq < q->letters.next_seq) ||
         (q->letters.n_moved && next->n_moved < q->letters.n_moved + q->n_uncounted))
         sim_fail(o->sim, "[dead-letter] the WORK after seq %" PRIu64 " forgets letters",
                  o->end_seq);

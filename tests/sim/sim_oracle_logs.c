@@ -6,6 +6,7 @@
 
 #include "kafka/group_record.h"
 #include "record/log_record.h"
+#include "record/bookmark.h"
 #include "sim_oracle_impl.h"
 
 /* The WAL adds the header of a group to a block, padding, and a page that confirms its sync.
@@ -309,6 +310,7 @@ static void note_consumer(struct oracle *o, struct oracle_log *log, const replog
     struct consumer_record record;
     unsigned i = SIM_SHARED;
     CHECK(!consumer_record_decode((struct slice){r->value, r->value_bytes}, &record, NULL));
+    if (bookmark_has_name(record.consumer.name)) return; /* only the returns show its effect */
     while (i > 1 && strcmp(sim_log_consumer_name(i), record.consumer.name) != 0) i--;
     struct oracle_move c = oracle_log_consumer(log, i, UINT64_MAX);
     if (oracle_jobs_absorb(o, log->name, &record) || !change_consumer(o, log, &record, &c)) return;

@@ -6,6 +6,7 @@
 #include "base/visible.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
+#include "client/lib/jobs.h"
 #include "replog/jobs.h"
 
 /* Writes an age in the largest unit of which it has at least two. */
@@ -143,13 +144,19 @@ int jobs_list(struct cli *cli, const char *name) {
 int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_options o) {
     replog_error err;
     uint64_t n = 0;
-    replog_status status =
-        o.is_dead
-            ? replog_retry_dead_letters(cli->client, name, seq, o.to_seq, cli->timeout_ms, &n, &err)
-            : (o.is_delayed ? replog_retry_delayed_jobs
-                            : replog_retry_jobs)(cli->client, name, seq, cli->timeout_ms, &n, &err);
+    char earlier[REPLOG_MAX_NAME_BYTES + 1] = "";
+    replog_status status = o.is_dead
+                               ? client_retry_dead_letters(cli->client, name, seq, o.to_seq,
+                                                           cli->timeout_ms, &n, earlier, &err)
+                               : (o.is_delayed ? replog_retry_delayed_jobs : replog_retry_jobs)(
+                                     cli->client, name, seq, cli->timeout_ms, &n, &err);
     if (status && n) return cli_failedf(status, "after %" PRIu64 " jobs: %s", n, err.text);
     if (status) return cli_failed(status, err.text);
+    if (earlier[0])
+        fprintf(
+            stderr,
+            "replog: warning: the earlier dead-letter log %s may have further letters: make it the dead-letter log again with 'replog consumer set', and retry them\n",
+            earlier);
     if (n == 0 && cli->log && !o.is_dead && !o.is_delayed && !cli->json)
         fprintf(stderr, "replog: no job is parked; see also --dead-letters and --delayed\n");
     if (cli->json)

@@ -687,22 +687,26 @@ class ListSessionsRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class ListTimersReply(_message.Message):
-    __slots__ = ["next_page", "timers"]
+    __slots__ = ["next_page", "time_us", "timers"]
     NEXT_PAGE_FIELD_NUMBER: _ClassVar[int]
     TIMERS_FIELD_NUMBER: _ClassVar[int]
+    TIME_US_FIELD_NUMBER: _ClassVar[int]
     next_page: bytes
+    time_us: int
     timers: _containers.RepeatedCompositeFieldContainer[Timer]
-    def __init__(self, timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., next_page: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, timers: _Optional[_Iterable[_Union[Timer, _Mapping]]] = ..., next_page: _Optional[bytes] = ..., time_us: _Optional[int] = ...) -> None: ...
 
 class ListTimersRequest(_message.Message):
-    __slots__ = ["from_page", "limit", "log"]
+    __slots__ = ["from_page", "limit", "log", "with_content"]
     FROM_PAGE_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    WITH_CONTENT_FIELD_NUMBER: _ClassVar[int]
     from_page: bytes
     limit: int
     log: str
-    def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    with_content: bool
+    def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., with_content: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class LogInfo(_message.Message):
     __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings", "unstable_records"]
@@ -999,14 +1003,16 @@ class Record(_message.Message):
     def __init__(self, seq: _Optional[int] = ..., term: _Optional[int] = ..., op: _Optional[_Union[Op, str]] = ..., key: _Optional[bytes] = ..., value: _Optional[bytes] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., session: _Optional[int] = ..., time_us: _Optional[int] = ..., ends_batch: bool = ..., consumer: _Optional[_Union[Consumer, _Mapping]] = ..., actual_seq: _Optional[int] = ..., session_name: _Optional[str] = ..., offset: _Optional[int] = ..., headers: _Optional[_Iterable[_Union[Header, _Mapping]]] = ..., event_time_ms: _Optional[int] = ..., ttl_ms: _Optional[int] = ..., empty_key: bool = ..., null_value: bool = ...) -> None: ...
 
 class RetryDeadLettersReply(_message.Message):
-    __slots__ = ["from_seq", "retried", "to_seq"]
+    __slots__ = ["earlier_log", "from_seq", "retried", "to_seq"]
+    EARLIER_LOG_FIELD_NUMBER: _ClassVar[int]
     FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
     RETRIED_FIELD_NUMBER: _ClassVar[int]
     TO_SEQ_FIELD_NUMBER: _ClassVar[int]
+    earlier_log: str
     from_seq: int
     retried: int
     to_seq: int
-    def __init__(self, retried: _Optional[int] = ..., from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ...) -> None: ...
+    def __init__(self, retried: _Optional[int] = ..., from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., earlier_log: _Optional[str] = ...) -> None: ...
 
 class RetryDeadLettersRequest(_message.Message):
     __slots__ = ["again", "consumer", "from_seq", "log", "to_seq"]
@@ -1219,20 +1225,22 @@ class StatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class Timer(_message.Message):
-    __slots__ = ["bytes", "due_us", "key", "kind", "records", "seq"]
+    __slots__ = ["bytes", "content", "due_us", "key", "kind", "records", "seq"]
     BYTES_FIELD_NUMBER: _ClassVar[int]
+    CONTENT_FIELD_NUMBER: _ClassVar[int]
     DUE_US_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     KIND_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     SEQ_FIELD_NUMBER: _ClassVar[int]
     bytes: int
+    content: bytes
     due_us: int
     key: bytes
     kind: TimerKind
     records: int
     seq: int
-    def __init__(self, seq: _Optional[int] = ..., due_us: _Optional[int] = ..., kind: _Optional[_Union[TimerKind, str]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., key: _Optional[bytes] = ...) -> None: ...
+    def __init__(self, seq: _Optional[int] = ..., due_us: _Optional[int] = ..., kind: _Optional[_Union[TimerKind, str]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., key: _Optional[bytes] = ..., content: _Optional[bytes] = ...) -> None: ...
 
 class TruncateReply(_message.Message):
     __slots__ = ["first_seq", "held_by", "requested"]

@@ -302,6 +302,7 @@ struct work_request {
     uint64_t seq; /* the job of an operator's request; 0: all parked or delayed jobs */
     /* WORK_RETURN: successive records of the dead-letter log */
     const struct job_record *letters;
+    uint64_t letters_log_id;
     uint64_t mark_seq; /* the seq after `letters`; 0: letters before them may not be retried yet */
     bool is_again;     /* see RetryDeadLettersRequest */
     uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */

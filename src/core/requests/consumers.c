@@ -17,8 +17,10 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
+#include "core/requests/dead_letters.h"
 #include "core/requests/job_queues.h"
 #include "core/requests/reads.h"
+#include "record/bookmark.h"
 
 #define NO_ROOM "no room for the change of a consumer: retry later"
 
@@ -249,6 +251,13 @@ static bool is_possible(struct core *c, const struct core_event *event, const st
     }
     if (upgrade_gate(c, LEVEL_NAMES, "consumers", event->token, NULL, fx) != GATE_OPEN)
         return false;
+    if (s->hash && record->change != CONSUMER_DELETE && bookmark_has_name(record->consumer.name)) {
+        fx_refuse(
+            c, fx, event->token, REPLOG_INVALID_ARGUMENT,
+            "the name %.60s is reserved for the marks of retried dead letters: use another one",
+            record->consumer.name);
+        return false;
+    }
     if (event->consumer.keeps_holds && has_hold(c, s, record->consumer.name)) {
         fx_refuse(
             c, fx, event->token, REPLOG_PERMISSION_DENIED,
@@ -313,6 +322,11 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
         w.consumer.result = *s.present;
         w.consumer.result.is_given_up |= s.is_lost;
     } else {
+        replog_error err;
+        if (s.hash && s.present && dead_letters_leave(c, s.name, s.present, &record, fx, &err)) {
+            fx_refuse(c, fx, event->token, err.status, "%s", err.text);
+            return;
+        }
         if (record.consumer.next_seq && !s.hash)
             record.consumer.next_seq =
                 log_bounds_skip(core_default_bounds(c), record.consumer.next_seq);

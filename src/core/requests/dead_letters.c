@@ -9,8 +9,10 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "base/logger.h"
+#include "core/common/queries.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
+#include "record/bookmark.h"
 
 struct letter_headers {
     struct buffer bytes;
@@ -108,6 +110,78 @@ void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects 
     }
 }
 
+/* ---- Bookmarks */
+
+/* Returns the position that a bookmark has after the uncommitted records; 0: it does not exist. */
+static uint64_t bookmark_seq(const struct core *c, const struct named_log *dead, const char *name) {
+    const struct consumer *present = consumer_table_find(dead->consumers, name);
+    const struct consumer_record *record;
+    uint64_t seq = present ? present->next_seq : 0;
+    uint64_t hash = log_name_hash(slice_of_text(dead->state.name));
+    for (size_t at = 0; (record = core_next_consumer_change(c, hash, name, &at));)
+        seq = record->change == CONSUMER_DELETE ? 0 : max_u64(seq, record->consumer.next_seq);
+    return seq;
+}
+
+static bool has_room(const struct core *c, const struct named_log *dead) {
+    const struct named_log *log;
+    size_t n = 0;
+    for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++)
+        n += consumer_table_count(log->consumers);
+    return n < REPLOG_MAX_LOG_CONSUMERS && consumer_table_count(dead->consumers) < REPLOG_MAX_NAMES;
+}
+
+/* Returns false if there is no room for a further consumer. */
+static bool save_mark(struct core *c, const struct job_queue *q, const struct named_log *dead,
+                      uint64_t mark_seq, struct core_effects *fx) {
+    const struct bookmark_name name = bookmark_name(q->log_name, q->name);
+    uint64_t saved_seq = bookmark_seq(c, dead, name.text);
+    struct consumer_record record = {saved_seq ? CONSUMER_MOVE : CONSUMER_CREATE,
+                                     {.next_seq = max_u64(mark_seq, dead->state.first_seq)}};
+    if (saved_seq >= record.consumer.next_seq) return true;
+    if (!saved_seq && !has_room(c, dead)) return false;
+    memcpy(record.consumer.name, name.text, sizeof name.text);
+    CHECK_MEMORY(local_log_append_consumer(c, dead->state.name, &record, fx));
+    return true;
+}
+
+/* The records are the bookmark, a WORK record that clears the mark, and the caller's change. The
+ * higher one of mark and bookmark counts, so an election may cut off that sequence anywhere. */
+replog_status dead_letters_leave(struct core *c, const char *log, const struct consumer *present,
+                                 const struct consumer_record *record, struct core_effects *fx,
+                                 replog_error *err) {
+    const struct job_policy *wanted = &record->consumer.policy;
+    bool is_set = record->change == CONSUMER_SET && (wanted->changed & SETTING_DEAD_LETTER);
+    if (!is_set && record->change != CONSUMER_DELETE) return REPLOG_OK;
+    struct job_queue *q = job_queues_find(c, slice_of_text(log), slice_of_text(present->name));
+    if (!q) return REPLOG_OK;
+    const struct consumer *now = q->is_loaded ? &q->window.consumer : present;
+    const char *name = now->policy.dead_letter;
+    uint64_t mark_seq = now->letters.next_seq;
+    if (!q->is_loaded && (q->record_seq > raft_commit(c->raft) || (is_set && mark_seq)))
+        return error_set(err, REPLOG_UNAVAILABLE,
+                         "the leader is loading the jobs of consumer %.60s: retry", q->name);
+    if (!name[0] || (is_set && strcmp(name, wanted->dead_letter) == 0)) return REPLOG_OK;
+    /* Without a mark, the bookmark lets later retries name the log that has letters left. */
+    const struct named_log *dead = catalog_find(c, slice_of_text(name));
+    bool is_needed = dead && (mark_seq || (is_set && now->letters.n_moved));
+    /* A deletion must be possible at the limit, because it makes room. */
+    if (is_needed && !save_mark(c, q, dead, mark_seq, fx) && mark_seq) {
+        if (is_set)
+            return error_set(
+                err, REPLOG_RESOURCE_EXHAUSTED,
+                "log %.60s needs a consumer that marks its retried letters, but a limit of consumers is reached: delete one",
+                name);
+        log_problem(c->options.log, LOG_WARN, "dead_letter_mark_lost", log_text("log", log),
+                    log_text("consumer", q->name), log_text("dead_letter", name));
+    }
+    if (!is_set || !mark_seq) return REPLOG_OK;
+    job_queues_follow_level(c, q, fx);
+    q->window.consumer.letters.next_seq = 0;
+    job_queues_write(c, q, fx);
+    return REPLOG_OK;
+}
+
 /* ---- Their return */
 
 static void write_letter(struct core *c, struct job_queue *q, const struct letter *l,
@@ -141,13 +215,18 @@ static bool has_seq(const struct job_state *states, size_t n, uint64_t seq) {
 replog_status dead_letters_return(struct core *c, struct job_queue *q, struct work_request *r,
                                   struct core_effects *fx, replog_error *err) {
     struct job_window *w = &q->window;
+    const struct named_log *dead = catalog_find(c, slice_of_text(w->consumer.policy.dead_letter));
+    if (!dead || dead->state.id != r->letters_log_id)
+        return error_set(err, REPLOG_UNAVAILABLE, "the dead-letter log has changed: retry");
     uint64_t *mark = &w->consumer.letters.next_seq;
+    uint64_t from_seq =
+        max_u64(*mark, bookmark_seq(c, dead, bookmark_name(q->log_name, q->name).text));
     size_t n = 0;
     const struct job_record *record = r->letters;
     struct job_state *states = NULL;
     for (size_t capacity = 0; record; record = record->next) {
         struct letter l;
-        if ((r->is_again || record->record.seq >= *mark) && may_return(q, record, &l) &&
+        if ((r->is_again || record->record.seq >= from_seq) && may_return(q, record, &l) &&
             !has_seq(states, n, l.record.seq)) {
             if (!job_window_has_room(w, n + 1)) break;
             CHECK_MEMORY(ARRAY_GROW(states, n, capacity));
