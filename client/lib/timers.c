@@ -1,5 +1,5 @@
 /* Lists and cancels the timers of a named log. */
-#include "replog/timers.h"
+#include "client/lib/timers.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,13 +8,14 @@
 #include "client/lib/call.h"
 #include "client/lib/handle.h"
 #include "wire/request.h"
-#include "wire/timers.h"
 
 struct replog_timers {
     replog_client *log;     /* a handle of its own */
     struct blob *page;      /* NULL before the first one */
     struct pb_reader at;    /* within `page` */
     struct slice next_page; /* likewise; empty: that is the last one */
+    bool with_content;
+    struct listed_timer last;
 };
 
 static replog_status check_named(const replog_client *log, replog_error *err) {
@@ -55,7 +56,9 @@ static replog_status take_page(replog_timers *t, const struct client_reply *repl
     if (at.failed || (next.size_bytes && (!has_timers || slice_compare(next, t->next_page) == 0)))
         return client_finish_reply(reply, "ListTimers", false, err);
     blob_unref(t->page);
-    *t = (replog_timers){t->log, reply->message, first, next};
+    t->page = reply->message;
+    t->at = first;
+    t->next_page = next;
     return REPLOG_OK;
 }
 
@@ -65,6 +68,7 @@ static replog_status fetch_page(replog_timers *t, uint32_t timeout_ms, replog_er
     struct client_reply reply;
     replog_error why;
     list_timers_encode_request(&request, t->next_page, 0);
+    if (t->with_content) list_timers_ask_content(&request);
     request_encode_log(&request, name);
     replog_status status =
         client_unary_recent(t->log, "Logs/ListTimers", &request, timeout_ms, &reply, &why);
@@ -85,6 +89,7 @@ replog_status replog_timers_next(replog_timers *t, uint32_t timeout_ms, replog_t
         status = fetch_page(t, timeout_ms, err);
     }
     if (status) return status;
+    t->last = next;
     *timer = (replog_timer){.seq = next.seq,
                             .due_us = next.due_us,
                             .kind = (replog_timer_kind)next.kind,
@@ -93,6 +98,19 @@ replog_status replog_timers_next(replog_timers *t, uint32_t timeout_ms, replog_t
                             .key = next.key.data ? (const char *)next.key.data : "",
                             .key_bytes = next.key.size_bytes};
     return REPLOG_OK;
+}
+
+void client_timers_ask_content(replog_timers *t) {
+    t->with_content = true;
+}
+
+const struct listed_timer *client_timers_last(const replog_timers *t) {
+    return &t->last;
+}
+
+uint64_t client_timers_time_us(const replog_timers *t) {
+    return t->page ? list_timers_decode_time((struct slice){t->page->data, t->page->size_bytes})
+                   : 0;
 }
 
 void replog_timers_close(replog_timers *t) {

@@ -25,9 +25,11 @@ struct listing {
     uint64_t log_id; /* 0: this is the first page */
     struct timer_place from;
     uint32_t limit;
+    bool with_content;
 };
 
-static void encode_timer(struct buffer *out, const struct part *timer) {
+static void encode_timer(struct buffer *out, const struct part *timer, bool with_content) {
+    struct buffer content = {0};
     struct listed_timer listed = {.seq = timer->first_seq,
                                   .due_us = timer->time_us,
                                   .n_records =
@@ -36,7 +38,14 @@ static void encode_timer(struct buffer *out, const struct part *timer) {
                                   .key = timer_key(timer)};
     if (timer->kind == PART_EXPIRED) listed.kind = REPLOG__V1__TIMER_KIND__TIMER_EXPIRY;
     if (timer->kind == PART_OUTDATED) listed.kind = REPLOG__V1__TIMER_KIND__TIMER_OUTDATED;
+    if (timer->kind == PART_FIRED && with_content) {
+        buffer_u8(&content, (uint8_t)timer->flags);
+        buffer_append(&content, timer->records.data, timer->records.size_bytes);
+        listed.content = (struct slice){content.data, content.size_bytes};
+        out->failed |= content.failed;
+    }
     list_timers_encode(out, &listed);
+    buffer_free(&content);
 }
 
 static replog_status encode_page(struct store *store, const struct listing *l, struct buffer *out,
@@ -47,8 +56,9 @@ static replog_status encode_page(struct store *store, const struct listing *l, s
     replog_status status = timer_cursor_open(&c, store, l->log_id, l->from, UINT64_MAX, err);
     for (size_t n = 0, bytes = 0; !status && !(status = timer_cursor_next(&c, &timer, err)); n++) {
         if (n == l->limit || bytes >= READ_BYTES) break;
-        encode_timer(out, &timer);
         bytes += timer.timer_bytes;
+        if (n && l->with_content && bytes > READ_BYTES / 2) break; /* keys then appear twice */
+        encode_timer(out, &timer, l->with_content);
     }
     timer_cursor_close(&c);
     if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
@@ -68,11 +78,12 @@ static void read_timers(struct task *task) {
     replog_error err;
     replog_status status = replica_find_store(u->s->replica, &store, &err);
     if (status == REPLOG_OK) status = history_find_log(store, slice_of_text(u->log), &log, &err);
-    if (l->log_id == 0) *l = (struct listing){log.id, log.timers.bound, l->limit};
+    if (l->log_id == 0) *l = (struct listing){log.id, log.timers.bound, l->limit, l->with_content};
     log.id = l->log_id;
     if (status == REPLOG_OK && log.timers.n > 0) status = encode_page(store, l, &out, &err);
     if (status == REPLOG_OK) status = history_refresh(store, &log, &err);
     if (status == REPLOG_OK) {
+        list_timers_encode_time(&out, replica_time_us(u->s->replica));
         unary_answer(u, &out);
         return;
     }
@@ -87,7 +98,8 @@ static void store_is_current(struct replica_request *request, const struct repli
 }
 
 static void list_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    struct listing l = {0};
+    struct listing l = {.with_content =
+                            list_timers_wants_content((struct slice){bytes, size_bytes})};
     struct slice page;
     if (!names_log(call, bytes, size_bytes)) return;
     if (!list_timers_decode_request((struct slice){bytes, size_bytes}, &page, &l.limit) ||

@@ -1,5 +1,6 @@
 #include "wire/timers.h"
 
+#include "record/block_parts.h"
 #include "replog.fields.h"
 #include "wire/request.h"
 
@@ -21,6 +22,17 @@ bool list_timers_decode_request(struct slice request, struct slice *page, uint32
     return ok && !r.failed;
 }
 
+void list_timers_ask_content(struct buffer *request) {
+    pb_put_varint(request, PB_LIST_TIMERS_REQUEST_WITH_CONTENT, 1);
+}
+
+bool list_timers_wants_content(struct slice request) {
+    struct pb_field f;
+    uint64_t value = 0;
+    return request_find(request, PB_LIST_TIMERS_REQUEST_WITH_CONTENT, &f) &&
+           pb_get_u64(&f, &value) && value;
+}
+
 void list_timers_encode(struct buffer *out, const struct listed_timer *timer) {
     size_t content = pb_begin(out, PB_LIST_TIMERS_REPLY_TIMERS);
     pb_put_varint(out, PB_TIMER_SEQ, timer->seq);
@@ -30,11 +42,35 @@ void list_timers_encode(struct buffer *out, const struct listed_timer *timer) {
     pb_put_varint(out, PB_TIMER_BYTES, timer->size_bytes);
     if (timer->key.size_bytes)
         pb_put_bytes(out, PB_TIMER_KEY, timer->key.data, timer->key.size_bytes);
+    if (timer->content.size_bytes)
+        pb_put_bytes(out, PB_TIMER_CONTENT, timer->content.data, timer->content.size_bytes);
     pb_end(out, content);
 }
 
 void list_timers_encode_page(struct buffer *out, struct slice next_page) {
     pb_put_bytes(out, PB_LIST_TIMERS_REPLY_NEXT_PAGE, next_page.data, next_page.size_bytes);
+}
+
+void list_timers_encode_time(struct buffer *out, uint64_t time_us) {
+    pb_put_varint(out, PB_LIST_TIMERS_REPLY_TIME_US, time_us);
+}
+
+uint64_t list_timers_decode_time(struct slice reply) {
+    struct pb_field f;
+    uint64_t time_us = 0;
+    return request_find(reply, PB_LIST_TIMERS_REPLY_TIME_US, &f) && pb_get_u64(&f, &time_us)
+               ? time_us
+               : 0;
+}
+
+bool listed_timer_part(const struct listed_timer *timer, struct part *part) {
+    const struct slice content = timer->content;
+    if (content.size_bytes < 2 || !timer->n_records || timer->n_records == UINT32_MAX) return false;
+    *part = (struct part){.kind = PART_FIRED,
+                          .flags = content.data[0],
+                          .n_records = timer->n_records + ((content.data[0] & BLOCK_BATCH) != 0),
+                          .records = {content.data + 1, content.size_bytes - 1}};
+    return block_part_is_valid(part);
 }
 
 static bool decode_timer(struct slice message, struct listed_timer *timer) {
@@ -48,6 +84,7 @@ static bool decode_timer(struct slice message, struct listed_timer *timer) {
         if (f.number == PB_TIMER_RECORDS) ok = pb_get_u32(&f, &timer->n_records);
         if (f.number == PB_TIMER_BYTES) ok = pb_get_u32(&f, &timer->size_bytes);
         if (f.number == PB_TIMER_KEY) ok = pb_get_bytes(&f, &timer->key);
+        if (f.number == PB_TIMER_CONTENT) ok = pb_get_bytes(&f, &timer->content);
     }
     return ok && !r.failed && timer->seq;
 }

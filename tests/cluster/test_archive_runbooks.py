@@ -95,7 +95,9 @@ def test_a_trial_restore_changes_nothing(t: Test) -> None:
     c.stop()
     before = sorted(Path(where[1]).rglob("*"))
     (block,) = page("archive", "A trial restore")
-    equal(shell(c, "trap 'kill $!' ERR\n" + block).ok().out[-len(wanted):], wanted, "the records")
+    profile = "export REPLOG_TLS_CA=ca.crt REPLOG_TLS_CERT=client.crt REPLOG_TLS_KEY=client.key\n"
+    equal(shell(c, profile + "trap 'kill $!' ERR\n" + block).ok().out[-len(wanted):], wanted,
+          "the records")
     equal(sorted(Path(where[1]).rglob("*")), before, "the objects")
 
 

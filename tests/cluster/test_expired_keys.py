@@ -65,11 +65,13 @@ def test_on_full_disks(t):
 def test_undated_keys_on_full_disks(t):
     c, logs, ballast = on_full_disks(t, UNDATED)
     target, words = t.cluster(1, name="target"), ("log", "copy", "a", "--from", c.endpoints)
-    check("have expired in the source" in target.cli(*words).text, "the error of a copy")
+    target.cli(*words).ok()
+    becomes(lambda: list(keys_of(target, "scan")), ["long", "plain"], 10, "the keys of a copy")
     os.unlink(ballast)
     wait(lambda: logs.info("a").timers == 1, 30, "the timers fire")
     target.cli(*words).ok()
     equal(list(keys_of(target, "scan")), ["long", "plain"], "the copied keys")
+    equal(Logs(t, target[1]).info("a").records, logs.info("a").records, "the copied records")
 
 
 def test_behind_a_backlog_after_an_outage(t):

@@ -1,14 +1,14 @@
 """Tests `replog topic copy`."""
 
 import pathlib
-import re
 
 from certificates import Certificates
-from harness import becomes, check, equal, free_port, spawn, wait
+from harness import becomes, check, equal, wait
 from kafka_clusters import connect, kafka_cluster
 from kafka_groups import Group
 from kafka_messages import call
 from kafka_wire import EARLIEST, UNKNOWN_TOPIC, batch, numbered
+from operations import restored
 from small_disks import healthy_disk
 from topic_commands import compact, consume, fetch_all, produce_lines, start
 
@@ -20,8 +20,8 @@ def view(c, topic):
              for p in range(k.topics([topic])[topic][1])])
 
 
-def copy(c, name, source="a"):
-    return c.cli("topic", "copy", name, "--from", c.endpoints, "--from-topic", source)
+def copy(c, name, source="a", *options):
+    return c.cli("topic", "copy", name, "--from", c.endpoints, "--from-topic", source, *options)
 
 
 def leaders(k, topic):
@@ -29,26 +29,42 @@ def leaders(k, topic):
     return {p.leader_id for p in found.partitions}
 
 
-def test_the_steps_of_the_help_bring_a_deleted_topic_back(t):
+def test_a_deleted_topic_returns_from_a_backup_with_its_groups(t):
     c = kafka_cluster(t)
     k = connect(c).create("orders", 3, retention_bytes=10_000_000, segment_ms=3_600_000)
     produce_lines(c, "orders", (f"{i}\tv" for i in range(15_000))).ok()
     compact(c, "orders#1")
     equal(k.cut("orders", 7, 2), (0, 7), "DeleteRecords")
-    becomes(lambda: Group(k, "billing").commit("orders", {0: 4711}), [0], 10, "the commit")
+    becomes(lambda: Group(k, "billing").commit("orders", {0: 4711, 2: 3}, "a note"), [0, 0], 10,
+            "the commit")
     before = view(c, "orders"), Group(k, "billing").fetch()
     c.cli("backup", f"{t.dir}/replog.backup").ok()
     equal(k.delete("orders"), 0, "DeleteTopics")
-    text = t.run(t.replog, "topic", "copy", "--help").ok().out.decode()
-    restore, serve, *others = (line.split() for line in re.findall(
-        r"(?m)^    replogd? ([^&\n]*)", text.replace("7501", str(free_port()))))
-    t.run(t.replog, *restore, cwd=t.dir).ok()
-    member = spawn([t.replogd, *serve], cwd=t.dir)
-    results = [c.cli(*args).ok() for args in others]
-    member.terminate()
-    equal(member.wait(20), 0, "exit status of the restored member")
-    check(b"4711" in results[1].out, f"the offset in the backup: {results[1]}")
+    source, _ = restored(t, f"{t.dir}/replog.backup", "restored")
+    c.cli("topic", "copy", "orders", "--from", source.endpoints, "--groups").ok()
     equal((view(c, "orders"), Group(k, "billing").fetch()), before, "the topic and its group")
+
+
+def test_groups_need_the_option_and_no_members_and_never_move_back(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", 2).create("other")
+    k.write("a", numbered(6))
+    busy, idle, other = (Group(connect(c), name) for name in ("busy", "idle", "other"))
+    for group, topic in ((busy, "a"), (idle, "a"), (other, "other")):
+        becomes(lambda: group.commit(topic, {0: 2}), [0], 10, "the commit")
+    equal(idle.commit("a", {1: 99}), [0], "a commit beyond the end")
+    copy(c, "plain").ok()
+    busy.enter()
+    copy(c, "b", "a", "--groups").fails("group busy: it has members", "same command again")
+    equal(leaders(k, "b"), {-1}, "the leaders of an unfinished copy")
+    busy.leave()
+    equal(idle.commit("b", {0: 4}), [0], "a later commit")
+    result = copy(c, "b", "a", "--groups").ok()
+    check("1 offsets of groups were further on" in result.text, f"no warning: {result}")
+    equal((result.json[0]["groups"], leaders(k, "b")), (2, {1}), "the finished copy")
+    end = k.offset("a", partition=1)[1]
+    equal([group.offsets() for group in (busy, idle, other)],
+          [{"a": 2, "b": 2}, {"a": 2, "a#1": 99, "b": 4, "b#1": end}, {"other": 2}], "the offsets")
 
 
 def test_a_new_cluster_gets_the_settings_and_kept_records(t):

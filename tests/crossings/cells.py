@@ -197,13 +197,14 @@ def copy_log(row, twins, name, *options):
 def copied(row, twins, *options):
     for log in row.logs:
         result = check_warning(row, copy_log(row, twins, log.name, *options))
-        equal("timers" in result.text, bool(log.timers), f"a warning of timers in {result.text!r}")
+        equal((result.json[0]["timers"], "timers" in result.text), (len(log.timers), False),
+              f"the timers, and a warning of them in {result.text!r}")
     expect_copy(row, twins)
 
 
 def expect_copy(row, twins):
-    """A copy has new seqs and append times, and neither consumers, groups nor timers."""
-    twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[], timers=[],
+    """A copy has new seqs and append times, and neither consumers nor groups."""
+    twins[row].expect([dataclasses.replace(log, positions={}, commits={}, pending=[],
                                            stamps={}, returned=[], undecided=[],
                                            records=log.records[:log.stable]) for log in row.logs])
 

@@ -46,6 +46,14 @@ def copied_whole(row, twins):
     cells.expect_copy(row, twins)
 
 
+def copied_with_groups(row, twins):
+    twins[row].stage.cli("topic", "copy", row.topic, "--from", row.stage.c.endpoints,
+                         "--groups").ok()
+    cells.expect_copy(row, twins)
+    for log, twin in zip(row.logs, twins[row].logs):
+        twin.commits.update(log.commits)
+
+
 def check_zstd(stage, topic):
     equal({info.compression for info in stage.admin.logs(topic)}, {"zstd"}, "the compression")
 

@@ -88,8 +88,9 @@ TABLE = {
     },
     columns.topic_copy: {
         "default": record_cells.is_no_topic("copy"),
-        "keyed compressed keyless topic packed compacted queue timers groups "
+        "keyed compressed keyless topic packed compacted queue timers "
         "committed aborted open": record_cells.copied_whole,
+        "groups": record_cells.copied_with_groups,
     },
     columns.topic_produce: {
         "default": record_cells.is_no_topic("produce"),

@@ -61,8 +61,16 @@ static void timers(struct slice message) {
     struct slice page;
     (void)cancel_timer_decode_request(message);
     (void)list_timers_decode_request(message, &page, &(uint32_t){0});
-    while (list_timers_decode(&at, &timer, &page))
+    (void)list_timers_wants_content(message);
+    (void)list_timers_decode_time(message);
+    while (list_timers_decode(&at, &timer, &page)) {
+        struct part part;
+        replog_record r;
         CHECK(timer.seq && timer.key.size_bytes < message.size_bytes);
+        if (!listed_timer_part(&timer, &part)) continue;
+        for (struct block_walk walk = {0}; part_next_record(&part, &walk, &r);)
+            CHECK(block_extras_of(&r).headers.size_bytes + r.value_bytes < message.size_bytes);
+    }
     CHECK(page.size_bytes <= message.size_bytes);
 }
 

@@ -9,6 +9,8 @@
  * many records as the target has ever had, and appends the others. A named session ends the appends
  * of earlier runs before that.
  *
+ * Timers that fire in the target insert batches into that sequence (copy_align.h).
+ *
  * Hidden records take the offsets of the source's aborted ones.
  *
  * A compacted partition begins with its kept records instead of these PUTs (copy_kept.h). */
@@ -21,7 +23,10 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
+#include "client/cli/data/copy_align.h"
+#include "client/cli/data/copy_append.h"
 #include "client/cli/data/copy_kept.h"
+#include "client/cli/data/copy_timers.h"
 #include "client/lib/batch.h"
 #include "client/lib/halt.h"
 #include "client/lib/probe.h"
@@ -29,44 +34,12 @@
 #include "replog/logs.h"
 
 enum {
-    WINDOW_BYTES = 8 << 20,
     KEY_BATCH_BYTES = 256 << 10, /* also keeps a batch below REPLOG_MAX_BATCH_RECORDS */
     GAP_RECORDS = 16384,         /* in one append */
-    CHECK_MS = 500,              /* interval of the search for other writers */
     SCAN_HOLD_MS = 12000,        /* a finished scan still delays the truncation of all logs */
     ATTEMPTS = 5, /* to begin the read before the source has compacted its first records */
     POLL_MS = 50
 };
-
-static void digest_add(struct digest *d, uint64_t kind, const void *key, size_t key_bytes,
-                       const void *value, size_t value_bytes) {
-    const uint64_t parts[] = {d->hash, d->span, kind, hash64(key, key_bytes),
-                              hash64(value, value_bytes)};
-    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts), d->span};
-}
-
-static void digest_pair(struct digest *d, const replog_pair *p) {
-    digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
-}
-
-/* Adds the last record of a reader, without its TTL. Its log begins at the offset `start`. */
-static void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e,
-                         uint64_t start) {
-    uint64_t offset;
-    d->span = 1 + (replog_reader_offset(reader, &offset) ? offset - start : d->span);
-    const replog_extras *extras = replog_reader_extras(reader);
-    digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
-    if (!extras) return;
-    struct digest all = *d;
-    replog_header h;
-    int64_t time_ms = 0;
-    for (size_t at = 0; replog_extras_next_header(extras, &at, &h);)
-        digest_add(&all, !h.value, h.name, h.name_bytes, h.value, h.value_bytes);
-    uint64_t flags = 2u * replog_extras_event_time(extras, &time_ms) +
-                     4u * replog_extras_empty_key(extras) + 8u * replog_extras_null_value(extras);
-    if (flags) digest_add(&all, flags, "", 0, &time_ms, sizeof time_ms);
-    d->hash = all.hash;
-}
 
 /* ---- Opening */
 
@@ -111,11 +84,7 @@ static replog_status open_source(struct copy *c, const struct cli *cli) {
     if (!status)
         status = copy_explain(c, c->source,
                               partition_find(c->source, c->from_log, 0, &c->partition, &c->err));
-    if (status) return status;
-    if (c->original.id)
-        return copy_explain(
-            c, c->source,
-            replog_count_timers(c->source, c->from_log, 0, &c->timers, NULL, NULL, &c->err));
+    if (status || c->original.id) return status;
     return error_set(&c->err, REPLOG_NOT_FOUND,
                      "source: there is no log %s, or the caller has no grant for it", c->from_log);
 }
@@ -242,88 +211,9 @@ static replog_status claim_target(struct copy *c) {
     if (c->defers_limit) settings.retain_bytes = 0;
     if (!log.id) status = create_target(c, &settings, offset);
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
-    return status ? copy_explain(c, c->target, status) : locate_target(c, offset);
-}
-
-/* ---- Appending */
-
-static void on_answer(void *user, replog_status status, const replog_append_result *result,
-                      const replog_error *error) {
-    struct window *w = user;
-    (void)result;
-    mutex_lock(&w->mu);
-    w->size_bytes -= w->sizes_bytes[w->answered++ % REPLOG_MAX_INFLIGHT];
-    if (status && !w->failure.status) w->failure = *error;
-    if (status || w->sent - w->answered <= REPLOG_MAX_INFLIGHT / 2) cond_signal(&w->answer);
-    mutex_unlock(&w->mu);
-}
-
-/* Waits until at most `appends` are in flight, with at most WINDOW_BYTES. */
-static replog_status await_answers(struct copy *c, uint64_t appends) {
-    struct window *w = &c->window;
-    bool in_time = true;
-    mutex_lock(&w->mu);
-    while (in_time && !w->failure.status &&
-           (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
-        uint64_t before = w->answered;
-        in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + c->timeout_ms) ||
-                  w->answered > before;
-    }
-    replog_status status = w->failure.status;
-    if (status) c->err = w->failure;
-    mutex_unlock(&w->mu);
-    if (!in_time) {
-        replog_error last = client_last_failure(c->target);
-        status = error_set(&c->err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s",
-                           c->timeout_ms, last.text[0] ? "; last failure: " : "", last.text);
-    }
-    return status == REPLOG_ABORTED ? copy_report_writer(c) : copy_explain(c, c->target, status);
-}
-
-/* Completes all appends, and checks that the target got no others. Returns its state in *log. */
-static replog_status check_target(struct copy *c, replog_log_info *log) {
-    replog_status status = await_answers(c, 0);
-    if (!status) status = copy_find_log(c, c->target, c->name, log);
-    if (status) return status;
-    c->next_check_ms = clock_mono_ms() + CHECK_MS;
-    if (log->id == c->found.id &&
-        log->appended_records == c->found.appended_records + c->appended_records)
-        return REPLOG_OK;
-    /* The records of a later run are no reason to delete the target. */
-    replog_session *all;
-    size_t n;
-    bool is_owner = false;
-    status = replog_list_sessions(c->target, 0, &all, &n, &c->err);
     if (status) return copy_explain(c, c->target, status);
-    for (size_t i = 0; i < n; i++) is_owner |= all[i].session == c->session.session;
-    free(all);
-    if (is_owner) return copy_report_writer(c);
-    return error_set(&c->err, REPLOG_FAILED_PRECONDITION, "another copy into this log has begun");
-}
-
-/* Appends c->batch, and clears it. Only the first append has a condition: later ones are sent
- * before the seq of their predecessor is known. */
-static replog_status send_batch(struct copy *c, bool single) {
-    struct window *w = &c->window;
-    const replog_condition unchanged = {.seq = c->found.last_seq};
-    const replog_append_options options = {.timeout_ms = UINT32_MAX,
-                                           .single = single,
-                                           .conditions = &unchanged,
-                                           .n_conditions = w->sent == 0};
-    size_t size_bytes = replog_batch_bytes(c->batch);
-    mutex_lock(&w->mu);
-    w->sizes_bytes[w->sent++ % REPLOG_MAX_INFLIGHT] = size_bytes;
-    w->size_bytes += size_bytes;
-    mutex_unlock(&w->mu);
-    if (replog_append_async(c->target, c->batch, &options, on_answer, w, &c->err)) {
-        (void)replog_flush(c->target, 0, NULL); /* an earlier append may report the cause */
-        on_answer(w, c->err.status, NULL, &c->err);
-    }
-    c->appended_records += replog_batch_count(c->batch);
-    replog_batch_clear(c->batch);
-    replog_log_info log;
-    if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return check_target(c, &log);
-    return await_answers(c, REPLOG_MAX_INFLIGHT - 1);
+    if (copy_timers_begin(c) || locate_target(c, offset)) return c->err.status;
+    return copy_timers_check_target(c);
 }
 
 /* ---- Old keys */
@@ -370,38 +260,63 @@ static replog_status append_key(struct copy *c, const replog_pair *p) {
     size_t size_bytes = replog_batch_bytes(c->batch);
     replog_status status = check_droppable(c);
     if (!status && size_bytes && size_bytes + p->key_bytes + p->value_bytes > KEY_BATCH_BYTES)
-        status = send_batch(c, false);
+        status = copy_send_batch(c, false);
     if (status) return status;
-    return replog_batch_put(c->batch, p->key, p->key_bytes, p->value, p->value_bytes, &c->err);
+    const replog_entry e = {.op = REPLOG_OP_PUT,
+                            .key = p->key,
+                            .key_bytes = p->key_bytes,
+                            .value = p->value,
+                            .value_bytes = p->value_bytes};
+    return copy_add_record(c, &e, NULL, copy_timers_key_expiry(c, p));
+}
+
+/* Adds a pair to a digest. If a timer concerns its key, only counts it, and returns true. */
+static bool digest_key(struct copy *c, const replog_client *client, struct digest *d,
+                       const replog_pair *p) {
+    bool is_timed = copy_timers_note_pair(c, client, p);
+    if (is_timed)
+        d->count++;
+    else
+        digest_pair(d, p);
+    return is_timed;
 }
 
 /* Copies the old keys, unless kept records have brought them. Fixes the seq as of which a source
  * with keys is copied. */
 static replog_status copy_keys(struct copy *c) {
     if (c->original.settings.no_kv) return REPLOG_OK;
+    /* Old keys expire at different moments in both logs, so their numbers may differ. */
+    bool has_all = c->timers.keys.n && !c->imports && has_dropped(&c->found) &&
+                   start_of(&c->found) == start_of(&c->original);
     struct follower follower = {0};
     replog_scan *scan = NULL;
     replog_pair pair;
     replog_status status = REPLOG_OK, end = replog_scan_open(c->source, NULL, &scan, &c->err);
     while (!status && !end) {
         end = replog_scan_next(scan, &pair, &c->err);
-        if (end) break;
+        if (!c->keys.count && (!end || end == REPLOG_NOT_FOUND)) {
+            c->as_of_seq = replog_scan_as_of(scan);
+            status = copy_timers_follow(c, c->as_of_seq);
+        }
+        if (status || end) break;
         bool is_old = pair.seq < c->original.first_seq;
-        if (!c->imports && c->first_offset + c->old_keys < c->found.appended_records)
-            status = compare_key(c, &follower, &pair, is_old);
+        bool is_timed = digest_key(c, c->source, &c->keys, &pair);
+        if (has_all || (!c->imports && c->first_offset + c->old_keys < c->found.appended_records))
+            status = compare_key(c, &follower, &pair, is_old && !(has_all && is_timed));
         else if (!c->imports && is_old)
             status = append_key(c, &pair);
+        if (!status && c->timed_ms && clock_mono_ms() > c->timed_ms + POLL_MS)
+            status = copy_send_batch(c, false);
         c->old_keys += is_old;
-        digest_pair(&c->keys, &pair);
         copy_show(c, "reading keys", c->keys.count, 0);
     }
     if (!status) status = copy_explain_end(c, c->source, end);
-    if (!status) c->as_of_seq = replog_scan_as_of(scan);
+    if (has_all) c->first_offset = start_of(&c->found) - c->old_keys;
     replog_scan_close(scan);
     replog_scan_close(follower.scan);
     for (uint64_t n = c->old_keys; !status && n < c->counted_keys; n++)
         status = append_key(c, &(replog_pair){0});
-    return status || !replog_batch_count(c->batch) ? status : send_batch(c, false);
+    return status || !replog_batch_count(c->batch) ? status : copy_send_batch(c, false);
 }
 
 /* Drops the PUTs of the old keys, so that readers get only the records of the source. */
@@ -411,14 +326,19 @@ static replog_status drop_key_records(struct copy *c) {
         return copy_refuse_target(c, "it has dropped other records than the source");
     replog_log_info log;
     replog_status status = check_droppable(c);
-    if (!status) status = check_target(c, &log);
+    if (!status) status = copy_check_target(c, &log);
     if (status) return status;
-    status = replog_truncate(c->target, log.last_seq + 1, 0, NULL, &c->err);
+    uint64_t upto = c->window.sent ? c->window.last_seq : c->found.last_seq + 1;
+    status = replog_truncate(c->target, upto, 0, NULL, &c->err);
     if (status) return copy_explain(c, c->target, status);
     uint64_t until_ms = clock_mono_ms() + SCAN_HOLD_MS + c->timeout_ms;
     while (clock_mono_ms() < until_ms) {
-        status = check_target(c, &log);
-        if (status || !log.records) return status;
+        status = copy_check_target(c, &log);
+        if (status) return status;
+        if (start_of(&log) >= start_of_copy(c)) {
+            c->first_offset += start_of(&log) - start_of_copy(c); /* for expiries among the PUTs */
+            return REPLOG_OK;
+        }
         copy_show(c, "dropping the records of old keys", log.records, 0);
         thread_sleep_ms(POLL_MS);
     }
@@ -463,7 +383,8 @@ static replog_status compare_record(struct copy *c, replog_reader **reader, stru
 static replog_status copy_gap(struct copy *c, replog_reader **reader, uint64_t from, uint64_t to) {
     replog_status status = REPLOG_OK;
     if (from < found_span(c)) {
-        if (to >= found_span(c)) status = next_found(c, reader, &(replog_entry){0});
+        if (to >= found_span(c))
+            status = c->is_aligned ? REPLOG_NOT_FOUND : next_found(c, reader, &(replog_entry){0});
         if (!status) return copy_refuse_target(c, "it has more records than the source");
         status = copy_explain_end(c, c->target, status);
         from = found_span(c);
@@ -472,11 +393,11 @@ static replog_status copy_gap(struct copy *c, replog_reader **reader, uint64_t f
     /* A refusal must not fail earlier appends, and a rising feature level delays later ones. */
     bool is_first = !c->has_gaps;
     c->has_gaps = true;
-    if (is_first && await_answers(c, 0)) return c->err.status;
+    if (is_first && copy_await_answers(c, 0)) return c->err.status;
     for (; !status && from < to; from += GAP_RECORDS) {
         status = client_batch_hide(c->batch, min_u64(to - from, GAP_RECORDS), &c->err);
-        if (!status) status = send_batch(c, false);
-        if (!status && is_first) status = await_answers(c, 0);
+        if (!status) status = copy_send_batch(c, false);
+        if (!status && is_first) status = copy_await_answers(c, 0);
     }
     if (!status || replog_error_cause(&c->window.failure) != REPLOG_CAUSE_UNKNOWN_FIELD)
         return status;
@@ -485,22 +406,17 @@ static replog_status copy_gap(struct copy *c, replog_reader **reader, uint64_t f
         "target: the offsets of aborted records need version 0.7: upgrade all members, and run the same command again");
 }
 
-/* Omits the TTL: if it has ended, the source also has its DELETE. */
 static replog_status append_record(struct copy *c, const replog_entry *e,
                                    const replog_extras *extras) {
-    if (replog_extras_ttl(extras)) {
-        if (replog_extras_copy(c->extras, extras, &c->err)) return c->err.status;
-        replog_extras_clear_ttl(c->extras);
-        extras = c->extras;
+    if (c->skipped_bytes < c->skips.size_bytes &&
+        get_u64(c->skips.data + c->skipped_bytes) == e->seq) {
+        c->skipped_bytes += sizeof e->seq;
+        return REPLOG_OK;
     }
-    replog_status status =
-        e->op == REPLOG_OP_DELETE
-            ? replog_batch_delete_with(c->batch, e->key, e->key_bytes, extras, &c->err)
-            : replog_batch_put_with(c->batch, e->key, e->key_bytes, e->value, e->value_bytes,
-                                    extras, &c->err);
+    replog_status status = copy_add_record(c, e, extras, copy_timers_expiry(c, e, extras));
     if (status || !e->ends_batch) return status;
     copy_show(c, "copying records", c->records.span, c->original.records);
-    return send_batch(c, replog_batch_count(c->batch) == 1);
+    return copy_send_batch(c, replog_batch_count(c->batch) == 1);
 }
 
 /* Copies the records up to as_of_seq, or up to the present end, which then becomes as_of_seq. Both
@@ -519,7 +435,7 @@ static replog_status copy_records(struct copy *c, bool finds_end) {
         if (end) break;
         uint64_t span = c->records.span;
         digest_entry(&c->records, reader, &entry, start_of(&c->original));
-        if (c->records.span <= found_span(c))
+        if (c->records.span <= found_span(c) && !c->is_aligned)
             status = compare_record(c, &target, &seen);
         else if (!(status = copy_gap(c, &target, span, c->records.span - 1)))
             status = append_record(c, &entry, replog_reader_extras(reader));
@@ -535,6 +451,48 @@ static replog_status copy_records(struct copy *c, bool finds_end) {
     replog_reader_close(reader);
     replog_reader_close(target);
     return status;
+}
+
+/* Finds the place at which the records continue in a target whose timers have fired. Leaves
+ * c->is_refused set if the target is no copy. */
+static replog_status align(struct copy *c, bool finds_end) {
+    const replog_error refusal = c->err;
+    struct alignment a = {0};
+    replog_log_info log;
+    replog_status status = copy_timers_settle(c);
+    if (!status) status = copy_check_target(c, &log);
+    if (!status) status = copy_align(c, &log, finds_end ? 0 : c->as_of_seq, &a);
+    buffer_free(&c->skips);
+    c->skips = a.skips;
+    if (status) return status;
+    if (!a.is_prefix && c->is_refused && !a.has_conflict) {
+        c->err = refusal;
+        return refusal.status;
+    }
+    if (!a.is_prefix)
+        return copy_refuse_target(
+            c,
+            a.has_conflict
+                ? "its records for later have entered it before a write of their key that the source has"
+                : "its records differ from the source");
+    c->is_refused = false;
+    c->is_aligned = true;
+    c->aligned_span = a.span;
+    c->records = a.records;
+    c->found_records = a.n_found;
+    c->next_seq = a.next_seq;
+    c->as_of_seq = a.end_seq;
+    return copy_timers_cancel(c);
+}
+
+/* Compares the records that the target has, and copies the others, like copy_records. */
+static replog_status begin_records(struct copy *c, bool finds_end) {
+    if (finds_end && copy_timers_follow(c, 0)) return c->err.status;
+    if (!c->timers.had_timers) {
+        replog_status status = copy_records(c, finds_end);
+        if (!status || !c->is_refused) return status;
+    }
+    return align(c, finds_end) ? c->err.status : copy_records(c, false);
 }
 
 /* ---- Verifying */
@@ -559,34 +517,47 @@ static replog_status digest_target_keys(struct copy *c, struct digest *d) {
     replog_status status = replog_scan_open(c->target, NULL, &scan, &c->err);
     while (!status) {
         status = replog_scan_next(scan, &pair, &c->err);
-        if (!status) digest_pair(d, &pair);
+        if (!status) (void)digest_key(c, c->target, d, &pair);
         copy_show(c, "verifying keys", d->count, c->keys.count);
     }
     replog_scan_close(scan);
     return copy_explain_end(c, c->target, status);
 }
 
+/* Sets *is_equal if the target in the state `log` has the records of the source. */
+static replog_status verify_records(struct copy *c, const replog_log_info *log, bool *is_equal) {
+    bool may_have_fired = c->is_aligned || copy_is_due(c, c->timers.first_due_us);
+    *is_equal = may_have_fired || log->appended_records == start_of_copy(c) + c->records.span;
+    if (!*is_equal || start_of(log) != start_of_copy(c) || !log->records) return REPLOG_OK;
+    if (!may_have_fired) {
+        struct digest d = {0};
+        replog_status status = digest_target_records(c, log, &d);
+        *is_equal = d.hash == c->records.hash;
+        if (status || *is_equal || !copy_is_due(c, c->timers.first_due_us)) return status;
+    }
+    struct alignment a = {0};
+    replog_status status = copy_align(c, log, c->as_of_seq, &a);
+    buffer_free(&a.skips);
+    *is_equal = a.is_prefix && a.is_complete && a.span == c->records.span;
+    c->has_moved_records = a.has_moved;
+    return status;
+}
+
 /* Reads the target back. If its retention has dropped records, only their number is compared. */
 static replog_status verify(struct copy *c) {
-    struct digest records = {0}, keys = {0};
+    struct digest keys = {0};
     replog_log_info log;
-    replog_status status = check_target(c, &log);
-    if (!status && log.records && log.records == c->records.span)
-        status = digest_target_records(c, &log, &records);
+    bool has_records = false;
+    replog_status status = copy_check_target(c, &log);
+    if (!status) status = verify_records(c, &log, &has_records);
     if (!status && !log.settings.no_kv) status = digest_target_keys(c, &keys);
-    if (!status) status = check_target(c, &log);
+    if (!status) status = copy_check_target(c, &log);
     if (status) return status;
     c->size_bytes = log.bytes;
     c->dropped_records = start_of(&log) - start_of_copy(c);
-    bool has_records = log.appended_records == start_of_copy(c) + c->records.span &&
-                       (c->dropped_records || records.hash == c->records.hash);
-    if (has_records && keys.hash == c->keys.hash) return REPLOG_OK;
-    if (has_records && c->timers && keys.count > c->keys.count)
-        return error_set(&c->err, REPLOG_FAILED_PRECONDITION,
-                         "log %s has keys that have expired in the source, which has not deleted "
-                         "them yet: run the same command again when 'replog log list' shows no "
-                         "late timers there",
-                         c->name);
+    has_records |= c->dropped_records && log.appended_records == start_of_copy(c) + c->records.span;
+    if (has_records && keys.hash == c->keys.hash && copy_timers_match_pairs(c)) return REPLOG_OK;
+    if (!has_records && has_further_records(c, &log)) return copy_report_writer(c);
     if (has_records && c->imports)
         return error_set(
             &c->err, REPLOG_FAILED_PRECONDITION,
@@ -605,7 +576,7 @@ static replog_status begin_compacted(struct copy *c) {
     replog_status status = REPLOG_OUT_OF_RANGE;
     for (int i = 0; i < ATTEMPTS && status == REPLOG_OUT_OF_RANGE && !c->records.count; i++) {
         status = copy_kept_records(c);
-        if (!status) status = copy_records(c, true);
+        if (!status) status = begin_records(c, true);
     }
     return status;
 }
@@ -674,9 +645,11 @@ static replog_status run_steps(struct copy *c, const struct cli *cli) {
     if (!status && c->n_partitions && !has_same_offsets(c))
         status = copy_refuse_target(c, "it begins at another offset than the source");
     if (!status) status = drop_key_records(c);
-    if (!status) status = copy_records(c, c->original.settings.no_kv);
+    if (!status)
+        status = (c->imports ? copy_records : begin_records)(c, c->original.settings.no_kv);
     if (!status) status = verify(c);
     if (!status && c->imports) status = copy_kept_verify(c);
+    if (!status) status = copy_timers_finish(c);
     if (!status) status = finish_partition(c);
     c->defers_limit |=
         c->is_marked && c->original.settings.retain_bytes && !c->found.settings.retain_bytes;
@@ -699,5 +672,7 @@ replog_status copy_run(struct copy *c, const struct cli *cli) {
     mutex_destroy(&c->window.mu);
     replog_batch_free(c->batch);
     replog_extras_free(c->extras);
+    buffer_free(&c->skips);
+    copy_timers_free(c);
     return status;
 }

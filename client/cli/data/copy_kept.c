@@ -1,6 +1,7 @@
 #include "client/cli/data/copy_kept.h"
 
 #include "base/error.h"
+#include "client/cli/data/copy_timers.h"
 
 enum {
     PACE_PAGES = 8, /* between two waits for the target's store */
@@ -72,8 +73,8 @@ static bool matches(const struct kept_record *source, const struct kept_record *
 }
 
 /* Compares the records below end_offset, and counts them. A further record in the target is either
- * replaced, or shows in the comparison of the keys. */
-static replog_status compare(struct copy *c, uint64_t end_offset, bool *is_equal) {
+ * replaced, or shows in the comparison of the keys. `renews` also gives the keys their TTLs. */
+static replog_status compare(struct copy *c, uint64_t end_offset, bool renews, bool *is_equal) {
     struct kept_reader source = {.client = c->source, .log = &c->original},
                        target = {.client = c->target, .log = &c->found};
     replog_status status = advance(c, &source, 0);
@@ -93,7 +94,8 @@ static replog_status compare(struct copy *c, uint64_t end_offset, bool *is_equal
         *is_equal = is_match;
         c->kept_records++;
         copy_show(c, "comparing older offsets", source.record.offset, end_offset);
-        status = advance(c, &source, source.record.offset + 1);
+        if (renews && is_match) status = copy_timers_renew(c, &source.record);
+        if (!status) status = advance(c, &source, source.record.offset + 1);
     }
     blob_unref(source.page.message);
     blob_unref(target.page.message);
@@ -102,7 +104,7 @@ static replog_status compare(struct copy *c, uint64_t end_offset, bool *is_equal
 
 replog_status copy_kept_verify(struct copy *c) {
     bool is_equal;
-    replog_status status = compare(c, c->first_offset, &is_equal);
+    replog_status status = compare(c, c->first_offset, true, &is_equal);
     if (status || is_equal) return status;
     return error_set(
         &c->err, REPLOG_DATA_LOSS,
@@ -153,7 +155,8 @@ static replog_status import_round(struct copy *c) {
 replog_status copy_kept_records(struct copy *c) {
     bool is_equal = true;
     bool is_compared = c->first_offset == start_of(&c->found); /* or there is nothing to compare */
-    replog_status status = is_compared ? REPLOG_OK : compare(c, start_of(&c->found), &is_equal);
+    replog_status status =
+        is_compared ? REPLOG_OK : compare(c, start_of(&c->found), false, &is_equal);
     if (!status && !is_equal)
         return copy_refuse_target(c, "its older records differ from the source");
     for (int round = 0; !status && round < ROUNDS; round++) {

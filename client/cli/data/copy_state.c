@@ -3,6 +3,39 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "base/hash.h"
+
+static void digest_add(struct digest *d, uint64_t kind, const void *key, size_t key_bytes,
+                       const void *value, size_t value_bytes) {
+    const uint64_t parts[] = {d->hash, d->span, kind, hash64(key, key_bytes),
+                              hash64(value, value_bytes)};
+    *d = (struct digest){d->count + 1, hash64(parts, sizeof parts), d->span};
+}
+
+void digest_pair(struct digest *d, const replog_pair *p) {
+    digest_add(d, 0, p->key, p->key_bytes, p->value, p->value_bytes);
+}
+
+void digest_record(struct digest *d, const replog_entry *e, const replog_extras *extras) {
+    digest_add(d, 2u * e->op + e->ends_batch, e->key, e->key_bytes, e->value, e->value_bytes);
+    if (!extras) return;
+    struct digest all = *d;
+    replog_header h;
+    int64_t time_ms = 0;
+    for (size_t at = 0; replog_extras_next_header(extras, &at, &h);)
+        digest_add(&all, !h.value, h.name, h.name_bytes, h.value, h.value_bytes);
+    uint64_t flags = 2u * replog_extras_event_time(extras, &time_ms) +
+                     4u * replog_extras_empty_key(extras) + 8u * replog_extras_null_value(extras);
+    if (flags) digest_add(&all, flags, "", 0, &time_ms, sizeof time_ms);
+    d->hash = all.hash;
+}
+
+void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e,
+                  uint64_t start) {
+    uint64_t offset;
+    d->span = 1 + (replog_reader_offset(reader, &offset) ? offset - start : d->span);
+    digest_record(d, e, replog_reader_extras(reader));
+}
 
 void copy_show(struct copy *c, const char *step, uint64_t done, uint64_t total) {
     if (!progress_due(&c->progress)) return;
@@ -55,6 +88,13 @@ replog_status copy_report_writer(struct copy *c) {
         &c->err, REPLOG_ABORTED,
         "another client has changed log %s during the copy: stop it, save its records, then %s",
         c->name, START_AGAIN);
+}
+
+replog_status copy_too_many_timers(struct copy *c) {
+    return error_set(
+        &c->err, REPLOG_RESOURCE_EXHAUSTED,
+        "the timers exceed this machine's memory, or the limit of %d for a copy: use a larger machine, or 'replog backup'",
+        COPY_MAX_ITEMS);
 }
 
 replog_status copy_find_log(struct copy *c, replog_client *client, const char *name,

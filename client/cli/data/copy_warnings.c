@@ -23,7 +23,7 @@ static void warn_of_place(const struct copy *c) {
     partition_warn(
         is_in_topic ? &c->partition : &c->target_partition,
         is_in_topic
-            ? "copy each one, or all with 'replog topic copy'. Groups need 'replog group seek'"
+            ? "copy each one, or all with 'replog topic copy'. Groups need its --groups, or 'replog group seek'"
             : NULL);
     if (is_in_topic && c->target_partition.n_partitions < 2 &&
         strcmp(c->name, c->original.name) != 0)
@@ -72,10 +72,35 @@ static void warn_of_size(const struct copy *c) {
             "the copy is larger than the source, so that limit drops more records. For a small copy, delete it, and copy with --compression zstd");
 }
 
+static void warn_of_timers(const struct copy *c) {
+    const struct copy_timers *t = &c->timers;
+    if (t->n_omitted)
+        warn("the copy lacks the records for later of %" PRIu64
+             " timers: upgrade the source to version 0.8, and run the same command again",
+             t->n_omitted);
+    if (t->n_cancelled)
+        warn("%" PRIu64
+             " timers of log %s were cancelled, because they no longer wait in the source",
+             t->n_cancelled, c->name);
+    if (t->n_renewed)
+        warn(
+            "%" PRIu64
+            " older records of the compacted partition %s were appended again, so that their keys expire",
+            t->n_renewed, c->name);
+    if (t->drift_us > COPY_SLACK_US)
+        warn("the expiries in log %s differ from the source by up to %" PRIu64
+             " ms, because appends or timers were delayed",
+             c->name, t->drift_us / 1000);
+    if (c->has_moved_records)
+        warn(
+            "the offsets differ: timers have fired in log %s before the copy had all records, so later records have higher offsets",
+            c->name);
+}
+
 void copy_warn(const struct copy *c) {
     if (!c->n_partitions) warn_of_place(c);
     warn_of_topic(c);
-    if (c->from_log && !has_same_offsets(c))
+    if (c->from_log && start_of_copy(c) != start_of(&c->original))
         warn("the offsets differ: %" PRIu64 " in the source is %" PRIu64
              " in the copy. To keep them, copy to a log that does not exist yet%s",
              start_of(&c->original), start_of_copy(c),
@@ -88,10 +113,7 @@ void copy_warn(const struct copy *c) {
         warn("the copy of log %s ends before offset %" PRIu64
              ", where a transaction was open: run the same command again after its end",
              c->from_log, start_of(&c->original) + c->records.span);
-    if (c->timers)
-        warn("the waiting timers of the source (%" PRIu64 ") were not copied: "
-             "the copy lacks its records for later, and no key expires there",
-             c->timers);
+    warn_of_timers(c);
     if (c->dropped_records && c->found_topic[TOPIC_POLICY] == TOPIC_COMPACTS)
         warn("log %s has already compacted %" PRIu64
              " of the newer records, so these were only verified by their number and their keys",

@@ -13,9 +13,10 @@ static const char help[] =
     "\n"
     "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
     "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
-    "get new seqs and times, but keep their offsets, headers and event times. Consumers,\n"
-    "timers and TTLs are not copied. The source is only read. Aborted records of Kafka's\n"
-    "transactions leave gaps in the offsets, and the copy ends before an open transaction.\n"
+    "get new seqs and times, but keep their offsets, headers and event times. TTLs and\n"
+    "records for later keep their deadlines. Consumers are not copied. The source is only\n"
+    "read. Aborted records of Kafka's transactions leave gaps in the offsets, and the copy\n"
+    "ends before an open transaction.\n"
     "\n"
     "For all partitions of a topic, use 'replog topic copy' instead. The older records of\n"
     "a compacted partition keep their order, offsets and tombstones. They need a new or a\n"
@@ -36,6 +37,8 @@ static const char help[] =
     "  records, keys    the numbers that the source had then\n"
     "  old_keys         the keys among these whose records the source had dropped\n"
     "  kept_records     the older records of a compacted partition, in addition to records\n"
+    "  timers           the keys with a TTL and the batches for later that were copied\n"
+    "  omitted_timers   the batches for later that a source before version 0.8 withholds\n"
     "  same_offsets     true if the source has offsets, and the copy has the same ones\n"
     "  found_records    the records that were in the target before this run\n"
     "  dropped_records  the records that the target has dropped during this run\n";
@@ -51,6 +54,8 @@ static int print_result(const struct copy *c, bool json) {
         json_number_member(&line, "keys", c->keys.count);
         json_number_member(&line, "old_keys", c->old_keys);
         json_number_member(&line, "kept_records", c->kept_records);
+        json_number_member(&line, "timers", c->timers.n_copied);
+        json_number_member(&line, "omitted_timers", c->timers.n_omitted);
         json_number_member(&line, "found_records", c->found_records);
         json_number_member(&line, "dropped_records", c->dropped_records);
         buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
@@ -60,6 +65,10 @@ static int print_result(const struct copy *c, bool json) {
                       "log %s copied and verified: %" PRIu64 " records and %" PRIu64
                       " keys, as of seq %" PRIu64 " of the source",
                       c->name, c->kept_records + c->records.count, c->keys.count, c->as_of_seq);
+        if (c->timers.n_copied)
+            buffer_printf(&line, ", with %" PRIu64 " timers", c->timers.n_copied);
+        if (c->timers.n_omitted)
+            buffer_printf(&line, ", but without %" PRIu64 " timers", c->timers.n_omitted);
         if (c->found_records)
             buffer_printf(&line, "; it already had %" PRIu64 " of the records", c->found_records);
     }
@@ -92,7 +101,7 @@ static int parse(struct copy *c, struct cli *cli, int argc, char **argv) {
         return cli_usage(
             NULL,
             "the log " GROUP_LOG
-            " is reserved, and Kafka's groups cannot be copied: set their offsets with 'replog group seek'");
+            " is reserved, and Kafka's groups cannot be copied: copy their offsets with 'replog topic copy --groups'");
     return CLI_DONE;
 }
 

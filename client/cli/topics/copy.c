@@ -9,43 +9,46 @@
 #include "base/json.h"
 #include "client/cli/data/copy_warnings.h"
 #include "client/cli/topics/lookup.h"
+#include "client/cli/topics/positions.h"
 #include "client/cli/topics/records.h"
 #include "client/lib/probe.h"
 
 static const char help[] =
-    "usage: replog topic copy NAME --from LIST [--from-topic NAME] [--compression CODEC]\n"
+    "usage: replog topic copy NAME --from LIST [--from-topic NAME] [--groups]\n"
     "                         [--from-tls-ca FILE] [--from-tls-cert FILE] [--from-tls-key FILE]\n"
+    "                         [--compression CODEC]\n"
     "\n"
-    "Creates the topic NAME with the partitions, settings, records and offsets that it has in\n"
-    "another cluster, and verifies it. After an interruption, run the same command again. Until\n"
-    "the end, the log NAME#copy marks the topic as unfinished, and Kafka's clients wait for it.\n"
-    "A later run adds the source's new records, unless the copy has changed.\n"
+    "Creates the topic NAME with the partitions, settings, records, offsets and timers that it\n"
+    "has in another cluster, and verifies it. After an interruption, run the same command again.\n"
+    "Until the end, the log NAME#copy marks the topic as unfinished, and Kafka's clients wait\n"
+    "for it. A later run adds the source's new records, unless the copy has changed.\n"
     "\n"
     "To bring a deleted topic back from a backup, stop its programs. Then run the backup as a\n"
-    "cluster of its own, and copy from there:\n"
+    "cluster of its own, and copy from there. If the backup includes the deletion, restore it\n"
+    "with --to-time. That cluster has no TLS, so all users of this machine can read it.\n"
+    "'env -i' hides your variables REPLOG_* from the commands for it:\n"
     "\n"
     "    replog restore replog.backup --dir restored --id 1\n"
     "    replogd --id 1 --dir restored --cluster 1=127.0.0.1:7501 &\n"
-    "    replog topic copy orders --from 127.0.0.1:7501\n"
+    "    env -i PATH=\"$PATH\" replog -e 127.0.0.1:7501 topic set orders --config retention.ms=-1\n"
+    "    env -i PATH=\"$PATH\" replog -e 127.0.0.1:7501 group describe billing\n"
+    "    replog topic copy orders --from 127.0.0.1:7501 --groups\n"
+    "    kill $!\n"
     "\n"
-    "The retention goes on in that cluster, too. To keep the oldest records, set retention.ms=-1\n"
-    "there at once with 'replog topic set', and give the copy its retention afterwards.\n"
-    "\n"
-    "If the backup includes the deletion, restore it with --to-time. The offsets of groups go\n"
-    "with a deleted topic, and are not copied. Look them up, and set them for each partition:\n"
-    "\n"
-    "    replog -e 127.0.0.1:7501 group describe billing\n"
-    "    replog group seek billing --topic orders --partition 0 --to 4711\n"
-    "\n"
-    "Then stop that replogd, and delete its directory. Retention counts from the time of the copy.\n"
+    "The third line is urgent, because the retention goes on in that cluster. The fourth one\n"
+    "only shows where a group will continue. Afterwards delete the directory, and give the copy\n"
+    "its retention with 'replog topic set'. It counts from the time of the copy.\n"
     "\n"
     "      --from LIST           members of the source cluster, which may be this one\n"
-    "      --from-topic NAME     the name of the topic there, if it is another one\n" COPY_OPTIONS_HELP
-    "\n"
+    "      --from-topic NAME     the name of the topic there, if it is another one\n"
+    "      --groups              also copies the offsets of the groups that you may read in the\n"
+    "                            source. They must have no members here. A group that is\n"
+    "                            further on here stays there\n" COPY_OPTIONS_HELP "\n"
     "JSON:\n"
     "One object, when the copy is complete.\n"
     "  name                 the target topic\n"
-    "  partitions, records  their numbers\n";
+    "  partitions, records  their numbers\n"
+    "  groups               only with --groups: the number of groups with offsets in the topic\n";
 
 #define NAME_TAKEN                                                                                 \
     "the copy needs the name of the log %s: delete that log, or copy to another NAME with --from-topic"
@@ -56,7 +59,10 @@ struct topic_copy {
     struct copy all; /* the options, the clients for the whole topic, and the error */
     struct lookup source;
     uint64_t mark_id; /* 0: the target has no mark */
-    uint64_t n_records;
+    uint64_t n_records, n_omitted_timers;
+    bool has_other_offsets; /* in some partition, because its timers have fired */
+    bool with_groups;
+    struct positions positions;
 };
 
 /* The logs that exist among the partitions of a topic. */
@@ -194,6 +200,16 @@ static bool is_outdated(const struct topic_copy *t, struct copy *c) {
             has_receipt(&t->all, receipt_of(log->id, log->appended_records)));
 }
 
+/* Moves the positions in a copied partition along with its first record, but not beyond its end. */
+static void fit_positions(struct positions *all, const struct copy *c, uint64_t index) {
+    uint64_t start = start_of(&c->original);
+    for (size_t i = 0; i < all->n; i++) {
+        struct position *p = &all->items[i];
+        if (p->partition == index && p->offset >= start)
+            p->offset = start_of_copy(c) + min_u64(p->offset - start, c->records.span);
+    }
+}
+
 static replog_status copy_partition(struct topic_copy *t, const struct cli *cli, uint64_t index) {
     const struct log_name name = lookup_log(t->all.name, index),
                           from = lookup_log(t->all.from_log, index);
@@ -223,6 +239,9 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
     if (status)
         return error_set(&t->all.err, status, "partition %" PRIu64 ": %s", index, c.err.text);
     t->n_records += c.kept_records + c.records.count;
+    t->n_omitted_timers += c.timers.n_omitted;
+    t->has_other_offsets |= !has_same_offsets(&c);
+    fit_positions(&t->positions, &c, index);
     progress_end(&c.progress);
     copy_warn(&c);
     if (c.progress.on)
@@ -230,12 +249,41 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
     return REPLOG_OK;
 }
 
+/* Precedes the records, so that the copy has all that a group has read. */
+static replog_status fetch_positions(struct topic_copy *t) {
+    struct copy *c = &t->all;
+    if (!t->with_groups) return REPLOG_OK;
+    return copy_explain(
+        c, c->source,
+        positions_fetch(&t->positions, c->source, c->timeout_ms, c->from_log, &c->err));
+}
+
+/* Precedes the removal of the mark, so that no consumer begins without its position. */
+static replog_status commit_positions(struct topic_copy *t) {
+    struct copy *c = &t->all;
+    replog_status status =
+        positions_commit(&t->positions, c->target, c->timeout_ms, c->name, &c->err);
+    if (t->positions.n_ahead)
+        fprintf(
+            stderr,
+            "replog: warning: %" PRIu64
+            " offsets of groups were further on than in the source, and have stayed: see 'replog group describe'\n",
+            t->positions.n_ahead);
+    if (!status) return REPLOG_OK;
+    return error_set(
+        &c->err, status,
+        "target: %.300s. The records are copied: run the same command again, or finish it without --groups",
+        c->err.text);
+}
+
 static replog_status run(struct topic_copy *t, const struct cli *cli) {
     struct copy *c = &t->all;
-    if (copy_connect_source(c, cli) || check_source(t) || claim_target(t)) return c->err.status;
+    if (copy_connect_source(c, cli) || check_source(t) || fetch_positions(t) || claim_target(t))
+        return c->err.status;
     const struct log_name mark = lookup_log(c->name, TOPICS_COPY_MARK);
     replog_status status = REPLOG_OK;
     for (uint64_t i = 0; !status && i < c->n_partitions; i++) status = copy_partition(t, cli, i);
+    if (!status) status = commit_positions(t);
     if (!t->mark_id) return status;
     if (!status)
         return copy_explain(c, c->target,
@@ -254,26 +302,38 @@ static void print_result(const struct topic_copy *t, bool json) {
         json_text_member(&line, "name", t->all.name);
         json_number_member(&line, "partitions", t->all.n_partitions);
         json_number_member(&line, "records", t->n_records);
+        if (t->with_groups) json_number_member(&line, "groups", t->positions.n_groups);
         buffer_u8(&line, '}');
     } else {
-        buffer_printf(
-            &line,
-            "topic %s copied and verified: %" PRIu64 " records in %" PRIu64
-            " partitions, at the same offsets\nThe offsets of groups are not copied: see 'replog topic copy --help'.",
-            t->all.name, t->n_records, t->all.n_partitions);
+        buffer_printf(&line,
+                      "topic %s copied and verified: %" PRIu64 " records in %" PRIu64
+                      " partitions, at %s offsets",
+                      t->all.name, t->n_records, t->all.n_partitions,
+                      t->has_other_offsets ? "other" : "the same");
+        if (t->n_omitted_timers)
+            buffer_printf(&line, ", but without %" PRIu64 " timers", t->n_omitted_timers);
+        if (t->with_groups)
+            buffer_printf(&line, "\nThe offsets of %" PRIu64 " groups are copied.",
+                          t->positions.n_groups);
+        else
+            buffer_printf(&line, "\nThe offsets of groups are not copied: add --groups for that.");
     }
     cli_print(&line);
     buffer_free(&line);
 }
 
 int topic_copy(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {
-        COPY_OPTIONS, {"from-topic", required_argument, NULL, 'l'}, {0}};
+    static const struct option own[] = {COPY_OPTIONS,
+                                        {"from-topic", required_argument, NULL, 'l'},
+                                        {"groups", no_argument, NULL, 'g'},
+                                        {0}};
     struct topic_copy t = {.source.partition = ALL_PARTITIONS};
     struct copy *c = &t.all;
     cli_set_command("topic copy");
-    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (!copy_take_option(c, option)) return CLI_USAGE;
+        t.with_groups |= option == 'g';
+    }
     if (cli->help) return topic_print_help(cli, help);
     if (!lookup_take_name(&t.source, argc, argv, 0)) return CLI_USAGE;
     if (!c->from) return cli_usage(NULL, "missing option: --from HOST:PORT,...");
@@ -288,6 +348,7 @@ int topic_copy(struct cli *cli, int argc, char **argv) {
     replog_status status = run(&t, cli);
     progress_end(&c->progress);
     replog_client_close(c->source);
+    positions_free(&t.positions);
     if (status) return cli_failed(status, c->err.text);
     print_result(&t, cli->json);
     return CLI_DONE;
