@@ -1,6 +1,10 @@
 """A copy keeps TTLs and records for later, also if timers fire between or during its runs."""
 
+import itertools
+import random
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from harness import becomes, check, equal, wait
 from named_logs import Logs
@@ -197,3 +201,42 @@ def test_a_compacted_key_keeps_its_ttl(t):
         p.check_timers()
         equal(*p.both(keys), "the keys")
         equal([r[1] for r in records(p.target)], [b"new", b"old"], "the records")
+
+
+def test_repeated_copies_follow_a_source_whose_timers_keep_firing(t):
+    p = Pair(t)
+    draw, stop = random.Random(random.random()), threading.Event()
+
+    def write():
+        far = []
+        for n in itertools.count():
+            if stop.wait(0.005):
+                return
+            key, value, ms = b"k%d" % draw.randrange(200), b"%d" % n, draw.randrange(1, 3000)
+            draw.choice([
+                lambda: p.put(key, value, ttl_ms=ms),
+                lambda: p.put(key, value, ttl_ms=draw.choice([ms, HOUR_MS])),
+                lambda: p.put(key, value),
+                lambda: p.put(b"later%d" % n, value, delay_ms=ms, ttl_ms=draw.choice([0, ms])),
+                lambda: p.put(b"", b"heartbeat", delay_ms=ms),
+                lambda: far.append(p.put(b"far%d" % n, delay_ms=HOUR_MS)),
+                lambda: n % 2 and far and p.source("CancelTimer", log="a", seq=far.pop(0)),
+            ])()
+
+    with ThreadPoolExecutor(1) as pool:
+        writer = pool.submit(write)
+        try:
+            for _ in range(8):
+                time.sleep(draw.random())
+                p.run().ok()
+        finally:
+            stop.set()
+        writer.result()
+    p.run().ok()
+    soon_us = time.time() * 1e6 + HOUR_MS * 500
+    wait(lambda: all(x.due_us > soon_us for found in p.both(timers) for x in found), 30,
+         "the near timers fire")
+    p.run().ok()
+    equal(*p.both(lambda logs: sorted(r for r in records(logs) if r[2])), "the PUTs")
+    equal(*p.both(keys), "the keys")
+    equal(*p.both(lambda logs: sorted((x.key, x.kind) for x in timers(logs))), "the timers")
