@@ -3,7 +3,7 @@
 import os
 import time
 
-from harness import check, equal, wait
+from harness import becomes, check, equal, wait
 from jobs import HOUR_MS
 from named_logs import Logs
 from small_disks import SMALL, fill, small_disk

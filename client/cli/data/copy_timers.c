@@ -52,7 +52,7 @@ static bool add_later(struct laters *all, const struct later *l) {
     return true;
 }
 
-/* Returns true if the target has a further timer with an id of `l`, which no earlier call has taken. */
+/* Returns true if the target has a timer like `l` that no earlier call has taken. */
 static bool take_found(struct copy *c, const struct later *l) {
     struct id_count *count = copy_table_find(&c->timers.found_ids, sizeof *count, l->id);
     if (!count) count = copy_table_find(&c->timers.found_ids, sizeof *count, l->rough_id);
