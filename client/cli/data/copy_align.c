@@ -178,12 +178,13 @@ static replog_status walk(struct aligner *a, const replog_log_info *log) {
     uint64_t span = max_u64(log->appended_records - a->target.start, a->target.all.span) - a->shift;
     bool is_explained = explain_rest(a);
     r->has_conflict &= is_explained;
-    r->is_prefix = is_explained && !r->has_conflict && (r->is_complete || span <= r->span);
-    r->span = span;
     if (r->is_complete) {
         r->records = before;
         r->next_seq = r->end_seq + 1;
     }
+    bool has_same_gaps = span >= r->records.span && (r->is_complete || span <= r->span);
+    r->is_prefix = is_explained && has_same_gaps && !r->has_conflict;
+    r->span = span;
     return REPLOG_OK;
 }
 
