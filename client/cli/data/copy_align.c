@@ -35,7 +35,8 @@ struct aligner {
     struct copy *c;
     struct side source, target;
     struct copy_table early, keys;
-    uint64_t shift; /* the records of the target that the source has not reached, or lacks */
+    uint64_t shift;       /* the records of the target that the source has not reached, or lacks */
+    bool has_further_gap; /* the target has aborted records that the source lacks */
     struct alignment *result;
 };
 
@@ -126,6 +127,8 @@ static replog_status place(struct aligner *a, struct digest before) {
     while (!take_early(a)) {
         bool is_equal = t->batch.hash == s->batch.hash && t->all.span == s->all.span + a->shift;
         if (t->batch.count && !is_equal) {
+            a->has_further_gap |=
+                t->all.span - t->batch.count > s->all.span - s->batch.count + a->shift;
             if (add_early(a)) return a->c->err.status;
             continue;
         }
@@ -183,7 +186,7 @@ static replog_status walk(struct aligner *a, const replog_log_info *log) {
         r->next_seq = r->end_seq + 1;
     }
     bool has_same_gaps = span >= r->records.span && (r->is_complete || span <= r->span);
-    r->is_prefix = is_explained && has_same_gaps && !r->has_conflict;
+    r->is_prefix = is_explained && has_same_gaps && !a->has_further_gap && !r->has_conflict;
     r->span = span;
     return REPLOG_OK;
 }
