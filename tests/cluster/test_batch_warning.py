@@ -48,7 +48,7 @@ def check_loops(t, loops, argv_of):
         jobs.work(done=[jobs.one()])  # the leader has only one job of an idle consumer
         becomes(jobs.counts, (19, 0, 0), 20, "the waiting jobs")
         lines = t.run(*argv_of(i, loop), c.endpoints, jobs.name).ok().text.splitlines()
-        equal([f"consumer c{i} of log q" in line and "log.run" in line for line in lines],
+        equal(["a loop over batches" in line and "log.run" in line for line in lines],
               [True] * guesses, f"the warnings of {loop!r} in {lines}")
 
 

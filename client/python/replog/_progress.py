@@ -4,7 +4,6 @@ import contextlib
 import logging
 import threading
 from collections.abc import Iterator, Sequence
-from functools import partial
 
 from ._endings import UNUSED
 from ._leases import Lease, Slot
@@ -12,14 +11,14 @@ from ._leases import Lease, Slot
 _first_guess = threading.Lock()  # stays locked after the warning
 
 
-def warn_of_guess(consumer: str) -> None:
+def warn_of_guess() -> None:
     """Warns once in a process. It logs, because programs may turn `warnings` into errors."""
     if _first_guess.acquire(blocking=False):
         with contextlib.suppress(Exception):  # of the program's handlers
             logging.getLogger("replog").warning(
-                "replog: a loop over batches of %s lets the library guess which jobs have run, so "
+                "replog: a loop over batches of jobs lets the library guess which have run, so "
                 "jobs may be lost or run again: use the runner, log.run(consumer, handler, "
-                "batch=N), or end each job yourself", consumer)
+                "batch=N), or end each job yourself")
 
 
 class Progress:
@@ -48,9 +47,8 @@ class Progress:
         """Yields the indexes of these leases for a loop of the program."""
         if not self._has_loop:
             self._has_loop = True
-            warn = partial(warn_of_guess, str(self._slot))
             for lease in self._leases:
-                lease.on_unreached = warn
+                lease.on_unreached = warn_of_guess
                 lease.is_reached = lease in self.received or lease.is_ended
         self._rests.append(rest := list(reversed(leases)))
         try:

@@ -260,7 +260,7 @@ class BaseJobBatch(_Leased, Sequence[AnyJob]):
         """Makes the jobs that may not have run return instead of finishing."""
         if any(not (job._lease.wants_done or job._lease.is_ended or job._is_failed
                     or job._is_loss_seen) for job in self._all()):
-            warn_of_guess(str(self._slot))
+            warn_of_guess()
         worked = self._progress.worked(is_explicit, not is_explicit and self._is_stop_seen())
         rest = [job for job in self._all()
                 if not (job._lease in worked or job._lease.wants_done or job._lease.is_ended)]
