@@ -176,6 +176,19 @@ def test_a_key_expires_after_its_record_was_dropped(t):
     p.check_content()
 
 
+def test_keys_expire_while_their_records_are_dropped_in_the_copy(t):
+    p = Pair(t)
+    source = p.clusters[0]
+    p.batch(*({"key": b"%d" % i, "ttl_ms": SOON_MS + 10 * i} for i in range(800)), {"key": b"k"})
+    drop_all(source)
+    wait(lambda: records(p.source), 30, "the first expiry")
+    source.cli("log", "copy", "b", "--from", source.endpoints, "--from-log", "a").ok()
+    becomes(lambda: [p.source.info(log).timers for log in "ab"], [0, 0], 30, "the timers")
+    equal([x.key for m in p.source.open("Scan", log="b") for x in m.pairs], [b"k"], "the keys")
+    deleted = [r.key for r in p.source.read("b")]
+    equal(len(deleted), len(set(deleted)), "the records, of which none may be doubled")
+
+
 def test_many_and_large_timers_of_a_topic(t):
     p = Pair(t, "--no-kv")
     for i in range(40):
