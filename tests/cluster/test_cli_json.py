@@ -116,7 +116,7 @@ def topic_records(c, run):
     run("topic consume", "b")
     run("topic get", "b", "k")
     run("topic get", "b", "\udcff")
-    run("topic copy", "again", "--from", c.endpoints, "--from-topic", "b")
+    run("topic copy", "again", "--from", c.endpoints, "--from-topic", "b", "--groups")
 
 
 def job_settings(c, run) -> None:
