@@ -102,7 +102,8 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
         r.retain_ms =
             sim_tenant_one_in(t, 2) ? sim_tenant_pick(t, 300, 4000) : SIM_LONG_RETENTION_MS;
     if (what == LOG_CREATE && sim_tenant_one_in(t, 3)) r.flags = LOG_NO_KV;
-    if (what == LOG_CREATE && t->sim->has_txns && log == 1) r.flags = LOG_NO_KV;
+    if (what == LOG_CREATE && t->sim->has_txns && log == 1)
+        r.flags = t->sim->options.seed % 4 == 3 ? 0 : LOG_NO_KV;
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
     if (what == LOG_CREATE && t->sim->has_extras && sim_tenant_one_in(t, 3)) {
         r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);

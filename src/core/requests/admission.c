@@ -328,6 +328,14 @@ void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                          why->number);
         break;
     case REFUSAL_OF_PRODUCER:
+        if (why->cause == CAUSE_TXN_OPEN) {
+            fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION,
+                             (struct cause){why->cause, 0},
+                             "producer %" PRIu64 " has an open transaction in this partition: mark "
+                             "the batch as transactional, or end the transaction",
+                             why->session);
+            break;
+        }
         fx_refuse_caused(c, fx, token, REPLOG_FAILED_PRECONDITION, (struct cause){why->cause, 0},
                          "producer %" PRIu64 " has sent sequence %" PRIu64
                          ", and the log expects %" PRIu64 "%s",

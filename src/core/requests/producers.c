@@ -22,9 +22,7 @@
 enum {
     RETRY_MS = 250,
     MAX_PASSED_SLOTS = 64, /* in the search for a slot */
-    PACKS_MS = 2000,
-    LEAST_FREE_BYTES = 4 << 20, /* of the reserve, which stay for truncations and deletions */
-    OVERDRAFT_BYTES = 256 << 10 /* of batches with uses_reserve that are taken even below that */
+    PACKS_MS = 2000
 };
 
 /* ---- The table */
@@ -234,9 +232,9 @@ static bool has_space(struct core *c, const struct core_event *event, struct cor
     uint64_t size_bytes = event->append.block->size_bytes;
     if (!event->append.batch->uses_reserve)
         return admission_has_space(c, event->token, size_bytes, true, fx);
-    bool overdraws = c->space.blocks_deletes && !space_suffices(c, LEAST_FREE_BYTES + size_bytes);
+    bool overdraws = c->space.blocks_deletes && !space_suffices(c, SPACE_LEAST_BYTES + size_bytes);
     uint64_t overdrawn_bytes = overdraws ? c->producers.overdrawn_bytes + size_bytes : 0;
-    if ((overdrawn_bytes > OVERDRAFT_BYTES && !event->append.batch->decides_txn) ||
+    if ((overdrawn_bytes > SPACE_OVERDRAFT_BYTES && !event->append.batch->decides_txn) ||
         c->space.successor)
         return admission_has_space(c, event->token, size_bytes, false, fx);
     if (!admission_has_memory(c, event->token, size_bytes, fx)) return false;
@@ -244,14 +242,32 @@ static bool has_space(struct core *c, const struct core_event *event, struct cor
     return true;
 }
 
-/* Returns why a log takes no transactions, or NULL. A view that lags would break the conditions
- * and the TTLs for which a plain log has its keys. */
+/* Returns why a log takes no transactions, or NULL. The view of a log with transactions lags, which
+ * would break the expiry of its keys. */
 static const char *find_obstacle(const struct core *c, const struct named_log *log) {
-    if (log->state.no_kv || catalog_has_had_txns(log)) return NULL;
-    if (log->state.topic[TOPIC_POLICY] == TOPIC_DELETES)
-        return "a log with a key-value view takes no transactions: use 'replog topic create'";
-    if (!catalog_has_timers(c, log)) return NULL;
-    return "a compacted topic with timers or TTLs takes no transactions: wait until they end";
+    if (log->state.no_kv || catalog_has_had_txns(log) || !catalog_has_timers(c, log)) return NULL;
+    return "a log with keys takes no transactions while it has timers or TTLs: wait until they "
+           "end, or use a new topic";
+}
+
+/* Returns true if the producer's newest batch belongs to a transaction whose end is not logged. */
+static bool is_undecided(const struct core *c, const struct batch_candidate *k) {
+    const struct catalog *all = &c->catalog;
+    uint64_t txn = 0, seq = k->producer.seq;
+    for (size_t i = all->n; i > all->first && all->blocks[i - 1].last_seq >= seq; i--)
+        if (all->blocks[i - 1].last_seq == seq) txn = all->blocks[i - 1].txn;
+    for (size_t i = 0; !txn && i < k->log->shares.n; i++)
+        if (k->log->shares.items[i].last_seq == seq) txn = k->log->shares.items[i].txn;
+    return txn && catalog_find_txn(c, txn);
+}
+
+/* Refuses a plain batch, and returns true, if its producer has an open transaction in the log. The
+ * batch would survive an abort. */
+static bool interrupts_txn(struct core *c, const struct batch_candidate *k,
+                           struct core_effects *fx) {
+    if (!k->producer.seq || !catalog_has_had_txns(k->log) || !is_undecided(c, k)) return false;
+    refuse_sequence(c, k, CAUSE_TXN_OPEN, fx);
+    return true;
 }
 
 /* Returns true if the batch may enter its transaction. Otherwise refuses it. */
@@ -298,6 +314,7 @@ static bool decide(struct core *c, const struct core_event *event, struct core_e
     }
     if (k.part.kind == PART_TXN_PRODUCED && !may_join_txn(c, &k, fx)) return true;
     if (k.part.producer && !is_next(c, &k, &p, fx)) return true;
+    if (k.part.kind != PART_TXN_PRODUCED && interrupts_txn(c, &k, fx)) return true;
     if (!has_space(c, event, fx)) return false;
     if (!upgrade_invite(c, LEVEL_EPOCHS)) (void)upgrade_invite(c, LEVEL_PACKS);
     if (append(c, &k, &p, fx)) return true;

@@ -30,6 +30,7 @@ enum {
     ASK_AGAIN_MS = 150,
     REPEATED_MS = 100,       /* a read that its client repeats waits this long for a transaction */
     BLAME_MARGIN_MS = 250,   /* for the transaction's name to arrive before the client gives up */
+    UNSETTLED_MS = 1000,     /* on full disks, a read waits this long for the next SETTLE */
     LEADERLESS_ELECTIONS = 4 /* time without a leader after which reads fail, in units of
                                 election_ms; a follower campaigns after one to two of them */
 };
@@ -47,6 +48,8 @@ struct read_wait {
     uint64_t time_us; /* at its index: a later time could end a key whose renewal the index lacks */
     uint64_t log_hash, awaited_seq; /* for READS_DECIDING */
     uint64_t blame_ms;              /* from then on, an open transaction fails the read */
+    uint64_t settled_seq,
+        settled_ms; /* its log's view has stood at this seq since then; 0: unknown */
     bool wait_applied, needs_names, outlasts_lag, awaits_view;
 };
 
@@ -78,7 +81,7 @@ static void drop(struct core *c, struct read_wait *r) {
 }
 
 /* Returns true if it has answered the read. */
-typedef bool read_ender(struct core *c, enum read_stage stage, const struct read_wait *r,
+typedef bool read_ender(struct core *c, enum read_stage stage, struct read_wait *r,
                         struct core_effects *fx);
 
 /* Calls `ends` for all reads, and drops those that it answers. */
@@ -207,7 +210,7 @@ static void answer_peer(struct core *c, const struct read_wait *r, bool ok, uint
     fx_send(c, fx, p, &msg);
 }
 
-static bool end_without_leadership(struct core *c, enum read_stage stage, const struct read_wait *r,
+static bool end_without_leadership(struct core *c, enum read_stage stage, struct read_wait *r,
                                    struct core_effects *fx) {
     (void)stage;
     if (r->token == 0) answer_peer(c, r, false, 0, fx);
@@ -328,7 +331,7 @@ bool reads_cut_off(const struct core *c) {
 
 /* Fails a read before its deadline if there is no leader, so that the client can try another
  * member. */
-static bool end_leaderless(struct core *c, enum read_stage stage, const struct read_wait *r,
+static bool end_leaderless(struct core *c, enum read_stage stage, struct read_wait *r,
                            struct core_effects *fx) {
     if (stage != READS_ASKING || r->token == 0 || is_refusal(r)) return false;
     fx_fail(c, fx, r->token, REPLOG_UNAVAILABLE,
@@ -338,7 +341,7 @@ static bool end_leaderless(struct core *c, enum read_stage stage, const struct r
     return true;
 }
 
-static bool end_behind(struct core *c, enum read_stage stage, const struct read_wait *r,
+static bool end_behind(struct core *c, enum read_stage stage, struct read_wait *r,
                        struct core_effects *fx) {
     (void)stage;
     if (r->token == 0 || r->outlasts_lag || is_refusal(r)) return false;
@@ -347,7 +350,8 @@ static bool end_behind(struct core *c, enum read_stage stage, const struct read_
     return true;
 }
 
-/* Fails a read that waits for an open transaction. Returns false if there is none. */
+/* Fails a read that waits for an open transaction. Returns false if there is none. server_hide_txn
+ * relies on the quotes, and on the colon before the advice. */
 static bool blame_txn(struct core *c, const struct read_wait *r, struct core_effects *fx) {
     const struct named_log *log = log_table_find_hash(c->catalog.table, r->log_hash);
     const struct open_txn *x = log ? txn_find_oldest(c->catalog.table, log) : NULL;
@@ -364,8 +368,25 @@ static bool blame_txn(struct core *c, const struct read_wait *r, struct core_eff
     return true;
 }
 
-static bool end_late(struct core *c, enum read_stage stage, const struct read_wait *r,
+/* Fails a read whose log has decided records that full disks keep from settling. */
+static bool blame_space(struct core *c, struct read_wait *r, struct core_effects *fx) {
+    const struct named_log *log = log_table_find_hash(c->catalog.table, r->log_hash);
+    bool is_due = log && r->awaits_view && c->space.full[0] &&
+                  log_state_cap_seq(&log->state, UINT64_MAX) >= r->awaited_seq;
+    uint64_t settled_seq = is_due ? log->state.txns.settled_seq : 0;
+    if (settled_seq != r->settled_seq) r->settled_ms = c->now_ms;
+    r->settled_seq = settled_seq;
+    if (!settled_seq || c->now_ms < r->settled_ms + UNSETTLED_MS) return false;
+    fx_fail(c, fx, r->token, REPLOG_RESOURCE_EXHAUSTED,
+            "the keys of committed records cannot be written%s: free some space, or ask for a "
+            "stale read",
+            c->space.full);
+    return true;
+}
+
+static bool end_late(struct core *c, enum read_stage stage, struct read_wait *r,
                      struct core_effects *fx) {
+    if (stage == READS_DECIDING && blame_space(c, r, fx)) return true;
     if (stage == READS_DECIDING && r->blame_ms <= c->now_ms && blame_txn(c, r, fx)) return true;
     if (r->deadline_ms > c->now_ms) return false;
     fx_fail(c, fx, r->token, REPLOG_DEADLINE_EXCEEDED, "%s%s",

@@ -1,5 +1,6 @@
 /* A round begins when the leader's store has applied the last one. Rounds pause, so that each
- * covers several transactions, unless a read waits or blocks are left. */
+ * covers several transactions, unless a read waits or blocks are left. Reads wait for these
+ * records, so they may use the reserve of full disks. */
 #include "core/retention/settler.h"
 
 #include <stdlib.h>
@@ -7,8 +8,9 @@
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
+#include "core/retention/space.h"
 
-enum { PAUSE_MS = 100, ROUND_BYTES = 2 << 20 };
+enum { PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
 
 /* Fills a round. It begins with the first log for which the last round had no room. */
 static void choose(struct core *c, struct settling *round) {
@@ -24,7 +26,8 @@ static void choose(struct core *c, struct settling *round) {
 
 void settler_tick(struct core *c, struct core_effects *fx) {
     struct settler *k = &c->settler;
-    if (k->round || !core_may_propose(c) || c->space.blocks_deletes) return;
+    if (!c->space.blocks_deletes) k->spent_bytes = k->rest_ms = 0;
+    if (k->round || !core_may_propose(c) || c->now_ms < k->rest_ms) return;
     if (k->term != raft_term(c->raft)) *k = (struct settler){.term = raft_term(c->raft)};
     if ((k->calm_seq && k->calm_seq >= c->catalog.unsettled_seq) ||
         c->replay.applied_seq < k->record_seq ||
@@ -41,6 +44,21 @@ void settler_tick(struct core *c, struct core_effects *fx) {
     }
     k->calm_seq = raft_commit(c->raft);
     settler_free(c);
+}
+
+/* Returns false if the disks have no room for a record. Leaves room for a flush and a compaction of
+ * all keys that were settled from the reserve, because the stores write those later. */
+static bool take_space(struct core *c, uint64_t size_bytes) {
+    struct settler *k = &c->settler;
+    uint64_t spent_bytes = k->spent_bytes + LOG_RECORD_MAX_BYTES + size_bytes;
+    if (!c->space.blocks_deletes) return true;
+    bool has_room = spent_bytes <= SPACE_OVERDRAFT_BYTES ||
+                    space_suffices(c, SPACE_LEAST_BYTES + size_bytes + 2 * spent_bytes);
+    if (has_room)
+        k->spent_bytes = spent_bytes;
+    else
+        k->rest_ms = c->now_ms + REST_MS;
+    return has_room;
 }
 
 void settler_gathered(struct core *c, struct core_effects *fx) {
@@ -60,7 +78,7 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
         if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
         has_passed_all &= !x->is_partial || record.seq > 0;
         if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;
-        if (record.seq > record.mark.data_seq)
+        if (record.seq > record.mark.data_seq && take_space(c, x->blocks.size_bytes))
             k->record_seq =
                 max_u64(k->record_seq, local_log_append_change(c, x->log.name, &record, fx));
     }

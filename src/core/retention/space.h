@@ -4,6 +4,11 @@
 
 #include "core/common/state.h"
 
+enum {
+    SPACE_LEAST_BYTES = 4 << 20,      /* of the reserve, which stay for truncations and deletions */
+    SPACE_OVERDRAFT_BYTES = 256 << 10 /* that each user of the reserve may write even below that */
+};
+
 void space_changed(struct core *c, const struct core_event *event, struct core_effects *fx);
 void space_tick(struct core *c, struct core_effects *fx);
 /* Returns true if this member and a majority can still write `bytes`, if they use their
