@@ -2,10 +2,12 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "base/clock.h"
 #include "base/error.h"
 #include "rpc/call_cause.h"
+#include "server/call/access.h"
 #include "server/call/forward.h"
 #include "wire/append.h"
 
@@ -51,6 +53,22 @@ bool server_leader_text(struct server *s, uint64_t leader, char text[SERVER_LEAD
     return true;
 }
 
+struct shown_error server_hide_txn(struct server *s, const struct rpc_call *call,
+                                   const char *text) {
+    const char *begin = strchr(text, '"'), *end = strrchr(text, '"');
+    struct shown_error shown;
+    char grants[GRANTS_BYTES];
+    (void)snprintf(shown.text, sizeof shown.text, "%s", text);
+    if (begin == end) return shown;
+    access_find_grants(s, call, grants);
+    const struct slice id = {(const uint8_t *)begin + 1, (size_t)(end - begin - 1)};
+    if (grants_id_level(grants, id) < ROLE_READ)
+        (void)snprintf(shown.text, sizeof shown.text,
+                       "an open transaction%.*s: retry, or let an administrator find its producer",
+                       (int)strcspn(end + 1, ":"), end + 1);
+    return shown;
+}
+
 void server_fail(struct rpc_call *call, const struct failure *why, bool writes) {
     static const char *const names[] = {[REPLOG_OUTCOME_UNKNOWN] = "unknown",
                                         [REPLOG_OUTCOME_NOT_APPLIED] = "not-applied",
@@ -85,6 +103,11 @@ void server_refuse_with(struct server *s, struct rpc_call *call, struct failure 
                         uint64_t leader) {
     char leader_text[SERVER_LEADER_BYTES];
     if (forward_again(s, call, &why)) return;
+    struct shown_error shown;
+    if (why.cause.code == REPLOG_CAUSE_OPEN_TRANSACTION) {
+        shown = server_hide_txn(s, call, why.text);
+        why.text = shown.text;
+    }
     if (server_leader_text(s, leader, leader_text)) why.leader = leader_text;
     server_fail(call, &why, forward_needs_leader(call));
 }

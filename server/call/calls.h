@@ -42,6 +42,12 @@ static inline struct failure failure_of_reply(const struct replica_reply *reply)
                             .outcome = reply->error.outcome,
                             .cause = reply->error.cause};
 }
+struct shown_error {
+    char text[sizeof((replog_error *)0)->text];
+};
+/* Returns the text of an error with REPLOG_CAUSE_OPEN_TRANSACTION for this caller. It has the
+ * transactional id only if the caller may list that id. server_refuse_with applies this itself. */
+struct shown_error server_hide_txn(struct server *s, const struct rpc_call *call, const char *text);
 /* Ends a call with an error. If it writes, adds the outcome. Unless nothing was changed, the
  * trailers also prevent gRPC libraries from repeating the call on their own. */
 void server_fail(struct rpc_call *call, const struct failure *why, bool writes);

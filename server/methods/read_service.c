@@ -567,7 +567,8 @@ static enum run_result run_once(struct read *r, bool indexed) {
     if (r->index_error.status != REPLOG_OK) {
         const struct cause held = {REPLOG_CAUSE_OPEN_TRANSACTION, o->to_seq};
         if (replog_error_cause(&r->index_error) == held.code)
-            return finish(r, r->index_error.status, held, r->index_error.text);
+            return finish(r, r->index_error.status, held,
+                          server_hide_txn(s, o->call, r->index_error.text).text);
         if (r->index_error.status != REPLOG_UNAVAILABLE || o->ask.local || r->started ||
             !forward_instead(o->call, &r->index_error))
             server_refuse(s, o->call, &r->index_error, r->index_leader);

@@ -251,7 +251,7 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     if (status && replog_error_cause(err) == REPLOG_CAUSE_OPEN_TRANSACTION) {
         rpc_finish_caused(call, status,
                           (struct cause){REPLOG_CAUSE_OPEN_TRANSACTION, scan->awaited_seq},
-                          err->text);
+                          server_hide_txn(scan->s, call, err->text).text);
         return TRANSFER_PARKS;
     }
     if (status == REPLOG_OK && replica_is_draining(r))
