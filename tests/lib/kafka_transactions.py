@@ -17,6 +17,8 @@ class Producer:
     """Methods whose names begin with try_ return the error code, and the others must succeed.
     Without `modern`, it sends the requests from before KIP-890. Replace `k` after an election."""
 
+    end_version = 3  # without `modern`
+
     def __init__(self, k, name="t", modern=True, timeout_ms=3_600_000):
         self.k, self.name, self.modern, self.timeout_ms = k, name, modern, timeout_ms
         self.pair, self.sequences = (-1, -1), collections.Counter()
@@ -59,7 +61,8 @@ class Producer:
         return reply.topics[0].partitions[0].error_code
 
     def try_end(self, commits):
-        reply = self.call("EndTxn", 5 if self.modern else 3, committed=int(commits))
+        reply = self.call("EndTxn", 5 if self.modern else self.end_version,
+                          committed=int(commits))
         return self.take_pair(reply) if self.modern else reply.error_code
 
     def must(self, error):

@@ -106,6 +106,7 @@ static enum kafka_error call_once(struct transactor *p, enum request kind, const
     while (p->n_late && sim_tenant_one_in(p->t, kind == END ? 2 : 12)) deliver_late(p);
     p->member_life = sim_node_life(p->t->sim, k->member);
     k->version = p->has_kip_890 ? 0 : requests[kind].old_version;
+    if (kind == END && !p->has_kip_890 && p->timeout_ms % 2) k->version = 1; /* as in KafkaJS */
     k->holds_back = p->n_late < MOST_LATE && dares(p, kind >= COMMIT_OFFSET ? 3 : 25);
     p->reply = NULL;
     sim_kafka_send(k, requests[kind].api, request);

@@ -61,6 +61,14 @@ void crowd_end(struct connection *c) {
     mutex_unlock(&c->port->lock);
 }
 
+bool crowd_has(struct kafka_port *port, uint64_t number) {
+    mutex_lock(&port->lock);
+    struct connection *c = TAILQ_FIRST(&port->connections);
+    while (c && c->number != number) c = TAILQ_NEXT(c, of_port);
+    mutex_unlock(&port->lock);
+    return c != NULL;
+}
+
 void crowd_remove(struct connection *c) {
     struct kafka_port *port = c->port;
     mutex_lock(&port->lock);

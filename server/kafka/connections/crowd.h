@@ -15,5 +15,7 @@ bool crowd_begin(struct connection *c);
 /* Marks a connection as idle, so that a new client may take its place. */
 void crowd_end(struct connection *c);
 void crowd_remove(struct connection *c);
+/* Returns true if the connection with that number has not been removed. Visits all connections. */
+bool crowd_has(struct kafka_port *port, uint64_t number);
 
 #endif

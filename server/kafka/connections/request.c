@@ -40,11 +40,6 @@ void connection_drop(struct connection *c, const char *reason) {
     c->is_over = true;
 }
 
-void connection_wake_client(struct connection *c, uint64_t age_ms) {
-    uint64_t failover_ms = c->port->failover_ms;
-    c->wakes_client |= c->is_librdkafka && failover_ms && c->now_ms < failover_ms + age_ms;
-}
-
 bool connection_has_rights(struct connection *c, replog_error *err) {
     if (c->carriage) return true;
     if (c->client.identity != c->stream->identity) c->client.version = 0;

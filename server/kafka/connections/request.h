@@ -26,10 +26,6 @@ bool connection_has_rights(struct connection *c, replog_error *err);
 static inline void connection_close_soon(struct connection *c) {
     if (!c->closing_ms) c->closing_ms = c->now_ms;
 }
-/* Closes a connection of librdkafka in its next long pause, if the last failover is at most age_ms
- * old. That client remembers the coordinator of each group. If that member has gone, a
- * TxnOffsetCommit waits without a timeout, until any connection of the producer opens or closes. */
-void connection_wake_client(struct connection *c, uint64_t age_ms);
 
 /* Returns true if the connection has to wait before it adds work to a gate. It is woken then. */
 bool gate_ticket_waits(struct gate_ticket *ticket, struct gate *gate);

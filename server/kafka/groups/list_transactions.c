@@ -83,9 +83,9 @@ enum step list_transactions_begin(struct request *r) {
         if (s == TXN_STATES)
             out->unknown_state_filters.items[out->unknown_state_filters.n++] = wanted;
     }
-    filter->before_ms = in->duration_filter < 0
-                            ? INT64_MAX
-                            : (int64_t)(clock_wall_us() / 1000) - in->duration_filter;
+    filter->before_ms = in->duration_filter < 0 ? INT64_MAX
+                                                : (int64_t)(replica_time_us(r->s->replica) / 1000) -
+                                                      in->duration_filter;
     if (in->producer_id_filters.n)
         qsort(in->producer_id_filters.items, in->producer_id_filters.n, sizeof(struct kafka_int64),
               array_compare_u64);

@@ -6,19 +6,23 @@
  * next transaction. Such a request comes from a connection that its client has abandoned. Therefore
  * the first EndTxn or TxnOffsetCommit on another connection only binds the id to that connection,
  * and has to be repeated. The same holds for the first TxnOffsetCommit after an abort, if an
- * earlier one may still be on its way.
+ * earlier one may still be on its way. The age of a connection proves nothing, because a proxy may
+ * open it late. Only two kinds of request need no repetition: an EndTxn that can have no earlier
+ * copy, and a TxnOffsetCommit that follows its AddOffsetsToTxn in the same connection.
  *
  * A deposed leader has outdated tables. So an answer that changes nothing needs a read index. */
 #include "server/kafka/groups/transactions.h"
 
-#include "base/clock.h"
+#include <string.h>
+
 #include "record/levels.h"
+#include "server/kafka/connections/crowd.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/first_use.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
 
-enum { INIT_FENCED_VERSION = 4, FENCED_VERSION = 2, END_RAISES_VERSION = 5 };
+enum { INIT_FENCED_VERSION = 4, FENCED_VERSION = 2, KAFKAJS_VERSION = 1, END_RAISES_VERSION = 5 };
 
 /* ---- Common checks */
 
@@ -68,9 +72,12 @@ enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct
 
 bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane) {
     uint64_t bound = x->connections[lane];
+    if (lane == LANE_OFFSETS) {
+        if (x->announcing_connection == r->c->number) bound = r->c->number;
+        x->announcing_connection = x->waiting_ms = 0;
+    }
     x->connections[lane] = r->c->number;
     x->may_seek_old_leader &= lane != LANE_OFFSETS;
-    r->c->wakes_client = false;
     return bound == TXN_ANY_CONNECTION || bound == r->c->number;
 }
 
@@ -186,6 +193,7 @@ static enum kafka_error add(struct request *r, struct txn_table *t, struct txn_c
     enum kafka_error error = txn_find(t, caller, &x);
     if (!error) error = txn_require_open(r, t, x, true);
     if (!error) (void)txn_bind(r, x, LANE_END);
+    if (!error) r->c->may_wake_client = x->waiting_ms != 0;
     coordinator_await(r, error ? journal_mark(t->journal) : x->begun_bytes);
     return with_fencing(r, error, FENCED_VERSION);
 }
@@ -223,16 +231,19 @@ static void answer_offsets(struct request *r, enum kafka_error error) {
     ((struct kafka_add_offsets_to_txn_reply *)r->out)->error_code = error;
 }
 
-enum { REMEMBERED_MS = 900000 }; /* librdkafka keeps an unused coordinator for this time */
-
 /* The first offsets after a failover are likely to be stuck, so their client is woken at once. */
 static enum step serve_offsets(struct request *r, struct tables *all) {
     const struct kafka_add_offsets_to_txn_request *in = r->in;
     struct txn_id *x = txn_table_find(&all->txns, in->transactional_id);
+    enum kafka_error error = add(r, &all->txns, TXN_CALLER(in));
     if (x) x->expects_offsets = true;
+    if (x && !error) {
+        x->announcing_connection = r->c->number;
+        x->waiting_ms = r->c->is_librdkafka ? r->c->now_ms : 0;
+        r->c->may_wake_client = true;
+    }
     if (x && x->may_seek_old_leader && r->c->is_librdkafka) connection_close_soon(r->c);
-    answer_offsets(r, add(r, &all->txns, TXN_CALLER(in)));
-    connection_wake_client(r->c, REMEMBERED_MS); /* until the next txn_bind */
+    answer_offsets(r, error);
     return STEP_DONE;
 }
 
@@ -264,6 +275,36 @@ static enum kafka_error judge_repetition(const struct request *r, const struct t
     return x->stored.outcome == wanted ? KAFKA_OK : KAFKA_INVALID_TXN_STATE;
 }
 
+/* KafkaJS never repeats an EndTxn, and goes on only with a new epoch if one fails. Other clients
+ * use the same versions, so only the client id identifies it. */
+static bool is_kafkajs(const struct request *r) {
+    const struct slice id = r->header.client_id;
+    return !r->c->is_librdkafka && id.data && memmem(id.data, id.size_bytes, "kafkajs", 7);
+}
+
+/* Returns true if an EndTxn on an unbound connection cannot belong to an earlier transaction. After
+ * the first one, it only considers clients that may be unable to repeat the request. */
+static bool is_timely(const struct request *r, const struct txn_id *x) {
+    uint64_t bound = x->connections[LANE_END];
+    if (x->ends == ENDS_NONE) return true;
+    if (r->version > KAFKAJS_VERSION || (bound != TXN_NO_CONNECTION && r->c->number < bound))
+        return false;
+    return is_kafkajs(r) || (x->ends == ENDS_SINGLE && !crowd_has(r->c->port, bound));
+}
+
+/* A client that has changed its connection may have left a copy of the EndTxn in another one. */
+static void note_end(const struct request *r, struct txn_id *x) {
+    bool is_single = x->ends != ENDS_COPIED && x->connections[LANE_END] == r->c->number;
+    x->ends = is_single ? ENDS_SINGLE : ENDS_COPIED;
+}
+
+/* Returns false if the client has to repeat an EndTxn that keeps its epoch. */
+static bool admit_end(const struct request *r, struct txn_id *x) {
+    bool needs_no_binding = x->connections[LANE_END] != r->c->number && is_timely(r, x);
+    note_end(r, x);
+    return txn_bind(r, x, LANE_END) || needs_no_binding;
+}
+
 static enum step serve_end(struct request *r, struct tables *all) {
     const struct kafka_end_txn_request *in = r->in;
     enum txn_outcome_kind wanted = in->committed ? TXN_COMMITTED : TXN_ABORTED;
@@ -272,17 +313,18 @@ static enum step serve_end(struct request *r, struct tables *all) {
     enum kafka_error error = txn_find(&all->txns, TXN_CALLER(in), &x);
     if (error || !(x->stored.txn || (raises && !in->committed))) {
         if (!r->index_term) return coordinator_confirm(r);
+        if (!error) note_end(r, x);
         error = judge_repetition(r, x, error, wanted);
     } else if (must_wait(all, x)) {
         error = KAFKA_COORDINATOR_LOADING;
-    } else if (!raises && !txn_bind(r, x, LANE_END)) {
+    } else if (!raises && !admit_end(r, x)) {
         error = KAFKA_CONCURRENT_TRANSACTIONS;
     } else {
         if (raises)
             txn_table_raise_epoch(x);
         else if (!in->committed && x->expects_offsets)
             x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
-        if (!x->stored.txn) x->stored.began_ms = (int64_t)(clock_wall_us() / 1000);
+        if (!x->stored.txn) x->stored.began_ms = txn_table_time_ms(&all->txns);
         txn_table_end(&all->txns, x, wanted);
     }
     if (error)

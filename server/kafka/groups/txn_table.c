@@ -7,16 +7,19 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "server/kafka/connections/waking.h"
 #include "server/kafka/groups/group_store.h"
 
 enum {
     LAST_EPOCH = INT16_MAX - 1,
     SPARED_MS = 3600000, /* an id stays this long after its use or a load, or for expiry_ms */
-    EXPIRIES_AT_ONCE = 4096
+    EXPIRIES_AT_ONCE = 4096,
+    USUAL_WAIT_MS = 1000, /* a producer that takes longer to send its offsets may be stuck */
+    LAPSED_MS = 15000 /* it is also woken this long after its timeout, so that it learns of it */
 };
 
-static int64_t wall_ms(void) {
-    return (int64_t)(clock_wall_us() / 1000);
+int64_t txn_table_time_ms(const struct txn_table *t) {
+    return (int64_t)((t->port ? replica_time_us(t->port->s->replica) : clock_wall_us()) / 1000);
 }
 
 /* ---- Ids */
@@ -49,7 +52,7 @@ static struct txn_id *insert(struct txn_table *t, struct slice name) {
 static bool expire_oldest(struct txn_table *t, uint64_t idle_ms) {
     struct txn_id *x = TAILQ_FIRST(&t->idle);
     if (clock_mono_ms() < t->loaded_ms + min_u64(SPARED_MS, idle_ms)) return false;
-    if (!x || x->stored.used_ms > wall_ms() - (int64_t)idle_ms) return false;
+    if (!x || x->stored.used_ms > txn_table_time_ms(t) - (int64_t)idle_ms) return false;
     txn_record_put_key(journal_key(t->journal), x->name);
     (void)journal_value(t->journal);
     (void)journal_end(t->journal);
@@ -85,11 +88,12 @@ void txn_table_raise_epoch(struct txn_id *x) {
     if (++x->stored.epoch > LAST_EPOCH) renew_producer(x);
     x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_ANY_CONNECTION;
     x->batch_connection = 0;
+    x->ends = ENDS_NONE;
 }
 
 void txn_table_write(struct txn_table *t, struct txn_id *x) {
     x->stored.cluster_id = (int64_t)t->cluster_id;
-    x->stored.used_ms = wall_ms();
+    x->stored.used_ms = txn_table_time_ms(t);
     txn_record_put_key(journal_key(t->journal), x->name);
     txn_record_put_value(journal_value(t->journal), &x->stored);
     (void)journal_end(t->journal);
@@ -176,7 +180,7 @@ static void note_open(struct txn_table *t, struct txn_id *x, uint64_t now_ms) {
 void txn_table_begin(struct txn_table *t, struct txn_id *x, uint64_t now_ms) {
     CHECK(!x->stored.txn && t->last_txn);
     x->stored.txn = (int64_t)++t->last_txn;
-    x->stored.began_ms = wall_ms();
+    x->stored.began_ms = txn_table_time_ms(t);
     x->stored.previous_id = -1;
     note_open(t, x, now_ms);
     size_t part = journal_open_part(t->journal, PART_BEGIN, t->last_txn);
@@ -206,6 +210,7 @@ void txn_table_end(struct txn_table *t, struct txn_id *x, enum txn_outcome_kind 
     x->stored.outcome = outcome;
     x->stored.txn = 0;
     x->expects_offsets = false;
+    x->announcing_connection = x->waiting_ms = 0;
     x->stored.offsets.items = NULL;
     x->stored.offsets.n = x->offsets_capacity = 0;
     size_t part = was.txn ? journal_open_part(t->journal, commits ? PART_COMMIT : PART_ABORT,
@@ -226,8 +231,23 @@ static void init(void *table, struct journal *journal, uint64_t cluster_id) {
     TAILQ_INIT(&t->idle);
 }
 
-/* A new leader begins all timeouts again, so an outage aborts nothing. A restore or a recovery may
- * have cut a transaction in half, so the producers of another cluster are fenced. */
+/* Continues the timeout of a loaded transaction. If that has passed while nobody led, the producer
+ * gets back up to TXN_GRACE_MS, but only once: a write after the deadline shows that to the next
+ * leader. A beginning in the future is corrected, or each leader would count from its own load. */
+static void resume_timeout(struct txn_table *t, struct txn_id *x, uint64_t now_ms) {
+    struct kafka_stored_txn *s = &x->stored;
+    int64_t time_ms = txn_table_time_ms(t);
+    bool is_ahead = s->began_ms > time_ms || s->began_ms < 0;
+    if (is_ahead) s->began_ms = time_ms;
+    int64_t end_ms = s->began_ms + s->timeout_ms;
+    bool gets_grace = time_ms > end_ms && s->used_ms < end_ms;
+    x->deadline_ms = now_ms + (end_ms > time_ms ? (uint64_t)(end_ms - time_ms) : 0);
+    if (gets_grace) x->deadline_ms += min_u64((uint64_t)(time_ms - end_ms), TXN_GRACE_MS);
+    if (gets_grace || is_ahead) txn_table_write(t, x);
+}
+
+/* A restore or a recovery may have cut a transaction in half, so the producers of another cluster
+ * are fenced. */
 static bool load_id(struct txn_table *t, struct slice name, const struct kafka_stored_txn *stored,
                     uint64_t now_ms) {
     struct txn_id *x = insert(t, name);
@@ -235,9 +255,12 @@ static bool load_id(struct txn_table *t, struct slice name, const struct kafka_s
     x->stored = *stored;
     x->stored.offsets.items = NULL;
     x->stored.offsets.n = 0;
-    x->stored.used_ms = stored->used_ms < wall_ms() ? stored->used_ms : wall_ms();
+    int64_t time_ms = txn_table_time_ms(t);
+    x->stored.used_ms = stored->used_ms < time_ms ? stored->used_ms : time_ms;
+    x->ends = stored->outcome == TXN_NO_OUTCOME ? ENDS_NONE : ENDS_COPIED;
     x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
     x->expects_offsets = x->may_seek_old_leader = true;
+    x->waiting_ms = stored->txn ? now_ms : 0;
     if (stored->txn) note_open(t, x, now_ms);
     if ((uint64_t)stored->cluster_id != t->cluster_id) {
         renew_producer(x);
@@ -247,6 +270,7 @@ static bool load_id(struct txn_table *t, struct slice name, const struct kafka_s
     }
     for (size_t i = 0; i < stored->offsets.n; i++)
         if (txn_table_add_offset(t, x, stored->offsets.items[i], now_ms)) return false;
+    if (stored->txn) resume_timeout(t, x, now_ms);
     return true;
 }
 
@@ -294,11 +318,24 @@ static void review(void *table, const struct topics *topics, uint64_t seq, uint6
         !sort_ids(&t->open, t->n_open) || !sort_ids(&t->idle, t->n - t->n_open);
 }
 
+/* Returns the shortest time for which any producer may have been stuck; 0: none may be. */
+static uint64_t shortest_wait_ms(const struct txn_table *t, uint64_t now_ms) {
+    uint64_t wait_ms = 0;
+    if (t->lapsed_ms && now_ms < t->lapsed_ms + LAPSED_MS) return USUAL_WAIT_MS;
+    for (const struct txn_id *x = TAILQ_FIRST(&t->open); x; x = TAILQ_NEXT(x, link))
+        if (x->waiting_ms && now_ms >= x->waiting_ms + USUAL_WAIT_MS &&
+            (!wait_ms || now_ms - x->waiting_ms < wait_ms))
+            wait_ms = now_ms - x->waiting_ms;
+    return wait_ms;
+}
+
 static bool tick(void *table, uint64_t now_ms) {
     struct txn_table *t = table;
+    if (t->port) waking_plan(t->port, shortest_wait_ms(t, now_ms), now_ms);
     for (struct txn_id *x = TAILQ_FIRST(&t->open), *next; x; x = next) {
         next = TAILQ_NEXT(x, link);
         if (now_ms < x->deadline_ms) continue;
+        if (x->waiting_ms) t->lapsed_ms = now_ms;
         txn_table_raise_epoch(x);
         txn_table_end(t, x, TXN_TIMED_OUT);
     }

@@ -12,6 +12,7 @@
 enum {
     TXN_MAX_IDS = 1 << 18,
     TXN_MAX_TIMEOUT_MS = 24 * 3600000,
+    TXN_GRACE_MS = 5000,             /* for a transaction whose timeout has passed in an outage */
     TXN_MAX_OFFSETS_BYTES = 1000000, /* of one transaction, so that one record has room for them */
     TXN_USUAL_EXPIRY_MS = 7 * 24 * 3600000
 };
@@ -21,6 +22,13 @@ enum txn_lane { LANE_END, LANE_OFFSETS, TXN_LANES };
 #define TXN_ANY_CONNECTION 0
 #define TXN_NO_CONNECTION  UINT64_MAX
 
+/* The EndTxn requests of the present epoch. */
+enum txn_ends {
+    ENDS_NONE,
+    ENDS_SINGLE, /* each has come on its bound connection, so the client has sent no other copy */
+    ENDS_COPIED  /* a copy may still be on its way */
+};
+
 struct txn_id {
     struct slice name;              /* must be the first field */
     struct kafka_stored_txn stored; /* its offsets are sorted, and each owns the bytes at `group` */
@@ -29,9 +37,12 @@ struct txn_id {
     uint64_t deadline_ms; /* of the open transaction */
     uint64_t begun_bytes; /* the journal_mark after its BEGIN */
     uint64_t connections[TXN_LANES];
-    uint64_t batch_connection; /* the newest connection with a batch of this epoch */
-    bool expects_offsets;      /* the transaction has had AddOffsetsToTxn, or the id was loaded */
-    bool may_seek_old_leader;  /* the id was loaded, and has had no TxnOffsetCommit since */
+    uint64_t batch_connection;      /* the newest connection with a batch of this epoch */
+    uint64_t announcing_connection; /* of an AddOffsetsToTxn whose offsets are to come; 0: none */
+    uint64_t waiting_ms; /* since then, librdkafka may be stuck before its offsets; 0: it is not */
+    enum txn_ends ends;
+    bool expects_offsets;     /* the transaction has had AddOffsetsToTxn, or the id was loaded */
+    bool may_seek_old_leader; /* the id was loaded, and has had no TxnOffsetCommit since */
 };
 TAILQ_HEAD(txn_ids, txn_id);
 
@@ -39,9 +50,10 @@ struct txn_table {
     struct journal *journal;
     struct group_table *groups; /* set by the owner, like the next field */
     uint64_t expiry_ms;         /* of an unused id; 0: the usual time */
-    struct kafka_port *port;    /* counts and logs the ends of transactions; may be NULL */
+    struct kafka_port *port;    /* for its time, figures, log and connections; may be NULL */
     uint64_t cluster_id;
     uint64_t loaded_ms;
+    uint64_t lapsed_ms;        /* of the last timeout of a transaction with waiting_ms; 0: none */
     uint64_t last_txn;         /* the newest number, at most its BEGIN's seq; 0: still loading */
     void *tree;                /* all ids, for tsearch */
     struct txn_ids open, idle; /* the oldest transaction first; the longest unused id first */
@@ -49,6 +61,10 @@ struct txn_table {
 };
 
 extern const struct table_type txn_table_type;
+
+/* Returns the time for the stored fields, since 1970. It is the cluster's time, on which all
+ * leaders agree; without a port, that of the wall clock. */
+int64_t txn_table_time_ms(const struct txn_table *t);
 
 /* Returns NULL if the id is unknown. */
 struct txn_id *txn_table_find(const struct txn_table *t, struct slice name);
