@@ -32,9 +32,10 @@
 #define CAUSE_PRODUCER_GAP     ((replog_cause)113)
 #define CAUSE_PRODUCER_FENCED  ((replog_cause)114)
 #define CAUSE_PRODUCER_UNKNOWN ((replog_cause)115)
-/* Likewise: its transaction has ended, or its log takes no transactions. */
+/* Likewise: its transaction has ended; its log takes none; it is plain, although one is open. */
 #define CAUSE_TXN_ENDED   ((replog_cause)116)
 #define CAUSE_TXN_REFUSED ((replog_cause)117)
+#define CAUSE_TXN_OPEN    ((replog_cause)118)
 
 struct cause {
     replog_cause code;

@@ -139,6 +139,7 @@ static enum kafka_error error_of(const struct replica_reply *reply) {
     if (cause == CAUSE_PRODUCER_FENCED || cause == CAUSE_TXN_ENDED)
         return KAFKA_INVALID_PRODUCER_EPOCH;
     if (cause == CAUSE_TXN_REFUSED) return KAFKA_INVALID_RECORD;
+    if (cause == CAUSE_TXN_OPEN) return KAFKA_INVALID_TXN_STATE;
     if (cause == CAUSE_PRODUCER_UNKNOWN) return KAFKA_NOT_ENOUGH_REPLICAS;
     return reply->status == REPLOG_RESOURCE_EXHAUSTED ? KAFKA_STORAGE_ERROR : KAFKA_NOT_LEADER;
 }
