@@ -14,6 +14,7 @@
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/topics.h"
 #include "server/kafka/connections/sasl.h"
+#include "server/kafka/connections/waking.h"
 
 enum {
     RUN_BYTES = 1 << 20, /* of work_bytes; then other connections have their turn */
@@ -24,7 +25,6 @@ enum {
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,
-    WAKING_MS = 2000, /* with wakes_client; librdkafka seeks a coordinator at most once a second */
     /* Closing a socket with unread bytes may destroy the replies that are on their way. So a
      * connection closes when the client has paused, or takes no more requests after LINGER_MS. */
     PAUSE_MS = 50,
@@ -189,6 +189,7 @@ static void begin_request(struct connection *c, const struct api *api) {
     STAILQ_INSERT_TAIL(&c->requests, r, link);
     c->newest = r;
     c->n_requests++;
+    c->may_wake_client = api->flags & API_PUBLIC;
     r->awaits_index = c->reads_store = api->flags & API_READS_STORE;
     decode(r);
     count(r);
@@ -243,13 +244,13 @@ static uint64_t check_handshake(struct connection *c) {
 /* Closes the connection if its time has come. Otherwise returns when to look again. */
 static uint64_t check_end(struct connection *c) {
     bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c);
-    uint64_t idle_ms = has_no_work && c->wakes_client && !c->n_size ? WAKING_MS : IDLE_MS;
-    uint64_t end_ms = min_u64(c->moved_ms + idle_ms, check_handshake(c));
+    uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
     if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
         end_ms = min_u64(max_u64(c->moved_ms, c->closing_ms) + PAUSE_MS, c->closing_ms + LINGER_MS);
     if (c->now_ms >= end_ms || (has_no_work && c->has_ended && !frames_is_complete(c)))
         connection_drop(c, NULL);
+    if (has_no_work && !c->n_size) end_ms = min_u64(end_ms, waking_check(c));
     if (is_muted(c)) return min_u64(end_ms, c->muted_ms);
     return c->newest && c->newest->due_ms ? min_u64(end_ms, c->newest->due_ms) : end_ms;
 }

@@ -63,12 +63,6 @@ static bool may_have_groups(const struct kafka_port *port) {
            replica_topics(port->s->replica).level >= LEVEL_TOPICS;
 }
 
-static void note_term(struct kafka_port *port, uint64_t now_ms) {
-    uint64_t term = replica_topics(port->s->replica).term;
-    if (term != port->term && term > 1) port->failover_ms = now_ms;
-    port->term = term;
-}
-
 void kafka_tick(struct server *s) {
     struct kafka_port *port = s->kafka;
     if (!port) return;
@@ -88,7 +82,6 @@ void kafka_tick(struct server *s) {
     tunnels_tick(port, now_ms);
     if (may_have_groups(port)) coordinator_tick(port->coordinator, now_ms);
     if (!port->entrance) return;
-    note_term(port, now_ms);
     steering_tick(port, now_ms);
     entrance_tick(port->entrance, now_ms);
 }

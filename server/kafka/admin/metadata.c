@@ -171,14 +171,10 @@ enum step metadata_begin(struct request *r) {
 
 /* ---- FindCoordinator */
 
-enum { SEARCH_MS = 20000 }; /* twice the longest backoff of librdkafka before it connects again */
-
 static enum step name_coordinator(struct request *r) {
-    const struct kafka_find_coordinator_request *in = r->in;
     struct kafka_find_coordinator_reply *out = r->out;
     const struct brokers *m = r->refusal.status ? NULL : brokers_list(r);
     if (!m) connection_close_soon(r->c);
-    if (in->key_type == TRANSACTION_KEY) connection_wake_client(r->c, SEARCH_MS);
     if (!m || m->leader < 0) {
         out->error_code = KAFKA_COORDINATOR_NOT_AVAILABLE;
         return STEP_DONE;

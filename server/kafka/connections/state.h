@@ -199,7 +199,7 @@ struct connection {
     bool is_librdkafka;     /* according to the client's ApiVersions */
     bool lacks_topic_ids;   /* ApiVersions has offered it no Metadata with the ids of topics */
     bool may_be_librdkafka; /* it has named a software, which a program may set, and not Java's */
-    bool wakes_client;      /* see connection_wake_client */
+    bool may_wake_client;   /* its last request permits waking_check to close it */
 
     struct access_client client;
     struct carriage *carriage; /* only of an open tunnel, whose `client` never changes; or NULL */
@@ -233,8 +233,7 @@ struct kafka_port {
     struct entrance *entrance; /* NULL: the option kafka_listen is not set */
     struct coordinator *coordinator;
     struct steering steering;
-    uint64_t term;                /* only for the tick: the last term that it has seen */
-    _Atomic uint64_t failover_ms; /* when the tick last saw a new term above 1; 0: never */
+    _Atomic uint64_t waking_pause_ms, waking_until_ms; /* waking.c */
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */
     atomic_bool is_closed;       /* while the member cannot serve (entrance.h) */
