@@ -2,6 +2,7 @@
 
 import json
 import re
+import subprocess
 
 from harness import check, equal
 from kafka_clusters import ODD, connect, kafka_cluster, kcat
@@ -41,7 +42,8 @@ def test_an_import_brings_no_old_value_back(t):
             (["--partitions", 3], []), ([], []), (["--partitions", 3], ["--partition", 1]),
             (["--partitions", 3, "--config", "message.timestamp.type=LogAppendTime"], [KEEP]))):
         topic = create(c, f"joined{i}", *options)
-        refused = load(c, topic, export.out, *args).fails("newer one of its key", "sort")
+        refused = load(c, topic, export.out, *args).fails("newer one of its key", "sort",
+                                                          "no --skip for the empty topic")
         load(c, topic, export.out, *args, "--skip", refused.text.split()[-1]).fails("newer one")
     load(c, create(c, "narrow"), export.out, KEEP).fails("no partition 1")
     in_order = sorted(export.json, key=lambda r: r["event_time_ms"])
@@ -50,6 +52,18 @@ def test_an_import_brings_no_old_value_back(t):
     c.cli("log", "create", "log").ok()
     check("several partitions" in c.cli("--log", "log", "append", "--file", "-", "--format", "json",
                                         stdin=export.out).ok().text, "the warning of append")
+
+
+def test_the_advised_sort_keeps_the_bytes_of_kcats_lines(t):
+    c = t.cluster(1)
+    line = (b'{"topic":"a","partition":%d,"offset":0,"tstype":"create","ts":%d,"broker":1,'
+            b'"key":"k","payload":"%s"}\n')
+    export = line % (0, 10**12, b"new\xff") + line % (1, 10**12 - 1, b"old\xfe")
+    refused = load(c, create(c, "joined"), export).fails("newer one of its key")
+    command = re.search(r"as with (.*?); --skip", refused.text)[1]
+    in_order = subprocess.run(command, shell=True, input=export, capture_output=True, check=True)
+    load(c, create(c, "sorted"), in_order.stdout).ok()
+    equal([r.value for r in consume(c, "sorted")], [b"old\xfe", b"new\xff"], "the values")
 
 
 def test_a_key_that_changes_its_partition_causes_a_warning(t):

@@ -118,6 +118,8 @@ static enum order_verdict note_origin(struct append_file *f, struct origin *last
 }
 
 #define SORT_ADVICE "sort the input by time, as with jq -sc 'sort_by(.event_time_ms // .ts)[]'"
+/* jq would replace the bytes that are not UTF-8. The fifth field of kcat is "ts":TIME. */
+#define KCAT_SORT_ADVICE "sort the input by time, as with LC_ALL=C sort -s -t, -k5.6,5n"
 
 static void warn_of_move(struct append_file *f, const char *text) {
     if (!f->has_moved_key) warn_once(f, text);
@@ -131,13 +133,15 @@ static replog_status check_placed(struct append_file *f, uint64_t index, replog_
     struct origin last;
     if (!has_origin(f) || (p->keeps_partitions && !p->drops_times)) return REPLOG_OK;
     enum order_verdict verdict = note_origin(f, &last);
-    if (verdict == ORDER_REVERSED)
+    f->has_reversed_key = verdict == ORDER_REVERSED;
+    if (f->has_reversed_key)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "this record of partition %" PRIu64
                          " would follow a newer one of its key, from partition %" PRIu64
-                         ": import into an empty topic, and %s" SORT_ADVICE,
+                         ": import into an empty topic, and %s%s",
                          f->parsed.partition, last.partition,
-                         p->drops_times ? "" : "add --keep-partitions, or ");
+                         p->drops_times ? "" : "add --keep-partitions, or ",
+                         f->parsed.is_from_kcat ? KCAT_SORT_ADVICE : SORT_ADVICE);
     if (p->is_by_key && index != f->parsed.partition)
         warn_of_move(f, "its key moves to the partition that Java's client chooses. Records of a "
                         "key from several partitions, or from clients with another hash, can "

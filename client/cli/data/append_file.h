@@ -65,6 +65,7 @@ struct append_file {
     bool has_blank;        /* a blank line has become a record */
     bool has_title;        /* a line so far has text, but no tab */
     bool has_moved_key;    /* a warning has named a key that changes its partition */
+    bool has_reversed_key; /* the order of a key is the cause of the error */
     bool has_scan;         /* the input has a line of a scan */
     bool has_wrong_skip;   /* skip_lines is the cause of the error */
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */

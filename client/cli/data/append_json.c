@@ -575,6 +575,7 @@ replog_status append_json_parse(struct slice text, const struct append_defaults 
     struct parser p = {.is_topic = defaults->is_topic,
                        .is_from_kcat = defaults->is_topic && append_is_from_kcat(text),
                        .err = err};
+    line->is_from_kcat = p.is_from_kcat;
     replog_status status =
         (p.is_from_kcat ? value_each : value_each_in_utf8)(text, keep_field, &p, err);
     if (!status) status = get_line(&p, defaults, line, err);

@@ -36,6 +36,7 @@ enum { APPEND_MAX_WARNINGS = 20 };
 struct append_line {
     enum append_line_kind kind;
     bool has_ends_batch, ends_batch;
+    bool is_from_kcat;                       /* so its strings may have any bytes */
     bool has_timer;                          /* a delay or a due time of its own */
     char warnings[APPEND_MAX_WARNINGS][160]; /* they quote no values, so that repeats are equal */
     size_t n_warnings;

@@ -263,9 +263,11 @@ static const char *skip_caveat(const struct import *im, const struct append_file
 static void advise_on_line(struct import *im, const struct append_file *file) {
     if (im->cause.status || im->has_failed_append) return;
     if (file->omitting_skip)
-        (void)snprintf(im->advice, sizeof im->advice,
-                       "--skip %" PRIu64 " omits that record. After correcting it, ",
-                       file->omitting_skip);
+        (void)snprintf(im->advice, sizeof im->advice, "--skip %" PRIu64 " omits that record. %s",
+                       file->omitting_skip,
+                       file->has_reversed_key
+                           ? "Give no --skip for the empty topic. Only with unsorted lines, "
+                           : "After correcting it, ");
     else if (append_file_has_unsent(file))
         (void)snprintf(
             im->advice, sizeof im->advice,
