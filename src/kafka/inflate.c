@@ -89,19 +89,20 @@ static bool begins_lz4_frame(struct slice in) {
     return magic == LZ4_MAGIC || (magic & ~15u) == LZ4_SKIPPABLE_MAGIC;
 }
 
-/* Returns true if a block that liblz4 has decoded has a match with the offset 0. liblz4 fills that
- * with zeros, and other decoders refuse it. */
-static bool has_null_offset(const uint8_t *at, const uint8_t *end) {
+/* Returns the flaw of a block that liblz4 has decoded. liblz4 fills a match of the offset 0 with
+ * zeros, and other decoders refuse it. It also ignores the length of a match in the last sequence,
+ * which has none, whereas Go's decoder then looks for that match. */
+static enum kafka_flaw judge_lz4_block(const uint8_t *at, const uint8_t *end) {
     while (at < end) {
         size_t token = *at++, n_literals = token >> 4;
         for (bool goes_on = n_literals == 15; goes_on && at < end; n_literals += *at++)
             goes_on = *at == 255;
-        if (n_literals + 2 > (size_t)(end - at)) return false;
-        if (get_u16(at + n_literals) == 0) return true;
+        if (n_literals + 2 > (size_t)(end - at)) return token & 15 ? KAFKA_UNUSUAL : KAFKA_SOUND;
+        if (get_u16(at + n_literals) == 0) return KAFKA_INVALID;
         at += n_literals + 2;
         for (bool goes_on = (token & 15) == 15; goes_on && at < end;) goes_on = *at++ == 255;
     }
-    return false;
+    return KAFKA_SOUND;
 }
 
 /* Finds the flaws of the frames that liblz4 has decoded. */
@@ -124,8 +125,8 @@ static void check_lz4(struct slice in, struct kafka_inflated *out) {
             size_t n = head & INT32_MAX; /* the highest bit marks a block without compression */
             const uint8_t *block = cursor_bytes(&c, n + (flags & LZ4_BLOCK_CHECKSUMS ? 4 : 0));
             note_unusual(out, n == 0 || head == 1); /* an empty block ends the frame for Java */
-            kafka_note_flaw(&out->flaw, KAFKA_INVALID,
-                            block && n == head && has_null_offset(block, block + n));
+            if (block && n == head)
+                kafka_note_flaw(&out->flaw, judge_lz4_block(block, block + n), true);
         }
         (void)cursor_bytes(&c, flags & LZ4_CONTENT_CHECKSUM ? 4 : 0);
     }

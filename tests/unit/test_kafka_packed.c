@@ -148,12 +148,22 @@ static void empty_blocks_and_named_gzip_streams_are_encoded_again(void **state) 
     buffer_free(&gzip);
 }
 
+static void a_last_sequence_with_the_length_of_a_match_is_encoded_again(void **state) {
+    (void)state;
+    for (uint8_t length = 0; length < 16; length++) {
+        const struct slice frame =
+            BYTES(LZ4_HEAD, 15, 0, 0, 0, 14 << 4 | length, FIRST, SECOND, LZ4_END);
+        assert_int_equal(is_kept(KAFKA_LZ4, kafka_stage_pack(KAFKA_PLAIN, frame)), length == 0);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_append_unpacks_to_its_plain_block),
         cmocka_unit_test(every_batch_unpacks_to_its_plain_block),
         cmocka_unit_test(invalid_frames_are_refused_although_the_libraries_take_them),
         cmocka_unit_test(empty_blocks_and_named_gzip_streams_are_encoded_again),
+        cmocka_unit_test(a_last_sequence_with_the_length_of_a_match_is_encoded_again),
         cmocka_unit_test(padded_frames_and_joined_streams_are_encoded_again),
         cmocka_unit_test(only_batches_that_every_client_reads_are_kept)};
     return cmocka_run_group_tests(tests, NULL, NULL);
