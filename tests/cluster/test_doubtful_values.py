@@ -42,6 +42,7 @@ def test_doubtful_times_and_values_change_nothing(t):
                         "--log a append k v --at 179827920": "would mean 1975",
                         "restore file --dir dir --id 1 --to-time 4711": "--to-seq",
                         "topic create b --config cleanup.policy=": "is empty",
+                        "topic create b --config cleanup.policy=,": "is empty",
                         "topic produce a -": "--file -", "topic produce a k -": "--file -"}.items():
         refused(run(c, line), words)
     run(c, "topic produce a -- -").ok()

@@ -150,7 +150,7 @@ static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
         if (slice_compare(cmd->edits[k].name, name) == 0)
             return !cli_usage(NULL, "give %s only once", setting_rows[i].name);
     /* An unset variable would make a topic that never drops a record, and that choice is final. */
-    if (edit == EDIT_SET && i == SETTING_POLICY && !text[n + 1])
+    if (edit == EDIT_SET && i == SETTING_POLICY && !text[n + 1 + strspn(text + n + 1, " \t\r\n,")])
         return !cli_usage(NULL, "cleanup.policy is empty: give delete or compact. "
                                 "retention.ms=-1 keeps all records");
     if (edit == EDIT_SET && !check_retention(i, text + n + 1)) return false;
