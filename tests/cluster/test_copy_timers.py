@@ -108,6 +108,27 @@ def test_timers_fire_in_the_copy_and_are_not_copied_again(t):
     p.check_content(sorted)
 
 
+def test_a_fired_record_is_not_skipped_by_a_copied_group(t):
+    p = Pair(t)
+    source, target = p.clusters
+
+    def seek(group):
+        source.cli("group", "seek", group, "--topic", "a", "--to", "end").ok()
+
+    p.put(b"first")
+    seek("before")
+    p.put(b"later", delay_ms=SOON_MS)
+    p.run("topic").ok()
+    p.put(b"between")
+    seek("among")
+    p.await_timers(0)
+    seek("after")
+    target.cli("topic", "copy", "a", "--from", source.endpoints, "--groups").ok()
+    equal([r[1] for r in records(p.target)], [b"first", b"later", b"between"], "the order")
+    equal([target.cli("group", "seek", group, "--to", "end", "--dry-run").ok().json[0]["previous"]
+           for group in ("before", "among", "after")], [1, 1, 3], "the offsets")
+
+
 def test_a_key_that_only_the_source_has_renewed_returns(t):
     p = Pair(t)
     p.put(b"lock", ttl_ms=SOON_MS)

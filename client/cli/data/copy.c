@@ -540,6 +540,7 @@ static replog_status verify_records(struct copy *c, const replog_log_info *log, 
     buffer_free(&a.skips);
     *is_equal = a.is_prefix && a.is_complete && a.span == c->records.span;
     c->has_moved_records = a.has_moved;
+    c->reordered = a.reordered;
     return status;
 }
 

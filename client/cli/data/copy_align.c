@@ -36,6 +36,7 @@ struct aligner {
     struct side source, target;
     struct copy_table early, keys;
     uint64_t shift;       /* the records of the target that the source has not reached, or lacks */
+    uint64_t n_later;     /* the early batches of records for later among them */
     bool has_further_gap; /* the target has aborted records that the source lacks */
     struct alignment *result;
 };
@@ -85,6 +86,12 @@ static replog_status add_early(struct aligner *a) {
         else
             key->n_writes++;
     }
+    if (!e->is_delete && !e->is_renewal) {
+        struct reordered *range = &a->result->reordered;
+        if (!range->end) range->begin = t->all.span - t->batch.count;
+        range->end = UINT64_MAX;
+        a->n_later++;
+    }
     a->shift += t->batch.count;
     return next_batch(a->c, &a->target);
 }
@@ -95,6 +102,8 @@ static bool take_early(struct aligner *a) {
     struct early *e = copy_table_find(&a->early, sizeof *e, s->batch.hash);
     if (!e || !e->n) return false;
     e->n--;
+    if (!e->is_delete && !e->is_renewal && --a->n_later == 0)
+        a->result->reordered.end = s->all.span;
     for (size_t at = 0; at < s->keys.size_bytes && !e->is_delete && !e->is_renewal; at += 8) {
         struct early_key *key = copy_table_find(&a->keys, sizeof *key, number_at(&s->keys, at));
         if (key && key->n_writes) key->n_writes--;

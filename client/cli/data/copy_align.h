@@ -20,6 +20,7 @@ struct alignment {
     uint64_t span;         /* the offsets of the source that the target covers */
     uint64_t n_found;      /* the records of the source that the target has */
     struct buffer skips;   /* the uint64_t seqs of those among them that follow next_seq */
+    struct reordered reordered;
 };
 
 /* Compares the target in the state `log` with the source up to to_seq; 0: up to its present end. */

@@ -26,6 +26,12 @@ void digest_record(struct digest *d, const replog_entry *e, const replog_extras 
 void digest_entry(struct digest *d, const replog_reader *reader, const replog_entry *e,
                   uint64_t start);
 
+/* The offsets between which records for later have other places in the copy than in the source.
+ * They count from the start of each log. Zeros: there are none. */
+struct reordered {
+    uint64_t begin, end;
+};
+
 /* The appends in flight. They have no deadlines, which could leave a gap (halt.h). */
 struct window {
     struct mutex mu; /* guards the rest; only the main thread changes `sent` */
@@ -100,6 +106,7 @@ struct copy {
     struct buffer skips;
     size_t skipped_bytes;   /* of `skips` */
     bool has_moved_records; /* timers of the target have changed their offsets */
+    struct reordered reordered;
     bool is_offset_refused; /* the target's cluster cannot begin a log at an offset */
     replog_extras *extras;
     struct digest keys, records; /* of the source, so far */

@@ -200,13 +200,16 @@ static bool is_outdated(const struct topic_copy *t, struct copy *c) {
             has_receipt(&t->all, receipt_of(log->id, log->appended_records)));
 }
 
-/* Moves the positions in a copied partition along with its first record, but not beyond its end. */
+/* Moves the positions in a copied partition along with its first record, but not beyond its end. A
+ * position among reordered records goes back before them, because it could skip one there. */
 static void fit_positions(struct positions *all, const struct copy *c, uint64_t index) {
     uint64_t start = start_of(&c->original);
     for (size_t i = 0; i < all->n; i++) {
         struct position *p = &all->items[i];
-        if (p->partition == index && p->offset >= start)
-            p->offset = start_of_copy(c) + min_u64(p->offset - start, c->records.span);
+        if (p->partition != index || p->offset < start) continue;
+        uint64_t span = min_u64(p->offset - start, c->records.span);
+        bool goes_back = span > c->reordered.begin && span < c->reordered.end;
+        p->offset = start_of_copy(c) + (goes_back ? c->reordered.begin : span);
     }
 }
 
