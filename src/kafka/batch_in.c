@@ -13,6 +13,8 @@
 enum {
     LEAST_KEPT_BYTES = 1200, /* without a codec. A fetch merges smaller batches */
     LARGE_BATCH_BYTES = 8 << 10,
+    /* No codec needs this much for records within the limits. It bounds the work for a batch. */
+    LARGEST_BATCH_BYTES = 2 * KAFKA_MAX_INFLATED_BYTES,
     ADDED_RECORD_BYTES = 9 /* in a block, with its time */
 };
 
@@ -163,6 +165,9 @@ static enum kafka_error check_header(struct slice batch, struct kafka_intake *in
         return refuse(in, KAFKA_MESSAGE_TOO_LARGE,
                       "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
                       batch.size_bytes, (unsigned long long)in->refused_bytes - 1);
+    if (batch.size_bytes > LARGEST_BATCH_BYTES)
+        return refuse(in, KAFKA_MESSAGE_TOO_LARGE, "the batch has %zu bytes, limit %u: split it",
+                      batch.size_bytes, REPLOG_MAX_BATCH_BYTES);
     if (batch.size_bytes > KAFKA_AT_MAGIC && h[KAFKA_AT_MAGIC] != 2)
         return refuse(in, KAFKA_INVALID_RECORD,
                       "the batch has format %u, and only 2 is supported: use a client for Kafka "

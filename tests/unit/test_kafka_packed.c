@@ -132,6 +132,19 @@ static void invalid_frames_are_refused_although_the_libraries_take_them(void **s
     }
 }
 
+static void a_batch_of_countless_empty_blocks_is_refused_unread(void **state) {
+    (void)state;
+    for (size_t n = 1 << 10; n <= 3 << 20; n *= 3 << 10) {
+        struct buffer frame = kafka_stage_pack(KAFKA_PLAIN, BYTES(0x28, 0xb5, 0x2f, 0xfd, 0, 0));
+        memset(buffer_extend(&frame, 3 * n), 0, 3 * n);
+        const struct slice last = BYTES(14 << 3 | 1, 0, 0, FIRST, SECOND);
+        buffer_append(&frame, last.data, last.size_bytes);
+        assert_int_equal(error_of(KAFKA_ZSTD, kafka_stage_slice(&frame)),
+                         n == 1 << 10 ? KAFKA_OK : KAFKA_MESSAGE_TOO_LARGE);
+        buffer_free(&frame);
+    }
+}
+
 static void empty_blocks_and_named_gzip_streams_are_encoded_again(void **state) {
     const struct slice whole = BYTES(LZ4_HEAD, LZ4_RAW(7), FIRST, LZ4_RAW(7), SECOND, LZ4_END);
     const struct slice with_empty =
@@ -164,6 +177,7 @@ int main(void) {
         cmocka_unit_test(invalid_frames_are_refused_although_the_libraries_take_them),
         cmocka_unit_test(empty_blocks_and_named_gzip_streams_are_encoded_again),
         cmocka_unit_test(a_last_sequence_with_the_length_of_a_match_is_encoded_again),
+        cmocka_unit_test(a_batch_of_countless_empty_blocks_is_refused_unread),
         cmocka_unit_test(padded_frames_and_joined_streams_are_encoded_again),
         cmocka_unit_test(only_batches_that_every_client_reads_are_kept)};
     return cmocka_run_group_tests(tests, NULL, NULL);
