@@ -84,7 +84,7 @@ static replog_status pass_later(struct rekeying *x, struct store *store,
             if (seq) *seq = 0;
         }
         x->next_seq = block_last_seq(&b.header) + 1;
-        bytes += b.header.length;
+        bytes += b.header.length; /* find_records has set that of the unpacked block */
     }
     history_close(&c);
     blob_unref(plain);

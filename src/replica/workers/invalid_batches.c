@@ -20,6 +20,14 @@ bool invalid_batches_note(struct invalid_batches *all, struct invalid_batch batc
     return is_noted;
 }
 
+void invalid_batches_review(struct invalid_batches *all) {
+    rekeying_free(&all->rekeying);
+    all->undecodable = (struct invalid_batch){0};
+    mutex_lock(&all->lock);
+    all->n_done = all->n_noted - min_u64(all->n_noted, INVALID_BATCHES);
+    mutex_unlock(&all->lock);
+}
+
 /* Returns the state of a batch's log, or NULL if the store does not have that batch any more. */
 static const struct log_state *find_log(const struct applier *a, struct invalid_batch batch) {
     const struct named_log *log = log_table_find_id(apply_logs(a), batch.log_id);
@@ -82,7 +90,7 @@ uint64_t invalid_batches_step(struct invalid_batches *all, struct store *store,
                               const struct applier *applier, struct logger *log) {
     replog_error err;
     if (all->undecodable.log_id && !find_log(applier, all->undecodable))
-        all->undecodable = (struct invalid_batch){0};
+        invalid_batches_review(all); /* another one may be left */
     if (all->n_done == all->n_noted) return WORKER_SLEEPS;
     uint64_t now_ms = clock_mono_ms();
     if (now_ms < all->due_ms) return all->due_ms - now_ms;

@@ -1,6 +1,6 @@
 /* invalid_batches.h: the stored batches whose frames are invalid (kafka/inflate.h). The applier,
  * readers and the scrub note them. The store worker then logs their offsets, and derives their keys
- * again (state/rekeying.h). Nothing is saved: the next scrub finds them again. */
+ * again (state/rekeying.h). Nothing is saved: after a restart, the scrub finds them again. */
 #ifndef REPLICA_WORKERS_INVALID_BATCHES_H
 #define REPLICA_WORKERS_INVALID_BATCHES_H
 
@@ -29,6 +29,9 @@ struct invalid_batches {
 
 /* Adds a batch, unless it is one of the latest. Returns false if too many wait. Any thread. */
 bool invalid_batches_note(struct invalid_batches *all, struct invalid_batch batch);
+/* Begins again with the latest batches, for example after the store was filled. For the store
+ * worker. */
+void invalid_batches_review(struct invalid_batches *all);
 /* Does a bounded step. Returns the time until the next one, or WORKER_SLEEPS. For the store worker,
  * while it can write the store. */
 uint64_t invalid_batches_step(struct invalid_batches *all, struct store *store,

@@ -150,6 +150,7 @@ static uint64_t finish_seed(struct store_worker *s, replog_error *err) {
         return 0;
     }
     log_event(s->inbox->io->log, LOG_INFO, "store_filled", log_u64("seq", state->seq));
+    invalid_batches_review(&s->invalid);
     post_seeded(s, state);
     return 0;
 }
