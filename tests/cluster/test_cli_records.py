@@ -122,12 +122,12 @@ def test_export_import_and_copy_keep_the_extras(t: Test) -> None:
     run(c, "--log a append --delete old").ok()  # a copy with old keys would wait for its scans
     for _ in range(2):
         got = run(c, f"log copy c --from-log a --from {c.endpoints}").ok()
-        check("timers of the source (1)" in got.text and got.json[0]["same_offsets"], got)
-        equal(without(c.read("--log", "c")), without(c.read("--log", "a"), "ttl_ms"), "the copy")
-    equal(run(c, "--log c timer list").ok().json, [], "timers of the copy")
+        check(got.json[0]["timers"] == 1 and got.json[0]["same_offsets"], got)
+        equal(*(without(c.read("--log", log), "ttl_ms") for log in "ca"), "the copy")
+    equal(len(run(c, "--log c timer list").ok().json), 1, "timers of the copy")
     for log in "ac":
         run(c, f"--log {log} append --header a={log} k v").ok()
-    run(c, f"log copy c --from-log a --from {c.endpoints}").fails("differs")
+    run(c, f"log copy c --from-log a --from {c.endpoints}").fails("differ")
 
 
 def test_a_copy_warns_if_it_cannot_keep_the_offsets(t: Test) -> None:

@@ -12,6 +12,7 @@ from kafka_wire import PAST, Connection, Record, numbered
 from test_kafka_access import Shop
 
 CLUSTER_DENIED, INVALID_REQUEST, SECURITY_DISABLED, NOT_NEEDED = 31, 42, 54, 84
+UNKNOWN_TOPIC_ID = 100
 MAX_TIMESTAMP, EARLIEST_LOCAL = -3, -4
 READ, DESCRIBE, DESCRIBE_CONFIGS = 1 << 3, 1 << 8, 1 << 10
 
@@ -71,7 +72,8 @@ def test_tools_show_only_what_a_client_may_read(t):
     k = shop.connect("ann")
     equal(list(sizes(k)), [("orders", 0)], "the partitions")
     (by_id,) = call(k, "Metadata", 12, topics=[{"topic_id": secret.topics[0].topic_id}]).topics
-    equal((by_id.error_code, by_id.name, by_id.partitions), (wire.DENIED, None, []), "the topic")
+    equal((by_id.error_code, by_id.name, by_id.partitions), (UNKNOWN_TOPIC_ID, None, []),
+          "a hidden topic looks like a missing one")
     (own,) = call(k, "Metadata", 12, include_topic_authorized_operations=1).topics
     equal(own.topic_authorized_operations, READ | DESCRIBE | DESCRIBE_CONFIGS, "the rights")
     equal(epoch_end(k, "secret", 0), (wire.DENIED, -1), "the end of an epoch")

@@ -53,6 +53,20 @@ def only_committed_records_reach_the_clients_of(t, old):
         cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").fails("differ")
 
 
+@for_releases(min_level=LEVEL, is_long=True)
+def transactions_in_a_plain_log_with_keys_go_on_with(t, old):
+    c = old.cluster(1, kafka=True)
+    c.cli("log", "create", "a").ok()
+    install(c[1], current(t))
+    p = Producer(connect(c)).init().write("a", "k=0").commit().write("a", "k=1").abort()
+    p.write("a", "l=2")
+    install(c[1], old)
+    p.k = connect(c)
+    p.write("a", "m=3").commit()
+    equal([r["value"] for r in c.cli("--log", "a", "scan").ok().json if "key" in r],
+          ["0", "2", "3"], "the values")
+
+
 @for_releases(min_level=10, max_level=LEVEL - 1)
 def the_first_transactional_id_ends_the_backups_of(t, old):
     c, path = kafka_cluster(t), f"{t.dir}/backup"
