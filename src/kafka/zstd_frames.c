@@ -283,7 +283,7 @@ static size_t decode_interleaved(struct decoder *d, struct bits *streams, size_t
             n_left[s] += -n_left[s] & 7;
         }
 #pragma GCC unroll 20
-        for (size_t i = 0; i < ROUND * STREAMS; i++) {
+        for (size_t i = 0; i < (size_t)ROUND * STREAMS; i++) {
             const struct huffman_row *row = &d->huffman[bits[i % STREAMS] >> (64 - HUFFMAN_LOG)];
             bits[i % STREAMS] <<= row->n_bits;
             d->decoded[i % STREAMS * stride + at + i / STREAMS] = row->symbol;

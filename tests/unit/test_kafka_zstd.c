@@ -19,7 +19,7 @@ static void draw_text(uint64_t *rng, uint8_t *text, size_t size_bytes) {
         uint64_t kind = rng_between(rng, 0, 5), back = at ? rng_between(rng, 1, at) : 0;
         uint64_t n_symbols = kind == 0 ? 256 : kind == 1 ? 1 : rng_between(rng, 2, 60);
         for (size_t end = min_u64(at + rng_between(rng, 1, longest), size_bytes); at < end; at++)
-            text[at] = kind > 3 && back ? text[at - back] : (uint8_t)(rng_next(rng) % n_symbols);
+            text[at] = (uint8_t)(kind > 3 && back ? text[at - back] : rng_next(rng) % n_symbols);
     }
 }
 

@@ -41,8 +41,9 @@ static void send_up_to(struct client *c, size_t size_bytes, uint64_t now_ms) {
 
 /* Each client sends one request after the other, and sometimes gives one up. */
 static void run_crowd(unsigned seed) {
-    static const size_t sizes[] = {BUDGET_FREE_BYTES + 1,     MIB,      BUDGET_ORDINARY_BYTES,
-                                   BUDGET_ORDINARY_BYTES + 1, 24 * MIB, BUDGET_LARGEST_BYTES};
+    static const size_t sizes[] = {BUDGET_FREE_BYTES + 1, MIB,
+                                   BUDGET_ORDINARY_BYTES, BUDGET_ORDINARY_BYTES + 1,
+                                   (size_t)24 * MIB,      BUDGET_LARGEST_BYTES};
     struct client all[CLIENTS] = {0};
     struct budget b;
     budget_init(&b);
@@ -56,7 +57,7 @@ static void run_crowd(unsigned seed) {
             c->waits = false;
             c->n_done += is_complete;
         } else {
-            send_up_to(c, 1 + (size_t)rand_r(&seed) % (8 * MIB), START_MS);
+            send_up_to(c, 1 + (size_t)rand_r(&seed) % ((size_t)8 * MIB), START_MS);
         }
         assert_in_range(budget_used_bytes(&b), 0,
                         BUDGET_BYTES + 2 * BUDGET_STEP_BYTES + CLIENTS * BUDGET_FREE_BYTES);
@@ -99,7 +100,7 @@ static uint64_t late_after_ms(size_t bytes_per_ms, bool others_wait) {
     struct budget b;
     budget_init(&b);
     begin(&b, &slow, BUDGET_LARGEST_BYTES, START_MS);
-    send_up_to(&slow, 95 * MIB, START_MS);
+    send_up_to(&slow, (size_t)95 * MIB, START_MS);
     begin(&b, &other, BUDGET_LARGEST_BYTES, START_MS);
     send_up_to(&other, others_wait ? MIB : 1, START_MS);
     assert_int_equal(other.waits, others_wait);

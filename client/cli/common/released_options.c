@@ -33,7 +33,7 @@ static const struct {
     {"wal", {SHARED_0_1 "at from", SHARED_0_3 "follow", SHARED_0_4}},
     {"backup", {SHARED "follow stale", SHARED_0_4}},
     {"consumer",
-     {SHARED "hold hold-limit from", SHARED_0_4, "attempts lease-ms ordered shared",
+     {(SHARED "hold hold-limit from"), SHARED_0_4, "attempts lease-ms ordered shared",
       "backoff dead-letter no-dead-letter parked time-limit", "dead-letters delayed to"}},
     {"health", {SHARED, SHARED_0_4}},
     {"init", {SHARED, SHARED_0_4}},
