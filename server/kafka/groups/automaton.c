@@ -135,7 +135,7 @@ static int peek(const struct cursor *text) {
     return text->offset < text->size_bytes ? text->data[text->offset] : 0;
 }
 
-/* Takes what follows "(?": the name of a group, or flags. */
+/* Parses the text after "(?": the name of a group, or flags. */
 static void take_options(struct compiler *c) {
     struct cursor *text = &c->text;
     if (char_set_skip(text, "P<") || char_set_skip(text, "<")) {

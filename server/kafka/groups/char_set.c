@@ -200,7 +200,7 @@ static bool take_posix_class(struct cursor *text, bool folds, struct char_set *s
     return true;
 }
 
-/* Takes what follows a '['. A '-' that cannot form a range is a character, as in [\w-.]. */
+/* Parses a class after '['. A '-' that cannot form a range is a character, as in [\w-.]. */
 static struct char_set take_brackets(struct cursor *text, bool folds) {
     struct char_set set = {0};
     bool negates = char_set_skip(text, "^");
