@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "record/bookmark.h"
 #include "base/hash.h"
-#include "kafka/group_lag.h"
+#include "kafka/groups/group_lag.h"
 #include "kafka/text.h"
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"

@@ -14,7 +14,7 @@
 #include "server/methods/pace.h"
 #include "server/methods/services.h"
 #include "wire/append.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "replica/compressed_logs.h"
 
 enum {

@@ -19,7 +19,7 @@
 #define CAUSE_STORE_GAP ((replog_cause)110)
 /* One run is damaged, and the rest of the store still works: */
 #define CAUSE_RUN_DAMAGED ((replog_cause)111)
-/* The store is whole, but no member can decode the batch in a block (kafka/packed.h): */
+/* The store is whole, but no member can decode the batch in a block (kafka/batches/packed.h): */
 #define CAUSE_UNDECODABLE ((replog_cause)109)
 
 /* A cause of UNAVAILABLE that stays in the process. An object store lastingly refuses to return one

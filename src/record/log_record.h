@@ -92,7 +92,7 @@ enum topic_policy {
     TOPIC_DELETES,
     TOPIC_COMPACTS, /* see state/compaction.h */
     TOPIC_DOES_BOTH,
-    TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/group_record.h) */
+    TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/groups/group_record.h) */
 };
 
 /* Returns true for the settings of a log that only the server writes. */

@@ -7,11 +7,11 @@
  *     6     4  size of the records in a plain block, with their COMMIT
  *    10     8  content: identifies the plain block for the repetition of an append. A batch from
  *              the Kafka port has PACKING_CHECKED instead, or 0 if version 0.7 has taken it
- *    18        one record batch in Kafka's format, usually compressed (kafka/packed.h)
+ *    18        one record batch in Kafka's format, usually compressed (kafka/batches/packed.h)
  *
  * Only the leader compresses, and checks the records. After that the block's hash protects them,
  * and all versions of a codec decode a valid frame alike. Version 0.7 has also accepted invalid
- * frames (kafka/zstd_frames.h). These integers are little-endian. */
+ * frames (kafka/batches/zstd_frames.h). These integers are little-endian. */
 #ifndef RECORD_PACKING_H
 #define RECORD_PACKING_H
 

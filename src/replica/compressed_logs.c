@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 void compressed_logs_init(struct compressed_logs *all) {
     mutex_init(&all->lock);

@@ -6,7 +6,7 @@
 #include <stdatomic.h>
 
 #include "base/thread.h"
-#include "kafka/inflate.h"
+#include "kafka/batches/inflate.h"
 #include "state/log_table.h"
 
 struct compressed_log {

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 void read_source_pause(struct read_source *s) {
     history_close(&s->stored);

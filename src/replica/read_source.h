@@ -8,7 +8,7 @@
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 
-#include "kafka/inflate.h"
+#include "kafka/batches/inflate.h"
 #include "replica/cold_cache.h"
 #include "replica/replica.h"
 #include "state/txn_store.h"

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/logger.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "replica/workers/age_file.h"
 #include "replica/damage.h"
 #include "replica/gap_check.h"

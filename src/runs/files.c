@@ -10,7 +10,7 @@
 #include "base/cause.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "runs/runs.h"
 #include "state/history.h"
 

@@ -10,7 +10,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "runs/runs_impl.h"
 #include "state/history.h"
 #include "state/time_index.h"

@@ -14,7 +14,7 @@
 #include "state/time_index.h"
 #include "state/time_leads.h"
 #include "state/timer_store.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "state/txn_store.h"
 #include "state/transactions.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "state/archived.h"
 #include "state/timer_store.h"
 #include "state/txn_store.h"

@@ -6,8 +6,8 @@
 #include "base/array.h"
 #include "base/error.h"
 #include "kafka/codec.h"
-#include "kafka/packed.h"
-#include "kafka/records.h"
+#include "kafka/batches/packed.h"
+#include "kafka/batches/records.h"
 
 enum { LEAST_COMPRESSED_BYTES = 256 }; /* a smaller batch stays plain */
 

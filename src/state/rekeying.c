@@ -1,7 +1,7 @@
 #include "state/rekeying.h"
 
 #include "base/error.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "state/txn_store.h"
 
 enum { ENTRY_COST_BYTES = 64 };

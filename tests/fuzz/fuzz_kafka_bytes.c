@@ -3,19 +3,19 @@
  * fields that the input changes. */
 #include "fuzz.h"
 #include "base/json.h"
-#include "kafka/batch.h"
-#include "kafka/consumer_group.h"
-#include "kafka/fetched.h"
-#include "kafka/group.h"
-#include "kafka/group_lag.h"
-#include "kafka/member_id.h"
+#include "kafka/batches/batch.h"
+#include "kafka/groups/consumer_group.h"
+#include "kafka/batches/fetched.h"
+#include "kafka/groups/group.h"
+#include "kafka/groups/group_lag.h"
+#include "kafka/groups/member_id.h"
 #include "kafka/settings.h"
 #include "kafka/text.h"
 #include "record/topic_names.h"
 #include "state/compaction.h"
 #include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
     struct kafka_arena arena = {.limit_bytes = 1 << 16};

@@ -1,7 +1,7 @@
 /* Builds a group of kept records, which must decode to the same records. The rest of the input then
  * changes its bytes. A group that still decodes must survive another encoding. */
 #include "fuzz.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "state/compaction.h"
 
 static void draw_record(struct fuzz *f, struct kept_item item, struct kept_list *list) {

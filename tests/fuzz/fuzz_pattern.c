@@ -1,8 +1,8 @@
-/* Tests the patterns of subscriptions (server/kafka/groups/automaton.c). The input has the name of
+/* Tests the patterns of subscriptions (server/kafka/patterns/automaton.c). The input has the name of
  * a topic, a space, and a pattern. */
 #include "fuzz.h"
 #include "record/topic_names.h"
-#include "server/kafka/groups/automaton.h"
+#include "server/kafka/patterns/automaton.h"
 
 /* Returns 1 for a match, 0 for none, and -1 if the pattern is refused. */
 static int try(const char *before, struct slice text, const char *after, struct slice name) {

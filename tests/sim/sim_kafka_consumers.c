@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "kafka/consumer_group.h"
+#include "kafka/groups/consumer_group.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
 #include "sim_oracle_kafka.h"

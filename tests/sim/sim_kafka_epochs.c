@@ -2,7 +2,7 @@
  * and create it again. */
 #include <inttypes.h>
 
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
 

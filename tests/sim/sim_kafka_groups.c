@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
-#include "kafka/group.h"
+#include "kafka/groups/group.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
 #include "sim_oracle_kafka.h"

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "core/common/state.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
 #include "sim_node.h"

@@ -1,7 +1,7 @@
 /* A consumer with a fetch session, which reads at any member and obeys preferred replicas. */
 #include <inttypes.h>
 
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "kafka/codec.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"

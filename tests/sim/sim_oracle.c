@@ -10,7 +10,7 @@
 #include "sim_oracle_impl.h"
 #include "tally.h"
 #include "wal/wal.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 static struct oracle the_oracle;
 

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 #include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "sim_oracle_kafka.h"

@@ -2,11 +2,11 @@
 
 #include <inttypes.h>
 
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "kafka/codec.h"
 #include "sim_oracle_impl.h"
 #include "sim_thread.h"
-#include "kafka/records.h"
+#include "kafka/batches/records.h"
 
 enum { LOOK_US = 5000, SETTLES_US = 200000 };
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 #include "record/log_record.h"
 #include "record/bookmark.h"
 #include "sim_oracle_impl.h"

@@ -4,7 +4,7 @@
 
 #include "base/check.h"
 #include "record/levels.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 enum { EVERY_BLOCKS = 32, PATIENCE_MS = 2000 };
 #define REUSE_TOKEN (UINT64_MAX - (UINT64_C(1) << 22)) /* less than the tokens of sim_witness.c */

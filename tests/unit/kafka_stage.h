@@ -10,8 +10,8 @@
 #include <zstd.h>
 
 #include "base/check.h"
-#include "kafka/batch.h"
-#include "kafka/inflate.h"
+#include "kafka/batches/batch.h"
+#include "kafka/batches/inflate.h"
 #include "kafka/messages.h"
 #include "kafka/topic_id.h"
 

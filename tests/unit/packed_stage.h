@@ -3,7 +3,7 @@
 #ifndef TESTS_UNIT_PACKED_STAGE_H
 #define TESTS_UNIT_PACKED_STAGE_H
 
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "kafka_stage.h"
 #include "record/block_parts.h"
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "kafka/consumer_group.h"
+#include "kafka/groups/consumer_group.h"
 #include "replog/limits.h"
 
 enum { TOPICS = 3, FULL = REPLOG_MAX_LOGS, LIMIT = 2 * FULL };

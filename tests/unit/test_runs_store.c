@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "base/thread.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "record/levels.h"
 #include "runs/runs_impl.h"
 #include "state_stage.h"

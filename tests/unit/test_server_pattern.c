@@ -7,8 +7,8 @@
 #include <cmocka.h>
 
 #include "record/topic_names.h"
-#include "server/kafka/groups/automaton.h"
-#include "server/kafka/groups/pattern.h"
+#include "server/kafka/patterns/automaton.h"
+#include "server/kafka/patterns/pattern.h"
 
 /* Returns the status of the compilation, or else of the match. */
 static replog_status try(const char *text, const char *name) {

@@ -1,7 +1,7 @@
 /* Seeded histories of a compacted log, against a list of all its records. */
 #include "base/clock.h"
 #include "base/hash.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "state/keys.h"
 #include "state_stage.h"
 

@@ -1,4 +1,4 @@
-/* zstd_stage.h: compares the decoder of kafka/zstd_frames.h with libzstd, for unit tests and fuzz
+/* zstd_stage.h: compares the decoder of kafka/batches/zstd_frames.h with libzstd, for unit tests and fuzz
  * targets. Header-only. */
 #ifndef TESTS_UNIT_ZSTD_STAGE_H
 #define TESTS_UNIT_ZSTD_STAGE_H
@@ -6,7 +6,7 @@
 #include <zstd.h>
 
 #include "base/check.h"
-#include "kafka/inflate.h"
+#include "kafka/batches/inflate.h"
 
 enum { ZSTD_STAGE_REFUSED = KAFKA_AMBIGUOUS + 1 };
 

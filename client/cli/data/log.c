@@ -10,7 +10,7 @@
 #include "client/cli/common/table.h"
 #include "client/cli/common/verbs.h"
 #include "client/lib/logs.h"
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_log[] =

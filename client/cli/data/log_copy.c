@@ -4,7 +4,7 @@
 #include "base/json.h"
 #include "client/cli/data/copy.h"
 #include "client/cli/data/copy_warnings.h"
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 
 static const char help[] =
     "usage: replog log copy NAME --from LIST [--from-log NAME | --from-default-log]\n"

@@ -20,7 +20,7 @@
 #include "state/timer.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 const char help_wal[] =
     "usage: replog wal verify DIR [--at SEQ]\n"

@@ -4,7 +4,7 @@
 
 #include "client/cli/topics/kafka_call.h"
 #include "client/lib/logs.h"
-#include "kafka/group_lag.h"
+#include "kafka/groups/group_lag.h"
 #include "record/topic_names.h"
 
 /* Begins as zeros; the owner frees `logs`. */

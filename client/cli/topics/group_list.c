@@ -1,7 +1,7 @@
 /* replog group list and show. They read the keys of the groups' log, also of version 0.6. */
 #include "base/error.h"
 #include "client/cli/topics/group.h"
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 
 struct listing {
     const char *wanted; /* NULL: all groups are listed */

@@ -16,7 +16,7 @@
 #include "client/lib/batch.h"
 #include "client/lib/probe.h"
 #include "client/lib/record_extras.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 
 static const char help[] =
     "usage: replog topic produce NAME [KEY] VALUE [--partition N] [--header NAME=VALUE]...\n"

@@ -4,7 +4,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "client/cli/common/verbs.h"
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 
 enum { IDS_A_CALL = 256, LATEST = -1, READ_COMMITTED = 1 };
 

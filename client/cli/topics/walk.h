@@ -5,7 +5,7 @@
 
 #include "client/cli/topics/kafka_call.h"
 #include "client/cli/topics/lookup.h"
-#include "kafka/fetched.h"
+#include "kafka/batches/fetched.h"
 
 enum { WALK_EARLIEST = -2 };
 

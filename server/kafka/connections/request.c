@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/visible.h"
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 
 /* All clients share LOG_MAX_CLIENT_LINES, which one request must not use up. */
 enum { LINES_A_REQUEST = 3 };

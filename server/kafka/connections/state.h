@@ -7,7 +7,7 @@
 
 #include "kafka/errors.h"
 #include "kafka/messages.h"
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 #include "rpc/admission.h"
 #include "rpc/transport.h"
 #include "server/call/access.h"

@@ -1,5 +1,5 @@
 /* DescribeGroups. */
-#include "kafka/assignment.h"
+#include "kafka/groups/assignment.h"
 #include "record/topic_names.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/rights.h"

@@ -2,7 +2,7 @@
 #ifndef SERVER_KAFKA_GROUPS_GROUP_STORE_H
 #define SERVER_KAFKA_GROUPS_GROUP_STORE_H
 
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 #include "server/kafka/connections/state.h"
 
 typedef replog_status group_entry_fn(void *user, struct slice key, struct slice value,

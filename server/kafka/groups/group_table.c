@@ -5,7 +5,7 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "base/error.h"
-#include "kafka/member_id.h"
+#include "kafka/groups/member_id.h"
 #include "server/kafka/groups/group_store.h"
 
 enum {

@@ -2,8 +2,8 @@
 #ifndef SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 #define SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 
-#include "kafka/consumer_group.h"
-#include "kafka/group.h"
+#include "kafka/groups/consumer_group.h"
+#include "kafka/groups/group.h"
 #include "server/kafka/groups/table_type.h"
 
 enum {

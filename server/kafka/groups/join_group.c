@@ -3,7 +3,7 @@
  * fails between the commit of that result and the reply, the member stays until its session
  * ends. */
 #include "base/clock.h"
-#include "kafka/member_id.h"
+#include "kafka/groups/member_id.h"
 #include "kafka/text.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"

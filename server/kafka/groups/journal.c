@@ -2,7 +2,7 @@
  * empty key announces a part: its kind (1), its txn (8), and the size of its records (4). */
 #include "server/kafka/groups/journal.h"
 
-#include "kafka/group_record.h"
+#include "kafka/groups/group_record.h"
 #include "record/block_parts.h"
 #include "base/check.h"
 

@@ -6,7 +6,7 @@
 
 #include <sys/queue.h>
 
-#include "kafka/txn_record.h"
+#include "kafka/groups/txn_record.h"
 #include "server/kafka/groups/group_table.h"
 
 enum {

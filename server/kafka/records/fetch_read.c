@@ -4,7 +4,7 @@
 #include "server/kafka/records/fetch_read.h"
 
 #include "server/kafka/connections/request.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "base/clock.h"
 
 enum {

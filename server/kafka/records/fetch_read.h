@@ -2,7 +2,7 @@
 #ifndef SERVER_KAFKA_RECORDS_FETCH_READ_H
 #define SERVER_KAFKA_RECORDS_FETCH_READ_H
 
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "server/kafka/records/reader.h"
 
 struct fetched {

@@ -1,6 +1,6 @@
 /* ListOffsets, OffsetForLeaderEpoch and DeleteRecords. */
 #include "base/check.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/topics/plans.h"
 #include "server/kafka/records/reader.h"

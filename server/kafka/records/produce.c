@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "kafka/batch.h"
+#include "kafka/batches/batch.h"
 #include "kafka/settings.h"
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/topics/partitions.h"

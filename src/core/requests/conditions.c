@@ -38,7 +38,7 @@
 #include "core/requests/admission.h"
 #include "core/requests/recent_keys.h"
 #include "core/requests/targets.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 
 enum {
     MAX_DELAYED = 32768,

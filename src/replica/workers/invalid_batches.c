@@ -1,7 +1,7 @@
 #include "replica/workers/invalid_batches.h"
 
 #include "base/clock.h"
-#include "kafka/packed.h"
+#include "kafka/batches/packed.h"
 #include "replica/workers/io.h"
 
 /* The pause after a batch also limits the log lines, if a producer has sent only such batches. */

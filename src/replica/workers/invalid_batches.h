@@ -1,4 +1,4 @@
-/* invalid_batches.h: the stored batches whose frames are invalid (kafka/inflate.h). The applier,
+/* invalid_batches.h: the stored batches whose frames are invalid (kafka/batches/inflate.h). The applier,
  * readers and the scrub note them. The store worker then logs their offsets, and derives their keys
  * again (state/rekeying.h). Nothing is saved: after a restart, the scrub finds them again. */
 #ifndef REPLICA_WORKERS_INVALID_BATCHES_H

@@ -1,0 +1,35 @@
+/* inflate.h: compresses and decompresses the records of a batch. Thread-safe. */
+#ifndef KAFKA_BATCHES_INFLATE_H
+#define KAFKA_BATCHES_INFLATE_H
+
+#include "base/bytes.h"
+#include "kafka/errors.h"
+
+enum kafka_codec { KAFKA_PLAIN, KAFKA_GZIP, KAFKA_SNAPPY, KAFKA_LZ4, KAFKA_ZSTD };
+enum { KAFKA_MAX_INFLATED_BYTES = 4 << 20 };
+
+/* The faults of bytes that can be decoded nevertheless, from the least to the worst. */
+enum kafka_flaw {
+    KAFKA_SOUND,
+    KAFKA_UNUSUAL,  /* some clients reject them, such as a second frame */
+    KAFKA_INVALID,  /* they break their format. Only version 0.7 has stored such batches */
+    KAFKA_AMBIGUOUS /* likewise, and decoders return different bytes for them */
+};
+static inline void kafka_note_flaw(enum kafka_flaw *worst, enum kafka_flaw flaw, bool has_it) {
+    if (has_it && flaw > *worst) *worst = flaw;
+}
+
+struct kafka_inflated {
+    uint8_t *data;   /* has room for KAFKA_MAX_INFLATED_BYTES */
+    bool is_checked; /* the input is known to be sound, which permits a faster decoder */
+    size_t size_bytes;
+    enum kafka_flaw flaw;
+};
+/* Fills *out, in which the caller sets only the first two fields. Trusts no size in the input.
+ * Returns CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out
+ * of memory. */
+enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);
+/* Appends a frame of any codec but KAFKA_PLAIN. Sets out->failed if out of memory. */
+void kafka_deflate(enum kafka_codec codec, struct slice in, struct buffer *out);
+
+#endif
