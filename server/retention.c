@@ -4,7 +4,7 @@
 
 #include "base/logger.h"
 #include "record/levels.h"
-#include "state/ages.h"
+#include "state/tables/ages.h"
 #include "wal/manifest.h"
 
 #define MARKER "retain-beyond-both"

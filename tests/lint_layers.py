@@ -94,7 +94,7 @@ def check_writers(root):
     state = (root / "src/core/common/state.h").read_text()
     peer = re.search(r"^struct core_peer \{(.*?)^\}", state, re.M | re.S)[1]
     parts = {"p->" + name for name in re.findall(r"struct \w+ (\w+);", peer)}
-    table = (root / "src/state/log_table.h").read_text()
+    table = (root / "src/state/tables/log_table.h").read_text()
     log = re.search(r"^struct named_log \{(.*?)^\}", table, re.M | re.S)[1]
     parts |= {"log->" + name for name in re.findall(r"\} (\w+)", log)}
     writers = collections.defaultdict(set)

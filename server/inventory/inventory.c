@@ -12,7 +12,7 @@
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "server/kafka/groups/group_store.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 enum {
     TEXTS_BYTES = 128 << 20, /* the limits of logs and groups permit less */

@@ -3,7 +3,7 @@
 #include "base/error.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
-#include "state/keys.h"
+#include "state/entries/keys.h"
 #include "wire/get_many.h"
 #include "wire/request.h"
 

@@ -1,10 +1,10 @@
 /* The methods ExportKept and ImportKept, with which `replog log copy` moves the kept records of a
- * compacted log (state/compaction.h). */
+ * compacted log (state/compaction/compaction.h). */
 #include "base/error.h"
 #include "replog/logs.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
-#include "state/compaction.h"
+#include "state/compaction/compaction.h"
 #include "wire/logs.h"
 
 /* Copies the request into u->items, and decodes it into u->change. Returns false if it has refused

@@ -3,8 +3,8 @@
 #include "replog.pb-c.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
-#include "state/history.h"
-#include "state/timer_store.h"
+#include "state/entries/history.h"
+#include "state/entries/timer_store.h"
 #include "wire/request.h"
 #include "wire/timers.h"
 

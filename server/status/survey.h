@@ -3,7 +3,7 @@
 #define SERVER_STATUS_SURVEY_H
 
 #include "record/config.h"
-#include "state/topic_faults.h"
+#include "state/tables/topic_faults.h"
 #include "wire/status.h"
 #include "record/listeners.h"
 

@@ -6,7 +6,7 @@
  *   CLUSTER/parts/SEQ-RANDOM-NUMBER-HASH         a part of a base: of a backup (backup/format.h)
  *                                                that ends after its store
  *   CLUSTER/bases/SEQ-RANDOM-STORE_SEQ-CHAIN-TIME_US-N_PARTS   all its parts were written
- *   CLUSTER/logs/ID-HASH                         old blocks of one log (state/archived.h)
+ *   CLUSTER/logs/ID-HASH                         old blocks of one log (state/entries/archived.h)
  *   CLUSTER/probes/TIME_US-HASH                  random bytes, for a moment (trial.h)
  *
  * HASH is that of the object's bytes, and CHAIN that of its last block. The SEQ of a base was

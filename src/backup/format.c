@@ -9,8 +9,8 @@
 #include "base/hash.h"
 #include "record/control_record.h"
 #include "record/levels.h"
-#include "state/archived.h"
-#include "state/continuity.h"
+#include "state/entries/archived.h"
+#include "state/entries/continuity.h"
 
 enum { POS_BYTES = 24, BEGIN_BYTES = 40, STORE_BYTES = 40 };
 

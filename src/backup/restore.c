@@ -9,9 +9,9 @@
 #include "base/error.h"
 #include "wal/offline/hidden_log.h"
 #include "record/levels.h"
-#include "state/ages.h"
-#include "state/archived.h"
-#include "state/history.h"
+#include "state/tables/ages.h"
+#include "state/entries/archived.h"
+#include "state/entries/history.h"
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 

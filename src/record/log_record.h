@@ -8,7 +8,7 @@
  *            for a removal: nothing
  *            for a single record: seq (8), time_us (8), and the record as in its block
  *            for a group, only with config.packs: all ones (8), first_offset (8), latest_ms (8),
- *            codec (1), size of the rows (4), rows, batches (state/kept_group.h)
+ *            codec (1), size of the rows (4), rows, batches (state/compaction/kept_group.h)
  *          with LOG_IMPORT: from_offset (8), and single records as with LOG_KEEP
  *          with LOG_TRIM, optionally: from_offset (8), and the aborted transactions (8 each) that
  *          lose their last blocks if the log begins at that offset before the TRIM
@@ -90,7 +90,7 @@ enum topic_compression {
 };
 enum topic_policy {
     TOPIC_DELETES,
-    TOPIC_COMPACTS, /* see state/compaction.h */
+    TOPIC_COMPACTS, /* see state/compaction/compaction.h */
     TOPIC_DOES_BOTH,
     TOPIC_HAS_GROUPS /* it is no partition, but has Kafka's groups (kafka/groups/group_record.h) */
 };

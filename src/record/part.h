@@ -26,7 +26,7 @@ enum part_kind {
     PART_CANCELLED = 5, /* has only a COMMIT */
     PART_OUTDATED = 6,  /* likewise: the key of a TTL was written again */
     PART_PRODUCED = 7,  /* enters its log at once, and replaces the state of its producer */
-    /* These belong to a transaction (state/transactions.h). */
+    /* These belong to a transaction (state/tables/transactions.h). */
     PART_TXN_PRODUCED = 8, /* like PART_PRODUCED, but its records count only after a commit */
     PART_VOID = 9, /* its empty records only take offsets, as aborted ones do. It has TXN_VOID */
     /* These have ordinary records of the coordinator. */
@@ -48,7 +48,7 @@ struct part {
     const uint8_t *producer; /* PRODUCER_BYTES; NULL: none */
     uint64_t txn;            /* the number of its transaction; 0: none */
     uint64_t time_us;
-    uint64_t timer_seq; /* this and the next one: see state/timer.h */
+    uint64_t timer_seq; /* this and the next one: see state/tables/timer.h */
     uint32_t timer_bytes;
     uint64_t floor_us;  /* no timer of the log is due before this time */
     uint64_t first_seq; /* follows from its place, like records.data */

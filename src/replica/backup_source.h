@@ -6,7 +6,7 @@
 #define REPLICA_BACKUP_SOURCE_H
 
 #include "replica/replica.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 #include "wire/seed.h"
 
 enum { BACKUP_STEP_BYTES = 256 << 10 };

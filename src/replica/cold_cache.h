@@ -5,7 +5,7 @@
 #define REPLICA_COLD_CACHE_H
 
 #include "replica/archive_link.h"
-#include "state/archived.h"
+#include "state/entries/archived.h"
 
 enum { COLD_CACHE_BYTES = 96 << 20 };
 

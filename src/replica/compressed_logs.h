@@ -7,7 +7,7 @@
 
 #include "base/thread.h"
 #include "kafka/batches/inflate.h"
-#include "state/log_table.h"
+#include "state/tables/log_table.h"
 
 struct compressed_log {
     uint64_t name_hash; /* must be the first field */

@@ -12,7 +12,7 @@
 #define REPLICA_GAP_CHECK_H
 
 #include "replica/replica.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 
 /* Begins as zeros, except for `replica`. */
 struct gap_check {

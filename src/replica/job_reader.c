@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/read_source.h"
-#include "state/job_store.h"
+#include "state/entries/job_store.h"
 
 enum {
     RECORD_BYTES = 1 << 20,  /* a fetch ends after it has copied this amount, */

@@ -4,7 +4,7 @@
 
 #include "base/thread.h"
 #include "replica/replica_impl.h"
-#include "state/timer_store.h"
+#include "state/entries/timer_store.h"
 
 enum {
     MAX_PROBES = 256,     /* logs that a sweep looks up in one update */

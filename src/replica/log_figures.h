@@ -6,7 +6,7 @@
 #define REPLICA_LOG_FIGURES_H
 
 #include "replica/replica.h"
-#include "state/topic_faults.h"
+#include "state/tables/topic_faults.h"
 #include "wire/logs.h"
 
 enum { LOG_FIGURES_MAX = 32 };

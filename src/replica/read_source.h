@@ -3,7 +3,7 @@
  * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
  *
  * Readers, consumers and jobs get their blocks here, and this file hides those of aborted and open
- * transactions (state/transactions.h). Two kinds of copies are read elsewhere, and are made only
+ * transactions (state/tables/transactions.h). Two kinds of copies are read elsewhere, and are made only
  * of committed records: returned dead letters, and the records that a compaction keeps. */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
@@ -11,7 +11,7 @@
 #include "kafka/batches/inflate.h"
 #include "replica/cold_cache.h"
 #include "replica/replica.h"
-#include "state/txn_store.h"
+#include "state/entries/txn_store.h"
 
 /* Set `replica`, the name in `log`, and optionally `waiter` and the two `takes` flags, and leave
  * the rest zero. */

@@ -11,7 +11,7 @@
 #include "replica/gap_check.h"
 #include "replica/repair.h"
 #include "replica/room_maker.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 
 enum {
     NEXT_ROUND_MS = 6 * 3600 * 1000,

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 #include "wire/seed.h"
 
 enum {

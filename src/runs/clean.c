@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "runs/runs_impl.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 enum {
     MAX_LOGS = 256, /* this and the next three limit one step */

@@ -3,7 +3,7 @@
 
 #include "base/check.h"
 #include "base/hash.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 enum { FIRST_SLOTS = 16 };
 

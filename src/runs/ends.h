@@ -8,7 +8,7 @@
 #ifndef RUNS_ENDS_H
 #define RUNS_ENDS_H
 
-#include "state/store_batch.h"
+#include "state/entries/store_batch.h"
 
 /* Returns true if this is the key of a log's state. */
 bool run_ends_is_key(struct slice key);

@@ -12,7 +12,7 @@
 #include "base/hash.h"
 #include "kafka/batches/batch.h"
 #include "runs/runs.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 /* Each write to a file of runs delays the writes of the WAL. So a chunk is written in parts of
  * GENTLE_BYTES, unless the writer is hurried. */

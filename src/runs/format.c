@@ -3,7 +3,7 @@
 #include "runs/format.h"
 
 #include "base/error.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 enum { INDEX_META = 'R', META_KEY_BYTES = 10 };
 

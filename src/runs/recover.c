@@ -12,8 +12,8 @@
 #include "base/error.h"
 #include "kafka/batches/packed.h"
 #include "runs/runs_impl.h"
-#include "state/history.h"
-#include "state/time_index.h"
+#include "state/entries/history.h"
+#include "state/entries/time_index.h"
 
 struct refill {
     struct runs *runs;

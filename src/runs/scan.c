@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "runs/runs_impl.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 struct runs_scan {
     struct runs *runs;

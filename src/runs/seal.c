@@ -3,7 +3,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "runs/runs_impl.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 enum { RUN_BYTES = 128 << 10 }; /* a larger block is a run of its own */
 

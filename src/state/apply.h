@@ -6,9 +6,9 @@
 #define STATE_APPLY_H
 
 #include "wire/peer.h"
-#include "state/log_table.h"
-#include "state/session.h"
-#include "state/window.h"
+#include "state/tables/log_table.h"
+#include "state/tables/session.h"
+#include "state/tables/window.h"
 #include "store/store.h"
 #include "record/control_record.h"
 #include "wal/wal.h"

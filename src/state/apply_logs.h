@@ -3,8 +3,8 @@
 #ifndef STATE_APPLY_LOGS_H
 #define STATE_APPLY_LOGS_H
 
-#include "state/log_table.h"
-#include "state/store_batch.h"
+#include "state/tables/log_table.h"
+#include "state/entries/store_batch.h"
 
 struct log_applier {
     struct log_table *table;

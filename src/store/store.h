@@ -24,7 +24,7 @@ enum store_op_type {
     STORE_META_PUT,
     STORE_META_DELETE,
     STORE_CLEAR, /* deletes all entries of all kinds; only as the first one */
-    /* The entries of named logs (state/history.h). They have a seq, like user keys. */
+    /* The entries of named logs (state/entries/history.h). They have a seq, like user keys. */
     STORE_LOG_PUT,
     STORE_LOG_PUT_END, /* the same, for the state of a log that only its new blocks have changed */
     STORE_LOG_DELETE,

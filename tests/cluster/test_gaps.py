@@ -163,7 +163,7 @@ def test_the_scrub_finds_a_missing_piece_of_the_archive_and_reads_fail(t):
     logs = archives.load(t, c)
     c.cli("backup", whole).ok()
     prefix, data = b"o" + struct.pack(">Q", logs.info("old").id), whole.read_bytes()
-    key = data[data.index(prefix):][:17]  # src/state/archived.h
+    key = data[data.index(prefix):][:17]  # src/state/entries/archived.h
     path = without(whole, key)
     t.run(t.replog, "backup", "verify", path).fails("lacks seq .* of log old")
     new, _ = restored(t, path, "restored", "--accept-gaps")

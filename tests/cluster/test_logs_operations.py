@@ -63,7 +63,7 @@ def test_restored_records_do_not_get_the_ages_of_an_earlier_cluster(t: Test) -> 
     c.cli("backup", path).ok()
 
     def stop_and_age(names_wal: bool) -> None:
-        """Lets the file say that the first batch is old (src/state/ages.c)."""
+        """Lets the file say that the first batch is old (src/state/tables/ages.c)."""
         c.stop()
         points = ages.read_bytes()[8:24] * names_wal + struct.pack("<QQ", seqs[9], 10**8)
         data = b"RLA1" + struct.pack("<I", len(points) // 16) + points

@@ -7,7 +7,7 @@
 #include "disk_mem.h"
 #include "fuzz.h"
 #include "job_formats.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 #include "record/control_record.h"
 #include "wal/manifest.h"
 #include "wal/vote.h"

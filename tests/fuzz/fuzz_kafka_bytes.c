@@ -12,7 +12,7 @@
 #include "kafka/settings.h"
 #include "kafka/text.h"
 #include "record/topic_names.h"
-#include "state/compaction.h"
+#include "state/compaction/compaction.h"
 #include "wire/logs.h"
 #include "tests/unit/kafka_stage.h"
 #include "kafka/groups/txn_record.h"

@@ -2,7 +2,7 @@
  * changes its bytes. A group that still decodes must survive another encoding. */
 #include "fuzz.h"
 #include "kafka/batches/batch.h"
-#include "state/compaction.h"
+#include "state/compaction/compaction.h"
 
 static void draw_record(struct fuzz *f, struct kept_item item, struct kept_list *list) {
     static const uint8_t zeros[256];

@@ -2,7 +2,7 @@
  * messages about timers. Each decoder gets the input after its first three bytes. These change one
  * byte of an accepted block, which is then checked again. */
 #include "fuzz.h"
-#include "state/timer.h"
+#include "state/tables/timer.h"
 #include "wire/append.h"
 #include "wire/timers.h"
 

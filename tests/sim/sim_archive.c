@@ -10,8 +10,8 @@
 #include "sim_oracle_archive.h"
 #include "sim_restore.h"
 #include "sim_watch_impl.h"
-#include "state/archived.h"
-#include "state/history.h"
+#include "state/entries/archived.h"
+#include "state/entries/history.h"
 #include "wire/archive.h"
 
 enum {

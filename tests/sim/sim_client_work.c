@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "state/apply.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 #include "sim_ailing.h"
 #include "sim_backup.h"
 #include "sim_client.h"

@@ -5,7 +5,7 @@
 #include "core/common/queries.h"
 #include "core/core.h"
 #include "raft/raft_impl.h"
-#include "state/session_impl.h"
+#include "state/tables/session_impl.h"
 
 /* ---- Assertions. `rule` is a sentence of the design, and the name of the failure. */
 

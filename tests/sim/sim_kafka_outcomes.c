@@ -8,7 +8,7 @@
 #include "sim_kafka.h"
 #include "sim_node.h"
 #include "sim_oracle_txns.h"
-#include "state/txn_store.h"
+#include "state/entries/txn_store.h"
 
 /* Refreshes the log, or with a block, looks up its outcome. Returns true after a success. */
 static bool look(const struct sim_member *m, struct log_state *log, const struct block_header *h,

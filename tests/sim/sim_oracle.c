@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "state/session.h"
+#include "state/tables/session.h"
 #include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "tally.h"

@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "sim_oracle_impl.h"
-#include "state/kept_group.h"
+#include "state/compaction/kept_group.h"
 
 /* The flags of an offset in oracle_log.kept. */
 enum { HAS_RECORD = 1, IN_ENTRY = 2, ENDS_ENTRY = 4 };

@@ -53,7 +53,7 @@ static bool is_outdated(const struct oracle_log *log, const struct oracle_timer 
 
 /* ---- New timers */
 
-/* Returns the hash of the entries in state/timer_store.h. */
+/* Returns the hash of the entries in state/entries/timer_store.h. */
 static uint64_t content_of(uint64_t log_id, const struct oracle_timer *t, uint16_t flags,
                            struct slice records) {
     uint8_t place[16], by_seq[12];

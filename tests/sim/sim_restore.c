@@ -29,7 +29,7 @@ static void close_store(void *ctx, struct store *store) { /* it is used again */
 }
 
 /* Returns the last seq that an entry reflects. States of logs and spans have a time in the place of
- * their seq (state/time_index.h). */
+ * their seq (state/entries/time_index.h). */
 static uint64_t seq_of(const struct store_op *entry) {
     enum { PLACE_BYTES = 24 };
     struct log_state log;

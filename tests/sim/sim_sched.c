@@ -9,7 +9,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "base/logger.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 #include "sim_impl.h"
 
 static struct sim *current;

@@ -6,7 +6,7 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "sim_watch_impl.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 
 /* A member has reported a session as unknown, at a commit seq that the checkers have not seen. */
 struct claim {

@@ -8,7 +8,7 @@
 #include "base/hash.h"
 #include "core/common/state.h"
 #include "sim_watch_impl.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 
 static void model_grow(struct sim_watch *w);
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 
 enum {
     MAX_QUESTIONS = 4096,

@@ -7,7 +7,7 @@
 
 #include "base/check.h"
 #include "record/work_record.h"
-#include "state/consumer_table.h"
+#include "state/tables/consumer_table.h"
 
 /* Frees `out`. */
 static inline void check_restored(struct buffer *out, struct slice value) {

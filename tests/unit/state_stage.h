@@ -8,8 +8,8 @@
 #include <cmocka.h>
 
 #include "state/apply.h"
-#include "state/carry_gather.h"
-#include "state/trim_points.h"
+#include "state/searches/carry_gather.h"
+#include "state/searches/trim_points.h"
 #include "store_mem.h"
 #include "wal_world.h"
 #include "wire/seed.h"

@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "state/ages.h"
+#include "state/tables/ages.h"
 
 enum { HOUR_MS = 3600 * 1000 };
 

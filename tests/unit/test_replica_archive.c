@@ -11,8 +11,8 @@
 #include "replica/job_reader.h"
 #include "replica_world.h"
 #include "sim_objects.h"
-#include "state/archived.h"
-#include "state/consumer_table.h"
+#include "state/entries/archived.h"
+#include "state/tables/consumer_table.h"
 
 enum { KEEP_MS = 10000, ROUND_MS = 2000, RECORDS = 240, VALUE_BYTES = 1000, ANCESTOR = 77 };
 enum { LAST = -1 };

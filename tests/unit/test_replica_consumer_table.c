@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "state/consumer_table.h"
+#include "state/tables/consumer_table.h"
 
 static struct consumer_record change(enum consumer_change change, const char *name,
                                      uint64_t next_seq) {

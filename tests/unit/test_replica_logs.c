@@ -12,7 +12,7 @@
 #include "sim_rpc.h"
 #include "replica/inside.h"
 #include "runs/files.h"
-#include "state/history.h"
+#include "state/entries/history.h"
 #include "wire/read.h"
 #include "wire/request.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 
 static const struct session_owner nobody, ann = {1, 2}, bob = {1, 3};
 

@@ -7,7 +7,7 @@
 
 #include "replica/inside.h"
 #include "replica_world.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 #include "wire/append.h"
 
 enum { MAX_TIMERS = 3, HOUR_MS = 3600000 };

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "state/window.h"
+#include "state/tables/window.h"
 
 static void bounds(void **state) {
     (void)state;

@@ -1,7 +1,7 @@
 /* Tests the index of times against a list of all blocks, with drawn histories from fixed seeds. */
 #include "record/levels.h"
 #include "runs/runs.h"
-#include "state/time_index.h"
+#include "state/entries/time_index.h"
 #include "state_stage.h"
 
 enum { MAX_BLOCKS = 20000, SPAN_BYTES = 64 << 10 };

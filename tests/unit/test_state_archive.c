@@ -1,7 +1,7 @@
 /* Tests ARCHIVE records, from their bytes to the store. */
-#include "state/archived.h"
-#include "state/continuity.h"
-#include "state/trim_points.h"
+#include "state/entries/archived.h"
+#include "state/entries/continuity.h"
+#include "state/searches/trim_points.h"
 #include "state_stage.h"
 
 static uint64_t archive(struct stage *s, const char *log, const struct archive_record *record) {

@@ -2,7 +2,7 @@
 #include "base/clock.h"
 #include "base/hash.h"
 #include "kafka/batches/batch.h"
-#include "state/keys.h"
+#include "state/entries/keys.h"
 #include "state_stage.h"
 
 enum { SEEDS = 40, RECORDS = 120, KEYS = 12 /* key 0 is the empty one */ };

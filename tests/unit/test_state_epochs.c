@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "state/epochs.h"
+#include "state/tables/epochs.h"
 
 #define SECOND_US UINT64_C(1000000)
 #define TODAY_US  (1800000000 * SECOND_US)

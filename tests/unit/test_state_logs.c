@@ -1,6 +1,6 @@
 /* Tests named logs from their blocks to the store: the WAL, the applier, the table, and reads. */
 #include "base/clock.h"
-#include "state/producer_table.h"
+#include "state/entries/producer_table.h"
 #include "state_stage.h"
 
 static void places_are_found_by_seq_size_and_time(void **state) {

@@ -1,7 +1,7 @@
 /* Tests the readers of a WAL that has packed blocks. */
 #include "packed_stage.h"
-#include "state/compaction.h"
-#include "state/rekeying.h"
+#include "state/compaction/compaction.h"
+#include "state/compaction/rekeying.h"
 #include "state_stage.h"
 #include "wal/library/standalone.h"
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "state/retention.h"
+#include "state/tables/retention.h"
 
 enum { N_VALUES = 4, N_NUMBERS = 9, N_CASES = 2 << 2 * N_NUMBERS };
 static const uint64_t values[N_VALUES] = {0, 1, 2, UINT64_MAX};

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "kafka/settings.h"
-#include "state/log_table.h"
+#include "state/tables/log_table.h"
 
 static void lists_merge_like_arrays(void **state) {
     uint8_t letters[2 * GIVEN_TEXT_BYTES], bytes[GIVEN_MAX_BYTES];

@@ -5,7 +5,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "state/session.h"
+#include "state/tables/session.h"
 
 enum { LIMIT = 32, SHARE = LIMIT / SESSION_SHARES, MEAN_RESULTS = 32 };
 enum { NOBODY, ANN, BOB, EVE, N_OWNERS };

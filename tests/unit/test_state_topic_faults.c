@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "state/topic_faults.h"
+#include "state/tables/topic_faults.h"
 
 static struct topic_faults create(struct log_table *t, const char *name, uint64_t last_partition) {
     struct log_record record = {.change = LOG_CREATE};

@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "state/trim_points.h"
-#include "state/txn_store.h"
+#include "state/searches/trim_points.h"
+#include "state/entries/txn_store.h"
 #include "store_mem.h"
 
 enum { ID = 1, FIRST_SEQ = 10, BLOCKS = 3, LAST_SEQ = FIRST_SEQ + BLOCKS - 1 };

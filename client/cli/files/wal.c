@@ -17,7 +17,7 @@
 #include "wire/logs.h"
 #include "record/producer.h"
 #include "record/work_record.h"
-#include "state/timer.h"
+#include "state/tables/timer.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
 #include "kafka/batches/packed.h"

@@ -7,7 +7,7 @@
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/groups/transactions.h"
 #include "server/kafka/topics/partitions.h"
-#include "state/producer_table.h"
+#include "state/entries/producer_table.h"
 
 struct producer_description {
     struct partitions list;

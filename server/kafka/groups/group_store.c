@@ -1,7 +1,7 @@
 #include "server/kafka/groups/group_store.h"
 
 #include "base/error.h"
-#include "state/keys.h"
+#include "state/entries/keys.h"
 
 static replog_status open_range(struct store *store, struct store_range range,
                                 struct store_scan **scan, replog_error *err) {

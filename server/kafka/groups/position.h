@@ -3,7 +3,7 @@
 #define SERVER_KAFKA_GROUPS_POSITION_H
 
 #include "kafka/messages.h"
-#include "state/epochs.h"
+#include "state/tables/epochs.h"
 
 /* Returns true if the offset may count records that a break has removed. `epochs` are those of the
  * partition. With has_predecessor, the group still owns a deleted topic of that name. Only the

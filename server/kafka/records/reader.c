@@ -4,8 +4,8 @@
 
 #include "base/clock.h"
 #include "server/kafka/connections/request.h"
-#include "state/compaction.h"
-#include "state/time_index.h"
+#include "state/compaction/compaction.h"
+#include "state/entries/time_index.h"
 
 enum { OPEN_BYTES = 16 << 10 }; /* the work of a look at the store */
 

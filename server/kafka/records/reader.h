@@ -5,7 +5,7 @@
 
 #include "replica/read_source.h"
 #include "server/kafka/topics/partitions.h"
-#include "state/kept_group.h"
+#include "state/compaction/kept_group.h"
 
 /* Wakes a connection when a piece arrives from the archive. One serves a whole request. */
 struct archive_wait {

@@ -2,7 +2,7 @@
 #ifndef CORE_COMMON_CATALOG_STATE_H
 #define CORE_COMMON_CATALOG_STATE_H
 
-#include "state/settling.h"
+#include "state/searches/settling.h"
 
 /* ---- catalog.c */
 

@@ -10,8 +10,8 @@
 #include "core/common/recent_ends.h"
 #include "core/common/tail.h"
 #include "record/levels.h"
-#include "state/consumer_table.h"
-#include "state/window.h"
+#include "state/tables/consumer_table.h"
+#include "state/tables/window.h"
 #include "core/common/link_flow.h"
 #include "core/common/catalog_state.h"
 

@@ -6,7 +6,7 @@
 
 #include "base/array.h"
 #include "base/check.h"
-#include "state/transactions.h"
+#include "state/tables/transactions.h"
 
 enum { SAMPLE_MS = 5000 };
 

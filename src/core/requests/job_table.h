@@ -5,7 +5,7 @@
 #ifndef CORE_REQUESTS_JOB_TABLE_H
 #define CORE_REQUESTS_JOB_TABLE_H
 
-#include "state/job_fetch.h"
+#include "state/searches/job_fetch.h"
 
 /* The lines in which jobs wait when nothing delays or blocks them. */
 enum job_lane {

@@ -22,7 +22,7 @@
 #include "core/common/times.h"
 #include "core/common/upcalls.h"
 #include "core/requests/admission.h"
-#include "state/transactions.h"
+#include "state/tables/transactions.h"
 #include "base/visible.h"
 
 enum {

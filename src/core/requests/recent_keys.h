@@ -9,7 +9,7 @@
 
 #include "base/bytes.h"
 #include "replog/limits.h"
-#include "state/timer.h"
+#include "state/tables/timer.h"
 
 struct recent_keys;
 

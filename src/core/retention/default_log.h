@@ -1,4 +1,4 @@
-/* default_log.h: applies the retention policy (state/retention.h) to the default log. */
+/* default_log.h: applies the retention policy (state/tables/retention.h) to the default log. */
 #ifndef CORE_RETENTION_DEFAULT_LOG_H
 #define CORE_RETENTION_DEFAULT_LOG_H
 

@@ -5,8 +5,8 @@
 
 #include "base/error.h"
 #include "base/hash.h"
-#include "state/archived.h"
-#include "state/history.h"
+#include "state/entries/archived.h"
+#include "state/entries/history.h"
 
 enum {
     TRIES = 5 /* for an object that is refused, although the marker can be read */,

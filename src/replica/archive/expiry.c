@@ -1,7 +1,7 @@
 #include "replica/archive/expiry.h"
 
 #include "base/error.h"
-#include "state/archived.h"
+#include "state/entries/archived.h"
 
 void expiry_end(struct expiry *e) {
     archive_walk_end(&e->walk);

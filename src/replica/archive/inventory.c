@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "state/archived.h"
+#include "state/entries/archived.h"
 
 enum { MAX_LISTED = 1 << 18 /* in one step */, MAX_ORPHANS = 1 << 16 };
 

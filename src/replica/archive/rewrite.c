@@ -3,7 +3,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "state/archived.h"
+#include "state/entries/archived.h"
 
 struct rewriting {
     struct duty *duty;

@@ -19,7 +19,7 @@
 #include "replica/archive/expiry.h"
 #include "replica/archive/inventory.h"
 #include "replica/archive/stale_wal.h"
-#include "state/archived.h"
+#include "state/entries/archived.h"
 
 struct sweeper {
     struct duty duty;

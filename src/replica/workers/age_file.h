@@ -5,7 +5,7 @@
 #define REPLICA_WORKERS_AGE_FILE_H
 
 #include "base/logger.h"
-#include "state/ages.h"
+#include "state/tables/ages.h"
 #include "disk/disk.h"
 
 struct age_file;

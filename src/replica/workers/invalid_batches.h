@@ -1,13 +1,13 @@
 /* invalid_batches.h: the stored batches whose frames are invalid (kafka/batches/inflate.h). The applier,
  * readers and the scrub note them. The store worker then logs their offsets, and derives their keys
- * again (state/rekeying.h). Nothing is saved: after a restart, the scrub finds them again. */
+ * again (state/compaction/rekeying.h). Nothing is saved: after a restart, the scrub finds them again. */
 #ifndef REPLICA_WORKERS_INVALID_BATCHES_H
 #define REPLICA_WORKERS_INVALID_BATCHES_H
 
 #include "base/logger.h"
 #include "base/thread.h"
 #include "state/apply.h"
-#include "state/rekeying.h"
+#include "state/compaction/rekeying.h"
 
 enum { INVALID_BATCHES = 64 };
 

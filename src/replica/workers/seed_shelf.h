@@ -4,7 +4,7 @@
 #define REPLICA_WORKERS_SEED_SHELF_H
 
 #include "rpc/rpc.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 #include "wire/seed.h"
 
 /* More messages than flow control lets a receiver lack. */

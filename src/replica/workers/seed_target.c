@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "rpc/intake.h"
-#include "state/continuity.h"
+#include "state/entries/continuity.h"
 #include "wire/seed.h"
 
 struct seed_target {

@@ -1,0 +1,56 @@
+/* continuity.h: proves that a store, or a copy of it, has all blocks of each log. Seqs cannot show
+ * that, because other logs use the seqs in between. The marks can (struct log_mark): each block,
+ * and each piece in the archive, begins at the byte count at which the previous block ends. The
+ * same is true of the offsets of a named log. A scan of everything also counts the timers and the
+ * transactions, and a walk the aborted ones.
+ *
+ * The functions return DATA_LOSS for a gap (history_gap), or for a malformed entry. Not
+ * thread-safe. */
+#ifndef STATE_ENTRIES_CONTINUITY_H
+#define STATE_ENTRIES_CONTINUITY_H
+
+#include "state/entries/history.h"
+
+struct continuity_gap {
+    struct log_state log; /* only the name, the id and archived.bytes */
+    uint64_t end_bytes;   /* of the log, at the end of the gap; 0: the state of the log is wrong */
+};
+/* Returns true if the log was deleted, or if the gap was dropped or archived since. */
+bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *store);
+
+/* Begins as zeros. Needs about 200 bytes for each log. */
+struct continuity {
+    struct continuity_log *logs;
+    size_t n, capacity;
+    bool is_sorted;
+    uint64_t n_entries;
+    struct continuity_gap gap; /* set by an error about a gap */
+};
+
+/* Takes an entry of a scan of everything. `number` counts the entries from 1. Entries that come
+ * again are ignored, so a transfer may go back. */
+replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
+                             replog_error *err);
+/* Checks after the last entry that each log has reached its end. */
+replog_status continuity_end(struct continuity *c, replog_error *err);
+/* Does `scan_next` of store.h with continuity_add and continuity_end. `number` is that of the entry
+ * to come. */
+replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct store *store,
+                                   struct store_scan *scan, struct store_op *entry,
+                                   replog_error *err);
+/* Frees the memory, and sets *c to zeros. */
+void continuity_clear(struct continuity *c);
+
+/* A walk through the logs of a store in use. It keeps no snapshot. Begins as zeros. */
+struct continuity_walk {
+    struct log_state log; /* as the walk has found it; later blocks are left to the next walk */
+    uint64_t seq;         /* of the log's next block; 0: the walk has not begun */
+    /* May be NULL. Gets each block, and returns false to get it again in the next call. */
+    bool (*visit)(void *user, const struct history_block *block);
+    void *user;
+};
+/* Checks about max_bytes of blocks. NOT_FOUND: the walk has passed the last log. */
+replog_status continuity_walk_on(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
+                                 replog_error *err);
+
+#endif
