@@ -27,7 +27,7 @@
 #include "core/requests/logs.h"
 #include "core/requests/reads.h"
 #include "core/requests/work.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 /* Lists the two newest CONFIGs, for the start of the raft core. Returns their number. */
 static size_t list_members(const struct core *c, struct raft_members_at out[2]) {

@@ -22,7 +22,7 @@
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 enum {
     MAX_MESSAGE_BLOCKS = 16384,

@@ -5,7 +5,7 @@
  * - A member that cannot write deletes its store, if the cluster's data would then fit. It keeps
  *   its vote and its WAL, and starts again like any released member without a store.
  *
- * Both need a grant of the leader (core/retention/reseed.c). On a leader, this file measures the
+ * Both need a grant of the leader (core/checkpoint/reseed.c). On a leader, this file measures the
  * store for the others. For the scrub worker. */
 #ifndef REPLICA_ROOM_MAKER_H
 #define REPLICA_ROOM_MAKER_H

@@ -1,6 +1,6 @@
 /* sim_invariants_jobs.c: the invariants of the jobs that a leader hands out. */
 #include "base/check.h"
-#include "core/requests/job_queues.h"
+#include "core/jobs/job_queues.h"
 #include "sim_invariants_impl.h"
 
 enum { MOST_HOLDERS = 256, KEY_SLOTS = 256 /* more than any run has keys */ };

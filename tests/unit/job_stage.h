@@ -6,7 +6,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "core/requests/job_choice.h"
+#include "core/jobs/job_choice.h"
 
 enum { STAGE_QUEUES = 7, STAGE_SEQS = 1600 };
 

@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "base/clock.h"
-#include "core/requests/job_table.h"
+#include "core/jobs/job_table.h"
 
 enum { MAX_JOBS = 6000, MAX_KEYS = 500 };
 

@@ -47,7 +47,7 @@
 #include "core/common/upcalls.h"
 #include "core/common/waits.h"
 #include "core/log/local_log.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 void bootstrap_load(struct core *c) {
     struct bootstrap *b = &c->bootstrap;

@@ -26,8 +26,8 @@
 #include "core/common/waits.h"
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
-#include "core/retention/checkpoint.h"
-#include "core/retention/reseed.h"
+#include "core/checkpoint/checkpoint.h"
+#include "core/checkpoint/reseed.h"
 #include "record/levels.h"
 
 enum {

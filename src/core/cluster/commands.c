@@ -10,7 +10,7 @@
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/log/leadership.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 /* Returns the member that the command names, by its directory or else by its number. Fails the
  * request if that member does not exist. */

@@ -14,7 +14,7 @@
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 enum { RETRY_MS = 500 };
 

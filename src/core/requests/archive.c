@@ -13,7 +13,7 @@
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/retention/archiving.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 void archive_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
     if (!admission_leads(c, event->token, fx)) return;

@@ -17,8 +17,8 @@
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
-#include "core/requests/dead_letters.h"
-#include "core/requests/job_queues.h"
+#include "core/jobs/dead_letters.h"
+#include "core/jobs/job_queues.h"
 #include "core/requests/reads.h"
 #include "record/bookmark.h"
 

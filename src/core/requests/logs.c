@@ -26,9 +26,9 @@
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/producers.h"
-#include "core/requests/job_queues.h"
+#include "core/jobs/job_queues.h"
 #include "core/requests/reads.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 #include "core/retention/trimmer.h"
 
 enum { EPOCHS_MS = 3000, COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };

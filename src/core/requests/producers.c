@@ -17,7 +17,7 @@
 #include "core/log/local_log.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
-#include "core/retention/space.h"
+#include "core/checkpoint/space.h"
 
 enum {
     RETRY_MS = 250,

@@ -17,9 +17,9 @@
 #include "core/common/queries.h"
 #include "core/log/leadership.h"
 #include "core/requests/admission.h"
-#include "core/requests/dead_letters.h"
-#include "core/requests/job_choice.h"
-#include "core/requests/job_orders.h"
+#include "core/jobs/dead_letters.h"
+#include "core/jobs/job_choice.h"
+#include "core/jobs/job_orders.h"
 #include "core/requests/reads.h"
 #include "record/levels.h"
 

@@ -11,7 +11,7 @@
 #include "base/logger.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 enum {
     LOOK_MS = 200,

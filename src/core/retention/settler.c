@@ -8,7 +8,7 @@
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
-#include "core/retention/space.h"
+#include "core/checkpoint/space.h"
 
 enum { PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
 

@@ -27,9 +27,9 @@
 #include "core/common/queries.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 #include "core/retention/compactor.h"
-#include "core/retention/drops.h"
+#include "core/checkpoint/drops.h"
 
 enum {
     ROUND_MS = 1000,

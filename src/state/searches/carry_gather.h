@@ -1,5 +1,5 @@
 /* carry_gather.h: reads old blocks of the default log from the WAL, as the value of a CARRY record.
- * core/retention/carry.c chooses the range, and a read worker calls the function, which waits for
+ * core/checkpoint/carry.c chooses the range, and a read worker calls the function, which waits for
  * the disk. Thread-safe. */
 #ifndef STATE_SEARCHES_CARRY_GATHER_H
 #define STATE_SEARCHES_CARRY_GATHER_H

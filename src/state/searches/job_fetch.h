@@ -1,5 +1,5 @@
 /* job_fetch.h: the reads that a leader needs for a shared consumer. The core asks
- * (core/requests/job_queues.c), and a worker answers (replica/job_reader.h). */
+ * (core/jobs/job_queues.c), and a worker answers (replica/job_reader.h). */
 #ifndef STATE_SEARCHES_JOB_FETCH_H
 #define STATE_SEARCHES_JOB_FETCH_H
 

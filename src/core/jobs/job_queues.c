@@ -1,6 +1,6 @@
 /* Creates and removes the queues of shared consumers, and decides which fetch each queue needs
  * next. */
-#include "core/requests/job_queues.h"
+#include "core/jobs/job_queues.h"
 
 #include <stdio.h>
 

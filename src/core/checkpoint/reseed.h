@@ -1,7 +1,7 @@
 /* reseed.h: the leader's part in letting a member with a full disk delete its store, and get a new
  * copy. */
-#ifndef CORE_RETENTION_RESEED_H
-#define CORE_RETENTION_RESEED_H
+#ifndef CORE_CHECKPOINT_RESEED_H
+#define CORE_CHECKPOINT_RESEED_H
 
 #include "core/common/state.h"
 

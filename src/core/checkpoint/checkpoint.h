@@ -1,6 +1,6 @@
 /* checkpoint.h: flushes of the store, CHECKPOINT records, trimming of the WAL. */
-#ifndef CORE_RETENTION_CHECKPOINT_H
-#define CORE_RETENTION_CHECKPOINT_H
+#ifndef CORE_CHECKPOINT_CHECKPOINT_H
+#define CORE_CHECKPOINT_CHECKPOINT_H
 
 #include "core/common/state.h"
 

@@ -1,6 +1,6 @@
 /* default_log.h: applies the retention policy (state/tables/retention.h) to the default log. */
-#ifndef CORE_RETENTION_DEFAULT_LOG_H
-#define CORE_RETENTION_DEFAULT_LOG_H
+#ifndef CORE_CHECKPOINT_DEFAULT_LOG_H
+#define CORE_CHECKPOINT_DEFAULT_LOG_H
 
 #include "core/common/state.h"
 

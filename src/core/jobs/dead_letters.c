@@ -1,6 +1,6 @@
 /* Copies the records of parked jobs to a dead-letter log, with headers that describe their
  * origin. Lets such letters return as jobs (record/job_letters.h). */
-#include "core/requests/dead_letters.h"
+#include "core/jobs/dead_letters.h"
 
 #include <inttypes.h>
 #include <stdio.h>

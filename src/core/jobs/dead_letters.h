@@ -1,10 +1,10 @@
 /* dead_letters.h: moves parked jobs to the dead-letter log of their consumer. A single block
  * appends the copy and ends the job: the block has BLOCK_JOB, with the token 0. Until that block is
  * appended, the job stays parked. */
-#ifndef CORE_REQUESTS_DEAD_LETTERS_H
-#define CORE_REQUESTS_DEAD_LETTERS_H
+#ifndef CORE_JOBS_DEAD_LETTERS_H
+#define CORE_JOBS_DEAD_LETTERS_H
 
-#include "core/requests/job_queues.h"
+#include "core/jobs/job_queues.h"
 
 /* Moves the parked jobs of a loaded queue whose records are in memory. */
 void dead_letters_move(struct core *c, struct job_queue *q, struct core_effects *fx);

@@ -1,7 +1,7 @@
 /* drops.h: what a leader does for each kind of log when records go: it logs the reason, and gives
  * up consumers that hold back too much. */
-#ifndef CORE_RETENTION_DROPS_H
-#define CORE_RETENTION_DROPS_H
+#ifndef CORE_CHECKPOINT_DROPS_H
+#define CORE_CHECKPOINT_DROPS_H
 
 #include "core/common/state.h"
 

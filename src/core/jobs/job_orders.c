@@ -1,10 +1,10 @@
 /* Retries parked jobs, ends delays and skips jobs at the request of an operator. */
-#include "core/requests/job_orders.h"
+#include "core/jobs/job_orders.h"
 
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "core/requests/dead_letters.h"
+#include "core/jobs/dead_letters.h"
 
 enum order_target job_orders_find(struct job_queue *q, const struct work_request *r,
                                   enum order_target known) {

@@ -7,7 +7,7 @@
  *
  * A scan also holds the named logs, because a Read may follow it. A backup does not: it has a
  * snapshot of the store, and all later blocks and TRIM records from the WAL. */
-#include "core/retention/holds.h"
+#include "core/checkpoint/holds.h"
 
 #include <inttypes.h>
 

@@ -1,8 +1,8 @@
 /* job_workers.h: the worker processes that have given a name. All queues share one struct for a
  * worker, because its death ends its leases in all of them. Running out of memory here ends the
  * server's process. */
-#ifndef CORE_REQUESTS_JOB_WORKERS_H
-#define CORE_REQUESTS_JOB_WORKERS_H
+#ifndef CORE_JOBS_JOB_WORKERS_H
+#define CORE_JOBS_JOB_WORKERS_H
 
 #include "record/work_record.h"
 

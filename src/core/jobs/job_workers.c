@@ -1,5 +1,5 @@
 /* Keeps the workers in a hash table by name, and frees each with its last reference. */
-#include "core/requests/job_workers.h"
+#include "core/jobs/job_workers.h"
 
 #include <stdlib.h>
 

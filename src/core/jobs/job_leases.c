@@ -1,5 +1,5 @@
 /* Begins, renews and ends leases, and decides whether a job is retried or parked. */
-#include "core/requests/job_leases.h"
+#include "core/jobs/job_leases.h"
 
 #include "base/check.h"
 #include "base/hash.h"

@@ -3,10 +3,10 @@
  * Each lane is served in the order of its seqs. Retries and first attempts take turns, so neither
  * delays the other. If the request names its worker, the rules of enum job_lane apply, and a last
  * attempt is alone in its reply, so that the failure of a batch parks no job. */
-#ifndef CORE_REQUESTS_JOB_CHOICE_H
-#define CORE_REQUESTS_JOB_CHOICE_H
+#ifndef CORE_JOBS_JOB_CHOICE_H
+#define CORE_JOBS_JOB_CHOICE_H
 
-#include "core/requests/job_leases.h"
+#include "core/jobs/job_leases.h"
 
 /* Leases the next job. Returns its record, which the caller owns, or NULL. */
 struct job_record *job_choice_lease(struct job_window *w, struct job_taker *taker,

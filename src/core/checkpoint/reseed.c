@@ -8,11 +8,11 @@
  * 3. grants the request once the release is committed.
  *
  * A store that was set aside serves nobody, so deleting it takes only the proof. */
-#include "core/retention/reseed.h"
+#include "core/checkpoint/reseed.h"
 
 #include "core/common/members.h"
 #include "core/common/queries.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 enum {
     LOOK_MS = 200,

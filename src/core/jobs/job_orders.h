@@ -1,8 +1,8 @@
 /* job_orders.h: carries out the requests of operators who retry or skip jobs, in a loaded queue. */
-#ifndef CORE_REQUESTS_JOB_ORDERS_H
-#define CORE_REQUESTS_JOB_ORDERS_H
+#ifndef CORE_JOBS_JOB_ORDERS_H
+#define CORE_JOBS_JOB_ORDERS_H
 
-#include "core/requests/job_queues.h"
+#include "core/jobs/job_queues.h"
 
 enum order_target {
     TARGET_OTHER,

@@ -4,12 +4,12 @@
  * The drop_upto of a CHECKPOINT record can never be taken back. So the leader drops only records
  * that no member or consumer still needs. For the other records, it applies the current retention
  * again at each tick. */
-#include "core/retention/default_log.h"
+#include "core/checkpoint/default_log.h"
 
 #include "core/common/queries.h"
 #include "core/common/times.h"
-#include "core/retention/checkpoint.h"
-#include "core/retention/drops.h"
+#include "core/checkpoint/checkpoint.h"
+#include "core/checkpoint/drops.h"
 
 enum {
     MEASURE_MS = 1000,

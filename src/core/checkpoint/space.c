@@ -2,14 +2,14 @@
  * leader that lacks space transfers leadership to a member with space. If no such member exists, or
  * if the members with space are no majority, it refuses appends. Deletes free space, so they are
  * accepted while the members merely lack room for more data. */
-#include "core/retention/space.h"
+#include "core/checkpoint/space.h"
 
 #include <stdio.h>
 
 #include "core/common/members.h"
 #include "core/common/queries.h"
 #include "core/log/leadership.h"
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 /* Finds three sets of members, as for members_list: those that are online, those of them that lack
  * disk space, and those that lack it even for deletes. */

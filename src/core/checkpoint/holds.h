@@ -1,6 +1,6 @@
 /* holds.h: readers of this member's log, for which trimming waits. */
-#ifndef CORE_RETENTION_HOLDS_H
-#define CORE_RETENTION_HOLDS_H
+#ifndef CORE_CHECKPOINT_HOLDS_H
+#define CORE_CHECKPOINT_HOLDS_H
 
 #include "core/common/state.h"
 

@@ -1,6 +1,6 @@
 /* Moves the jobs of one shared consumer between their sets, attaches fetched records to them, and
  * encodes their changes. */
-#include "core/requests/job_window.h"
+#include "core/jobs/job_window.h"
 
 #include "base/array.h"
 #include "base/check.h"

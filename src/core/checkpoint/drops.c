@@ -1,5 +1,5 @@
 /* Logs why records are dropped, and ends the holds of consumers that exceed their limit. */
-#include "core/retention/drops.h"
+#include "core/checkpoint/drops.h"
 
 #include "base/hash.h"
 #include "base/logger.h"

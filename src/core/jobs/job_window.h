@@ -3,11 +3,11 @@
  * leased next, and job_leases.h how leases end.
  *
  * These modules do no I/O. The process ends if they run out of memory. */
-#ifndef CORE_REQUESTS_JOB_WINDOW_H
-#define CORE_REQUESTS_JOB_WINDOW_H
+#ifndef CORE_JOBS_JOB_WINDOW_H
+#define CORE_JOBS_JOB_WINDOW_H
 
-#include "core/requests/job_workers.h"
-#include "core/requests/job_table.h"
+#include "core/jobs/job_workers.h"
+#include "core/jobs/job_table.h"
 
 /* One pass over the jobs before end_seq, which has served the jobs up to `seq`. Retries are served
  * in rounds, because the oldest retries could otherwise return again and again before all

@@ -1,5 +1,5 @@
 /* Chooses the next job for a worker from the lanes of a window. */
-#include "core/requests/job_choice.h"
+#include "core/jobs/job_choice.h"
 
 enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its worker's other jobs */
 

@@ -4,11 +4,11 @@
  * A leader that is ready has a queue for every shared consumer, also if the consumer's CREATE is
  * not committed yet. A queue is loaded once the store has applied all records about the consumer. A
  * seek or a deletion empties the queue again. So no WORK record follows from an outdated state. */
-#ifndef CORE_REQUESTS_JOB_QUEUES_H
-#define CORE_REQUESTS_JOB_QUEUES_H
+#ifndef CORE_JOBS_JOB_QUEUES_H
+#define CORE_JOBS_JOB_QUEUES_H
 
 #include "core/common/state.h"
-#include "core/requests/job_leases.h"
+#include "core/jobs/job_leases.h"
 
 struct job_queue {
     char log_name[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */

@@ -1,6 +1,6 @@
 /* Keeps the jobs in one array by seq. Each 64 jobs have a summary of their sets and timers, so that
  * searches can skip them. When the array is full, it is built again without the removed jobs. */
-#include "core/requests/job_table.h"
+#include "core/jobs/job_table.h"
 
 #include "base/array.h"
 #include "base/check.h"

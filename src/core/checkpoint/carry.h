@@ -1,6 +1,6 @@
 /* carry.h: moves old records of the default log into the store, so that the WAL can be trimmed. */
-#ifndef CORE_RETENTION_CARRY_H
-#define CORE_RETENTION_CARRY_H
+#ifndef CORE_CHECKPOINT_CARRY_H
+#define CORE_CHECKPOINT_CARRY_H
 
 #include "core/common/state.h"
 

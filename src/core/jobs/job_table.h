@@ -2,8 +2,8 @@
  * visiting the others. The process ends if it runs out of memory.
  *
  * A pointer to a job is valid until jobs are added or job_table_fit, also after its removal. */
-#ifndef CORE_REQUESTS_JOB_TABLE_H
-#define CORE_REQUESTS_JOB_TABLE_H
+#ifndef CORE_JOBS_JOB_TABLE_H
+#define CORE_JOBS_JOB_TABLE_H
 
 #include "state/searches/job_fetch.h"
 

@@ -9,14 +9,14 @@
  * The leader also carries if the bases in the archive would otherwise keep dropped records.
  *
  * The next CARRY waits until the leader's store has applied the last one. */
-#include "core/retention/carry.h"
+#include "core/checkpoint/carry.h"
 
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/log/local_log.h"
 #include "core/log/replay.h"
-#include "core/retention/checkpoint.h"
-#include "core/retention/space.h"
+#include "core/checkpoint/checkpoint.h"
+#include "core/checkpoint/space.h"
 
 enum {
     /* Unneeded blocks cause no carrying until they exceed this number of segments. */

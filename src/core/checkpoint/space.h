@@ -1,6 +1,6 @@
 /* space.h: decides who leads and which appends are accepted while disks are full. */
-#ifndef CORE_RETENTION_SPACE_H
-#define CORE_RETENTION_SPACE_H
+#ifndef CORE_CHECKPOINT_SPACE_H
+#define CORE_CHECKPOINT_SPACE_H
 
 #include "core/common/state.h"
 

@@ -12,7 +12,7 @@
  *
  * A member also trims what CARRY records have moved into the stores (carry.c), once the safe seq
  * and its own checkpoint have reached these records. That never changes drop_upto. */
-#include "core/retention/checkpoint.h"
+#include "core/checkpoint/checkpoint.h"
 
 #include <inttypes.h>
 

@@ -7,10 +7,10 @@
  *
  * The jobs of one reply are a batch. A worker may run them in any order and report them together,
  * so each of them has the sum of their time limits. */
-#ifndef CORE_REQUESTS_JOB_LEASES_H
-#define CORE_REQUESTS_JOB_LEASES_H
+#ifndef CORE_JOBS_JOB_LEASES_H
+#define CORE_JOBS_JOB_LEASES_H
 
-#include "core/requests/job_window.h"
+#include "core/jobs/job_window.h"
 #include "wire/work.h"
 
 /* The present time. Leases and delays use `ms`, the leader's monotonic clock. WORK records store
