@@ -47,12 +47,12 @@ replog_fuzz(s3 replog_server)
 replog_fuzz(access replog_server)
 replog_fuzz(pattern replog_server)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/data/append_json.c
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_frames.c
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_names.c
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_order.c
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_utf16.c
-  ${CMAKE_SOURCE_DIR}/client/cli/data/append_values.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_file.c ${CMAKE_SOURCE_DIR}/client/cli/import/append_json.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_frames.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_names.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_order.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_utf16.c
+  ${CMAKE_SOURCE_DIR}/client/cli/import/append_values.c
   ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/partition.c

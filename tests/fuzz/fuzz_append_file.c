@@ -5,7 +5,7 @@
  * be sent, and the advised --skip must pass that one. */
 #include "base/error.h"
 #include "client/cli/common/extras_json.h"
-#include "client/cli/data/append_file.h"
+#include "client/cli/import/append_file.h"
 #include "client/lib/batch.h"
 #include "fuzz.h"
 #include "record/block.h"

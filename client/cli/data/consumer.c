@@ -9,7 +9,7 @@
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 #include "client/cli/common/verbs.h"
-#include "client/cli/data/jobs.h"
+#include "client/cli/jobs/jobs.h"
 #include "wire/consumer.h"
 
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */

@@ -1,13 +1,13 @@
 /* replog topic copy: copies each partition like `replog log copy`, under the TOPICS_COPY_MARK.
  * Partition 0 is the first, so that an unfinished copy can be deleted like any topic. */
-#include "client/cli/data/copy.h"
+#include "client/cli/copy/copy.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/error.h"
 #include "base/json.h"
-#include "client/cli/data/copy_warnings.h"
+#include "client/cli/copy/copy_warnings.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/positions.h"
 #include "client/cli/topics/records.h"

@@ -1,0 +1,32 @@
+/* copy.h: copies the records and keys of a log into a named log. */
+#ifndef CLIENT_CLI_COPY_COPY_H
+#define CLIENT_CLI_COPY_COPY_H
+
+#include "client/cli/copy/copy_state.h"
+
+/* The options that the copies of a log and of a topic share. 'l' is the name in the source. */
+#define COPY_OPTIONS                                                                               \
+    {"from", required_argument, NULL, 'f'}, {"from-tls-ca", required_argument, NULL, 'a'},         \
+        {"from-tls-cert", required_argument, NULL, 'c'},                                           \
+        {"from-tls-key", required_argument, NULL, 'k'}, {                                          \
+        "compression", required_argument, NULL, 'z'                                                \
+    }
+#define COPY_OPTIONS_HELP                                                                          \
+    "      --from-tls-ca FILE    like --tls-ca, for the source. The certificates and the\n"        \
+    "                            token of this cluster are never used for the source\n"            \
+    "      --from-tls-cert FILE  like --tls-cert, for the source\n"                                \
+    "      --from-tls-key FILE   like --tls-key, for the source\n"                                 \
+    "      --compression CODEC   lz4, zstd or none, for a new target. Batches that Kafka's\n"      \
+    "                            producers have compressed stay small only with a codec\n"         \
+    "\n"                                                                                           \
+    "environment:\n"                                                                               \
+    "  REPLOG_FROM_TOKEN  a bearer token for the source, instead of a certificate\n"
+/* Takes a result of cli_option. Returns false after an error message. */
+bool copy_take_option(struct copy *c, int option);
+
+/* Opens c->source. */
+replog_status copy_connect_source(struct copy *c, const struct cli *cli);
+/* Makes or continues the copy with clients of its own, and verifies it. An error is in c->err. */
+replog_status copy_run(struct copy *c, const struct cli *cli);
+
+#endif

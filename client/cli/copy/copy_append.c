@@ -1,0 +1,115 @@
+#include "client/cli/copy/copy_append.h"
+
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "client/lib/batch.h"
+#include "client/lib/halt.h"
+
+enum {
+    WINDOW_BYTES = 8 << 20, /* in flight */
+    CHECK_MS = 500          /* interval of the search for other writers */
+};
+
+replog_status copy_add_record(struct copy *c, const replog_entry *e, const replog_extras *extras,
+                              uint64_t expires_us) {
+    if (expires_us || replog_extras_ttl(extras)) {
+        if (extras != c->extras && replog_extras_copy(c->extras, extras, &c->err))
+            return c->err.status;
+        replog_extras_clear_ttl(c->extras);
+        extras = c->extras;
+    }
+    if (expires_us) {
+        uint64_t now_us = copy_now_us(c), left_ms = (max_u64(expires_us, now_us) - now_us) / 1000;
+        copy_expect_timer(c, expires_us);
+        if (!c->timed_ms) c->timed_ms = clock_mono_ms();
+        if (replog_extras_set_ttl(c->extras, min_u64(left_ms + 1, REPLOG_MAX_DELAY_MS), &c->err))
+            return c->err.status;
+    }
+    return client_batch_add(c->batch, e->op, (struct slice){e->key, e->key_bytes},
+                            (struct slice){e->value, e->value_bytes}, extras, &c->err);
+}
+
+static void on_answer(void *user, replog_status status, const replog_append_result *result,
+                      const replog_error *error) {
+    struct window *w = user;
+    mutex_lock(&w->mu);
+    w->size_bytes -= w->sizes_bytes[w->answered++ % REPLOG_MAX_INFLIGHT];
+    if (!status) w->last_seq = result->last_seq;
+    if (status && !w->failure.status) w->failure = *error;
+    if (status || w->sent - w->answered <= REPLOG_MAX_INFLIGHT / 2) cond_signal(&w->answer);
+    mutex_unlock(&w->mu);
+}
+
+replog_status copy_await_answers(struct copy *c, uint64_t appends) {
+    struct window *w = &c->window;
+    bool in_time = true;
+    mutex_lock(&w->mu);
+    while (in_time && !w->failure.status &&
+           (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
+        uint64_t before = w->answered;
+        in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + c->timeout_ms) ||
+                  w->answered > before;
+    }
+    replog_status status = w->failure.status;
+    if (status) c->err = w->failure;
+    mutex_unlock(&w->mu);
+    if (!in_time) {
+        replog_error last = client_last_failure(c->target);
+        status = error_set(&c->err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s",
+                           c->timeout_ms, last.text[0] ? "; last failure: " : "", last.text);
+    }
+    return status == REPLOG_ABORTED ? copy_report_writer(c) : copy_explain(c, c->target, status);
+}
+
+replog_status copy_check_target(struct copy *c, replog_log_info *log) {
+    replog_status status = copy_await_answers(c, 0);
+    if (!status) status = copy_find_log(c, c->target, c->name, log);
+    if (status) return status;
+    c->next_check_ms = clock_mono_ms() + CHECK_MS;
+    if (log->id == c->found.id &&
+        (!has_further_records(c, log) || copy_is_due(c, c->timers.first_due_us)))
+        return REPLOG_OK;
+    /* The records of a later run are no reason to delete the target. */
+    replog_session *all;
+    size_t n;
+    bool is_owner = false;
+    status = replog_list_sessions(c->target, 0, &all, &n, &c->err);
+    if (status) return copy_explain(c, c->target, status);
+    for (size_t i = 0; i < n; i++) is_owner |= all[i].session == c->session.session;
+    free(all);
+    if (is_owner) return copy_report_writer(c);
+    return error_set(&c->err, REPLOG_FAILED_PRECONDITION, "another copy into this log has begun");
+}
+
+/* Only the first append has a condition: later ones are sent before the seq of their predecessor is
+ * known. A timer of the target could fail that condition. */
+replog_status copy_send_batch(struct copy *c, bool single) {
+    struct window *w = &c->window;
+    const replog_condition unchanged = {.seq = c->found.last_seq};
+    const replog_append_options options = {.timeout_ms = UINT32_MAX,
+                                           .single = single,
+                                           .conditions = &unchanged,
+                                           .n_conditions = w->sent == 0 && !c->timers.had_timers};
+    size_t size_bytes = replog_batch_bytes(c->batch);
+    mutex_lock(&w->mu);
+    w->sizes_bytes[w->sent++ % REPLOG_MAX_INFLIGHT] = size_bytes;
+    w->size_bytes += size_bytes;
+    mutex_unlock(&w->mu);
+    if (replog_append_async(c->target, c->batch, &options, on_answer, w, &c->err)) {
+        (void)replog_flush(c->target, 0, NULL); /* an earlier append may report the cause */
+        on_answer(w, c->err.status, NULL, &c->err);
+    }
+    c->appended_records += replog_batch_count(c->batch);
+    replog_batch_clear(c->batch);
+    c->timed_ms = 0;
+    replog_log_info log;
+    if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return copy_check_target(c, &log);
+    return copy_await_answers(c, REPLOG_MAX_INFLIGHT - 1);
+}
+
+replog_status copy_send_timer(struct copy *c) {
+    size_t n = replog_batch_count(c->batch);
+    c->appended_records -= n; /* copy_send_batch adds them */
+    return copy_send_batch(c, n == 1);
+}

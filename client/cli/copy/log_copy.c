@@ -1,0 +1,123 @@
+/* replog log copy: its options and its output. */
+#include <inttypes.h>
+
+#include "base/json.h"
+#include "client/cli/copy/copy.h"
+#include "client/cli/copy/copy_warnings.h"
+#include "kafka/groups/group_record.h"
+
+static const char help[] =
+    "usage: replog log copy NAME --from LIST [--from-log NAME | --from-default-log]\n"
+    "                       [--from-tls-ca FILE] [--from-tls-cert FILE] [--from-tls-key FILE]\n"
+    "                       [--compression CODEC]\n"
+    "\n"
+    "Copies a log into the log NAME of this cluster, and verifies the copy. It has each record\n"
+    "once, in the same batches, and all keys, also those whose records were dropped. Records\n"
+    "get new seqs and times, but keep their offsets, headers and event times. TTLs and\n"
+    "records for later keep their deadlines. Consumers are not copied. The source is only\n"
+    "read. Aborted records of Kafka's transactions leave gaps in the offsets, and the copy\n"
+    "ends before an open transaction.\n"
+    "\n"
+    "For all partitions of a topic, use 'replog topic copy' instead. The older records of\n"
+    "a compacted partition keep their order, offsets and tombstones. They need a new or a\n"
+    "compacted target. The first such copy may need all members, and is final for the upgrade.\n"
+    "\n"
+    "NAME is created with the settings of the source, or must never have had a record. No\n"
+    "other program may use it during the copy. After an interruption, run the same command\n"
+    "again: it compares both logs, and continues. A terminal shows the progress.\n"
+    "\n"
+    "      --from LIST           members of the source cluster, which may be this one\n"
+    "      --from-log NAME       the name of the log there, if it is another one\n"
+    "      --from-default-log    copies the default log of the source cluster\n" COPY_OPTIONS_HELP
+    "\n"
+    "JSON:\n"
+    "One object, when the copy is complete.\n"
+    "  name             the target log\n"
+    "  as_of_seq        the copy shows the source as of this seq of its cluster\n"
+    "  records, keys    the numbers that the source had then\n"
+    "  old_keys         the keys among these whose records the source had dropped\n"
+    "  kept_records     the older records of a compacted partition, in addition to records\n"
+    "  timers           the keys with a TTL and the batches for later that were copied\n"
+    "  omitted_timers   the batches for later that a source before version 0.8 withholds\n"
+    "  same_offsets     true if the source has offsets, and the copy has the same ones\n"
+    "  found_records    the records that were in the target before this run\n"
+    "  dropped_records  the records that the target has dropped during this run\n";
+
+static int print_result(const struct copy *c, bool json) {
+    struct buffer line = {0};
+    copy_warn(c);
+    if (json) {
+        buffer_u8(&line, '{');
+        json_text_member(&line, "name", c->name);
+        json_number_member(&line, "as_of_seq", c->as_of_seq);
+        json_number_member(&line, "records", c->records.count);
+        json_number_member(&line, "keys", c->keys.count);
+        json_number_member(&line, "old_keys", c->old_keys);
+        json_number_member(&line, "kept_records", c->kept_records);
+        json_number_member(&line, "timers", c->timers.n_copied);
+        json_number_member(&line, "omitted_timers", c->timers.n_omitted);
+        json_number_member(&line, "found_records", c->found_records);
+        json_number_member(&line, "dropped_records", c->dropped_records);
+        buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
+        buffer_u8(&line, '}');
+    } else {
+        buffer_printf(&line,
+                      "log %s copied and verified: %" PRIu64 " records and %" PRIu64
+                      " keys, as of seq %" PRIu64 " of the source",
+                      c->name, c->kept_records + c->records.count, c->keys.count, c->as_of_seq);
+        if (c->timers.n_copied)
+            buffer_printf(&line, ", with %" PRIu64 " timers", c->timers.n_copied);
+        if (c->timers.n_omitted)
+            buffer_printf(&line, ", but without %" PRIu64 " timers", c->timers.n_omitted);
+        if (c->found_records)
+            buffer_printf(&line, "; it already had %" PRIu64 " of the records", c->found_records);
+    }
+    cli_print(&line);
+    buffer_free(&line);
+    return CLI_DONE;
+}
+
+static int parse(struct copy *c, struct cli *cli, int argc, char **argv) {
+    static const struct option own[] = {COPY_OPTIONS,
+                                        {"from-log", required_argument, NULL, 'l'},
+                                        {"from-default-log", no_argument, NULL, 'd'},
+                                        {0}};
+    bool is_default = false;
+    for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
+        if (!copy_take_option(c, option)) return CLI_USAGE;
+        if (option == 'd') is_default = true;
+    }
+    c->name = optind < argc ? argv[optind] : "";
+    if (cli->help) return CLI_DONE;
+    if (optind == argc) return cli_usage(NULL, "copy needs the NAME of a log");
+    if (optind + 1 < argc) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 1]);
+    if (!c->from) return cli_usage(NULL, "missing option: --from HOST:PORT,...");
+    if (is_default && c->from_log)
+        return cli_usage(NULL, "--from-log and --from-default-log exclude each other");
+    if (!cli_log_name("NAME", c->name) || (c->from_log && !cli_log_name("--from-log", c->from_log)))
+        return CLI_USAGE;
+    if (!is_default && !c->from_log) c->from_log = c->name;
+    if (strcmp(c->name, GROUP_LOG) == 0)
+        return cli_usage(
+            NULL,
+            "the log " GROUP_LOG
+            " is reserved, and Kafka's groups cannot be copied: copy their offsets with 'replog topic copy --groups'");
+    return CLI_DONE;
+}
+
+int cmd_log_copy(struct cli *cli, int argc, char **argv) {
+    struct copy c = {0};
+    cli_set_command("log copy");
+    if (parse(&c, cli, argc, argv)) return CLI_USAGE;
+    if (cli->help) {
+        cli->help = false; /* otherwise main would also print the help text of `replog log` */
+        fputs(help, stdout);
+        return CLI_DONE;
+    }
+    progress_start(&c.progress);
+    replog_status status = copy_run(&c, cli);
+    progress_end(&c.progress);
+    bool is_usage = status == REPLOG_INVALID_ARGUMENT && !c.found.id;
+    if (is_usage) return cli_usage(NULL, "%s", c.err.text);
+    return status ? cli_failed(status, c.err.text) : print_result(&c, cli->json);
+}

@@ -1,0 +1,618 @@
+#include "client/cli/import/append_file.h"
+
+#include <inttypes.h>
+#include <jansson.h>
+#include <stdio.h>
+
+#include "base/error.h"
+
+enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
+enum { PLACED_BATCH_BYTES = 256 << 10 };
+
+/* Returns the line in which the current record begins. */
+static uint64_t first_line(const struct append_file *f) {
+    return f->lines - f->open_lines;
+}
+
+static void warn_once(struct append_file *f, const char *text) {
+    if (!f->warn || json_object_get(f->warned, text) ||
+        json_object_size(f->warned) == APPEND_MAX_WARNINGS)
+        return;
+    if (!f->warned) f->warned = json_object();
+    (void)json_object_set_new(f->warned, text, json_true());
+    char warning[400];
+    (void)snprintf(warning, sizeof warning, "line %" PRIu64 ": %s", first_line(f), text);
+    f->warn(warning);
+}
+
+/* ---- Batches */
+
+static replog_status send_batch(struct append_file *f, bool single, replog_error *err) {
+    bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
+    if (goes_on && f->may_be_rejected && f->await) goes_on = f->await(f->user);
+    replog_batch_clear(f->batch);
+    f->in_exported_batch = f->may_be_rejected = f->has_conditions = f->has_timers = false;
+    f->split_records = 0;
+    return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
+}
+
+bool append_file_has_unsent(const struct append_file *f) {
+    return f->batch && replog_batch_count(f->batch) > 0;
+}
+
+bool append_file_can_flush(const struct append_file *f) {
+    return append_file_has_unsent(f) && !f->in_exported_batch;
+}
+
+replog_status append_file_flush(struct append_file *f, replog_error *err) {
+    return append_file_can_flush(f) ? send_batch(f, f->batch_records == 1, err) : REPLOG_OK;
+}
+
+static struct slice contents(const struct buffer *b) {
+    return (struct slice){b->data, b->size_bytes};
+}
+
+/* Sets may_be_rejected if the log of the current line may be missing, or unfit for its TTL. */
+static replog_status note_log(struct append_file *f, replog_error *err) {
+    bool has_ttl = replog_extras_ttl(f->parsed.extras) != 0;
+    if (!f->logs) f->logs = json_object();
+    const json_t *known = json_object_get(f->logs, f->parsed.log);
+    if (known && (json_is_true(known) || !has_ttl)) return REPLOG_OK;
+    f->may_be_rejected = true;
+    if (json_object_size(f->logs) > REPLOG_MAX_LOGS) json_object_clear(f->logs);
+    return json_object_set_new(f->logs, f->parsed.log, json_boolean(has_ttl))
+               ? error_no_memory(err, "the names of logs")
+               : REPLOG_OK;
+}
+
+/* Adds the record of the current line to a batch, with its conditions. */
+static replog_status add_to(replog_batch *batch, const struct append_file *f, struct line_record r,
+                            replog_error *err) {
+    if (!batch) return error_no_memory(err, "a batch");
+    replog_status status =
+        r.value ? replog_batch_put_with(batch, r.key.data, r.key.size_bytes, r.value->data,
+                                        r.value->size_bytes, r.extras, err)
+                : replog_batch_delete_with(batch, r.key.data, r.key.size_bytes, r.extras, err);
+    for (size_t i = 0; !status && i < f->parsed.n_conditions; i++) {
+        const struct line_condition *c = &f->parsed.conditions[i];
+        const replog_condition condition = {c->key.data, c->key.size_bytes, c->seq};
+        status = replog_batch_add_condition(batch, c->log[0] ? c->log : NULL, &condition, err);
+    }
+    return status;
+}
+
+/* Begins a new batch for a record that the batch of n_before records has refused with *err. */
+static replog_status split_batch(struct append_file *f, struct line_record r, size_t n_before,
+                                 replog_error *err) {
+    const replog_error limit = *err;
+    replog_batch *alone = replog_batch_new();
+    replog_status status = add_to(alone, f, r, err);
+    replog_batch_free(alone);
+    if (status) return status;
+    if (f->whole_batches || f->has_conditions || !f->has_timers)
+        return error_set(err, limit.status, "%s; only --batch %zu or less keeps these lines atomic",
+                         limit.text, n_before);
+    warn_once(
+        f,
+        "a limit has split a batch: add --whole-batches if the lines of each --batch must be atomic");
+    uint64_t split_records = f->split_records + n_before;
+    status = send_batch(f, false, err);
+    f->split_records = split_records; /* later batches begin at the same lines as without a split */
+    return status ? status : add_to(f->batch, f, r, err);
+}
+
+/* ---- The order of keys */
+
+/* Returns true if the current line has a key, and a partition of an exported topic. */
+static bool has_origin(const struct append_file *f) {
+    const struct append_line *line = &f->parsed;
+    bool is_record = line->kind == APPEND_LINE_PUT || line->kind == APPEND_LINE_DELETE;
+    return is_record && line->partition != APPEND_NO_PARTITION && !line->log[0] &&
+           (line->key.size_bytes || replog_extras_empty_key(line->extras));
+}
+
+static enum order_verdict note_origin(struct append_file *f, struct origin *last) {
+    struct origin origin = {f->parsed.partition, INT64_MIN};
+    if (!replog_extras_event_time(f->parsed.extras, &origin.time_ms)) origin.time_ms = INT64_MIN;
+    return order_note(&f->order, contents(&f->parsed.key), origin, last);
+}
+
+#define SORT_ADVICE "sort the input by time, as with jq -sc 'sort_by(.event_time_ms // .ts)[]'"
+/* jq would replace the bytes that are not UTF-8. The fifth field of kcat is "ts":TIME. */
+#define KCAT_SORT_ADVICE "sort the input by time, as with LC_ALL=C sort -s -t, -k5.6,5n"
+
+static void warn_of_move(struct append_file *f, const char *text) {
+    if (!f->has_moved_key) warn_once(f, text);
+    f->has_moved_key = true;
+}
+
+/* Refuses a record that would follow a newer one of its key, and warns if that may happen. The
+ * record goes to the partition `index`. */
+static replog_status check_placed(struct append_file *f, uint64_t index, replog_error *err) {
+    const struct placer *p = f->placer;
+    struct origin last;
+    if (!has_origin(f) || (p->keeps_partitions && !p->drops_times)) return REPLOG_OK;
+    enum order_verdict verdict = note_origin(f, &last);
+    f->has_reversed_key = verdict == ORDER_REVERSED;
+    if (f->has_reversed_key)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "this record of partition %" PRIu64
+                         " would follow a newer one of its key, from partition %" PRIu64
+                         ": import into an empty topic, and %s%s",
+                         f->parsed.partition, last.partition,
+                         p->drops_times ? "" : "add --keep-partitions, or ",
+                         f->parsed.is_from_kcat ? KCAT_SORT_ADVICE : SORT_ADVICE);
+    if (p->is_by_key && index != f->parsed.partition)
+        warn_of_move(f, "its key moves to the partition that Java's client chooses. Records of a "
+                        "key from several partitions, or from clients with another hash, can "
+                        "change their order: add --keep-partitions, or confirm by removing "
+                        "\"partition\"");
+    else if (verdict != ORDER_KEPT)
+        warn_of_move(f, "records of a key from several partitions take the order of the input: "
+                        "make sure that it is that of their times");
+    return REPLOG_OK;
+}
+
+/* Does the same for a single log, but only warns: other data may have "partition" by chance. */
+static void check_joined(struct append_file *f) {
+    if (has_origin(f) && note_origin(f, &(struct origin){0}) != ORDER_KEPT)
+        warn_of_move(f, "records of a key from several partitions take the order of the input, "
+                        "so an old one can follow a newer one: " SORT_ADVICE);
+}
+
+/* ---- Records */
+
+static replog_status add_placed(struct append_file *f, struct line_record r, replog_error *err) {
+    if (f->parsed.n_conditions)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "a topic has no conditions: remove \"if\"");
+    r.partition = f->format == APPEND_JSON ? f->parsed.partition : APPEND_NO_PARTITION;
+    replog_status status = f->placer->place(f->placer, &r, err);
+    if (!status) status = check_placed(f, r.partition, err);
+    if (status) return status;
+    size_t size_bytes =
+        r.key.size_bytes + (r.value ? r.value->size_bytes : 0) + replog_extras_bytes(r.extras);
+    if (replog_batch_bytes(f->batch) + size_bytes > PLACED_BATCH_BYTES ||
+        add_to(f->batch, f, r, NULL)) {
+        status = append_file_flush(f, err);
+        if (!status) status = add_to(f->batch, f, r, err);
+    }
+    if (status) return status;
+    f->may_be_rejected = true;
+    f->batch_last_line = f->lines;
+    return REPLOG_OK;
+}
+
+static replog_status add_record(struct append_file *f, struct line_record r, replog_error *err) {
+    if (!f->batch) f->batch = replog_batch_new();
+    if (!f->batch) return error_no_memory(err, "a batch");
+    if (f->placer) return add_placed(f, r, err);
+    size_t n_before = replog_batch_count(f->batch);
+    f->has_conditions |= f->parsed.n_conditions > 0;
+    f->has_timers |= f->parsed.has_timer;
+    if (f->split_records && (f->whole_batches || f->has_conditions))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "a line with \"if\" or \"log\" needs a whole batch, but a limit has split this one: lower --batch");
+    replog_status status = add_to(f->batch, f, r, err);
+    if (status == REPLOG_INVALID_ARGUMENT && n_before && !f->in_exported_batch)
+        status = split_batch(f, r, n_before, err);
+    if (!status && f->format == APPEND_JSON && (f->parsed.log[0] || f->defaults.log))
+        status = note_log(f, err);
+    if (status) return status;
+    check_joined(f);
+    f->may_be_rejected |= f->has_conditions;
+    f->batch_last_line = f->lines;
+    bool is_full = f->split_records + replog_batch_count(f->batch) >= f->batch_records;
+    return is_full ? append_file_flush(f, err) : REPLOG_OK;
+}
+
+/* ---- Formats */
+
+static bool begins_with(struct slice text, const char *prefix) {
+    size_t n = strlen(prefix);
+    return text.data && text.size_bytes >= n && memcmp(text.data, prefix, n) == 0;
+}
+
+/* Moves the bytes before the first separator from *text to *head, and drops the separator. Returns
+ * false and changes nothing if there is no separator. */
+static bool split(struct slice *text, char separator, struct slice *head) {
+    const uint8_t *at = text->size_bytes ? memchr(text->data, separator, text->size_bytes) : NULL;
+    if (!at) return false;
+    *head = (struct slice){text->data, (size_t)(at - text->data)};
+    *text = (struct slice){at + 1, text->size_bytes - head->size_bytes - 1};
+    return true;
+}
+
+static void advise(struct append_file *f, const char *text) {
+    if (f->warn && !f->is_recognized) f->warn(text);
+    f->is_recognized = true;
+}
+
+static const char *command_of(const struct append_file *f) {
+    return f->placer ? "topic produce NAME" : "append";
+}
+
+static void warn_of_compression(struct append_file *f, struct slice text) {
+    static const char *const formats[][3] = {{"\x1f\x8b", "gzip", "gzip -dc"},
+                                             {"\x28\xb5\x2f\xfd", "zstd", "zstd -dc"},
+                                             {"\3757zXZ", "xz", "xz -dc"},
+                                             {"BZh91AY&SY", "bzip2", "bzip2 -dc"},
+                                             {"PK\3\4", "zip", "unzip -p"}};
+    for (size_t i = 0; i < sizeof formats / sizeof formats[0]; i++) {
+        if (!begins_with(text, formats[i][0])) continue;
+        char advice[200];
+        snprintf(advice, sizeof advice,
+                 "input looks like %s, but is not unpacked: use %s FILE | replog %s --file -, "
+                 "or confirm with --format bytes",
+                 formats[i][1], formats[i][2], command_of(f));
+        advise(f, advice);
+    }
+}
+
+/* Warns of the first comma or semicolon without a space after it. Prose has one. */
+static void warn_of_csv(struct append_file *f, struct slice text) {
+    if (begins_with(text, "{") || begins_with(text, "[")) return;
+    for (size_t i = 0; i + 1 < text.size_bytes && !f->is_recognized; i++) {
+        if ((text.data[i] != ',' && text.data[i] != ';') || text.data[i + 1] == ' ') continue;
+        char advice[300];
+        snprintf(advice, sizeof advice,
+                 "input looks like CSV, but each line becomes a value without a key: use "
+                 "sed 's/%c/\\t/' FILE | replog %s --file - (which keeps quotes), or confirm "
+                 "with --format tsv",
+                 text.data[i], command_of(f));
+        advise(f, advice);
+    }
+}
+
+static bool contains(struct slice text, const char *bytes, size_t size_bytes) {
+    return text.size_bytes && memmem(text.data, text.size_bytes, bytes, size_bytes);
+}
+
+/* Warns of lines that check_encoding must accept, because they may be binary data. */
+static void warn_of_bytes(struct append_file *f, struct slice text) {
+    if (contains(text, "\t\0", 2) || contains(text, "\0\t", 2))
+        advise(f, "input looks like UTF-16 or UTF-32: convert it with iconv, such as 'iconv -f "
+                  "UTF-16LE -t UTF-8', or confirm with --format bytes");
+    else if (contains(text, "\r", 1))
+        advise(f, "a CR inside a line does not end its record: convert line ends with "
+                  "tr -s '\\r' '\\n', or confirm with --format tsv");
+}
+
+static bool is_number(struct slice text) {
+    for (size_t i = 0; i < text.size_bytes; i++)
+        if (text.data[i] < '0' || text.data[i] > '9') return false;
+    return text.size_bytes > 0;
+}
+
+/* Returns true for a partition that OFFSET<TAB>OP<TAB> follows. */
+static bool is_from_consume(struct slice partition, struct slice rest) {
+    struct slice offset, op;
+    return is_number(partition) && split(&rest, '\t', &offset) && is_number(offset) &&
+           split(&rest, '\t', &op) && append_op_named(op);
+}
+
+static void warn_of_format(struct append_file *f, struct slice text) {
+    struct slice seq, op, key;
+    warn_of_bytes(f, text);
+    if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key") ||
+        begins_with(text, "{\"partition\":") || append_is_from_kcat(text))
+        advise(f, "input looks like an export, but each line becomes a value without a key: "
+                  "use --format json, or confirm with --format tsv");
+    else if (begins_with(text, "[{\"") ||
+             (text.size_bytes == 1 && (begins_with(text, "{") || begins_with(text, "["))))
+        advise(f, "input looks like JSON, but each line becomes a value without a key: "
+                  "use --format json, or confirm with --format tsv");
+    else if (!split(&text, '\t', &seq))
+        warn_of_csv(f, text);
+    else if (is_from_consume(seq, text))
+        advise(f, "input looks like the output of 'replog topic consume', whose partitions become "
+                  "keys: use 'consume --json' and --format json, or confirm with --format tsv");
+    else if (split(&text, '\t', &op) && split(&text, '\t', &key) && append_op_named(op))
+        advise(f, "input looks like the output of 'replog read', whose seqs become keys: "
+                  "use 'read --json' and --format json, or confirm with --format tsv");
+    else if (begins_with(seq, "\"") && seq.data[seq.size_bytes - 1] == '"')
+        advise(f, "input has fields in quotes, which become part of keys and values: export it "
+                  "without quotes, or confirm with --format tsv");
+    else if (f->has_title)
+        advise(f, "the first lines have no tab, and become records without a key: omit a title "
+                  "with --skip, or confirm with --format tsv");
+    else
+        f->is_recognized = true;
+}
+
+/* Returns true for an empty line. In text, spaces and the tabs of an empty row are blank, too. */
+static bool is_blank(const struct append_file *f, struct slice text) {
+    for (size_t i = 0; i < text.size_bytes; i++)
+        if (f->format == APPEND_BYTES || (text.data[i] != ' ' && text.data[i] != '\t'))
+            return false;
+    return true;
+}
+
+static void warn_of_blank(struct append_file *f) {
+    if (!f->warn || f->has_blank || f->format == APPEND_BYTES) return;
+    f->has_blank = true;
+    char warning[200];
+    (void)snprintf(warning, sizeof warning,
+                   "line %" PRIu64 " is blank, and each blank line becomes a record: "
+                   "--skip-blank ignores such lines",
+                   f->lines);
+    f->warn(warning);
+}
+
+static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
+    struct slice key = {0};
+    bool is_empty = is_blank(f, text);
+    if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
+    f->has_title |= !split(&text, '\t', &key) && !is_empty;
+    const struct line_record record = {key, &text, .extras = f->defaults.all};
+    replog_status status = add_record(f, record, err);
+    if (is_empty && !status) warn_of_blank(f);
+    if (is_empty && status == REPLOG_INVALID_ARGUMENT) {
+        const replog_error cause = *err;
+        return error_set(err, status, "it is blank: add --skip-blank (%s)", cause.text);
+    }
+    return status;
+}
+
+static replog_status take_json_record(struct append_file *f, replog_error *err) {
+    const struct append_line *line = &f->parsed;
+    if (f->in_exported_batch && !line->has_ends_batch)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "record lacks \"ends_batch\", but the batch before it has not ended");
+    if (line->has_ends_batch && !line->ends_batch && !f->placer) {
+        replog_status status = append_file_flush(f, err);
+        if (status) return status;
+        f->in_exported_batch = true;
+    }
+    f->whole_batches |= line->log[0] != '\0';
+    struct slice value = contents(&line->value);
+    const struct line_record record = {contents(&line->key),
+                                       line->kind == APPEND_LINE_DELETE ? NULL : &value,
+                                       .extras = line->extras};
+    return add_record(f, record, err);
+}
+
+static replog_status take_json(struct append_file *f, struct slice text, replog_error *err) {
+    const struct append_line *line = &f->parsed;
+    replog_status status = append_json_parse(text, &f->defaults, &f->parsed, err);
+    if (status || line->kind == APPEND_LINE_EMPTY) return status;
+    for (size_t i = 0; i < line->n_warnings; i++) warn_once(f, line->warnings[i]);
+    if (line->kind == APPEND_LINE_SCAN_PAIR) f->in_scan = f->has_scan = true;
+    if (line->kind == APPEND_LINE_SCAN_END)
+        f->in_scan = false;
+    else if (line->kind != APPEND_LINE_MARKER)
+        status = take_json_record(f, err);
+    if (status || !f->in_exported_batch || !line->ends_batch) return status;
+    f->batch_last_line = f->lines;
+    return send_batch(f, false, err);
+}
+
+/* Checks that the skipped lines do not end within an exported batch. A malformed line is a reason
+ * to skip it, and may have ended its batch. So it only causes a warning. */
+static replog_status skip_line(struct append_file *f, struct slice text, replog_error *err) {
+    const struct append_line *line = &f->parsed;
+    if (f->format != APPEND_JSON) return REPLOG_OK;
+    bool is_sound = append_json_parse(text, &f->defaults, &f->parsed, NULL) == REPLOG_OK;
+    if (is_sound && has_origin(f)) (void)note_origin(f, &(struct origin){0});
+    if (!is_sound || line->kind != APPEND_LINE_EMPTY) {
+        f->in_scan = f->has_scan = is_sound && line->kind == APPEND_LINE_SCAN_PAIR;
+        f->is_skip_unclear = !is_sound || !line->has_ends_batch;
+        if (!f->is_skip_unclear) f->in_skipped_batch = !line->ends_batch;
+    }
+    if (f->lines < f->skip_lines || !f->in_skipped_batch || f->placer) return REPLOG_OK;
+    if (f->is_skip_unclear) {
+        advise(f, "--skip may divide an atomic batch: no skipped line ends the last one, so "
+                  "it may lack its skipped records");
+        return REPLOG_OK;
+    }
+    f->has_wrong_skip = true;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "--skip divides an atomic batch: skip up to a line with \"ends_batch\":true");
+}
+
+/* ---- Lines */
+
+/* Rejects a first line that shows an unsupported encoding, or unsupported line ends. */
+static replog_status check_encoding(struct slice text, bool has_newline, replog_error *err) {
+    const uint8_t *b = text.data;
+    bool has_alternate_zeros =
+        text.size_bytes >= 4 && !b[0] == !b[2] && !b[1] == !b[3] && !b[0] != !b[1];
+    if (has_alternate_zeros)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "input looks like UTF-16 without a byte order mark: convert it with "
+                         "'iconv -f UTF-16LE -t UTF-8', or "
+                         "keep its bytes with --format bytes");
+    if (!has_newline && text.size_bytes > 1 && memchr(b, '\r', text.size_bytes - 1))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "lines end with CR alone: convert them with tr '\\r' '\\n', or keep the "
+                         "bytes with --format bytes");
+    return REPLOG_OK;
+}
+
+/* Returns the last line of the current record that is not blank. */
+static uint64_t last_line(const struct append_file *f, struct slice text) {
+    uint64_t line = f->lines;
+    for (size_t i = text.size_bytes; i > 0 && text.data[i - 1] <= ' '; i--)
+        line -= text.data[i - 1] == '\n';
+    return line;
+}
+
+/* Notes that the record up to this line is refused. Without it, other lines must keep their atomic
+ * batches. */
+static void note_refusal(struct append_file *f, uint64_t line) {
+    bool is_alone = f->batch_records == 1 && !f->in_exported_batch &&
+                    (!f->parsed.has_ends_batch || f->parsed.ends_batch);
+    if (f->placer || is_alone) f->omitting_skip = line;
+}
+
+static replog_status take_text(struct append_file *f, struct slice text, bool has_newline,
+                               replog_error *err) {
+    if (f->format != APPEND_BYTES) {
+        if (f->lines == 1) warn_of_compression(f, text);
+        if (first_line(f) == 1 && check_encoding(text, has_newline || f->open_lines, err))
+            return REPLOG_INVALID_ARGUMENT;
+        /* Concatenated files have byte order marks in later lines too. */
+        if (begins_with(text, "\xef\xbb\xbf"))
+            text = (struct slice){text.data + 3, text.size_bytes - 3};
+        if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
+        if (!text.size_bytes && !has_newline) return REPLOG_OK;
+    }
+    if (first_line(f) <= f->skip_lines) {
+        f->has_wrong_skip = last_line(f, text) > f->skip_lines;
+        if (!f->has_wrong_skip) return skip_line(f, text, err);
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "--skip divides an object: skip up to its last line, %" PRIu64, f->lines);
+    }
+    if (f->skips_blank && is_blank(f, text)) return REPLOG_OK;
+    replog_status status = (f->format == APPEND_JSON ? take_json : take_tsv)(f, text, err);
+    if (status == REPLOG_INVALID_ARGUMENT) note_refusal(f, last_line(f, text));
+    return status;
+}
+
+/* Processes f->text, which ends with the line f->lines. */
+static replog_status take_record(struct append_file *f, bool has_newline, replog_error *err) {
+    replog_error cause;
+    replog_status status = take_text(f, contents(&f->text), has_newline, &cause);
+    if (status) return error_set(err, status, "line %" PRIu64 ": %s", first_line(f), cause.text);
+    buffer_clear(&f->text);
+    f->open_lines = 0;
+    return REPLOG_OK;
+}
+
+static replog_status take_line(struct append_file *f, bool has_newline, replog_error *err) {
+    f->lines++;
+    return take_record(f, has_newline, err);
+}
+
+static replog_status extend_line(struct append_file *f, struct slice part, replog_error *err) {
+    if (f->text.size_bytes + part.size_bytes <= APPEND_MAX_LINE_BYTES) {
+        buffer_append(&f->text, part.data, part.size_bytes);
+    } else if (f->lines >= f->skip_lines) {
+        if (!f->open_lines) note_refusal(f, f->lines + 1);
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "line %" PRIu64 ": longer than %d bytes: end each record with a newline; "
+                         "the limit of a value is %u bytes",
+                         first_line(f) + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
+    }
+    return f->text.failed ? error_no_memory(err, "a line") : REPLOG_OK;
+}
+
+static replog_status take_step(struct append_file *f, enum frame_step step, replog_error *err) {
+    if (step == FRAME_PUNCTUATION) return extend_line(f, slice_of_text(" "), err);
+    if (step == FRAME_LINE_END && f->frames.depth) {
+        f->lines++;
+        f->open_lines++;
+        return extend_line(f, slice_of_text("\n"), err);
+    }
+    if (step != FRAME_RESTART) return take_line(f, true, err);
+    /* The last line end and the indent after it are no part of the record that is cut off. */
+    const uint8_t *end = memrchr(f->text.data, '\n', f->text.size_bytes);
+    if (end) f->text.size_bytes = (size_t)(end - f->text.data);
+    f->open_lines--;
+    return take_record(f, true, err);
+}
+
+static replog_status feed_json(struct append_file *f, struct slice bytes, replog_error *err) {
+    size_t begin = 0;
+    for (size_t i = 0; i < bytes.size_bytes; i++) {
+        enum frame_step step = frames_step(&f->frames, bytes.data[i]);
+        if (step == FRAME_TEXT) continue;
+        replog_status status = extend_line(f, (struct slice){bytes.data + begin, i - begin}, err);
+        if (!status) status = take_step(f, step, err);
+        if (status) return status;
+        begin = i + (step == FRAME_PUNCTUATION || step == FRAME_LINE_END);
+    }
+    return extend_line(f, (struct slice){bytes.data + begin, bytes.size_bytes - begin}, err);
+}
+
+static replog_status feed_lines(struct append_file *f, struct slice bytes, replog_error *err) {
+    if (f->format == APPEND_JSON && bytes.size_bytes) return feed_json(f, bytes, err);
+    for (struct slice part; split(&bytes, '\n', &part);) {
+        replog_status status = extend_line(f, part, err);
+        if (!status) status = take_line(f, true, err);
+        if (status) return status;
+    }
+    return extend_line(f, bytes, err);
+}
+
+static replog_status malformed_utf16(const struct append_file *f, replog_error *err) {
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "line %" PRIu64
+                     ": input begins like UTF-16, but has a NUL or half a character: "
+                     "convert it with iconv, or keep its bytes with --format bytes",
+                     f->lines + 1);
+}
+
+static replog_status feed_utf16(struct append_file *f, struct slice bytes, replog_error *err) {
+    struct buffer text = {0};
+    bool is_sound = utf16_convert(&f->utf16, bytes, &text);
+    replog_status status =
+        text.failed ? error_no_memory(err, "a line") : feed_lines(f, contents(&text), err);
+    buffer_free(&text);
+    return status || is_sound ? status : malformed_utf16(f, err);
+}
+
+/* Switches to UTF-16 if the input so far is its byte order mark. */
+static void detect_utf16(struct append_file *f) {
+    f->utf16.is_big_endian = begins_with(contents(&f->text), "\xfe\xff");
+    f->is_utf16 = f->utf16.is_big_endian || begins_with(contents(&f->text), "\xff\xfe");
+    if (!f->is_utf16) return;
+    buffer_clear(&f->text);
+    f->frames = (struct frames){0};
+}
+
+static replog_status feed(struct append_file *f, struct slice bytes, replog_error *err) {
+    while (f->format != APPEND_BYTES && f->n_first_bytes < 2 && bytes.size_bytes) {
+        replog_status status = feed_lines(f, (struct slice){bytes.data, 1}, err);
+        if (status) return status;
+        bytes = (struct slice){bytes.data + 1, bytes.size_bytes - 1};
+        if (++f->n_first_bytes == 2) detect_utf16(f);
+    }
+    return f->is_utf16 ? feed_utf16(f, bytes, err) : feed_lines(f, bytes, err);
+}
+
+static replog_status take_end(struct append_file *f, replog_error *err) {
+    if (f->utf16.n_bytes) return malformed_utf16(f, err);
+    replog_status status = f->text.size_bytes ? take_line(f, false, err) : REPLOG_OK;
+    if (status) return status;
+    f->has_wrong_skip = f->lines < f->skip_lines;
+    if (f->has_wrong_skip)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "input has only %" PRIu64 " lines, fewer than --skip", f->lines);
+    if (frames_in_array(&f->frames))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "array is cut off before its ']': repeat the export");
+    if (f->in_exported_batch)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "export is cut off inside a batch: repeat it, or remove \"ends_batch\" "
+                         "from filtered records");
+    if (f->in_scan)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "scan is cut off before \"as_of_seq\": repeat it, or remove \"seq\" from "
+                         "filtered records, and from the output of 'get'");
+    return append_file_flush(f, err);
+}
+
+/* Sends the lines before a fault of the input. Only the batches of a placer are its own choice: all
+ * others are atomic because the user has asked for that. */
+static replog_status send_rest(struct append_file *f, replog_status status) {
+    if (status == REPLOG_INVALID_ARGUMENT && f->placer) (void)append_file_flush(f, NULL);
+    return status;
+}
+
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
+    return send_rest(f, feed(f, bytes, err));
+}
+
+replog_status append_file_end(struct append_file *f, replog_error *err) {
+    return send_rest(f, take_end(f, err));
+}
+
+void append_file_free(struct append_file *f) {
+    order_free(&f->order);
+    replog_batch_free(f->batch);
+    buffer_free(&f->text);
+    json_decref(f->logs);
+    json_decref(f->warned);
+    append_line_free(&f->parsed);
+}

@@ -1,0 +1,100 @@
+/* append_file.h: turns the input of `replog append --file` into batches. Does no I/O.
+ * docs/use/shell.md describes the formats. Lines are numbered from 1. After an error, whose text
+ * names the line, only append_file_free may be called. All lines before a malformed one have been
+ * sent by then, except those of its atomic batch. */
+#ifndef CLIENT_CLI_IMPORT_APPEND_FILE_H
+#define CLIENT_CLI_IMPORT_APPEND_FILE_H
+
+#include "client/cli/import/append_frames.h"
+#include "client/cli/import/append_json.h"
+#include "client/cli/import/append_order.h"
+#include "client/cli/import/append_utf16.h"
+
+/* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
+enum { APPEND_MAX_LINE_BYTES = 7 * 1024 * 1024 };
+
+enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
+
+struct line_record {
+    struct slice key;
+    const struct slice *value; /* NULL: a DELETE */
+    const replog_extras *extras;
+    uint64_t partition; /* in the exported topic, or APPEND_NO_PARTITION; for a placer only */
+};
+
+/* Chooses the log of each record, for a topic. Batches then have no meaning for the user: any limit
+ * ends one, and only one is in flight. */
+struct placer {
+    /* Checks a record, and gives it extras that name its log, and last until the next call. Sets
+     * its partition to the chosen one. INVALID_ARGUMENT: the record is refused. */
+    replog_status (*place)(struct placer *self, struct line_record *r, replog_error *err);
+    bool keeps_partitions; /* each record stays in the partition of its line */
+    bool is_by_key;        /* the hash of the key chooses the partition */
+    bool drops_times;      /* `place` sets it if the topic replaces the times of records */
+};
+
+struct append_file {
+    enum append_format format;
+    uint64_t batch_records, skip_lines;
+    bool skips_blank; /* blank lines become no records, but keep their numbers */
+    /* A limit does not split a batch. A line that names its log sets this field, because its batch
+     * may be a transaction. */
+    bool whole_batches;
+    struct append_defaults defaults;
+    struct placer *placer; /* may be NULL */
+    void *user;
+    /* Receives a batch, which is cleared after the call. `single`: it needs no COMMIT record.
+     * Returns false to stop, which makes the calling function return CANCELLED. */
+    bool (*send)(void *user, const replog_batch *batch, bool single, uint64_t last_line);
+    /* Waits for the outcome of all batches, and returns like `send`. It follows a batch that the
+     * cluster may reject while it accepts the next ones, which would leave a gap. May be NULL. */
+    bool (*await)(void *user);
+    /* Receives each warning once, and at most APPEND_MAX_WARNINGS about lines. May be NULL. */
+    void (*warn)(const char *text);
+    bool has_format; /* the user has chosen it: only compressed input causes advice */
+
+    /* The caller sets these fields to zero. */
+    uint64_t lines;           /* complete lines so far */
+    uint64_t open_lines;      /* those of them that are in `text`, as a part of a JSON object */
+    uint64_t split_records;   /* of the current batch_records, those that were sent at a limit */
+    uint64_t batch_last_line; /* of `batch` */
+    /* After an error: the --skip that omits only the refused line; 0: there is none. */
+    uint64_t omitting_skip;
+    bool in_exported_batch, in_scan;
+    bool is_recognized;    /* no further advice is needed */
+    bool has_blank;        /* a blank line has become a record */
+    bool has_title;        /* a line so far has text, but no tab */
+    bool has_moved_key;    /* a warning has named a key that changes its partition */
+    bool has_reversed_key; /* the order of a key is the cause of the error */
+    bool has_scan;         /* the input has a line of a scan */
+    bool has_wrong_skip;   /* skip_lines is the cause of the error */
+    bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
+    bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
+    bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
+    bool has_conditions;   /* in `batch` */
+    bool has_timers;       /* of single lines, which do not enter the log together anyway */
+    struct json_t *warned; /* its keys are the warnings so far */
+    struct json_t *logs;   /* the names that lines have used; true: also with a TTL */
+    replog_batch *batch;
+    struct buffer text; /* the incomplete line */
+    struct append_line parsed;
+    struct key_order order;
+    struct frames frames;
+    size_t n_first_bytes; /* up to the two of a byte order mark */
+    bool is_utf16;
+    struct utf16 utf16;
+};
+
+/* Processes the next bytes of the input, and sends all batches that they complete. */
+replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err);
+/* Returns true if there is a partial batch that may be sent: one that is not an exported batch. */
+bool append_file_can_flush(const struct append_file *f);
+/* Returns true if records were read, but not sent. */
+bool append_file_has_unsent(const struct append_file *f);
+/* Sends the partial batch if append_file_can_flush. */
+replog_status append_file_flush(struct append_file *f, replog_error *err);
+/* Processes the end of the input. INVALID_ARGUMENT: it is cut off, or shorter than skip_lines. */
+replog_status append_file_end(struct append_file *f, replog_error *err);
+void append_file_free(struct append_file *f);
+
+#endif

@@ -1,0 +1,584 @@
+#include "client/cli/import/append_json.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "base/error.h"
+#include "base/number.h"
+#include "base/time_text.h"
+#include "client/cli/import/append_names.h"
+#include "client/cli/import/append_values.h"
+#include "record/control_record.h"
+#include "wire/consumer.h"
+
+int append_op_named(struct slice name) {
+    for (int op = 1; op <= UINT8_MAX; op++) {
+        const char *known = replog_op_name((replog_op)op);
+        if (*known != '?' && strlen(known) == name.size_bytes &&
+            memcmp(known, name.data, name.size_bytes) == 0)
+            return op;
+    }
+    return 0;
+}
+
+bool append_is_from_kcat(struct slice text) {
+    static const char first[] = "{\"topic\":\"", last[] = ",\"payload\":";
+    return text.size_bytes > strlen(first) && memcmp(text.data, first, strlen(first)) == 0 &&
+           memmem(text.data, text.size_bytes, last, strlen(last));
+}
+
+/* ---- Fields */
+
+/* The fields of one object. */
+struct parser {
+    bool is_item;  /* the object is a header or a condition */
+    bool is_topic; /* it is a record for a topic */
+    bool is_from_kcat;
+    struct value exact[N_FIELDS], other_case[N_FIELDS];
+    bool is_respelled[N_FIELDS]; /* the name in other_case differs in more than its letter case */
+    json_t *near_miss[N_FIELDS]; /* the first unknown name that resembles the field */
+    replog_error *err;
+};
+
+__attribute__((format(printf, 2, 3))) static void warn(struct append_line *line, const char *format,
+                                                       ...) {
+    if (line->n_warnings == APPEND_MAX_WARNINGS) return;
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(line->warnings[line->n_warnings++], sizeof line->warnings[0], format, args);
+    va_end(args);
+}
+
+static bool is_text_in_any_case(const json_t *string, const char *text) {
+    return json_string_length(string) == strlen(text) &&
+           strcasecmp(json_string_value(string), text) == 0;
+}
+
+static bool is_known(const struct parser *p, enum field f) {
+    if (p->is_item) return f <= NAME_B64;
+    return f < NAME || f == PARTITION || (p->is_topic && f > PARTITION && f < N_FIELDS);
+}
+
+static replog_status keep_field(void *user, const struct value *name, const struct value *v) {
+    struct parser *p = user;
+    enum field f = field_named(value_string(name));
+    if (!is_known(p, f)) {
+        f = value_is_set(v) ? field_resembling(value_string(name)) : N_FIELDS;
+        if (f < N_FIELDS && !p->near_miss[f]) p->near_miss[f] = json_incref(name->json);
+        return REPLOG_OK;
+    }
+    const char *text = json_string_value(name->json);
+    bool is_exact = strcmp(text, field_names[f]) == 0;
+    /* Only replog itself writes a scan. */
+    if (!is_exact && !p->is_item && (f == SEQ || f == AS_OF_SEQ)) return REPLOG_OK;
+    struct value *place = is_exact ? &p->exact[f] : &p->other_case[f];
+    if (place->json)
+        return error_set(p->err, REPLOG_INVALID_ARGUMENT, "duplicate field \"%s\"", text);
+    *place = (struct value){json_incref(v->json), v->text};
+    if (!is_exact) p->is_respelled[f] = strcasecmp(text, field_names[f]) != 0;
+    return REPLOG_OK;
+}
+
+static void free_fields(struct parser *p) {
+    for (enum field f = 0; f < N_FIELDS; f++) {
+        json_decref(p->exact[f].json);
+        json_decref(p->other_case[f].json);
+        json_decref(p->near_miss[f]);
+    }
+}
+
+/* ---- Values */
+
+/* Returns the value of a field. Prefers the name in lower case. */
+static const struct value *find(const struct parser *p, enum field f) {
+    return p->exact[f].json ? &p->exact[f] : &p->other_case[f];
+}
+
+/* Returns NULL if the field is absent. */
+static const json_t *get(const struct parser *p, enum field f) {
+    return find(p, f)->json;
+}
+
+/* Returns true if the field is present, and not null. */
+static bool has(const struct parser *p, enum field f) {
+    return value_is_set(find(p, f));
+}
+
+static replog_status must_be(const struct parser *p, enum field f, const char *form) {
+    return error_set(p->err, REPLOG_INVALID_ARGUMENT, "\"%s\" must be %s", field_names[f], form);
+}
+
+static replog_status get_integer(const struct parser *p, enum field f, int64_t *number) {
+    bool is_signed = f == EVENT_TIME_MS || f == AT_MS;
+    enum rounding rounding = f == SEQ ? ROUND_NEVER : f == EVENT_TIME_MS ? ROUND_DOWN : ROUND_UP;
+    if (value_to_integer(find(p, f), rounding, number) && (is_signed || *number >= 0))
+        return REPLOG_OK;
+    return must_be(p, f,
+                   is_signed ? "a whole number of 64 bits"
+                             : "a whole number of 63 bits, without a sign");
+}
+
+/* Decodes the field `f`, or the one after it, which has base64. */
+static replog_status get_bytes(const struct parser *p, enum field f, struct buffer *out,
+                               replog_error *err) {
+    const struct value *fields =
+        value_is_set(&p->exact[f]) || value_is_set(&p->exact[f + 1]) ? p->exact : p->other_case;
+    bool is_plain = value_is_set(&fields[f]), is_coded = value_is_set(&fields[f + 1]);
+    if (get(p, f) && !is_plain && !is_coded)
+        return must_be(p, f,
+                       f == VALUE ? "a string, not null: write \"\", or \"op\":\"DELETE\""
+                                  : "a string, not null: write \"\" for none");
+    if (is_plain == is_coded)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "%s needs either \"%s\" or \"%s\"",
+                         p->is_item ? "it" : "record", field_names[f], field_names[f + 1]);
+    if (is_plain) value_to_bytes(&fields[f], out);
+    if (is_coded && !value_from_base64(&fields[f + 1], out))
+        return must_be(p, f + 1, "padded base64");
+    return out->failed ? error_no_memory(err, "a record") : REPLOG_OK;
+}
+
+static bool has_key(const struct parser *p) {
+    return has(p, KEY) || has(p, KEY_B64);
+}
+
+/* Returns the field with the value of a record. kcat calls it "payload". */
+static enum field value_field(const struct parser *p) {
+    return get(p, PAYLOAD) && !get(p, VALUE) && !get(p, VALUE_B64) ? PAYLOAD : VALUE;
+}
+
+/* Writes the field "log". Writes "" for the log of the defaults, which older members accept. */
+static replog_status get_log(const struct parser *p, const struct append_defaults *defaults,
+                             char log[REPLOG_MAX_NAME_BYTES + 1]) {
+    const char *name = json_string_value(get(p, LOG));
+    if (!name ||
+        !name_is_valid((struct slice){(const uint8_t *)name, json_string_length(get(p, LOG))}))
+        return must_be(p, LOG, "the name of a log: " NAME_RULES);
+    bool is_default = defaults->log && strcmp(name, defaults->log) == 0;
+    (void)snprintf(log, REPLOG_MAX_NAME_BYTES + 1, "%s", is_default ? "" : name);
+    return REPLOG_OK;
+}
+
+/* ---- Headers and conditions. The key and the value of the line hold those of each header. */
+
+/* The state of a visit of HEADERS or IF. */
+struct items {
+    const struct append_defaults *defaults;
+    struct append_line *line;
+    size_t n, n_in_pair;
+    bool is_flat;       /* the headers are ["a","b"], as kcat writes them */
+    size_t n_like_item; /* headers of an object that are called "name" or "value" */
+    replog_error cause;
+};
+
+static replog_status add_header(struct append_line *line, bool is_null, replog_error *err) {
+    const struct buffer *name = &line->key, *value = &line->value;
+    if (name->failed || value->failed) return error_no_memory(err, "a header");
+    const char *bytes = value->data ? (const char *)value->data : "";
+    return replog_extras_add_header(line->extras, (const char *)name->data, name->size_bytes,
+                                    is_null ? NULL : bytes, is_null ? 0 : value->size_bytes, err);
+}
+
+static replog_status get_header(const struct parser *p, struct append_line *line) {
+    bool is_null = get(p, VALUE) && !has(p, VALUE) && !has(p, VALUE_B64);
+    bool is_entry = has(p, KEY) && !has(p, NAME) && !has(p, NAME_B64); /* from jq's to_entries */
+    replog_status status = get_bytes(p, is_entry ? KEY : NAME, &line->key, p->err);
+    if (!status && !is_null) status = get_bytes(p, VALUE, &line->value, p->err);
+    return status ? status : add_header(line, is_null, p->err);
+}
+
+static replog_status take_header_value(void *user, const struct value *name,
+                                       const struct value *v) {
+    struct items *items = user;
+    (void)name;
+    value_to_bytes(v, &items->line->value);
+    return add_header(items->line, !value_is_set(v), &items->cause);
+}
+
+static replog_status no_header(struct items *items) {
+    return error_set(&items->cause, REPLOG_INVALID_ARGUMENT,
+                     "it must be like {\"name\":\"a\",\"value\":\"b\"} or [\"a\",\"b\"]");
+}
+
+static replog_status take_half_of_pair(void *user, const struct value *name,
+                                       const struct value *v) {
+    struct items *items = user;
+    if (items->n_in_pair++) return take_header_value(items, name, v);
+    value_to_bytes(v, &items->line->key);
+    return json_is_string(v->json) ? REPLOG_OK : no_header(items);
+}
+
+static replog_status take_header(void *user, const struct value *name, const struct value *v) {
+    struct items *items = user;
+    int first = value_first_byte(v->text);
+    if (!items->n++) items->is_flat = items->defaults->is_topic && !name->json && first == '"';
+    if (items->is_flat) {
+        items->n_in_pair %= 2;
+        return take_half_of_pair(items, name, v);
+    }
+    if (name->json) {
+        items->n_like_item +=
+            is_text_in_any_case(name->json, "name") || is_text_in_any_case(name->json, "value");
+        value_to_bytes(name, &items->line->key);
+        return first == '[' ? value_each(v->text, take_header_value, items, &items->cause)
+                            : take_header_value(items, name, v);
+    }
+    if (first == '[') {
+        items->n_in_pair = 0;
+        replog_status status = value_each(v->text, take_half_of_pair, items, &items->cause);
+        return status || items->n_in_pair == 2 ? status : no_header(items);
+    }
+    if (first != '{') return no_header(items);
+    struct parser item = {.is_item = true, .err = &items->cause};
+    replog_status status = value_each(v->text, keep_field, &item, item.err);
+    if (!status) status = get_header(&item, items->line);
+    free_fields(&item);
+    return status;
+}
+
+static replog_status get_condition(const struct parser *p, const struct append_defaults *defaults,
+                                   struct append_line *line) {
+    if (line->n_conditions == REPLOG_MAX_CONDITIONS)
+        return error_set(p->err, REPLOG_INVALID_ARGUMENT, "the limit is %u conditions: remove some",
+                         REPLOG_MAX_CONDITIONS);
+    if (!has(p, SEQ)) return must_be(p, SEQ, "the last seq of the key, or 0 for an absent key");
+    struct line_condition *c = &line->conditions[line->n_conditions++];
+    int64_t seq = 0;
+    replog_status status = get_integer(p, SEQ, &seq);
+    c->seq = (uint64_t)seq;
+    memcpy(c->log, line->log, sizeof c->log);
+    if (!status && has(p, LOG)) status = get_log(p, defaults, c->log);
+    return status ? status : get_bytes(p, KEY, &c->key, p->err);
+}
+
+static replog_status take_condition(void *user, const struct value *name, const struct value *v) {
+    struct items *items = user;
+    struct parser item = {.is_item = true, .err = &items->cause};
+    (void)name;
+    items->n++;
+    if (value_first_byte(v->text) != '{')
+        return error_set(item.err, REPLOG_INVALID_ARGUMENT,
+                         "it must be like {\"log\":\"a\",\"key\":\"k\",\"seq\":7}");
+    replog_status status = value_each(v->text, keep_field, &item, item.err);
+    if (!status) status = get_condition(&item, items->defaults, items->line);
+    free_fields(&item);
+    return status;
+}
+
+/* Adds the items of HEADERS or IF to the line. */
+static replog_status get_items(const struct parser *p, enum field f,
+                               const struct append_defaults *defaults, struct append_line *line) {
+    if (!has(p, f)) return REPLOG_OK;
+    const struct value *v = find(p, f);
+    int first = value_first_byte(v->text);
+    if (first != '[' && first != '{')
+        return must_be(p, f,
+                       f == IF ? "an array like [{\"log\":\"a\",\"key\":\"k\",\"seq\":7}]"
+                               : "an object like {\"a\":\"b\"}, or an array of pairs");
+    struct items items = {.defaults = defaults, .line = line};
+    replog_status status =
+        f == IF && first == '{'
+            ? take_condition(&items, NULL, v)
+            : value_each(v->text, f == IF ? take_condition : take_header, &items, &items.cause);
+    if (!status && items.is_flat && items.n % 2) status = no_header(&items);
+    if (status)
+        return error_set(p->err, status, "item %zu of \"%s\": %s", items.n, field_names[f],
+                         items.cause.text);
+    if (items.n == 2 && items.n_like_item == 2)
+        warn(line,
+             "\"name\" and \"value\" become two headers: for one, put the object into an array");
+    if (items.is_flat && line->key.size_bytes && memchr(line->key.data, '=', line->key.size_bytes))
+        warn(line, "strings in \"headers\" are names and values in turn, also if they have a '='");
+    return REPLOG_OK;
+}
+
+/* ---- Times and other extras */
+
+/* Parses a string like the value of --time, --ttl, --delay or --at. `f` is the field in ms. */
+static replog_status parse_ms(const struct value *v, enum field f, uint64_t now_us,
+                              struct append_line *line, int64_t *ms, replog_error *err) {
+    const char *text = json_string_value(v->json);
+    uint64_t n = 0;
+    enum time_doubt doubt;
+    if (!text || strlen(text) != json_string_length(v->json) ||
+        !text[strspn(text, "0123456789. \t\r\n")])
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "it has no unit, or is too large");
+    if (f == TTL_MS || f == DELAY_MS) {
+        replog_status status =
+            quantity_parse(text, UNIT_MS, f == TTL_MS, REPLOG_MAX_DELAY_MS, &n, err);
+        *ms = (int64_t)n;
+        return status;
+    }
+    replog_status status =
+        (f == AT_MS ? time_parse_due : time_parse)(text, now_us, &n, &doubt, err);
+    if (status) return status;
+    if (!n && f == EVENT_TIME_MS)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "write a time up to 1970 as a number");
+    if (doubt == TIME_LOCAL) warn(line, "a time without a zone is local time: add Z for UTC");
+    *ms = (int64_t)((f == AT_MS ? n + 999 : n) / 1000);
+    return REPLOG_OK;
+}
+
+/* Reads a field from EVENT_TIME_MS to AT_MS. */
+static replog_status get_ms(const struct parser *p, enum field f, uint64_t now_us,
+                            struct append_line *line, int64_t *ms) {
+    const int64_t ten_digits = 1000000000;
+    replog_error cause;
+    if (json_is_string(get(p, f)) && !value_to_integer(find(p, f), ROUND_NEVER, ms))
+        return parse_ms(find(p, f), f, now_us, line, ms, &cause)
+                   ? error_set(p->err, cause.status, "\"%s\" needs another value: %s",
+                               field_names[f], cause.text)
+                   : REPLOG_OK;
+    replog_status status = get_integer(p, f, ms);
+    if (status || f == TTL_MS || f == DELAY_MS) return status;
+    bool is_seconds = *ms >= ten_digits && *ms < 10 * ten_digits;
+    if (f == AT_MS && is_seconds) {
+        *ms *= 1000;
+        warn(line, "\"at_ms\" has 10 digits, and is taken as seconds: multiply them by 1000");
+    } else if (f == AT_MS && *ms > 1 && *ms < ten_digits) {
+        warn(line, "\"at_ms\" lies in 1970, which means at once: for a duration, use \"delay_ms\"");
+    } else if (is_seconds) {
+        warn(line, "\"event_time_ms\" lies in 1970: multiply seconds by 1000");
+    } else if (*ms >= 1000000 * ten_digits && *ms < 10000000 * ten_digits) {
+        warn(line, "\"%s\" has 16 digits: divide microseconds by 1000", field_names[f]);
+    }
+    return REPLOG_OK;
+}
+
+/* The values of the fields from EVENT_TIME_MS to NULL_VALUE, whichever field has given them. */
+struct scalars {
+    bool has[N_FIELDS];
+    int64_t value[N_FIELDS];
+};
+
+/* Returns true if a field is set, and applies. Data of other programs may have names like "ttlMs"
+ * by chance, so these do not stop an import into the default log. */
+static bool applies(const struct parser *p, enum field f, bool is_named, struct append_line *line) {
+    if (!has(p, f)) return false;
+    if (is_named || (f <= NULL_VALUE && (p->exact[f].json || !p->is_respelled[f]))) return true;
+    warn(line,
+         "\"%s\" is ignored, because the default log has no TTLs, delays or event times: add --log",
+         field_names[f]);
+    return false;
+}
+
+/* Takes the event time from a field of kcat or rpk. Other data has such names with any unit, so a
+ * number must look like milliseconds. Kafka has -1 for no time. */
+static void get_kafka_time(const struct parser *p, struct append_line *line, struct scalars *s) {
+    const int64_t thirteen_digits = 1000000000000;
+    enum field f = has(p, TS) ? TS : TIMESTAMP;
+    int64_t *ms = &s->value[EVENT_TIME_MS];
+    if (s->has[EVENT_TIME_MS] || !has(p, f)) return;
+    bool is_number = value_to_integer(find(p, f), ROUND_NEVER, ms);
+    if (is_number && *ms == -1) return;
+    s->has[EVENT_TIME_MS] =
+        is_number && (p->is_from_kcat || (*ms >= thirteen_digits && *ms < 10 * thirteen_digits));
+    if (!s->has[EVENT_TIME_MS])
+        warn(line,
+             "\"%s\" is ignored unless it has the 13 digits of milliseconds: use \"event_time_ms\"",
+             field_names[f]);
+}
+
+static replog_status get_scalars(const struct parser *p, const struct append_defaults *defaults,
+                                 struct append_line *line, struct scalars *s) {
+    bool is_named = defaults->log || line->log[0];
+    uint64_t now_us = defaults->clock_us ? defaults->clock_us() : 0;
+    for (enum field f = EVENT_TIME_MS; f <= NULL_VALUE; f++) {
+        s->has[f] = applies(p, f, is_named, line);
+        if (!s->has[f]) continue;
+        s->value[f] = json_is_true(get(p, f));
+        if (f > AT_MS && !json_is_boolean(get(p, f))) return must_be(p, f, "true or false");
+        if (f <= AT_MS && get_ms(p, f, now_us, line, &s->value[f])) return REPLOG_INVALID_ARGUMENT;
+    }
+    get_kafka_time(p, line, s);
+    if (s->has[TTL_MS] || line->kind == APPEND_LINE_DELETE ||
+        !applies(p, EXPIRES_US, is_named, line))
+        return REPLOG_OK;
+    int64_t expires_us = 0;
+    replog_status status = get_integer(p, EXPIRES_US, &expires_us);
+    if (status || !expires_us) return status;
+    uint64_t left_ms = (max_u64((uint64_t)expires_us, now_us) - now_us) / 1000;
+    if (!left_ms) warn(line, "\"expires_us\" has passed: such keys expire at once");
+    s->has[TTL_MS] = true;
+    s->value[TTL_MS] = (int64_t)min_u64(max_u64(left_ms, 1), REPLOG_MAX_DELAY_MS);
+    return REPLOG_OK;
+}
+
+static replog_status set_scalar(replog_extras *extras, enum field f, int64_t value,
+                                replog_error *err) {
+    if (f == TTL_MS) return replog_extras_set_ttl(extras, (uint64_t)value, err);
+    if (f == DELAY_MS) return replog_extras_set_delay(extras, (uint64_t)value, err);
+    if (f == AT_MS) return replog_extras_set_due(extras, value, err);
+    if (f == EVENT_TIME_MS) replog_extras_set_event_time(extras, value);
+    if (f == EMPTY_KEY) replog_extras_set_empty_key(extras, value != 0);
+    if (f == NULL_VALUE) replog_extras_set_null_value(extras, value != 0);
+    return REPLOG_OK;
+}
+
+/* Returns true for a line of `wal dump`. Its "log" is the origin of the record. */
+static bool is_dumped(const struct parser *p) {
+    return has(p, SEQ) && has(p, OP) && json_is_string(get(p, LOG));
+}
+
+static replog_status get_extras(const struct parser *p, const struct append_defaults *defaults,
+                                struct append_line *line) {
+    if (!line->extras) line->extras = replog_extras_new();
+    if (!line->extras) return error_no_memory(p->err, "a record");
+    if (has(p, LOG) && !json_is_string(get(p, LOG))) /* data of other programs may have that */
+        warn(line, "\"log\" is ignored unless it is a string");
+    bool ignores_log = is_dumped(p) && defaults->log;
+    if (ignores_log && strcmp(json_string_value(get(p, LOG)), defaults->log) != 0)
+        warn(line, "\"log\" is ignored in a line with \"seq\", which goes to the log of --log");
+    struct scalars s = {0};
+    replog_status status =
+        !ignores_log && json_is_string(get(p, LOG)) ? get_log(p, defaults, line->log) : REPLOG_OK;
+    if (!status) status = get_scalars(p, defaults, line, &s);
+    if (status) return status;
+    line->has_timer = s.has[DELAY_MS] || s.has[AT_MS];
+    status = replog_extras_copy(line->extras, line->has_timer ? defaults->immediate : defaults->all,
+                                p->err);
+    if (line->kind == APPEND_LINE_DELETE) replog_extras_clear_ttl(line->extras);
+    if (!status && line->log[0]) status = replog_extras_set_log(line->extras, line->log, p->err);
+    for (enum field f = EVENT_TIME_MS; !status && f <= NULL_VALUE; f++)
+        if (s.has[f]) status = set_scalar(line->extras, f, s.value[f], p->err);
+    return status ? status : get_items(p, HEADERS, defaults, line);
+}
+
+/* ---- Records */
+
+/* Returns the operation that a value names, or 0. */
+static int op_of(const json_t *field) {
+    const uint8_t *name = (const uint8_t *)json_string_value(field);
+    if (is_text_in_any_case(field, "put")) return REPLOG_OP_PUT;
+    if (is_text_in_any_case(field, "delete")) return REPLOG_OP_DELETE;
+    return name ? append_op_named((struct slice){name, json_string_length(field)}) : 0;
+}
+
+static replog_status get_kind(const struct parser *p, enum append_line_kind *kind,
+                              replog_error *err) {
+    if (!has(p, OP) && !value_is_set(&p->other_case[OP])) {
+        *kind = has(p, SEQ) ? APPEND_LINE_SCAN_PAIR : APPEND_LINE_PUT;
+        if (!has_key(p) && has(p, AS_OF_SEQ)) *kind = APPEND_LINE_SCAN_END;
+        return REPLOG_OK;
+    }
+    int op = op_of(get(p, OP)), other = op_of(p->other_case[OP].json);
+    if (!op) return error_set(err, REPLOG_INVALID_ARGUMENT, "\"op\" must be \"PUT\" or \"DELETE\"");
+    if (other && other != op)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "\"op\" occurs again in another letter case, with another value");
+    *kind = op == REPLOG_OP_PUT      ? APPEND_LINE_PUT
+            : op == REPLOG_OP_DELETE ? APPEND_LINE_DELETE
+                                     : APPEND_LINE_MARKER;
+    return REPLOG_OK;
+}
+
+static bool is_python_bytes(const struct value *v) {
+    struct slice s = value_string(v);
+    return s.size_bytes >= 3 && s.data[0] == 'b' && s.data[1] == '\'' &&
+           s.data[s.size_bytes - 1] == '\'';
+}
+
+static void warn_of_mistakes(const struct parser *p, struct append_line *line) {
+    for (enum field f = 0; f < N_FIELDS; f++)
+        if (p->near_miss[f] && !has(p, f) && !is_dumped(p) &&
+            !(has_key(p) && (f == KEY || f == KEY_B64)))
+            warn(line, "the unknown field \"%s\" is ignored: did you mean \"%s\"?",
+                 json_string_value(p->near_miss[f]), field_names[f]);
+    if (is_python_bytes(find(p, KEY)) || is_python_bytes(find(p, VALUE)))
+        warn(line,
+             "b'...' is stored with the b and the quotes: decode Python's bytes for json.dumps");
+}
+
+/* Reads the key and the value as Kafka means them: both may be null, and the key may be absent. */
+static replog_status get_kafka_pair(const struct parser *p, struct append_line *line) {
+    enum field f = value_field(p);
+    if ((has(p, KEY_ERROR) && !has_key(p)) || (has(p, PAYLOAD_ERROR) && !has(p, f)))
+        return error_set(p->err, REPLOG_INVALID_ARGUMENT,
+                         "kcat could not decode this record: export it without -s");
+    buffer_clear(&line->key);
+    buffer_clear(&line->value);
+    replog_status status = has_key(p) ? get_bytes(p, KEY, &line->key, p->err) : REPLOG_OK;
+    if (status || line->kind == APPEND_LINE_DELETE) return status;
+    /* In the lines of replog, "" is no key. */
+    if (has_key(p) && !line->key.size_bytes && f == PAYLOAD)
+        replog_extras_set_empty_key(line->extras, true);
+    bool is_null = get(p, f) && !has(p, f) && !has(p, VALUE_B64);
+    if (is_null && !line->key.size_bytes) {
+        replog_extras_set_null_value(line->extras, true);
+    } else if (is_null && !has(p, OP)) {
+        line->kind = APPEND_LINE_DELETE;
+    } else if (f == PAYLOAD && !is_null) {
+        value_to_bytes(find(p, f), &line->value);
+    } else {
+        return get_bytes(p, VALUE, &line->value, p->err);
+    }
+    return line->value.failed ? error_no_memory(p->err, "a record") : REPLOG_OK;
+}
+
+static replog_status get_line(const struct parser *p, const struct append_defaults *defaults,
+                              struct append_line *line, replog_error *err) {
+    const json_t *ends = has(p, ENDS_BATCH) ? get(p, ENDS_BATCH) : NULL;
+    if (ends && !json_is_boolean(ends))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "\"ends_batch\" must be true or false");
+    line->has_ends_batch = ends != NULL;
+    line->ends_batch = json_is_true(ends);
+    replog_status status = get_kind(p, &line->kind, err);
+    if (status) return status;
+    if (is_dumped(p) && is_text_in_any_case(get(p, TIMER), "set")) {
+        line->kind = APPEND_LINE_MARKER;
+        warn(line, "records for later are only imported from the lines in which they have fired");
+    }
+    if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
+        return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
+    if (is_dumped(p) && (is_text_in_any_case(get(p, TXN_STEP), "write") ||
+                         is_text_in_any_case(get(p, TXN_STEP), "hidden")))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the transaction of this record may have aborted: import only the records "
+                         "that count by 'replog wal --help', without their \"txn_step\"");
+    warn_of_mistakes(p, line);
+    status = get_extras(p, defaults, line);
+    if (!status) status = get_items(p, IF, defaults, line);
+    int64_t partition;
+    if (value_to_integer(find(p, PARTITION), ROUND_NEVER, &partition) && partition >= 0)
+        line->partition = (uint64_t)partition;
+    if (!status && p->is_topic) return get_kafka_pair(p, line);
+    if (!status) status = get_bytes(p, KEY, &line->key, err);
+    if (status || line->kind == APPEND_LINE_DELETE) return status;
+    return get_bytes(p, VALUE, &line->value, err);
+}
+
+static void free_conditions(struct append_line *line) {
+    while (line->n_conditions) buffer_free(&line->conditions[--line->n_conditions].key);
+}
+
+void append_line_free(struct append_line *line) {
+    free_conditions(line);
+    buffer_free(&line->key);
+    buffer_free(&line->value);
+    replog_extras_free(line->extras);
+}
+
+replog_status append_json_parse(struct slice text, const struct append_defaults *defaults,
+                                struct append_line *line, replog_error *err) {
+    line->kind = APPEND_LINE_EMPTY;
+    line->has_ends_batch = line->ends_batch = false;
+    line->n_warnings = 0;
+    line->partition = APPEND_NO_PARTITION;
+    line->log[0] = '\0';
+    free_conditions(line);
+    int first = value_first_byte(text);
+    if (first < 0) return REPLOG_OK;
+    if (first != '{')
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "expected a JSON object like {\"key\":\"k\",\"value\":\"v\"}, or an array of them");
+    struct parser p = {.is_topic = defaults->is_topic,
+                       .is_from_kcat = defaults->is_topic && append_is_from_kcat(text),
+                       .err = err};
+    line->is_from_kcat = p.is_from_kcat;
+    replog_status status =
+        (p.is_from_kcat ? value_each : value_each_in_utf8)(text, keep_field, &p, err);
+    if (!status) status = get_line(&p, defaults, line, err);
+    free_fields(&p);
+    return status;
+}
