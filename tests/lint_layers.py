@@ -79,7 +79,7 @@ def check_circles(root: Path, folder: str) -> Iterator[str]:
     owners = {name: file for file, code in codes.items() for name in re.findall(DEFINITION, code)}
     uses = {}  # {file: {another file: a function or the header of that one}}
     for file, text in texts.items():
-        uses[file] = {name: f"{name}.h" for name in re.findall(rf'"{folder}/(\w+)\.h"', text)}
+        uses[file] = {name: f"{name}.h" for name in re.findall(rf'"{folder}.*/(\w+)\.h"', text)}
         uses[file] |= {owners[w]: w for w in re.findall(r"\w+", codes[file]) if w in owners}
         uses[file].pop(file, None)
     try:

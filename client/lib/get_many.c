@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/call.h"
-#include "client/lib/handle.h"
+#include "client/lib/calls/call.h"
+#include "client/lib/calls/handle.h"
 #include "wire/get_many.h"
 #include "wire/request.h"
 

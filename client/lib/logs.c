@@ -7,9 +7,9 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/lib/call.h"
-#include "client/lib/handle.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/call.h"
+#include "client/lib/calls/handle.h"
+#include "client/lib/calls/probe.h"
 #include "replog/logs.h"
 #include "wire/request.h"
 

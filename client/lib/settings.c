@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "client/lib/admin.h"
-#include "client/lib/jobs.h"
+#include "client/lib/jobs/jobs.h"
 #include "replog/jobs.h"
 #include "wire/consumer.h"
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/call.h"
-#include "client/lib/handle.h"
+#include "client/lib/calls/call.h"
+#include "client/lib/calls/handle.h"
 #include "wire/request.h"
 
 struct replog_timers {

@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/import/append_file.h"
-#include "client/lib/batch.h"
+#include "client/lib/calls/batch.h"
 #include "fuzz.h"
 #include "record/block.h"
 

@@ -4,8 +4,8 @@
  *
  * Every append must be answered exactly once, and with seqs if it succeeded. Every call must be
  * closed and freed. The window and the queues must stay within their limits. */
-#include "client/lib/endpoints.h"
-#include "client/lib/lane.h"
+#include "client/lib/calls/endpoints.h"
+#include "client/lib/appends/lane.h"
 #include "fuzz.h"
 #include "wire/status.h"
 #include "wire/unary.h"

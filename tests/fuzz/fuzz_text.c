@@ -4,7 +4,7 @@
 #include "archive/folders.h"
 #include "base/time_text.h"
 #include "fuzz.h"
-#include "client/lib/endpoints.h"
+#include "client/lib/calls/endpoints.h"
 #include "rpc/grpc_text.h"
 #include "rpc/rpc.h"
 #include "base/number.h"

@@ -3,7 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "client/lib/process_name.h"
+#include "client/lib/jobs/process_name.h"
 #include "replog/timers.h"
 #include "replog/worker.h"
 #include "sim_extras.h"
@@ -24,7 +24,7 @@ struct library_worker {
 
 #define PROCESS_NAME "library"
 
-/* Replaces client/lib/process_name.c, whose names differ between runs. */
+/* Replaces client/lib/jobs/process_name.c, whose names differ between runs. */
 void process_name(char name[REPLOG_MAX_WORKER_BYTES + 1]) {
     memcpy(name, PROCESS_NAME, sizeof PROCESS_NAME);
 }

@@ -10,9 +10,9 @@
 
 #include "base/json.h"
 #include "client/cli/common/histogram.h"
-#include "client/lib/batch.h"
-#include "client/lib/endpoints.h"
-#include "client/lib/records.h"
+#include "client/lib/calls/batch.h"
+#include "client/lib/calls/endpoints.h"
+#include "client/lib/calls/records.h"
 #include "replog.pb-c.h"
 #include "rpc/rpc_impl.h"
 

@@ -5,9 +5,9 @@
 
 #include <cmocka.h>
 
-#include "client/lib/batch.h"
-#include "client/lib/handle.h"
-#include "client/lib/records.h"
+#include "client/lib/calls/batch.h"
+#include "client/lib/calls/handle.h"
+#include "client/lib/calls/records.h"
 #include "replog.pb-c.h"
 
 #define OK(call) assert_int_equal(call, REPLOG_OK)

@@ -1,7 +1,7 @@
 /* Tests the client library with members of version 0.1, which ignore the fields that they do not
  * know. */
-#include "client/lib/endpoints.h"
-#include "client/lib/features.h"
+#include "client/lib/calls/endpoints.h"
+#include "client/lib/appends/features.h"
 #include "client_calls.h"
 
 enum { ALL_NODES = 7 };

@@ -11,7 +11,7 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/verbs.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 const char help_archive[] =
     "usage: replog archive enable [--keep-ms T]\n"

@@ -4,7 +4,7 @@
 #include "base/json.h"
 #include "client/cli/admin/confirm.h"
 #include "client/cli/common/cli.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 const char help_upgrade[] =
     "usage: replog upgrade [--dry-run] [--yes]\n"

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 enum { MAX_ENDPOINTS = 32, ENDPOINT_BYTES = 300, LIMIT_MS = 1200 };
 

@@ -18,7 +18,7 @@
 #include "client/cli/common/partition.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 #include "wire/consumer.h"
 #include "wire/logs.h"
 

@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "base/json.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 uint32_t drops_brief_timeout_ms(const struct cli *cli) {
     return (cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS) / 4 + 1;

@@ -27,9 +27,9 @@
 #include "client/cli/copy/copy_append.h"
 #include "client/cli/copy/copy_kept.h"
 #include "client/cli/copy/copy_timers.h"
-#include "client/lib/batch.h"
-#include "client/lib/halt.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/batch.h"
+#include "client/lib/appends/halt.h"
+#include "client/lib/calls/probe.h"
 #include "kafka/settings.h"
 #include "replog/logs.h"
 

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/lib/batch.h"
-#include "client/lib/halt.h"
+#include "client/lib/calls/batch.h"
+#include "client/lib/appends/halt.h"
 
 enum {
     WINDOW_BYTES = 8 << 20, /* in flight */

@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/cli/copy/copy_append.h"
-#include "client/lib/batch.h"
+#include "client/lib/calls/batch.h"
 #include "client/lib/timers.h"
 #include "record/block_parts.h"
 

@@ -10,7 +10,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/dev/load_logs.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000, CONNECT_LOOK_MS = 500, LOOK_MS = 10 };
 

@@ -11,9 +11,9 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/json.h"
-#include "client/lib/client_state.h"
-#include "client/lib/halt.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/client_state.h"
+#include "client/lib/appends/halt.h"
+#include "client/lib/calls/probe.h"
 
 enum {
     PARTIAL_BATCH_MS = 50,

@@ -6,7 +6,7 @@
 #include "base/visible.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
-#include "client/lib/jobs.h"
+#include "client/lib/jobs/jobs.h"
 #include "replog/jobs.h"
 
 /* Writes an age in the largest unit of which it has at least two. */

@@ -10,7 +10,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/jobs/job_process.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 #include "replog/jobs.h"
 
 const char help_work[] =

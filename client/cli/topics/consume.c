@@ -8,7 +8,7 @@
 #include "client/cli/common/terminal.h"
 #include "client/cli/topics/records.h"
 #include "client/cli/topics/walk.h"
-#include "client/lib/record_extras.h"
+#include "client/lib/calls/record_extras.h"
 
 static const char help[] =
     "usage: replog topic consume NAME [--follow] [--since TIME] [--partition N [--offset N]]\n"

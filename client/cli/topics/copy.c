@@ -11,7 +11,7 @@
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/positions.h"
 #include "client/cli/topics/records.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 static const char help[] =
     "usage: replog topic copy NAME --from LIST [--from-topic NAME] [--groups]\n"

@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "client/cli/topics/records.h"
 #include "client/cli/topics/walk.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/probe.h"
 
 static const char help[] =
     "usage: replog topic get NAME KEY [--partition N] [--raw]\n"

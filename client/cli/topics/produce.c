@@ -13,9 +13,9 @@
 #include "client/cli/import/import.h"
 #include "client/cli/topics/lookup.h"
 #include "client/cli/topics/records.h"
-#include "client/lib/batch.h"
-#include "client/lib/probe.h"
-#include "client/lib/record_extras.h"
+#include "client/lib/calls/batch.h"
+#include "client/lib/calls/probe.h"
+#include "client/lib/calls/record_extras.h"
 #include "kafka/batches/batch.h"
 
 static const char help[] =

@@ -9,8 +9,8 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/cli/topics/offsets.h"
-#include "client/lib/call.h"
-#include "client/lib/probe.h"
+#include "client/lib/calls/call.h"
+#include "client/lib/calls/probe.h"
 
 KAFKA_CALL(fetch, 1, 10) /* the last version that is never sent on to a follower */
 

@@ -1,0 +1,46 @@
+/* call.h: starts one RPC, and repeats a unary one until its deadline. */
+#ifndef CLIENT_LIB_CALLS_CALL_H
+#define CLIENT_LIB_CALLS_CALL_H
+
+#include "client/lib/calls/client_state.h"
+
+/* Starts a call. If `request` is set, sends it as the only message. Must be called without the
+ * lock. Returns NULL if out of memory. Release the call with client_call_release_locked. */
+struct client_call *client_call_start(replog_client *c, struct client_lane *lane,
+                                      enum client_call_kind kind, int endpoint, const char *method,
+                                      uint32_t timeout_ms, const struct buffer *request);
+void client_call_release_locked(struct client_call *call);
+/* Returns true if the repetition of a call that has ended with this status can succeed. */
+bool client_may_repeat(replog_status status);
+/* Returns the time at which a function that makes several calls must end. Accepts a handle. */
+uint64_t client_deadline_ms(replog_client *client, uint32_t timeout_ms);
+/* Returns the timeout for the next of these calls; at least 1. */
+uint32_t client_left_ms(uint64_t deadline_ms);
+struct client_reply {
+    struct blob *message; /* one reference, which the caller must release */
+    const char *address;  /* address of the member that sent the reply; valid as long as the
+                             client */
+    bool is_in_doubt;     /* set after an answer: an earlier attempt may have taken effect */
+    bool is_not_applied;  /* set after a refusal: no attempt has taken effect */
+};
+/* Makes a unary call on a thread of the application, and retries it until the deadline. `anywhere`:
+ * any member can process the call, not only the leader. Accepts a handle, and ignores its log. */
+replog_status client_unary(replog_client *client, const char *method, const struct buffer *request,
+                           uint32_t timeout_ms, bool anywhere, struct client_reply *reply,
+                           replog_error *err);
+/* Does the same for a recent method that any member can process. Returns UNIMPLEMENTED only if all
+ * endpoints lack it or are unreachable. */
+replog_status client_unary_recent(replog_client *client, const char *method,
+                                  const struct buffer *request, uint32_t timeout_ms,
+                                  struct client_reply *reply, replog_error *err);
+/* Calls client_unary for a method that concerns `log`; "" is the default log. Adds the name to the
+ * request, and chooses the service. */
+replog_status client_unary_in(replog_client *client, const char *log, const char *method,
+                              struct buffer *request, uint32_t timeout_ms, bool anywhere,
+                              struct client_reply *reply, replog_error *err);
+/* Releases a reply. Returns INTERNAL if `valid` is false, which means that the reply was
+ * malformed. */
+replog_status client_finish_reply(const struct client_reply *reply, const char *method, bool valid,
+                                  replog_error *err);
+
+#endif

@@ -1,0 +1,35 @@
+/* probe.h: further functions for the command line. Not a public interface. */
+#ifndef CLIENT_LIB_CALLS_PROBE_H
+#define CLIENT_LIB_CALLS_PROBE_H
+
+#include "replog/worker.h"
+#include "wire/logs.h"
+#include "wire/status.h"
+#include "wire/upgrade.h"
+
+enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
+
+/* Makes unary calls fail at once if they reach no member. Call it before the first call. */
+void client_skip_refusing(replog_client *c);
+/* Makes the client itself work like a handle of that log. The name must be valid. Call it before
+ * the first call. */
+void client_use_log(replog_client *c, const char *name);
+/* Does the same as replog_get_status, but returns all fields of the reply. */
+replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
+                                struct status_reply *status, replog_error *err);
+/* Calls Admin.Upgrade. */
+replog_status client_upgrade(replog_client *client, struct upgrade_request request,
+                             uint32_t timeout_ms, struct upgrade_reply *result, replog_error *err);
+/* Calls Admin.Archive. */
+replog_status client_archive(replog_client *client, const struct archive_request *request,
+                             uint32_t timeout_ms, struct archive_status *result, replog_error *err);
+/* Does the same for ARCHIVE_LISTS_LOGS. */
+replog_status client_archived_logs(replog_client *client, const char *after, uint32_t timeout_ms,
+                                   struct archived_logs *page, replog_error *err);
+/* Does the same as replog_worker_release for a job that was not begun. It returns at once, and
+ * keeps its attempts. */
+replog_status client_worker_return_unused(replog_worker *worker, replog_error *err);
+/* Makes replog_worker_done return UNAVAILABLE in an outage, even if no timeout is set. */
+void client_worker_report_outages(replog_worker *worker);
+
+#endif

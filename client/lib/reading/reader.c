@@ -1,0 +1,327 @@
+/* A reader returns pointers into the messages that it has received. If its call breaks, the next
+ * one continues after the last record. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/error.h"
+#include "client/lib/calls/endpoints.h"
+#include "client/lib/calls/handle.h"
+#include "client/lib/calls/inherited.h"
+#include "client/lib/reading/position.h"
+#include "client/lib/reading/receiver.h"
+#include "client/lib/calls/records.h"
+#include "wire/consumer.h"
+
+enum { CLOCKS_DIFFER_US = 60000000 }; /* at most, between this machine and the leader */
+
+struct replog_reader {
+    replog_read_options options;
+    struct buffer key_prefix;
+    struct position_origin origin; /* the cluster, and the state of the consumer */
+    uint64_t log_id;               /* of the named log that the first reply came from; 0: none */
+    uint64_t n_left;               /* of the option `count` */
+    uint64_t truncated_before_us, n_seeks;
+    uint64_t from_offset;
+    bool has_from_offset;
+    bool has_record;  /* the last call of replog_reader_next has returned one */
+    bool is_in_batch; /* the last record that was returned does not end its batch */
+    bool seeks_time;  /* since_us may still lie ahead, so each call needs it */
+    struct client_receiver receiver;
+    struct client_records records;   /* of the current message */
+    struct client_position position; /* of the consumer; its name is empty if there is none */
+    /* The last record that was returned, and the position that the application has committed. */
+    uint64_t returned_seq, processed_seq;
+};
+
+static void put_request(void *user, struct buffer *message) {
+    const replog_reader *r = user;
+    struct read_request request = {.from_seq = r->records.next_seq,
+                                   .to_seq = r->options.to_seq,
+                                   .follow = r->options.follow,
+                                   .markers = r->options.markers,
+                                   .local = r->receiver.only >= 0,
+                                   .cluster_id = r->origin.cluster_id,
+                                   .log_id = r->log_id,
+                                   .key_prefix = {r->key_prefix.data, r->key_prefix.size_bytes}};
+    const char *consumer = r->position.name;
+    /* The first reply has a position, with which later calls begin. */
+    if (r->records.next_seq == 0 || r->seeks_time) {
+        request.from_seq = 0;
+        request.consumer = (struct slice){(const uint8_t *)consumer, strlen(consumer)};
+        request.since_us = r->options.since_us;
+        request.from_end = r->options.from_end;
+        request.has_from_offset = r->has_from_offset;
+        request.from_offset = r->from_offset;
+    }
+    read_encode_request(message, &request);
+}
+
+/* Returns an option of the current call that version 0.1 does not know, or NULL. */
+static const char *newer_option(const replog_reader *r) {
+    bool begins = r->records.next_seq == 0;
+    if (begins && r->has_from_offset) return "a read from an offset";
+    if (r->position.name[0]) return "a consumer";
+    if (r->key_prefix.size_bytes) return "a key prefix";
+    if (begins && r->options.since_us) return "a read since a time";
+    if (begins && r->options.from_end) return "a read from the end";
+    return r->options.cluster_id ? "a position with a cluster id" : NULL;
+}
+
+/* Takes the cluster's id from the first reply, where it follows the records: a position within
+ * that reply needs it, too. Only version 0.1 sends none. */
+static const char *check_first(void *user, const struct receiver_chunk *first) {
+    replog_reader *r = user;
+    /* Newer members always answer a from_seq of 0. For others, all versions may send nothing. */
+    if (!first) return r->records.next_seq == 0 ? newer_option(r) : NULL;
+    struct read_reply reply = {.at = pb_read(first->data, first->size_bytes)};
+    struct read_record record;
+    while (read_decode_record(&reply, &record)) continue;
+    if (reply.cluster_id) r->origin.cluster_id = reply.cluster_id;
+    if (reply.log_id) r->log_id = reply.log_id;
+    if (reply.consumer_as_of_seq) r->origin.as_of_seq = reply.consumer_as_of_seq;
+    if (reply.truncated_before_us) r->truncated_before_us = reply.truncated_before_us;
+    return reply.cluster_id ? NULL : newer_option(r);
+}
+
+static replog_status check_options(const replog_read_options *o, replog_error *err) {
+    if (o->to_seq && o->from_seq > o->to_seq) {
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "from_seq %llu is greater than to_seq %llu",
+                         (unsigned long long)o->from_seq, (unsigned long long)o->to_seq);
+    }
+    if ((o->from_seq != 0) + (o->since_us != 0) + o->from_end + (o->consumer != NULL) > 1)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "only one of from_seq, since_us, from_end and consumer can be set");
+    if (o->consumer &&
+        !name_is_valid((struct slice){(const uint8_t *)o->consumer, strlen(o->consumer)}))
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "consumer: " NAME_RULES);
+    if (o->consumer && o->only_endpoint)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "consumer and only_endpoint exclude each other");
+    if (o->key_prefix_bytes > REPLOG_MAX_KEY_BYTES)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "key_prefix has %zu bytes, limit %u",
+                         o->key_prefix_bytes, REPLOG_MAX_KEY_BYTES);
+    replog_error cause;
+    if (o->only_endpoint && address_check(o->only_endpoint, strlen(o->only_endpoint), &cause))
+        return error_set(err, cause.status, "endpoint %s", cause.text);
+    return REPLOG_OK;
+}
+
+/* Waits for the first reply, whose position is the end of the log. replog_reader_next reports
+ * errors. */
+static void find_end(replog_reader *r) {
+    struct client_receiver *in = &r->receiver;
+    uint32_t limit_ms = in->client->timeout_ms;
+    replog_error ignored;
+    if (client_receiver_fetch(in, limit_ms, clock_mono_ms() + limit_ms, &ignored) || !in->current)
+        return;
+    client_records_begin(&r->records, in->current->data, in->current->size_bytes);
+    struct read_reply reply = r->records.reply;
+    struct read_record first;
+    r->records.next_seq = read_decode_record(&reply, &first) ? first.entry.seq : reply.next_seq;
+}
+
+replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
+                                 replog_reader **reader, replog_error *err) {
+    replog_read_options_v2 all = {0};
+    if (options) all.base = *options;
+    return replog_reader_open_v2(client, &all, reader, err);
+}
+
+replog_status replog_reader_open_v2(replog_client *client, const replog_read_options_v2 *options,
+                                    replog_reader **reader, replog_error *err) {
+    static const replog_read_options_v2 none;
+    if (!options) options = &none;
+    const replog_read_options *o = &options->base;
+    replog_client *c = client_of(client);
+    replog_status status = client_check_open(c, err);
+    if (!status) status = check_options(o, err);
+    if (status) return status;
+    replog_reader *r = calloc(1, sizeof *r);
+    if (!r) return error_no_memory(err, "a reader");
+    status = client_receiver_init(&r->receiver, client,
+                                  &(struct receiver_options){.method = "Read",
+                                                             .function = "replog_reader_next",
+                                                             .item = "record",
+                                                             .put_request = put_request,
+                                                             .check_first = check_first,
+                                                             .user = r,
+                                                             .is_endless = o->follow && !o->to_seq},
+                                  err);
+    if (status) {
+        free(r);
+        return status;
+    }
+    r->options = *o;
+    r->origin.cluster_id = o->cluster_id;
+    r->n_left = options->count ? options->count : UINT64_MAX;
+    r->seeks_time = o->since_us;
+    r->records.next_seq = o->from_seq;
+    r->records.to_seq = o->to_seq;
+    r->records.has_all = o->markers && !o->key_prefix_bytes && !o->since_us && !r->receiver.log[0];
+    if (o->key_prefix_bytes) buffer_append(&r->key_prefix, o->key_prefix, o->key_prefix_bytes);
+    r->options.key_prefix = NULL;
+    if (r->key_prefix.failed) {
+        replog_reader_close(r);
+        return error_no_memory(err, "a reader");
+    }
+    if (o->only_endpoint) {
+        mutex_lock(&c->mu);
+        r->receiver.only = client_endpoint_find_locked(c, o->only_endpoint);
+        mutex_unlock(&c->mu);
+        r->options.only_endpoint = NULL;
+        if (r->receiver.only < 0) {
+            replog_reader_close(r);
+            return error_set(err, REPLOG_RESOURCE_EXHAUSTED,
+                             "client has %d endpoints already, which is the limit",
+                             CLIENT_MAX_KNOWN);
+        }
+    }
+    if (o->consumer) snprintf(r->position.name, sizeof r->position.name, "%s", o->consumer);
+    r->position.log = r->receiver.log;
+    r->processed_seq = 1; /* there is nothing to process yet */
+    r->options.consumer = NULL;
+    if (o->from_end) find_end(r);
+    *reader = r;
+    return REPLOG_OK;
+}
+
+replog_status replog_reader_open_at_offset(replog_client *log, uint64_t offset,
+                                           const replog_read_options_v2 *options,
+                                           replog_reader **reader, replog_error *err) {
+    const replog_read_options *o = options ? &options->base : NULL;
+    if (!*client_log_of(log))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the default log has no offsets: read a named log, or from a seq");
+    if (o && (o->from_seq || o->since_us || o->from_end || o->consumer))
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "only one of an offset, from_seq, since_us, from_end and consumer can be set");
+    replog_status status = replog_reader_open_v2(log, options, reader, err);
+    if (status) return status;
+    (*reader)->has_from_offset = true;
+    (*reader)->from_offset = offset;
+    return REPLOG_OK;
+}
+
+/* Moves the consumer over records without the key prefix, and over control records, unless the
+ * application still has to process an earlier record. Otherwise a consumer whose key is rare would
+ * hold the whole log. */
+static void pass_skipped(replog_reader *r) {
+    if (r->position.name[0] && r->processed_seq > r->returned_seq)
+        client_position_commit(r->receiver.client, &r->position, r->records.next_seq, r->origin,
+                               false);
+}
+
+/* Ends the reader if the cluster refuses its position. After a seek, begins again instead. */
+static void check_position(replog_reader *r) {
+    struct client_receiver *in = &r->receiver;
+    replog_error why;
+    replog_status status = client_position_status(in->client, &r->position, &why);
+    if (status && status != REPLOG_ABORTED)
+        (void)client_receiver_finish(in, status, replog_error_cause(&why), why.text);
+    if (status != REPLOG_ABORTED || r->is_in_batch || in->ended) return;
+    client_receiver_restart(in);
+    client_position_reset(in->client, &r->position);
+    r->records.next_seq = r->returned_seq = r->origin.as_of_seq = 0;
+    r->processed_seq = 1;
+    r->n_seeks++;
+}
+
+replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_entry *entry,
+                                 replog_error *err) {
+    struct client_receiver *in = &r->receiver;
+    r->has_record = false;
+    if (client_is_inherited(in->client)) return client_inherited_error(in->client, err);
+    uint32_t limit_ms = timeout_ms ? timeout_ms : in->client->timeout_ms;
+    uint64_t deadline_ms = 0; /* set before the first wait */
+    replog_status outside = client_receiver_check_woken(in, err);
+    if (outside) return outside;
+    if (r->n_left == 0) return error_set(err, REPLOG_NOT_FOUND, "the count is reached");
+    for (;;) {
+        if (r->position.name[0]) check_position(r);
+        if (in->ended) break;
+        if (in->current) {
+            replog_status status = client_records_next(&r->records, entry, &in->end);
+            if (status == REPLOG_OK) {
+                r->returned_seq = entry->seq;
+                r->is_in_batch = !entry->ends_batch;
+                r->seeks_time = false;
+                r->has_record = true;
+                r->n_left--;
+                return REPLOG_OK;
+            }
+            client_receiver_drop(in);
+            if (status == REPLOG_NOT_FOUND) pass_skipped(r);
+            if (status != REPLOG_NOT_FOUND) {
+                in->ended = status;
+                break;
+            }
+        }
+        if (r->options.to_seq && r->records.next_seq > r->options.to_seq) {
+            client_receiver_finish(in, REPLOG_NOT_FOUND, REPLOG_CAUSE_NONE,
+                                   "end of the requested range");
+            break;
+        }
+        if (!deadline_ms) deadline_ms = clock_mono_ms() + limit_ms;
+        replog_status status = client_receiver_fetch(in, limit_ms, deadline_ms, err);
+        if (status) return status;
+        if (!in->current) continue;
+        client_records_begin(&r->records, in->current->data, in->current->size_bytes);
+        if (r->seeks_time && clock_wall_us() - CLOCKS_DIFFER_US > r->options.since_us)
+            r->seeks_time = false;
+    }
+    if (err) *err = in->end;
+    return in->ended;
+}
+
+bool replog_reader_offset(const replog_reader *r, uint64_t *offset) {
+    if (!r->has_record || !r->records.extras.received.has_offset) return false;
+    *offset = r->records.extras.received.offset;
+    return true;
+}
+
+const replog_extras *replog_reader_extras(const replog_reader *r) {
+    return r->has_record && r->records.extras.received.flags ? &r->records.extras : NULL;
+}
+
+replog_position replog_reader_position(const replog_reader *r) {
+    return (replog_position){.cluster_id = r->origin.cluster_id, .next_seq = r->records.next_seq};
+}
+
+uint64_t replog_reader_truncated_before_us(const replog_reader *r) {
+    return r->truncated_before_us;
+}
+
+uint64_t replog_reader_seeks(const replog_reader *r) {
+    return r->n_seeks;
+}
+
+void replog_reader_wake(replog_reader *r) {
+    if (!client_is_inherited(r->receiver.client)) client_receiver_wake(&r->receiver);
+}
+
+void replog_reader_commit(replog_reader *r, uint64_t next_seq) {
+    uint64_t read_seq = r->records.next_seq;
+    if (!r->position.name[0] || client_is_inherited(r->receiver.client)) return;
+    if (r->n_seeks && next_seq > read_seq) return; /* of a record from before the seek */
+    if (next_seq > r->processed_seq) r->processed_seq = next_seq;
+    bool has_all = r->processed_seq > r->returned_seq; /* then skipped records count, too */
+    if (has_all && read_seq > next_seq) next_seq = read_seq;
+    client_position_commit(r->receiver.client, &r->position, next_seq, r->origin, true);
+}
+
+replog_status replog_reader_flush(replog_reader *r, uint32_t timeout_ms, replog_error *err) {
+    replog_client *c = r->receiver.client;
+    if (client_is_inherited(c)) return client_inherited_error(c, err);
+    return client_position_flush(c, &r->position, timeout_ms, err);
+}
+
+void replog_reader_close(replog_reader *r) {
+    if (!r || client_keep_inherited(r->receiver.client, r)) return;
+    if (r->position.name[0]) client_position_end(r->receiver.client, &r->position);
+    client_receiver_destroy(&r->receiver);
+    client_records_free(&r->records);
+    buffer_free(&r->key_prefix);
+    free(r);
+}
