@@ -10,9 +10,9 @@
 #include "archive/layout.h"
 #include "archive/reach.h"
 #include "base/error.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "server/objects/location.h"
-#include "wire/archive.h"
+#include "wire/admin/archive.h"
 
 enum { CHOICES = 5 /* clusters that are shown unasked */ };
 

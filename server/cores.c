@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 
 enum { FEWEST_THREADS = 2, MOST_THREADS = 8, MOST_CORES = 8192 };
 

@@ -10,7 +10,7 @@
 
 #include "base/logger.h"
 #include "base/thread.h"
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 #include "server/archive_list.h"
 #include "server/certificates.h"
 #include "server/notify.h"

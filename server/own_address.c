@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "rpc/lookup.h"
+#include "rpc/net/lookup.h"
 #include "server/notify.h"
 #include "server/server.h"
 

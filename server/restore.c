@@ -13,7 +13,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/owner.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "record/config.h"
 #include "server/archive_list.h"
 #include "server/objects/location.h"

@@ -3,6 +3,7 @@
 
 - A file includes only the folders that the table in docs/internals/architecture.md permits.
 - A private header is included only below its folder.
+- No folder has more than MAX_FILES files.
 - The files of client/lib form no circle, by includes or by using each other's functions.
 - Each part of the core's state is written by one file. This is a search in the text: it finds
   assignments, memcpy and its relatives, and mutable pointers, but no writes inside a callee.
@@ -19,6 +20,7 @@ PRIVATE = [(r"src/core/(?!core\.h|common/ages\.h)", "src/core/"),
            (r"src/wal/wal_impl\.h", "src/wal/"),
            (r"src/raft/raft_impl\.h", "src/raft/"),
            (r"src/rpc/\w+_impl\.h", "src/rpc/")]
+MAX_FILES = 38
 SHARED_FIELDS = {"c->publish"}
 FIELD = r"\b((?:c|p|log)->\w+)[\w.]*"
 WRITES = [rf"{FIELD} *(?:(?:[-+*/%|&^]|<<|>>)?=(?!=)|\+\+|--)",
@@ -37,7 +39,7 @@ def read_table(root):
     allowed = {}
     row = r"^\| \[?`((?:src|server|client)[\w/]*)`[^|]*\|[^|]*\|([^|]*)\|$"
     for folder, uses in re.findall(row, (root / TABLE).read_text(), re.M):
-        allowed[folder] = {folder, "src/base"}
+        allowed[folder] = {folder, "src/base", "src/base/parsers"}
         for name in re.findall(r"`([\w/]+)`", uses):
             if name not in allowed:
                 sys.exit(f"{TABLE}: {folder} uses {name}, which is no row above it")
@@ -68,6 +70,13 @@ def check_includes(root):
             for pattern, owner in PRIVATE:
                 if re.match(pattern, str(header)) and not str(path).startswith(owner):
                     yield f"{path}: includes {name}, which is private to {owner}"
+
+
+def check_sizes(root: Path) -> Iterator[str]:
+    sizes = collections.Counter(path.parent for path, _ in sources(root, "src", "server", "client"))
+    for folder, n in sizes.items():
+        if n > MAX_FILES:
+            yield f"{folder} has {n} C files and headers, limit {MAX_FILES}: divide it"
 
 
 def check_circles(root: Path, folder: str) -> Iterator[str]:
@@ -111,7 +120,8 @@ def check_writers(root):
 
 def main():
     root = Path(__file__).resolve().parent.parent
-    problems = [*check_includes(root), *check_circles(root, "client/lib"), *check_writers(root)]
+    problems = [*check_includes(root), *check_sizes(root), *check_circles(root, "client/lib"),
+                *check_writers(root)]
     for problem in problems:
         print(problem)
     return 1 if problems else 0

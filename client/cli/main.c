@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/commands.h"
 #include "client/cli/common/table.h"

@@ -12,12 +12,12 @@
 #include "client/lib/calls/handle.h"
 #include "client/lib/jobs/jobs.h"
 #include "client/lib/calls/probe.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 #include "wire/consumer.h"
 #include "wire/read.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "wire/unary.h"
-#include "wire/verify.h"
+#include "wire/admin/verify.h"
 
 static const struct buffer no_fields;
 

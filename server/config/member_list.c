@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/error.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 
 static replog_status copy_address(struct config_member *member, const char *text, size_t size_bytes,
                                   replog_error *err) {

@@ -9,11 +9,11 @@
 #include <strings.h>
 #include <sys/resource.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/check.h"
 #include "base/error.h"
-#include "base/long_options.h"
-#include "base/number.h"
+#include "base/parsers/long_options.h"
+#include "base/parsers/number.h"
 #include "base/visible.h"
 #include "server/config/ini_file.h"
 #include "server/config/path_value.h"

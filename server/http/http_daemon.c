@@ -13,7 +13,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "rpc/lookup.h"
+#include "rpc/net/lookup.h"
 #include "rpc/tls.h"
 #include "server/http/http.h"
 #include "server/status/status_cache.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/json.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/peer/inspect.h"

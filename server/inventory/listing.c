@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/json.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 #include "server/inventory/inventory.h"
 
 enum { BY_ID, BY_NAME, BY_LAG, N_COMMON };

@@ -3,7 +3,7 @@
 #ifndef SERVER_KAFKA_PORT_H
 #define SERVER_KAFKA_PORT_H
 
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 #include "server/call/state.h"
 #include "server/kafka/connections/api_stats.h"
 

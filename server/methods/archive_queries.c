@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "archive/lacking.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "replica/peer/inspect.h"
 #include "server/call/unary.h"
 

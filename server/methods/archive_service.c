@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "replica/archive/archiver.h"
 #include "replica/archive/witnesses.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "server/call/calls.h"
 #include "server/call/forward.h"
 #include "server/methods/archive_queries.h"

@@ -14,7 +14,7 @@
 #include "server/call/calls.h"
 #include "server/call/needs.h"
 #include "server/methods/services.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 
 /* HOLD_LAG_MS: time that a client has for storing what was sent, before the log may drop it. After
  * a broken connection it continues where its file ends. */

@@ -7,7 +7,7 @@
 #include "server/methods/services.h"
 #include "server/call/scope.h"
 #include "server/call/unary.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 #include "wire/consumer.h"
 #include "wire/unary.h"
 

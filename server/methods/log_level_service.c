@@ -1,7 +1,7 @@
 /* The method SetLogLevel, for operators who cannot send SIGHUP, as in the container image. */
 #include "server/call/calls.h"
 #include "server/methods/services.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 
 static void on_request(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct server *s = rpc_call_user(call);

@@ -5,7 +5,7 @@
 #include "record/levels.h"
 #include "server/call/unary.h"
 #include "server/methods/services.h"
-#include "wire/upgrade.h"
+#include "wire/admin/upgrade.h"
 
 _Static_assert((int)LEVEL_TEST <= (int)UPGRADE_MAX_FEATURES, "room for all levels");
 

@@ -3,7 +3,7 @@
 #include <jansson.h>
 
 #include "base/error.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "server/objects/s3_xml.h"
 
 static replog_status set(char *field, size_t size_bytes, const char *name, const char *value,

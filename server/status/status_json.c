@@ -8,7 +8,7 @@
 #include "server/status/health.h"
 #include "server/status/status.h"
 #include "server/status/group_figures.h"
-#include "wire/status_json.h"
+#include "wire/admin/status_json.h"
 
 enum { MAX_SHARED_CONSUMERS = 32, MAX_EVENTS = 60 };
 

@@ -4,7 +4,7 @@
 
 #include "record/config.h"
 #include "state/tables/topic_faults.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "record/listeners.h"
 
 struct survey {

@@ -8,7 +8,7 @@
 #include "archive/layout.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "record/block_parts.h"
 #include "record/log_record.h"
 

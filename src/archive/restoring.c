@@ -8,7 +8,7 @@
 #include "archive/layout.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 
 enum { PATIENCE_S = 600, PAUSE_S = 3 };
 

@@ -33,7 +33,7 @@
 #include "store/store.h"
 #include "record/block.h"
 #include "record/types.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 enum backup_type {
     BACKUP_BLOCK = 0, /* a block of the log, which has no such header */

@@ -1,6 +1,6 @@
 #include "record/job_letters.h"
 
-#include "base/number.h"
+#include "base/parsers/number.h"
 
 void job_letters_encode(const struct job_letters *l, struct buffer *out) {
     buffer_u64(out, l->n_moved);

@@ -4,7 +4,7 @@
 #ifndef RECORD_LISTENERS_H
 #define RECORD_LISTENERS_H
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 
 enum {
     LISTENERS_MAX = 4,

@@ -7,7 +7,7 @@
 
 #include "replica/replica.h"
 #include "state/entries/continuity.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 enum { BACKUP_STEP_BYTES = 256 << 10 };
 

@@ -9,7 +9,7 @@
 #define REPLICA_READ_SOURCE_H
 
 #include "kafka/batches/inflate.h"
-#include "replica/cold_cache.h"
+#include "replica/cold/cold_cache.h"
 #include "replica/replica.h"
 #include "state/entries/txn_store.h"
 

@@ -7,7 +7,7 @@
 #include "base/logger.h"
 #include "rpc/intake.h"
 #include "wal/repair.h"
-#include "wire/repair.h"
+#include "wire/peers/repair.h"
 
 enum {
     LOOK_MS = 20,         /* interval between two looks at work that does not wake this one */

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/workers/age_file.h"
-#include "replica/cold_cache.h"
+#include "replica/cold/cold_cache.h"
 #include "replica/damage.h"
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"

@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "state/entries/continuity.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 enum {
     KEEP_MS = 10000,       /* a snapshot is dropped when nobody has used it for so long */

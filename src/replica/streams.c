@@ -6,7 +6,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "rpc/call_cause.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 
 enum {
     BACKOFF_FIRST_MS = 50,

@@ -5,7 +5,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "rpc/call_cause.h"
-#include "rpc/grpc_text.h"
+#include "rpc/net/grpc_text.h"
 #include "rpc/rpc_impl.h"
 
 /* ---- Creation and end */

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "rpc/grpc_text.h"
+#include "rpc/net/grpc_text.h"
 #include "rpc/rpc_impl.h"
 #include "rpc/tls_impl.h"
 

@@ -8,7 +8,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/logger.h"
-#include "rpc/buffers.h"
+#include "rpc/net/buffers.h"
 #include "rpc/rpc_impl.h"
 #include "rpc/tls_impl.h"
 

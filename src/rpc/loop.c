@@ -5,7 +5,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
-#include "rpc/fork.h"
+#include "rpc/net/fork.h"
 #include "rpc/rpc_impl.h"
 
 /* The timers are a wheel: a connection is listed in the slot of the millisecond at which it is due.

@@ -32,7 +32,7 @@
 #include "rpc/routes.h"
 #include "rpc/rpc.h"
 #include "rpc/send_queue.h"
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 
 enum {
     METADATA_MAX = 8, /* limit of stored headers of one call */

@@ -2,7 +2,7 @@
 #include <string.h>
 
 #include "base/check.h"
-#include "rpc/buffers.h"
+#include "rpc/net/buffers.h"
 #include "rpc/send_queue.h"
 
 enum {

@@ -11,7 +11,7 @@
 #define RPC_SEND_QUEUE_H
 
 #include "rpc/rpc.h"
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 
 enum { MESSAGE_PREFIX_BYTES = 5, SEND_BUFFER_BYTES = 256 * 1024 };
 

@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/logger.h"
-#include "rpc/grpc_text.h"
+#include "rpc/net/grpc_text.h"
 #include "rpc/rpc_impl.h"
 
 enum {

@@ -14,7 +14,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "base/thread.h"
-#include "rpc/fork.h"
+#include "rpc/net/fork.h"
 #include "rpc/tls_impl.h"
 
 enum {

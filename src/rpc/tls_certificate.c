@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/clock.h"
 #include "base/logger.h"
 #include "rpc/tls_impl.h"

@@ -7,7 +7,7 @@
 
 #include "rpc/rpc.h"
 #include "rpc/tls.h"
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 
 /* Streams use OpenSSL between these calls, and never wait for another thread there. Returns false
  * if the process is ending: OpenSSL may have freed its memory, if the application has used it

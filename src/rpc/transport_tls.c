@@ -12,10 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/error.h"
 #include "base/logger.h"
-#include "rpc/buffers.h"
+#include "rpc/net/buffers.h"
 #include "rpc/tls_impl.h"
 
 enum {

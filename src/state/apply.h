@@ -5,7 +5,7 @@
 #ifndef STATE_APPLY_H
 #define STATE_APPLY_H
 
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "state/tables/log_table.h"
 #include "state/tables/session.h"
 #include "state/tables/window.h"

@@ -7,7 +7,7 @@
 #include "client/lib/calls/endpoints.h"
 #include "client/lib/appends/lane.h"
 #include "fuzz.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "wire/unary.h"
 
 enum { MAX_CALLS = 24, MAX_APPENDS = 64, WINDOW = 16 };

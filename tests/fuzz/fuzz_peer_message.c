@@ -5,7 +5,7 @@
 #include "fuzz.h"
 #include "peer.fields.h"
 #include "peer.pb-c.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 
 static struct buffer encode(const struct peer_msg *m) {
     struct buffer out = {0};

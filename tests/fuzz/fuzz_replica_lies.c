@@ -8,7 +8,7 @@
  * appends. */
 #include "fuzz.h"
 #include "replica_liar.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 
 enum { MAX_OPS = 24, MAX_WIRE_BYTES = 4096 };
 #define PLAUSIBLE_VALUE "may be" /* value in blocks that a leader could have sent */

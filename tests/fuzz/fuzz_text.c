@@ -2,12 +2,12 @@
  * timeouts and percent-encoded messages, the location of an archive, and the replies of S3.
  * Each parser gets the whole input. */
 #include "archive/folders.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "fuzz.h"
 #include "client/lib/calls/endpoints.h"
-#include "rpc/grpc_text.h"
+#include "rpc/net/grpc_text.h"
 #include "rpc/rpc.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 #include "server/config/options.h"
 #include "server/objects/location.h"
 #include "server/objects/s3_xml.h"

@@ -4,7 +4,7 @@
 #ifndef TESTS_SIM_ONE_MEMBER_H
 #define TESTS_SIM_ONE_MEMBER_H
 
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 #include "server/server.h"
 
 /* Starts the member, and returns when it leads. With `trims`, it keeps only the newest MiB of its

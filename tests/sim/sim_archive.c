@@ -12,7 +12,7 @@
 #include "sim_watch_impl.h"
 #include "state/entries/archived.h"
 #include "state/entries/history.h"
-#include "wire/archive.h"
+#include "wire/admin/archive.h"
 
 enum {
     LOOK_US = 100000,

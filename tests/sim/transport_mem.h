@@ -1,4 +1,4 @@
-/* transport_mem.h: rpc/transport.h in memory. The program is the peer of each stream, and decides
+/* transport_mem.h: rpc/net/transport.h in memory. The program is the peer of each stream, and decides
  * when `ready` is called. Deterministic, for programs with one thread. Link transport_mem.c before
  * the product: it defines transport_tcp, and nng is not needed. */
 #ifndef TESTS_SIM_TRANSPORT_MEM_H
@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 
 /* Calls one `ready` that is due. Returns false if there is none. */
 bool transport_mem_turn(void);

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "malloc_fail.h"
-#include "rpc/buffers.h"
+#include "rpc/net/buffers.h"
 
 void *__real_malloc(size_t size);
 void *__real_calloc(size_t n, size_t size);

@@ -28,7 +28,7 @@
 #include "replog.fields.h"
 #include "wal/wal.h"
 #include "wire/append.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "wire/read.h"
 #include "wire/unary.h"
 

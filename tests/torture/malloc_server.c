@@ -17,7 +17,7 @@
 #include "wire/append.h"
 #include "wire/get_many.h"
 #include "wire/read.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "wire/unary.h"
 #include "wire/work.h"
 

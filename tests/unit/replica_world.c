@@ -7,7 +7,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "replica/inside.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "sim_net.h"
 #include "sim_oracle_jobs.h"
 #include "sim_rpc.h"

@@ -12,7 +12,7 @@
 #include "state/searches/trim_points.h"
 #include "store_mem.h"
 #include "wal_world.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 struct stage {
     struct world *w;

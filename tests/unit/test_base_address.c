@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 
 static void host_and_port_are_split(void **state) {
     (void)state;

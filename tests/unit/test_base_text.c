@@ -8,8 +8,8 @@
 
 #include <cmocka.h>
 
-#include "base/number.h"
-#include "base/time_text.h"
+#include "base/parsers/number.h"
+#include "base/parsers/time_text.h"
 #include "base/visible.h"
 
 #define TEN_US  UINT64_C(1798279200000000) /* 2026-12-26T10:00:00Z */

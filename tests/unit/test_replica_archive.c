@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/hash.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "replica/job_reader.h"
 #include "replica_world.h"
 #include "sim_objects.h"

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 #include <stdlib.h>
 
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "replica_world.h"
 #include "sim_objects.h"
 

@@ -8,7 +8,7 @@
 
 #include "replica_liar.h"
 #include "sim_rpc.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 
 /* A leader, a lying follower, and a follower that receives the lies. All have the same log. */
 struct stage {

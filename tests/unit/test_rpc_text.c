@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "replog.pb-c.h"
-#include "rpc/grpc_text.h"
+#include "rpc/net/grpc_text.h"
 #include "rpc/rpc.h"
 
 static void test_random_messages(void **state) {

@@ -3,13 +3,13 @@
 #include <errno.h>
 
 #include "replog.pb-c.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 #include "wire/consumer.h"
 #include "wire/message.h"
-#include "wire/repair.h"
-#include "wire/seed.h"
-#include "wire/status.h"
-#include "wire/verify.h"
+#include "wire/peers/repair.h"
+#include "wire/peers/seed.h"
+#include "wire/admin/status.h"
+#include "wire/admin/verify.h"
 #include "wire_reference.h"
 
 #define BYTES(literal) (const uint8_t *)(literal), sizeof(literal) - 1

@@ -1,7 +1,7 @@
 /* Tests PeerMessage: round trips, compatibility with protobuf-c in both directions, hostile
  * bytes. */
 #include "peer.pb-c.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "wire_reference.h"
 
 static replog_error err;

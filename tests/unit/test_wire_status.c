@@ -4,7 +4,7 @@
 
 #include "peer.pb-c.h"
 #include "replog.pb-c.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "wire_reference.h"
 
 static struct status_reply example_status(void) {

@@ -5,7 +5,7 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/screen.h"
 #include "client/cli/common/table.h"
-#include "wire/status_json.h"
+#include "wire/admin/status_json.h"
 
 const char help_checkpoint[] =
     "usage: replog checkpoint\n"

@@ -6,7 +6,7 @@
 #include "base/json.h"
 #include "client/cli/common/direct.h"
 #include "replog.pb-c.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 
 const char help_log_level[] =
     "usage: replog log-level LEVEL [--seconds N]\n"

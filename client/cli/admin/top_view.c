@@ -6,8 +6,8 @@
 
 #include "base/json.h"
 #include "client/cli/common/cli.h"
-#include "wire/status.h"
-#include "wire/status_json.h"
+#include "wire/admin/status.h"
+#include "wire/admin/status_json.h"
 
 #define UNKNOWN UINT64_MAX
 

@@ -10,7 +10,7 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 #include "replog/client.h"
 
 enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };
@@ -87,7 +87,7 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
 const char *const *cli_released_options(const char *command);
 /* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
-/* Does the same for a size or a duration (base/number.h). */
+/* Does the same for a size or a duration (base/parsers/number.h). */
 bool cli_quantity(const char *name, const char *text, enum quantity_unit unit, uint64_t low,
                   uint64_t high, uint64_t *value);
 /* Warns if a size or duration has no unit, and is less than `plausible`. */
@@ -99,7 +99,7 @@ bool cli_log_name(const char *what, const char *name);
 /* Sets cli->log for --log. Returns false after an error message if the name is invalid, or the
  * command takes none. */
 bool cli_set_log(struct cli *cli, const char *name);
-/* Parses a time (base/time_text.h), and warns of assumptions. Returns false after an error
+/* Parses a time (base/parsers/time_text.h), and warns of assumptions. Returns false after an error
  * message. */
 bool cli_time(const char *name, const char *text, uint64_t *time_us);
 /* Does the same for a command that changes something. It rejects a number such as 4711, which would

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"

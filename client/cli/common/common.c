@@ -9,11 +9,11 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/clock.h"
 #include "base/json.h"
-#include "base/long_options.h"
-#include "base/time_text.h"
+#include "base/parsers/long_options.h"
+#include "base/parsers/time_text.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/partition.h"
 #include "client/cli/common/table.h"

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "rpc/tls.h"
 
 enum { DEFAULT_TIMEOUT_MS = 10000 };

@@ -1,5 +1,5 @@
 /* The options that each release has added to each command. They decide what an abbreviation means
- * (base/long_options.h). A new option needs no entry until it is released. */
+ * (base/parsers/long_options.h). A new option needs no entry until it is released. */
 #include <string.h>
 
 #include "client/cli/common/cli.h"

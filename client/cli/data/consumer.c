@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/json.h"
-#include "base/number.h"
+#include "base/parsers/number.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"

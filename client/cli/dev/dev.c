@@ -23,7 +23,7 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/verbs.h"
 #include "client/cli/dev/dev_control.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 
 const char help_dev[] =
     "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE] [--kafka-port PORT]\n"

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "backup/format.h"
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"

@@ -7,7 +7,7 @@
 #include "base/thread.h"
 #include "client/cli/common/cli.h"
 #include "rpc/intake.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 
 enum {
     LOOK_MS = 200,    /* interval between two checks for a signal */

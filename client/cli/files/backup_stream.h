@@ -7,7 +7,7 @@
 #include <stdint.h>
 
 #include "rpc/rpc.h"
-#include "wire/admin.h"
+#include "wire/admin/admin.h"
 
 struct backup_stream;
 

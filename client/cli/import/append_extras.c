@@ -3,7 +3,7 @@
 #include <ctype.h>
 
 #include "base/clock.h"
-#include "base/time_text.h"
+#include "base/parsers/time_text.h"
 #include "base/visible.h"
 
 /* Returns true for REPLOG_OK. Otherwise prints the error. */

@@ -5,8 +5,8 @@
 #include <strings.h>
 
 #include "base/error.h"
-#include "base/number.h"
-#include "base/time_text.h"
+#include "base/parsers/number.h"
+#include "base/parsers/time_text.h"
 #include "client/cli/import/append_names.h"
 #include "client/cli/import/append_values.h"
 #include "record/control_record.h"

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/error.h"
 
 enum { LABEL_BYTES = 63, ITEM_BYTES = CERTIFICATE_HOST_BYTES + sizeof "[]:65535" };

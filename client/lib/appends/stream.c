@@ -31,7 +31,7 @@
 #include "client/lib/calls/identity.h"
 #include "client/lib/appends/lane.h"
 #include "wire/consumer.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 #include "wire/unary.h"
 
 /* ---- Replies --------------------------------------------------------------------------------- */

@@ -12,7 +12,7 @@
 #include <stdatomic.h>
 #include <sys/types.h>
 
-#include "base/address.h"
+#include "base/parsers/address.h"
 #include "base/bytes.h"
 #include "base/cause.h"
 #include "base/clock.h"

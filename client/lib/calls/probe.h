@@ -4,8 +4,8 @@
 
 #include "replog/worker.h"
 #include "wire/logs.h"
-#include "wire/status.h"
-#include "wire/upgrade.h"
+#include "wire/admin/status.h"
+#include "wire/admin/upgrade.h"
 
 enum { CLIENT_TIMEOUT_MS = 10000 }; /* the default of timeout_ms */
 

@@ -9,7 +9,7 @@
 #include "kafka/messages.h"
 #include "kafka/groups/txn_record.h"
 #include "rpc/admission.h"
-#include "rpc/transport.h"
+#include "rpc/net/transport.h"
 #include "server/call/access.h"
 #include "server/kafka/connections/api_stats.h"
 #include "server/kafka/connections/budget.h"

@@ -17,7 +17,7 @@
 #include "state/searches/timer_search.h"
 #include "wal/lineage.h"
 #include "wal/wal.h"
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "wire/work.h"
 #include "state/searches/settling.h"
 

@@ -5,7 +5,7 @@
 #ifndef CORE_LOG_TAIL_H
 #define CORE_LOG_TAIL_H
 
-#include "wire/peer.h"
+#include "wire/peers/peer.h"
 #include "wal/wal.h"
 
 struct tail_block {

@@ -4,7 +4,7 @@
 #define REPLICA_ARCHIVE_DUTY_H
 
 #include "replica/archive/witnesses.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 #include "replica/replica.h"
 
 enum { DUTY_IDLE_MS = 100 };

@@ -5,7 +5,7 @@
 #define REPLICA_PEER_HASH_H
 
 #include "replica/peer/transfer.h"
-#include "wire/verify.h"
+#include "wire/admin/verify.h"
 
 /* Computes the hash as of the CHECKPOINT record at `seq`, in steps on a read worker. */
 struct snapshot_hash;

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "archive/trial.h"
-#include "replica/archive_link.h"
+#include "replica/cold/archive_link.h"
 
 /* ---- This member's report */
 

@@ -5,7 +5,7 @@
 #define REPLICA_PEER_INSPECT_H
 
 #include "replica/replica.h"
-#include "wire/status.h"
+#include "wire/admin/status.h"
 
 /* The problem of a member without disk space. Older versions report it in no other way. */
 #define INSPECT_DISK_FULL "its disk is full, or nearly full"

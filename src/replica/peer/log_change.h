@@ -3,7 +3,7 @@
 #define REPLICA_PEER_LOG_CHANGE_H
 
 #include "replica/replica.h"
-#include "wire/log_change.h"
+#include "wire/peers/log_change.h"
 
 /* The owner sets `what` and `done`, and leaves the rest zero. It must exist until `done`. */
 struct log_changing {

@@ -4,7 +4,7 @@
 
 #include "base/error.h"
 #include "replica/peer/transfer.h"
-#include "wire/repair.h"
+#include "wire/peers/repair.h"
 
 enum { MESSAGE_BYTES = 256 << 10 };
 

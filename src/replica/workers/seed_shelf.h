@@ -5,7 +5,7 @@
 
 #include "rpc/rpc.h"
 #include "state/entries/continuity.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 /* More messages than flow control lets a receiver lack. */
 enum { SEED_SUMS = 256 };

@@ -9,7 +9,7 @@
 #include "base/thread.h"
 #include "rpc/intake.h"
 #include "state/entries/continuity.h"
-#include "wire/seed.h"
+#include "wire/peers/seed.h"
 
 struct seed_target {
     struct wal *wal;

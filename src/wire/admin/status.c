@@ -1,0 +1,269 @@
+#include "wire/admin/status.h"
+
+#include "peer.pb-c.h"
+#include "wire/message.h"
+#include "wire/unary.h"
+
+/* The numbers (N) and texts (T) that have the same name in a message and in its struct. */
+/* clang-format off */
+#define FIGURES(N, T) N(disk_free_bytes) N(disk_total_bytes) N(certificate_expires_s) \
+    N(appended_bytes) T(version) T(disk)
+#define HEALTH(N, T) N(available) N(can_lose) T(state) T(level) T(sentence) T(advice)
+#define WAITING(N, T) N(id) N(incarnation) T(address)
+#define MEMBER(N, T) N(id) N(online) N(match_seq) N(commit_seq) N(applied_seq) N(checkpoint_seq) \
+    N(lag_bytes) N(chain_seq) N(chain) N(incarnation) N(first_seq) N(seeded_bytes) \
+    N(seeding_bytes) T(address) T(role) T(state) T(problem) T(member_address)
+#define CLUSTER(N, T) N(leader) N(term) N(first_seq) N(commit_seq) N(last_seq) N(safe_seq) \
+    N(drop_upto) N(cluster_id) N(config_seq)
+#define VIEW(N, T) N(id) N(match_seq) N(checkpoint_seq) N(applied_seq) N(lag_bytes) \
+    N(incarnation) N(silence_ms)
+#define EVENT(N, T) N(time_us) T(text)
+#define REPORT(N, T) N(id) N(term) N(leader) N(first_seq) N(last_seq) N(durable_seq) \
+    N(commit_seq) N(applied_seq) N(checkpoint_seq) N(chain_seq) N(chain) N(log_bytes) N(safe_seq) \
+    N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
+    N(priority) N(default_first_seq) T(state) T(problem) T(client_address) N(archive_marker) \
+    T(archive_error) N(adopted_seq) N(cannot_open_kafka)
+#define ARCHIVE(X) X(condition) X(lag_ms) X(first_time_us) X(archived_bytes) X(local_bytes)
+/* clang-format on */
+
+/* PUT copies such fields from the struct `from` to the message `to`, which then points into the
+ * struct. TAKE copies them from the message `from` to the struct `to`. */
+#define COPY_NUMBER(name) to->name = from->name;
+#define PUT_TEXT(name)    to->name = (char *)from->name;
+#define TAKE_TEXT(name)   MESSAGE_TEXT(to->name, from->name);
+#define PUT(FIELDS)       FIELDS(COPY_NUMBER, PUT_TEXT)
+#define TAKE(FIELDS)      FIELDS(COPY_NUMBER, TAKE_TEXT)
+/* The same for a list of numbers. */
+#define PUT_LIST(name, n) (to->name = (uint64_t *)from->name, to->n_##name = from->n)
+#define TAKE_LIST(name, n)                                                                         \
+    (to->n = take_numbers(to->name, from->name, MESSAGE_FIT(to->name, from->n_##name)))
+
+enum {
+    MAX_MEMBERS = STATUS_MAX_MEMBERS,
+    MAX_WAITING = sizeof((replog_cluster_status *)0)->waiting / sizeof(replog_waiting)
+};
+
+_Static_assert(sizeof((struct member_report *)0)->waiting == MAX_WAITING * sizeof(replog_waiting),
+               "both lists have the same length");
+
+static uint32_t take_numbers(uint64_t *to, const uint64_t *from, uint32_t n) {
+    for (uint32_t i = 0; i < n; i++) to[i] = from[i];
+    return n;
+}
+
+/* ---- MemberFigures and ClusterHealth. An older version sends neither. */
+
+static Replog__V1__MemberFigures *put_figures(Replog__V1__MemberFigures *to,
+                                              const replog_member_figures *from) {
+    replog__v1__member_figures__init(to);
+    PUT(FIGURES);
+    PUT_LIST(append_buckets, n_append_buckets);
+    PUT_LIST(sync_buckets, n_sync_buckets);
+    return from->version[0] ? to : NULL;
+}
+
+static void take_figures(replog_member_figures *to, const Replog__V1__MemberFigures *from) {
+    if (!from) return;
+    TAKE(FIGURES);
+    TAKE_LIST(append_buckets, n_append_buckets);
+    TAKE_LIST(sync_buckets, n_sync_buckets);
+}
+
+static Replog__V1__ClusterHealth *put_health(Replog__V1__ClusterHealth *to,
+                                             const replog_cluster_health *from) {
+    replog__v1__cluster_health__init(to);
+    PUT(HEALTH);
+    return from->state[0] ? to : NULL;
+}
+
+static void take_health(replog_cluster_health *to, const Replog__V1__ClusterHealth *from) {
+    if (!from) return;
+    TAKE(HEALTH);
+}
+
+/* ---- StatusReply */
+
+static void put_cluster(Replog__V1__StatusReply *to, const replog_cluster_status *from) {
+    PUT(CLUSTER);
+    PUT_LIST(latency_bounds_us, n_latency_bounds);
+    to->n_members = from->n_members;
+    to->n_held_by = from->n_held_by;
+    to->n_waiting = from->n_waiting;
+}
+
+void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
+    const replog_cluster_status *c = &reply->cluster;
+    Replog__V1__MemberStatus members[MAX_MEMBERS], *member_list[MAX_MEMBERS];
+    Replog__V1__MemberFigures figures[MAX_MEMBERS];
+    Replog__V1__Member waiting[MAX_WAITING], *waiting_list[MAX_WAITING];
+    Replog__V1__ClusterHealth health;
+    struct holder_list holders;
+    for (uint32_t i = 0; i < c->n_members; i++) {
+        const replog_member_status *from = &c->members[i];
+        Replog__V1__MemberStatus *to = member_list[i] = &members[i];
+        replog__v1__member_status__init(to);
+        PUT(MEMBER);
+        to->figures = put_figures(&figures[i], &from->figures);
+        to->round_trip_us = reply->places[i].round_trip_us;
+        to->priority = reply->places[i].priority;
+        to->rack = (char *)reply->places[i].site.rack;
+        to->spreads_reads = reply->places[i].site.spreads_reads;
+    }
+    for (uint32_t i = 0; i < c->n_waiting; i++) {
+        const replog_waiting *from = &c->waiting[i];
+        Replog__V1__Member *to = waiting_list[i] = &waiting[i];
+        replog__v1__member__init(to);
+        PUT(WAITING);
+    }
+    Replog__V1__StatusReply m =
+        MESSAGE(status_reply, .answered_by = reply->answered_by, .members = member_list,
+                .waiting = waiting_list, .health = put_health(&health, &c->health));
+    m.held_by = holders_to_messages(&holders, c->held_by, c->n_held_by);
+    m.feature_level = reply->feature_level;
+    m.packs = reply->packs;
+    put_cluster(&m, c);
+    message_pack(out, &m.base);
+}
+
+static void take_member(replog_member_status *to, const Replog__V1__MemberStatus *from) {
+    TAKE(MEMBER);
+    take_figures(&to->figures, from->figures);
+}
+
+static void take_waiting(replog_waiting *to, const Replog__V1__Member *from) {
+    TAKE(WAITING);
+}
+
+bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply) {
+    struct unpacked u = {0};
+    const Replog__V1__StatusReply *from = MESSAGE_UNPACK(&u, status_reply, bytes, size_bytes);
+    replog_cluster_status *to = &reply->cluster;
+    memset(reply, 0, sizeof *reply);
+    reply->answered_by = from->answered_by;
+    reply->feature_level = from->feature_level;
+    reply->packs = from->packs;
+    TAKE(CLUSTER);
+    to->n_latency_bounds =
+        take_numbers(to->latency_bounds_us, from->latency_bounds_us,
+                     message_min(STATUS_MAX_BUCKETS - 1, from->n_latency_bounds_us));
+    to->n_members = MESSAGE_FIT(to->members, from->n_members);
+    for (uint32_t i = 0; i < to->n_members; i++) {
+        const Replog__V1__MemberStatus *m = from->members[i];
+        take_member(&to->members[i], m);
+        reply->places[i] = (struct member_place){
+            m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}};
+        MESSAGE_TEXT(reply->places[i].site.rack, m->rack);
+    }
+    to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
+    for (uint32_t i = 0; i < to->n_waiting; i++) take_waiting(&to->waiting[i], from->waiting[i]);
+    to->n_held_by = holders_from_messages(to->held_by, from->held_by, from->n_held_by);
+    take_health(&to->health, from->health);
+    return message_finish(&u);
+}
+
+/* ---- Inspect */
+
+void inspect_encode_request(struct buffer *out, struct inspect_request request) {
+    MESSAGE_PACK(out, inspect_request, .chain_seq = request.chain_seq,
+                 .events = request.with_events, .archive_marker = request.archive_marker,
+                 .sample_id = request.sample.object.id, .sample_hash = request.sample.object.hash,
+                 .sample_is_probe = request.sample.is_probe, .sample_offset = request.sample.offset,
+                 .sample_value = request.sample.value);
+}
+
+bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
+                            struct inspect_request *request) {
+    struct unpacked u = {0};
+    const Replog__V1__InspectRequest *m = MESSAGE_UNPACK(&u, inspect_request, bytes, size_bytes);
+    const struct archive_sample sample = {
+        m->sample_is_probe, {m->sample_id, m->sample_hash}, m->sample_offset, m->sample_value};
+    *request = (struct inspect_request){m->chain_seq, m->events, m->archive_marker, sample};
+    return message_finish(&u);
+}
+
+static void put_report(Replog__V1__InspectReply *to, const struct member_report *from) {
+    PUT(REPORT);
+#define PUT_ARCHIVE(name) to->archive_##name = from->archive.name;
+    ARCHIVE(PUT_ARCHIVE)
+    PUT_LIST(held_by, n_held_by);
+    PUT_LIST(reached, n_reached);
+    PUT_LIST(round_trips_us, n_reached);
+    to->seeding = from->is_seeding;
+    to->lagging = from->is_lagging;
+    to->n_members = from->n_views;
+    to->n_waiting = from->n_waiting;
+    to->n_events = from->n_events;
+}
+
+void inspect_encode_reply(struct buffer *out, const struct member_report *report) {
+    Replog__V1__MemberView views[RAFT_MAX_MEMBERS], *view_list[RAFT_MAX_MEMBERS];
+    Replog__V1__WaitingDirectory waiting[MAX_WAITING], *waiting_list[MAX_WAITING];
+    Replog__V1__RecentEvent events[LOG_MAX_RECENT], *event_list[LOG_MAX_RECENT];
+    for (uint32_t i = 0; i < report->n_views; i++) {
+        const struct member_view *from = &report->views[i];
+        Replog__V1__MemberView *to = view_list[i] = &views[i];
+        replog__v1__member_view__init(to);
+        PUT(VIEW);
+        to->offline = from->is_offline;
+    }
+    for (uint32_t i = 0; i < report->n_waiting; i++) {
+        const replog_waiting *from = &report->waiting[i];
+        Replog__V1__WaitingDirectory *to = waiting_list[i] = &waiting[i];
+        replog__v1__waiting_directory__init(to);
+        PUT(WAITING);
+    }
+    for (uint32_t i = 0; i < report->n_events; i++) {
+        const struct log_recent *from = &report->events[i];
+        Replog__V1__RecentEvent *to = event_list[i] = &events[i];
+        replog__v1__recent_event__init(to);
+        PUT(EVENT);
+        to->level = from->level;
+    }
+    Replog__V1__MemberFigures figures;
+    struct buffer packed = {0}; /* peer.proto does not know the type of the figures */
+    if (put_figures(&figures, &report->figures)) message_pack(&packed, &figures.base);
+    Replog__V1__InspectReply m =
+        MESSAGE(inspect_reply, .members = view_list, .waiting = waiting_list, .events = event_list,
+                .figures = {packed.size_bytes, packed.data});
+    put_report(&m, report);
+    message_pack(out, &m.base);
+    if (packed.failed) out->failed = true;
+    buffer_free(&packed);
+}
+
+static void take_view(struct member_view *to, const Replog__V1__MemberView *from) {
+    TAKE(VIEW);
+    to->is_offline = from->offline;
+}
+
+static void take_directory(replog_waiting *to, const Replog__V1__WaitingDirectory *from) {
+    TAKE(WAITING);
+}
+
+static void take_event(struct log_recent *to, const Replog__V1__RecentEvent *from) {
+    TAKE(EVENT);
+    to->level = from->level < LOG_ERROR ? (enum log_level)from->level : LOG_ERROR;
+}
+
+bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member_report *report) {
+    struct unpacked u = {0}, figures = {0};
+    const Replog__V1__InspectReply *from = MESSAGE_UNPACK(&u, inspect_reply, bytes, size_bytes);
+    struct member_report *to = report;
+    *to = (struct member_report){.is_seeding = from->seeding, .is_lagging = from->lagging};
+    TAKE(REPORT);
+#define TAKE_ARCHIVE(name) to->archive.name = from->archive_##name;
+    ARCHIVE(TAKE_ARCHIVE)
+    TAKE_LIST(held_by, n_held_by);
+    TAKE_LIST(round_trips_us, n_reached);
+    TAKE_LIST(reached, n_reached);
+    to->n_views = MESSAGE_FIT(to->views, from->n_members);
+    for (uint32_t i = 0; i < to->n_views; i++) take_view(&to->views[i], from->members[i]);
+    to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
+    for (uint32_t i = 0; i < to->n_waiting; i++) take_directory(&to->waiting[i], from->waiting[i]);
+    to->n_events = MESSAGE_FIT(to->events, from->n_events);
+    for (uint32_t i = 0; i < to->n_events; i++) take_event(&to->events[i], from->events[i]);
+    take_figures(&to->figures,
+                 MESSAGE_UNPACK(&figures, member_figures, from->figures.data, from->figures.len));
+    bool has_valid_figures = message_finish(&figures);
+    return message_finish(&u) && has_valid_figures;
+}

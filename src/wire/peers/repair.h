@@ -1,0 +1,16 @@
+/* repair.h: the messages of Peer.Log (proto/peer.proto).
+ *
+ * Decoders accept any bytes and return false if the message is malformed. */
+#ifndef WIRE_PEERS_REPAIR_H
+#define WIRE_PEERS_REPAIR_H
+
+#include "base/bytes.h"
+
+/* Requests the blocks from the one that begins at from_seq to the one that ends at to_seq. */
+void log_encode_request(struct buffer *out, uint64_t from_seq, uint64_t to_seq);
+bool log_decode_request(const uint8_t *bytes, size_t size_bytes, uint64_t *from_seq,
+                        uint64_t *to_seq);
+void log_encode_reply(struct buffer *out, struct slice blocks);
+bool log_decode_reply(const uint8_t *bytes, size_t size_bytes, struct slice *blocks);
+
+#endif
