@@ -3,8 +3,8 @@
  * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
  *
  * Readers, consumers and jobs get their blocks here, and this file hides those of aborted and open
- * transactions (state/tables/transactions.h). Two kinds of copies are read elsewhere, and are made only
- * of committed records: returned dead letters, and the records that a compaction keeps. */
+ * transactions (state/tables/transactions.h). Two kinds of copies are read elsewhere, and are made
+ * only of committed records: returned dead letters, and the records that a compaction keeps. */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 

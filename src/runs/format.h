@@ -7,9 +7,9 @@
  *   'R' 'l' FILE     the number of runs in that file, as the entry's seq
  *   'r' ID LAST_SEQ  with the seq RUN_ENTRY_SEQ: struct run, in the place of its last block
  *
- * A run has successive blocks of one log. For each block, it has the entry that state/entries/history.h
- * describes: the seq in the key, the seq of the entry, the size of the value (4), and the value. A
- * file has nothing but runs, each padded to whole pages. */
+ * A run has successive blocks of one log. For each block, it has the entry that
+ * state/entries/history.h describes: the seq in the key, the seq of the entry, the size of the
+ * value (4), and the value. A file has nothing but runs, each padded to whole pages. */
 #ifndef RUNS_FORMAT_H
 #define RUNS_FORMAT_H
 

@@ -1,9 +1,9 @@
 /* runs.h: a store that keeps the blocks of named logs in plain files, and all else in another
  * store, its index. Users of store.h see the same entries as without it. README.md has the design.
  *
- * This store relies on the way in which blocks are used (state/entries/history.h): they are put in the
- * order of their log, deleted only from the log's beginning, and scanned forward up to the log's
- * end. */
+ * This store relies on the way in which blocks are used (state/entries/history.h): they are put in
+ * the order of their log, deleted only from the log's beginning, and scanned forward up to the
+ * log's end. */
 #ifndef RUNS_RUNS_H
 #define RUNS_RUNS_H
 

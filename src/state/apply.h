@@ -41,8 +41,8 @@ void apply_on_checkpoint(struct applier *a, void (*fn)(void *user, uint64_t seq)
 /* Calls fn(user, id) after each write that has changed or deleted the log with that id; 0 is the
  * carried part of the default log. */
 void apply_on_log(struct applier *a, void (*fn)(void *user, uint64_t id), void *user);
-/* Calls fn(user, log_id, seq) for each block with keys whose batch is invalid (kafka/batches/inflate.h),
- * before that block is in the store. */
+/* Calls fn(user, log_id, seq) for each block with keys whose batch is invalid
+ * (kafka/batches/inflate.h), before that block is in the store. */
 void apply_on_invalid(struct applier *a, void (*fn)(void *user, uint64_t log_id, uint64_t seq),
                       void *user);
 /* Flushes the store, and sets *checkpoint to the seq up to which it is durable. */

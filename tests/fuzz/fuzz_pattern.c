@@ -1,5 +1,5 @@
-/* Tests the patterns of subscriptions (server/kafka/patterns/automaton.c). The input has the name of
- * a topic, a space, and a pattern. */
+/* Tests the patterns of subscriptions (server/kafka/patterns/automaton.c). The input has the name
+ * of a topic, a space, and a pattern. */
 #include "fuzz.h"
 #include "record/topic_names.h"
 #include "server/kafka/patterns/automaton.h"

@@ -1,6 +1,6 @@
-/* transport_mem.h: rpc/net/transport.h in memory. The program is the peer of each stream, and decides
- * when `ready` is called. Deterministic, for programs with one thread. Link transport_mem.c before
- * the product: it defines transport_tcp, and nng is not needed. */
+/* transport_mem.h: rpc/net/transport.h in memory. The program is the peer of each stream, and
+ * decides when `ready` is called. Deterministic, for programs with one thread. Link transport_mem.c
+ * before the product: it defines transport_tcp, and nng is not needed. */
 #ifndef TESTS_SIM_TRANSPORT_MEM_H
 #define TESTS_SIM_TRANSPORT_MEM_H
 

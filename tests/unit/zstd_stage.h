@@ -1,5 +1,5 @@
-/* zstd_stage.h: compares the decoder of kafka/batches/zstd_frames.h with libzstd, for unit tests and fuzz
- * targets. Header-only. */
+/* zstd_stage.h: compares the decoder of kafka/batches/zstd_frames.h with libzstd, for unit tests
+ * and fuzz targets. Header-only. */
 #ifndef TESTS_UNIT_ZSTD_STAGE_H
 #define TESTS_UNIT_ZSTD_STAGE_H
 

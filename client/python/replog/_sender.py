@@ -1,4 +1,4 @@
-"""Sends the appends of the window exactly once. The rules are those of client/lib/appends/stream.c."""
+"""Sends the appends of the window exactly once, by the rules of client/lib/appends/stream.c."""
 
 import re
 from functools import partial

@@ -2,7 +2,8 @@
  * time in an election. A leader ends them in rounds, one round at a time:
  *
  * 1. It notes the time, the end of its log, the logs with due timers, and the cancellations.
- * 2. Once the store has applied that end, a worker reads the timers (state/searches/timer_search.h).
+ * 2. Once the store has applied that end, a worker reads the timers
+ *    (state/searches/timer_search.h).
  * 3. The leader appends a part for each timer. Applying the part also deletes the timer.
  *
  * The store of step 2 has all earlier rounds, also those of other leaders, so no timer ends twice.

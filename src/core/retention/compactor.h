@@ -1,5 +1,5 @@
-/* compactor.h: the leader's part of compaction (state/compaction/compaction.h), within the rounds of
- * trimmer.c. */
+/* compactor.h: the leader's part of compaction (state/compaction/compaction.h), within the rounds
+ * of trimmer.c. */
 #ifndef CORE_RETENTION_COMPACTOR_H
 #define CORE_RETENTION_COMPACTOR_H
 

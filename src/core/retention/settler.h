@@ -1,4 +1,5 @@
-/* settler.h: appends the SETTLE records of logs with transactions and keys (state/searches/settling.h). */
+/* settler.h: appends the SETTLE records of logs with transactions and keys
+ * (state/searches/settling.h). */
 #ifndef CORE_RETENTION_SETTLER_H
 #define CORE_RETENTION_SETTLER_H
 

@@ -2,13 +2,14 @@
  * named log loses records only in this way. The leader works in rounds, once a second:
  *
  * 1. trimmer_tick chooses logs whose retention, or a client's TRUNCATE, wants records to go
- *    (state/tables/retention.h). Records may go only up to the lowest of the consumers' holds, the scans'
- *    holds, and the checkpoints of the members (checkpoint.c); so the tick also has the stores
- *    flushed.
+ *    (state/tables/retention.h). Records may go only up to the lowest of the consumers' holds, the
+ *    scans' holds, and the checkpoints of the members (checkpoint.c); so the tick also has the
+ *    stores flushed.
  * 2. A read worker finds the block at which each log may begin (state/searches/trim_points.h).
  * 3. trimmer_points_found appends a TRIM record for each log.
- * 4. Every member applies the committed TRIM: to its table of logs (state/tables/log_table.c), and to its
- *    store (state/apply_logs.c). src/runs hides the blocks at once, and frees their space later.
+ * 4. Every member applies the committed TRIM: to its table of logs (state/tables/log_table.c), and
+ *    to its store (state/apply_logs.c). src/runs hides the blocks at once, and frees their space
+ *    later.
  *
  * The log's keys stay. The WAL keeps its copy of the blocks until the default log there is dropped
  * or carried (carry.c).

@@ -1,6 +1,7 @@
-/* invalid_batches.h: the stored batches whose frames are invalid (kafka/batches/inflate.h). The applier,
- * readers and the scrub note them. The store worker then logs their offsets, and derives their keys
- * again (state/compaction/rekeying.h). Nothing is saved: after a restart, the scrub finds them again. */
+/* invalid_batches.h: the stored batches whose frames are invalid (kafka/batches/inflate.h). The
+ * applier, readers and the scrub note them. The store worker then logs their offsets, and derives
+ * their keys again (state/compaction/rekeying.h). Nothing is saved: after a restart, the scrub
+ * finds them again. */
 #ifndef REPLICA_WORKERS_INVALID_BATCHES_H
 #define REPLICA_WORKERS_INVALID_BATCHES_H
 
