@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "sim_features.h"
 #include "sim_node.h"
 #include "sim_priority.h"
 #include "sim_versions.h"
@@ -88,25 +89,28 @@ static void draw_sessions(struct sim *sim) {
     sim->core_options.session_use_ms = (uint32_t)rng_between(&rng, 20, 400);
 }
 
-/* Returns true if the run uses named logs, shared consumers and extras together. */
-static bool has_all(const struct sim *sim) {
-    return sim->options.seed % 17 == 1;
+static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
+    sim->has_logs = has[SIM_LOGS];
+    sim->has_jobs = has[SIM_JOBS];
+    sim->has_bulk = has[SIM_BULK];
+    sim->has_extras = has[SIM_EXTRAS];
+    sim->has_compression = has[SIM_COMPRESSION];
+    sim->has_kafka = has[SIM_KAFKA];
+    sim->has_compaction = has[SIM_COMPACTION];
+    sim->has_txns = has[SIM_TXNS];
 }
 
-/* Lets every seventh run use shared consumers. Most of them have few open jobs. */
+/* Gives few open jobs to most runs with shared consumers. */
 static void draw_jobs(struct sim *sim) {
     static const uint32_t windows[] = {1, 2, 4, 8, 8, 16, 64, REPLOG_MAX_OPEN_JOBS};
     uint64_t rng = sim_fork_rng(sim, "jobs");
-    sim->has_jobs =
-        sim->options.seed % 7 == 1 || has_all(sim) || (sim->has_txns && sim->options.seed % 5 == 0);
     if (sim->has_jobs) sim->core_options.max_open_jobs = windows[rng_between(&rng, 0, 7)];
 }
 
-/* Lets every third run use named logs, and two thirds of those with jobs. With small segments,
- * these often fill the WAL. They must not count for the retention of the default log. */
+/* With small segments, named logs often fill the WAL. They must not count for the retention of the
+ * default log. */
 static void draw_logs(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "logs");
-    sim->has_logs = sim->options.seed % 3 <= sim->has_jobs || has_all(sim) || sim->has_txns;
     if (!sim->has_logs) return;
     if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
     if (rng_between(&rng, 1, 3) > 1) return;
@@ -114,10 +118,9 @@ static void draw_logs(struct sim *sim) {
     sim->core_options.retain_ms = 0;
 }
 
-/* Lets every fourth run use the archive. With a small disk, an outage leaves a gap. */
+/* With a small disk, an outage of the archive leaves a gap. */
 static void draw_archive(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "archive");
-    if (sim->options.seed % 4 != 2) return;
     sim->keep_ms = rng_between(&rng, 1000, 5000);
     sim->core_options.local_bytes = rng_between(&rng, 40000, 150000);
     if (rng_between(&rng, 1, 4) > 1) sim->segment_bytes = 65536;
@@ -125,19 +128,15 @@ static void draw_archive(struct sim *sim) {
         sim->core_options.disk_bytes = rng_between(&rng, 100000, 1000000);
 }
 
-/* Lets further runs with named logs use extras. Some reach the limit of timers. */
+/* Lets some runs with extras reach the limit of timers. */
 static void draw_extras(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "extras");
-    sim->has_extras = has_all(sim) || (sim->has_logs && sim->options.seed % 11 == 7);
     if (sim->has_extras && rng_between(&rng, 1, 6) == 1) sim->core_options.max_timers = 30;
 }
 
-/* Lets further runs with named logs use Kafka's protocol. Some fill the table of producers. */
+/* Lets some runs with Kafka's protocol fill the table of producers. */
 static void draw_kafka(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "kafka");
-    sim->has_kafka = sim->has_txns || (sim->has_logs && sim->options.seed % 13 < 3);
-    sim->has_compression = sim->has_logs && sim->options.seed % 19 < (sim->has_kafka ? 9 : 3);
-    sim->has_compaction = sim->has_kafka && sim->options.seed % 13 > 0;
     if (!sim->has_kafka || rng_between(&rng, 1, 6) > 1) return;
     sim->core_options.max_producers = 3;
     sim->core_options.producer_use_ms = UINT32_MAX;
@@ -146,7 +145,9 @@ static void draw_kafka(struct sim *sim) {
 void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     unsigned n_nodes = draw_n_nodes(rng);
     sim->n_nodes = sim->options.n_nodes ? sim->options.n_nodes : n_nodes;
-    sim->has_txns = sim->options.seed / 1000 % 10 == 6; /* such as the seeds 6000 to 6999 */
+    bool has[SIM_N_FEATURES];
+    sim_features_of(sim->options.seed, has);
+    choose_features(sim, has);
     draw_options(sim, rng);
     draw_spares(sim);
     draw_slices(sim);
@@ -157,8 +158,7 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     draw_retention(sim);
     draw_jobs(sim);
     draw_logs(sim);
-    draw_archive(sim);
+    if (has[SIM_ARCHIVE]) draw_archive(sim);
     draw_extras(sim);
     draw_kafka(sim);
-    sim->has_bulk = sim->options.seed % 5 == 3;
 }

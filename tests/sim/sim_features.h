@@ -1,0 +1,37 @@
+/* sim_features.h: the features that the run of a seed uses. They follow from the seed's remainders,
+ * and are not drawn, so that any 100 consecutive seeds use each of them (test_sim_features.c). */
+#ifndef SIM_FEATURES_H
+#define SIM_FEATURES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* struct sim explains them. A new one adds a name here, and its rule below. */
+enum sim_feature {
+    SIM_LOGS,
+    SIM_JOBS,
+    SIM_BULK,
+    SIM_EXTRAS,
+    SIM_ARCHIVE,
+    SIM_COMPRESSION,
+    SIM_KAFKA,
+    SIM_COMPACTION,
+    SIM_TXNS,
+    SIM_N_FEATURES
+};
+
+/* Sets has[feature] for each feature. The divisors share no factor, so the features combine. */
+static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
+    bool has_all = seed % 17 == 1; /* named logs, shared consumers and extras together */
+    has[SIM_TXNS] = seed % 23 == 5 || seed % 23 == 16 || seed / 1000 % 10 == 6; /* 6000..6999 */
+    has[SIM_JOBS] = seed % 7 == 1 || has_all || (has[SIM_TXNS] && seed % 5 == 0);
+    has[SIM_LOGS] = seed % 3 <= has[SIM_JOBS] || has_all || has[SIM_TXNS];
+    has[SIM_BULK] = seed % 5 == 3;
+    has[SIM_EXTRAS] = has_all || (has[SIM_LOGS] && seed % 11 == 7);
+    has[SIM_ARCHIVE] = seed % 4 == 2;
+    has[SIM_KAFKA] = has[SIM_TXNS] || (has[SIM_LOGS] && seed % 13 < 3);
+    has[SIM_COMPRESSION] = has[SIM_LOGS] && seed % 19 < (has[SIM_KAFKA] ? 9 : 3);
+    has[SIM_COMPACTION] = has[SIM_KAFKA] && seed % 13 > 0;
+}
+
+#endif
