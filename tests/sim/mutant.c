@@ -4,7 +4,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define MUTANT_NAME(name) #name,
+static const char *const names[] = {MUTANT_TABLE(MUTANT_NAME)};
+
 enum mutant replog_mutant;
+unsigned char mutant_is_watched[sizeof names / sizeof *names + 1];
+
+int mutant_report(enum mutant bug) {
+    mutant_is_watched[bug] = 0;
+    printf("reached %s\n", names[bug - 1]);
+    return 0;
+}
 
 /* NULL in programs without cmocka. */
 void cmocka_set_test_filter(const char *pattern) __attribute__((weak));
@@ -15,9 +25,7 @@ __attribute__((constructor)) static void select_scenario(void) {
 }
 
 __attribute__((constructor)) static void select_mutant(void) {
-    static const char *const names[] = {
-#define MUTANT_NAME(name) #name,
-        MUTANT_TABLE(MUTANT_NAME)};
+    if (getenv("REPLOG_REACHED")) memset(mutant_is_watched, 1, sizeof mutant_is_watched);
     const char *name = getenv("REPLOG_MUTANT");
     if (!name || !*name) return;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)

@@ -5,7 +5,8 @@ REPLOG_MUTANT=NAME activates one of them.
 usage: tests/sim/mutant_build.py DIR [TARGET...]    builds in DIR; default target: replog-sim
        tests/sim/mutant_build.py --check            only checks that edits apply and scenarios exist
 
-DIR/source gets the edited copies of src/, server/ and client/, and links to everything else.
+DIR gets the edited copies of src/, server/ and client/, and links to everything else. The programs
+are built in DIR/build: with the same relative paths, ccache has the objects of unedited files.
 """
 
 import argparse
@@ -112,18 +113,20 @@ def make_source(source, bugs, edits):
 
 def build(directory, targets=("replog-sim",), jobs=2):
     """Builds the targets and returns the directory of the programs."""
-    directory = directory.resolve()
-    source = directory / "source"
-    made_before = directory / "CMakeCache.txt"
-    if made_before.exists() and str(source) not in made_before.read_text():
-        sys.exit(f"mutant_build.py: {directory} belongs to another source tree: remove it first")
+    source = directory.resolve()
+    if source == ROOT or (source.is_dir() and any(source.iterdir())
+                          and not (source / "src/base/mutant.h").exists()):
+        sys.exit(f"mutant_build.py: {source} has other files: remove it first")
+    directory = source / "build"
     make_source(source, *read_list())
     if not (directory / "build.ninja").exists():
         subprocess.run(["cmake", "-S", source, "-B", directory, "-G", "Ninja",
                         "-DCMAKE_BUILD_TYPE=Release", "-DREPLOG_DOCUMENTATION=OFF"],
                        check=True, stdout=subprocess.DEVNULL)
-    subprocess.run(["cmake", "--build", directory, "-j", str(jobs), "--target", *targets],
-                   check=True, stdout=subprocess.DEVNULL)
+    built = subprocess.run(["cmake", "--build", directory, "-j", str(jobs), "--target", *targets],
+                           check=False, stdout=subprocess.PIPE, text=True)
+    if built.returncode != 0:
+        sys.exit(built.stdout[-3000:])
     return directory / "bin"
 
 

@@ -2,7 +2,7 @@
 the programs that contain them first, then name the tests, which do not run otherwise:
 
     tests/sim/mutant_build.py build-mutants all
-    pytest-3 tests/torture/mutants.py --bin=build-mutants/bin
+    pytest-3 tests/torture/mutants.py --bin=build-mutants/build/bin
 """
 
 import re
