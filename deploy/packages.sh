@@ -30,7 +30,7 @@ short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3
 # A Node.js from another source is good enough, and its package may conflict with Debian's npm.
 command -v node >/dev/null || short_tests+=(nodejs)
 command -v npm >/dev/null || short_tests+=(npm)
-ci_tests=(git abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format
+ci_tests=(git ccache abigail-tools mypy flake8 shellcheck clang clang-tidy clang-format
     maven default-jdk-headless)
 # libclang-rt-dev (the sanitizers' runtime for clang) follows clang's version in both releases.
 long_tests=(man-db chromium chromium-driver python3-selenium fonts-liberation

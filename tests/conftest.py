@@ -1,16 +1,18 @@
 """Connects the suites in LIMIT_S to pytest. Each test has its own process group, directory and time
 limit. README.md has the commands."""
 
-import fnmatch
 import inspect
 import os
 import pathlib
+import resource
 import subprocess
 import tempfile
 
 import pytest
+from xdist.scheduler import LoadScheduling
 
 import harness
+import slow_tests
 import verdict
 from report import Report, logs_in, name_of
 
@@ -64,6 +66,18 @@ def pytest_configure_node(node):
     node.workerinput["replog"] = node.config.option.dir
 
 
+class OneByOne(LoadScheduling):
+    """Hands out the tests in their order, so that no worker has a backlog at the end. A worker
+    begins a test only when it knows its next one."""
+
+    def _send_tests(self, node, num):
+        super()._send_tests(node, max(0, min(num, 2 - len(self.node2pending[node]))))
+
+
+def pytest_xdist_make_scheduler(config, log):
+    return OneByOne(config, log)
+
+
 # ---- Selection
 
 
@@ -93,9 +107,10 @@ def pytest_pycollect_makemodule(module_path, parent):
 def pytest_itemcollected(item):
     suite, name = name_of(item.nodeid)
     item.extra_keyword_matches.add(name)
-    patterns = (HERE / "cluster/long.txt").read_text().splitlines()
-    if suite == "cluster" and any(fnmatch.fnmatchcase(name, p) for p in patterns):
-        item.add_marker("long")
+    if item.get_closest_marker("long"):
+        item.add_marker("never_short")
+    for marker in slow_tests.markers_of(suite, name):
+        item.add_marker(marker)
 
 
 @pytest.hookimpl(trylast=True)
@@ -109,7 +124,7 @@ def pytest_collection_modifyitems(config, items):
             text = f"ERROR: there is no test {', '.join(sorted(unknown))}: see --co"
             config.hook.pytest_collectreport(report=pytest.CollectReport("", "failed", text, []))
             by_name = {}
-        items[:] = [item for name, item in by_name.items() if name in option.only]
+        items[:] = [by_name[name] for name in dict.fromkeys(option.only) if by_name]
     shares = sum(getattr(getattr(item, "torture", None), "SHARE", 0) for item in items)
     workers = getattr(config, "workerinput", {}).get("workercount", 1)
     share_s = workers * option.minutes * 60 / shares if shares else 0
@@ -199,4 +214,6 @@ def pytest_pyfunc_call(pyfuncitem):
         cause = verdict.cause_of(error, logs_in(pathlib.Path(test.dir)), test.ended_nodes())
         pyfuncitem.user_properties.append(("cause", cause))
         raise
+    usages = map(resource.getrusage, (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
+    pyfuncitem.user_properties.append(("cpu_s", sum(u.ru_utime + u.ru_stime for u in usages)))
     return True

@@ -18,9 +18,11 @@
 #   mutants   every edit of tests/sim/mutants.txt (deliberate bugs) still applies to the source
 #   links     links and paths in documents exist; no sentence stands in two documents
 #   events    docs/reference/log-events.md explains each log line above INFO
-# usage: tests/lint.sh [--build DIR | --no-build] [--changed] [--since REVISION] [CHECK...]
+# usage: tests/lint.sh [--build DIR | --no-build] [--changed] [--since REVISION] [--in FOLDER]
+#                      [CHECK...]
 #   --no-build        leaves out the checks that need a build: headers, tidy and analyzer
 #   --changed         tidy, analyzer: only uncommitted files, with three times as many paths
+#   --in FOLDER       tidy, analyzer: only the files in that folder, without its subfolders
 #   --since REVISION  width, verbs, words, links, events: only lines that changed since then;
 #                     tidy, analyzer: only such files, or all if the history lacks the revision
 set -u -o pipefail
@@ -28,6 +30,7 @@ cd "$(dirname "$0")/.." || exit 2
 
 build=build
 changed=0
+folder='.*'
 since=()
 checks=()
 with_build=(headers tidy analyzer)
@@ -36,6 +39,7 @@ while [ $# -gt 0 ]; do
     --build) build=${2:?}; shift ;;
     --no-build) with_build=() ;;
     --changed) changed=1 ;;
+    --in) folder=${2:?}; shift ;;
     --since) since=(--since "${2:?}"); shift ;;
     -h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
     *) checks+=("$1") ;;
@@ -66,9 +70,16 @@ check_format() {
 # tidy OPTION...: checks the files that its input names. The compile commands are those of gcc, with
 # warnings that clang may not know.
 tidy() {
-    xargs -r -P 2 -n 8 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
+    xargs -r -P 2 -n 2 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
         --extra-arg=-I"$PWD" --extra-arg=-I"$(realpath "$build")/proto/gen" 2>/dev/null |
         sed -n '/: \(error\|warning\): /p'
+}
+
+# changed_files REVISION: leaves out files that only have a new place, new includes or a new guard.
+changed_files() {
+    git diff --numstat -z -M -l0 -I '^#(include "|(ifndef|define) [A-Z0-9_]+_H$)' "$1" -- |
+        awk -v 'RS=\0' -F '\t' '{ lines = $1 + $2; path = $3 }
+            path == "" { getline; getline path } lines { print path }'
 }
 
 # Sets `sources` to the files for clang-tidy.
@@ -76,11 +87,11 @@ find_sources() {
     is_the_version clang-tidy || return 77
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
     # Only a benchmark installs the headers of the systems in peers/.
-    sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt)
+    sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt |
+        grep "^$folder/[^/]*\$" || true)
     [ "$changed" = 1 ] || [ "${#since[@]}" != 0 ] || return 0
     local new included
-    new=$(git diff --name-only "${since[1]:-HEAD}" -- && git ls-files -o --exclude-standard) ||
-        return 0
+    new=$(changed_files "${since[1]:-HEAD}" && git ls-files -o --exclude-standard) || return 0
     ! grep -qE '(^|/)\.clang-tidy$' <<<"$new" || return 0
     sources=$(grep -xFf <(echo "$new") <<<"$sources" || true)
     # A changed header is checked by itself, unless one of those files of the product includes it.

@@ -1,49 +1,72 @@
 """Tests tests/run.sh in a small project, whose cluster tests come from runner/samples.py."""
 
 import collections
+import contextlib
 import os
 import re
 import shutil
+import sqlite3
 from pathlib import Path
 
 from documents import ROOT
-from harness import check, equal
+from harness import check, equal, needs
 
 CMAKE = """cmake_minimum_required(VERSION 3.25)
 project(sample NONE)
 enable_testing()
 add_test(NAME one COMMAND true)
 """
+ONE_TEST = "def test_one(t): pass"
+SIMULATOR = '#!/bin/sh\necho "seed ${3%..*}: 3 nodes"\n'
+ONE_WORKER = """@pytest.hookimpl(tryfirst=True)
+def pytest_cmdline_main(config): config.option.numprocesses = 0
+"""
+LONG = "tests/run.sh --long cluster-long"
 
 
 class Project:
     def __init__(self, t, *samples, cmake=""):
         self.t, self.dir = t, Path(t.dir, "project")
-        for name in ("tests/cluster", "tests/crossings", "deploy", "build"):
+        for name in ("tests/cluster", "tests/crossings", "tests/releases", "deploy", "build"):
             (self.dir / name).mkdir(parents=True)
         for name in ("tests/run.sh", "tests/conftest.py", "tests/pytest.ini", "CMakePresets.json"):
             shutil.copy(Path(ROOT, name), self.dir / name)
         for name in ("tests/runner", "tests/lib", ".ci"):
             (self.dir / name).symlink_to(Path(ROOT, name))
-        (self.dir / "build/bin").symlink_to(Path(t.replog).parent)
+        (self.dir / "build/bin").mkdir()
+        for name in ("replog", "replogd"):
+            (self.dir / "build/bin" / name).symlink_to(Path(t.replog).with_name(name))
+        (self.dir / "build/bin/replog-sim").write_text(SIMULATOR)
+        (self.dir / "build/bin/replog-sim").chmod(0o755)
         tests = Path(ROOT, "tests/runner/samples.py").read_text()
         tests += "".join(f"test_{name} = {name}\n" for name in samples)
         for name, text in {"tests/cluster/test_sample.py": tests, "CMakeLists.txt": CMAKE + cmake,
-                           "tests/cluster/long.txt": "", "deploy/quickstart.sh": "",
-                           "tests/crossings/test_table.py": "def test_one(t): pass",
+                           "tests/cluster/large.txt": "", "tests/slow.txt": "",
+                           "deploy/quickstart.sh": "", "tests/releases/test_old.py": ONE_TEST,
+                           "tests/crossings/test_table.py": ONE_TEST,
                            "deploy/packages.sh": ""}.items():
             (self.dir / name).write_text(text)
 
     def run(self, command, status):
         """Returns the last 40 lines. Sets `evidence` to the names of the files that were kept."""
-        done = self.t.run("sh", "-c", f"ulimit -c 0; {command}", cwd=self.dir, timeout=50,
-                          env={**os.environ, "TMPDIR": self.t.dir})
+        done = self.t.run("sh", "-c", f"ulimit -c 0; {command}", cwd=self.dir, timeout=100,
+                          env={**os.environ, "TMPDIR": self.t.dir, "XDG_CACHE_HOME": self.t.dir})
         kept = [Path(path) for path in re.findall(r"everything is in (\S+)", done.out.decode())]
         self.evidence = [path.name for directory in kept for path in directory.iterdir()]
         for directory in {path.parent for path in kept}:
             shutil.rmtree(directory)
         equal(done.rc, status, f"exit status of {done}")
         return "\n".join(done.out.decode().splitlines()[-40:])
+
+    def make_all_long(self):
+        (self.dir / "tests/cluster/large.txt").write_text("sample.*")
+        return self
+
+    def commit(self):
+        """Returns the name of a new commit."""
+        needs(shutil.which("git"), "no git")
+        return self.run("git init -q && git -c user.name=a -c user.email=a@example.org "
+                        "commit -q --allow-empty -m next && git rev-parse HEAD", 0)
 
     def draws(self):
         return [tuple(line.split()) for line in (self.dir / "runs").read_text().splitlines()]
@@ -59,7 +82,8 @@ def shows(end, *texts):
 
 def test_two_tests_may_pass_when_they_are_repeated(t):
     project = Project(t, "passes", "late", "later", "skips")
-    shows(project.run("tests/run.sh", 0), "\n7 passed, 0 failed, 1 skipped",
+    shows(project.run("tests/run.sh", 0), " passed, 0 failed, 1 skipped",
+          "skipped cluster:sample.skips: no such tool",
           "FLAKY cluster:sample.late: [other] not within 0 s: an answer\n"
           "    again: tests/run.sh cluster:sample.late  # evidence: /")
     equal(project.runs(), {"passes": 1, "late": 2, "later": 2}, "the runs")
@@ -90,16 +114,69 @@ def test_a_test_that_does_not_pass_the_second_time_has_failed(t):
     equal(project.runs(), {"fails": 2, "late_then_skips": 2}, "the runs")
 
 
-def test_a_long_run_repeats_nothing_and_remembers_its_failures(t):
-    project = Project(t, "passes", "late", "fails")
-    (project.dir / "tests/cluster/long.txt").write_text("sample.*")
-    project.run("tests/run.sh --long cluster-long", 1)
-    equal(project.runs(), {"passes": 1, "late": 1, "fails": 1}, "the runs")
+def test_a_long_run_repeats_flaky_tests_and_remembers_its_failures(t):
+    project = Project(t, "passes", "late", "fails", "skips").make_all_long()
+    shows(project.run(LONG, 1), "FLAKY cluster-long:sample.late", "2 of 4 tests have not passed",
+          "1 failed, 1 skipped\n", "skipped cluster-long:sample.skips: no such tool")
+    equal(project.runs(), {"passes": 1, "late": 2, "fails": 2}, "the runs")
     end = project.run("tests/run.sh --long --failed", 1)
     (project.dir / "repaired").touch()
     project.run(re.search("again: (.*)", end)[1], 0)
     shows(project.run("tests/run.sh --failed", 0), "nothing has failed")
-    equal(project.runs(), {"passes": 1, "late": 2, "fails": 3}, "the runs")
+    equal(project.runs(), {"passes": 1, "late": 2, "fails": 5}, "the runs")
+
+
+def test_a_budget_ends_in_time_and_the_next_one_goes_on(t):
+    project = Project(t, "passes", "hangs").make_all_long()
+    first = project.commit()
+    shows(project.run(f"{LONG} --minutes 0", 0), f"2 of 2 tests have not passed since {first[:8]}")
+    shows(project.run(f"{LONG} --minutes 0.5", 0), "1 of 2 tests have not passed", " 0 failed")
+    equal(project.runs(), {"passes": 1, "hangs": 1}, "the runs until the end of the time")
+    (project.dir / "repaired").touch()
+    second = project.commit()
+    shows(project.run(f"{LONG} --since {first}", 0), "0 of 2 tests have not passed")
+    equal(project.runs(), {"passes": 1, "hangs": 2}, "the runs since the first commit")
+    shows(project.run(f"{LONG} --minutes 0 --since {second}", 0), "1 of 2 tests have not passed")
+    project.run(f"{LONG} --since {'1' * 40}", 2)
+    project.run(f"{LONG} --minutes -1", 2)
+    project.run("tests/run.sh --minutes 1", 2)
+
+
+def test_an_interruption_loses_only_the_running_tests(t):
+    project = Project(t, "passes", "hangs").make_all_long()
+    project.run(f"{LONG} >out & until grep -qs '^ok .*passes' out; do sleep 0.2; done; sleep 1; "
+                "kill $!; wait $!", 143)
+    shows(project.run(f"{LONG} --minutes 0", 0), "1 of 2 tests have not passed",
+          "cluster-long: 1 in about 1 min\n")
+
+
+def test_failed_tests_come_first_and_then_the_oldest_passes(t):
+    project = Project(t, "passes", "late", "later", "loses").make_all_long()
+    (project.dir / "runs").write_text("late 0\nlater 0\n")  # so both pass
+    for name, status in ("later", 0), ("passes", 0), ("loses", 1):
+        project.run(f"tests/run.sh cluster:sample.{name}", status)
+    with open(project.dir / "tests/conftest.py", "a") as conftest:
+        conftest.write(ONE_WORKER)
+    project.run(LONG, 0)
+    equal([name for name, _ in project.draws()[-4:]], ["loses", "late", "later", "passes"],
+          "the order")
+
+
+def test_a_failed_build_counts_for_each_of_its_tests(t):
+    project = Project(t, "passes", cmake="(").make_all_long()
+    shows(project.run(LONG, 1), "cluster-long: 1 in about 1 min, 1 failed", "build release ends")
+
+
+def test_the_selection_follows_the_recorded_times(t):
+    project = Project(t, "passes", "late", "later", "latest")
+    slow = project.dir / "tests/slow.txt"
+    slow.write_text("10 cluster:sample.passes\n7 cluster:sample.late\n1 cluster:sample.gone\n")
+    project.run("tests/run.sh cluster-long:sample.passes", 0)
+    with contextlib.closing(sqlite3.connect(Path(t.dir, "replog-tests/results.sqlite"))) as db, db:
+        db.execute("INSERT INTO results VALUES ('cluster:sample.later', 'ok', '', 1, 9000, 1)")
+    project.run("tests/run.sh --select", 0)
+    equal(slow.read_text().splitlines()[2:],
+          ["   7 cluster:sample.late", "9000 cluster:sample.later"], "the slow tests")
 
 
 def test_the_last_lines_name_each_of_many_failures(t):

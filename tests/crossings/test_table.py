@@ -5,8 +5,6 @@ Each column is a test. It names the cell of every row, and has no default for a 
 
 import inspect
 
-import pytest
-
 import admin_cells
 import cells
 import columns
@@ -161,7 +159,6 @@ TABLE = {
         "groups": cells.denies_group,
     },
 }
-SHORT = [columns.delete_and_create, columns.backup_and_restore]
 
 
 def cells_of(column):
@@ -189,7 +186,7 @@ def as_test(column):
         t.crossing = Crossing(t, cells_of(column))  # so no destructor of a client waits for members
         t.crossing.run(column)
 
-    return test if column in SHORT else pytest.mark.long(test)
+    return test
 
 
 globals().update({f"test_{column.__name__}": as_test(column) for column in TABLE})

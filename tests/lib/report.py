@@ -5,6 +5,7 @@ import collections
 import contextlib
 import os
 import pathlib
+import re
 import shutil
 
 import pytest
@@ -19,7 +20,8 @@ def name_of(nodeid):
     """Returns ("cluster", "basic.one_node") for cluster/test_basic.py::test_one_node."""
     file, _, function = nodeid.partition("::")
     path = pathlib.PurePath(file)
-    return path.parent.name, f"{path.stem.removeprefix('test_')}.{function.removeprefix('test_')}"
+    function = re.sub(r"[\s,:]", "_", function.removeprefix("test_"))  # these end a name in a line
+    return path.parent.name, f"{path.stem.removeprefix('test_')}.{function}"
 
 
 def logs_in(directory):
@@ -91,7 +93,8 @@ class Report:
             why = " ".join(report.longrepr[2].removeprefix("Skipped: ").split())
             self.write(f"skipped {suite} {name}: {why}")
         else:
-            self.write(f"ok {suite} {name} ({report.duration:.1f} s)")
+            cpu_s = dict(report.user_properties).get("cpu_s", 0)
+            self.write(f"ok {suite} {name} ({report.duration:.1f} s, processor {cpu_s:.2f} s)")
             for line in report.capstdout.splitlines():  # measurements of the test
                 self.write("    " + line[:300])
         if not self.option.keep:

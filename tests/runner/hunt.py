@@ -21,13 +21,8 @@ def tests_of(steps):
         return itertools.count(random.getrandbits(32))
     if steps.tests or steps.part == "fuzz":
         names = steps.tests or parts.FUZZERS
-    else:
-        from report import name_of  # needs pytest, which not every run installs
-        status, lines = steps.run(300, [*parts.PYTEST, f"tests/{steps.part}", "--co"])
-        if status != 0:
-            steps.fail("the list of tests", status, lines)
-            return None
-        names = [name_of(line)[1] for line in lines if "::" in line]
+    elif not (names := parts.collect(steps, steps.part)):
+        return None
     return itertools.cycle(random.sample(names, len(names)))
 
 

@@ -12,10 +12,13 @@ import tempfile
 import time
 
 import schedule
+import selection
 import steps
+from budget import Budget
+from history import commit_of
 from hunt import SHARES, hunt
 from parts import CI_TARGETS, PARTS, RUNS, SOAK_MINUTES, TARGETS, soak
-from results import FAILED, FLAKY, Result, closing_line, findings, having, summary
+from results import FAILED, FLAKY, Result, closing_line, findings, having, skips, summary
 
 # The option of deploy/packages.sh for each run. Each includes the earlier ones.
 PACKAGES = {"fast": "--unit-tests", "short": "--short-tests", "ci": "--ci-tests"}
@@ -35,7 +38,13 @@ def make_parser():
     runs.add_argument("--hunt", type=float, metavar="MINUTES",
                       help=f"search for new bugs with fresh seeds, in {', '.join(SHARES)}")
     runs.add_argument("--soak", type=int, metavar="MINUTES", help="the part soak, for that time")
+    runs.add_argument("--select", action="store_true",
+                      help="derive tests/slow.txt, which --ci leaves out, from the recorded times")
     add = parser.add_argument
+    add("--minutes", type=float, metavar="N",
+        help="with --long: stop after that time; 0 only counts the tests that are left")
+    add("--since", metavar="COMMIT",
+        help="with --long: only the tests that have not passed since that commit")
     add("--failed", action="store_true", help="only what failed, or did not end, the last time")
     add("--seed", type=int, metavar="N", help="another seed for cluster tests, torture and fuzzers")
     add("--no-install", action="store_true", help="install no packages")
@@ -46,6 +55,14 @@ def make_parser():
 def select(parser, options):
     """Returns the tests of each part that is to run. An empty list stands for all."""
     known, wanted = PARTS, {}
+    if options.run != "long" and (options.minutes is not None or options.since):
+        parser.error("--minutes and --since need --long")
+    if options.minutes is not None and not options.minutes >= 0:
+        parser.error("--minutes needs a number from 0 on")
+    if options.since and not commit_of(options.since):
+        parser.error(f"--since: the git history has no commit {options.since!r}")
+    if options.select and (options.names or options.failed):
+        parser.error("--select takes neither --failed nor parts")
     if options.hunt is not None:
         known = SHARES
         if not options.hunt > 0 or options.failed or options.seed is not None:
@@ -85,6 +102,9 @@ def set_environment():
     for name in ("http_proxy", "https_proxy", "grpc_proxy", "all_proxy", "HTTP_PROXY",
                  "HTTPS_PROXY", "ALL_PROXY", "REPLOG_ENDPOINTS", "PYTEST_ADDOPTS"):
         os.environ.pop(name, None)
+    if shutil.which("ccache"):  # all clones, and the deliberate bugs, then share their objects
+        os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(),
+                          CCACHE_NOHASHDIR="1")
     os.environ.update(
         PYTHONDONTWRITEBYTECODE="1", PYTHONHASHSEED="0",
         ASAN_OPTIONS="detect_leaks=1:abort_on_error=0:exitcode=99",
@@ -100,10 +120,19 @@ def run(options, selected, logs, results):
     set_environment()
     if options.hunt:
         hunt(options.hunt, selected, logs, results)
+    elif options.select:
+        selection.select(logs, results)
+    elif options.run == "long":
+        budget = Budget(logs, options.seed, options.minutes,
+                        options.since and commit_of(options.since))
+        try:
+            budget.run(selected, results)
+        finally:
+            print("", *budget.outlook(), sep="\n")
     else:
         if options.run == "ci" and not (options.names or options.failed):
             TARGETS.update(CI_TARGETS)
-        may_repeat = not (options.run == "long" or options.names or options.failed)
+        may_repeat = not (options.names or options.failed)
         schedule.Schedule(logs, options.seed, may_repeat,
                           has_strict_skips=options.run == "ci").run(selected, results)
 
@@ -127,7 +156,7 @@ def main():
                               details=["replay: tests/run.sh " + " ".join(sys.argv[1:])]))
     finally:
         steps.end_all()
-    print("", *(findings if options.hunt else summary)(results), sep="\n")
+    print("", *skips(results), *(findings if options.hunt else summary)(results), sep="\n")
     if having(FAILED, results) or having(FLAKY, results):
         print(f"logs: {logs}")
     else:

@@ -2,17 +2,19 @@
 
 import collections
 import dataclasses
+import functools
 import os
 import pathlib
 import re
+import shlex
 import shutil
 import sys
 import tempfile
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 
-from results import FAILED, SKIPPED, Result
-from steps import Steps
+from results import FAILED, SKIPPED, Result, having
+from steps import OutOfTime, Steps
 
 PYTEST = [sys.executable, "-m", "pytest", "--color=no"]
 SMOKE_TESTS = ["basic.three_nodes_hold_the_same_log", "failover.a_killed_follower_catches_up",
@@ -36,9 +38,9 @@ WITH_PIP = ("conformance and (in_python or in_aio) and not thousand or python_re
             " or python_grpcio or python.forked_children")
 EXITS = "(each_end_in_an_outage or each_end_with_refused)"
 PYTHON_EXITS = "conformance_exits and in_python or python_readers and every_end"
-PYTHON_TESTS = ("python and not long or in_aio and (conformance_producer or conformance_copies"
+PYTHON_TESTS = ("python and not lengthy or in_aio and (conformance_producer or conformance_copies"
                 " or exit_with_status)")
-NODE_TESTS = f"(in_node or test_node) and (not long or {EXITS})"
+NODE_TESTS = f"(in_node or test_node) and (not lengthy or {EXITS})"
 THREAD_TESTS = ["test_client_producer", "test_replica_threads", "test_runs_store",
                 "test_wal_commit"]
 # These take longer than all other unit tests together. --ci runs the first group optimised.
@@ -49,7 +51,9 @@ WITHOUT_ASAN = [
         "begin_again", "contract", "crash", "damage", "name", "recovery", "repair", "salvage",
         "standalone_crash"))]
 SLOW_WITH_ASAN = [*WITHOUT_ASAN, "test_store_damage", "test_wal_adopt", "test_wal_follow"]
-LONG_SIM_TESTS = ["sim_old_seeds", "sim_shrink"]
+SHRUNK_BUGS = ["COMMIT_OLD_TERM", "KEEP_OTHER_TERM", "SESSIONS_AS_APPLIED"]
+CI_SEEDS, LONG_SEEDS = ["1..40"], ["41..100", "1001..1200", "6000..6040"]
+PYTEST_LIMIT_S = 7 * 86400  # each test has a limit of its own (conftest.py)
 SOAK_MINUTES = 3  # in --long, and the least for --soak
 FEWER_PAGE_FAULTS = {"GLIBC_TUNABLES": "glibc.malloc.hugetlb=1"}
 # For pip and apt. main.py removes them from the environment of the tests.
@@ -67,15 +71,19 @@ _built = set()
 _build_locks = collections.defaultdict(threading.Lock)
 
 
+def configuration(preset: str) -> list[str]:
+    return ["cmake", "--preset", preset, f"-DREPLOG_OMITTED_TESTS={';'.join(SLOW_WITH_ASAN)}"]
+
+
 def build(steps, preset):
     """Builds a preset once in a run. Returns true on success; a warning is a failure."""
     def show_progress(line):
         if found := re.match(r"\[(\d+00)/(\d+)\]", line):
             steps.show(f"    step {found[1]} of {found[2]}")
 
-    script = 'cmake --preset "$0" "$1" && shift && cmake --build --preset "$0" -j 2 --target "$@"'
-    argv = ["sh", "-c", script, preset, f"-DREPLOG_OMITTED_TESTS={';'.join(SLOW_WITH_ASAN)}",
-            *TARGETS.get(preset, ["all"])]
+    compilation = ["cmake", "--build", "--preset", preset, "-j", "2",
+                   "--target", *TARGETS.get(preset, ["all"])]
+    argv = ["sh", "-c", f"{shlex.join(configuration(preset))} && {shlex.join(compilation)}"]
     with _build_locks[preset]:
         if preset not in _built and steps.single(f"build {preset}", 1500, argv, show_progress,
                                                  FEWER_PAGE_FAULTS):
@@ -83,16 +91,32 @@ def build(steps, preset):
         return preset in _built
 
 
+def lines_of(steps: Steps, argv: list[str]) -> list[str]:
+    """Returns the output of a command that lists tests. Adds a failure if it fails."""
+    status, lines = steps.run(300, argv)
+    if status == 0:
+        return lines
+    steps.fail("the list of tests", status, lines)
+    return []
+
+
 @dataclasses.dataclass
 class Part:
     about: str
     preset: str | None
     function: Callable
+    names: Callable[[Steps], list[str]] = lambda steps: [""]  # of its tests, without a build
+    workers: int = 1  # divides the sum of its tests' seconds
+    guessed_s: float = 10  # for a test without a recorded time
 
     def run(self, steps):
         if not self.preset or build(steps, self.preset):
             self.function(steps)
         return steps.results
+
+    def around(self, wrapper: Callable[[Steps, Callable[..., None]], None]) -> "Part":
+        """Returns this part with a preparation. `wrapper` gets the function that runs the tests."""
+        return dataclasses.replace(self, function=lambda steps: wrapper(steps, self.function))
 
 
 def skip(steps, why):
@@ -118,39 +142,68 @@ def exactly(names: list[str]) -> str:
     return f"^({'|'.join(names)})$"
 
 
-def ctest(directory, *selection, tests=()):
-    def run(steps):
-        names = steps.tests or tests
+def ctest(about: str, preset: str, *selection: str, tests: Sequence[str] = ()) -> Part:
+    command = ["ctest", "--test-dir", "build" if preset == "release" else f"build-{preset}"]
+
+    def run(steps: Steps) -> None:
+        names = steps.tests or list(tests)
         only = ["-R", exactly(names)] if names else selection
-        steps.suite(1500, ["ctest", "--test-dir", directory, *only, "-j", "3", "--no-tests=error",
-                           "--output-on-failure"], from_ctest, failure_status=8)
+        steps.suite(1500, [*command, *only, "-j", "3", "--no-tests=error", "--output-on-failure"],
+                    from_ctest, failure_status=8)
         for name in sorted(set(names) - {result.test for result in steps.results}):
             steps.results.append(Result(FAILED, steps.part, name, "there is no such test"))
-    return run
+
+    def listed(steps: Steps) -> list[str]:
+        lines = lines_of(steps, configuration(preset)) and lines_of(
+            steps, [*command, *selection, "-N"])
+        return re.findall(r"(?m)^ *Test +#\d+: (\S+)", "\n".join(lines))
+    return Part(about, preset, run, lambda steps: list(tests) or listed(steps), 3)
 
 
-def pytest(suite, workers, *selection, tests=(), sanitizer=None, variables=None):
-    def run(steps):
-        only, env = [f"--only={name}" for name in steps.tests or tests], variables or {}
-        argv = [*PYTEST, f"tests/{suite}", *(only or selection), *seed_option(steps),
-                "-n", str(0 if len(only) == 1 else workers)]
-        if sanitizer:
-            argv.append(f"--bin=build-{sanitizer}/bin")
-            env = {**env, "REPLOG_TEST_SLOW": "4",
-                   "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
-        steps.suite(5400 if "long" in selection else 2400, argv, env=env)
-    return run
+def collect(steps: Steps, suite: str, *selection: str) -> list[str]:
+    from report import name_of  # needs pytest, which not every run installs
+    lines = lines_of(steps, [*PYTEST, f"tests/{suite}", "--co", *selection])
+    return [name_of(line)[1] for line in lines if "::" in line]
+
+
+def files_of(suite: str, names: Iterable[str]) -> list[str]:
+    """Returns the files with these tests, so that pytest need not import the others."""
+    prefix = "" if suite == "torture" else "test_"
+    files = sorted({f"tests/{suite}/{prefix}{name.partition('.')[0]}.py" for name in names})
+    return files if files and all(map(os.path.exists, files)) else [f"tests/{suite}"]
+
+
+def pytest(about: str, suite: str, workers: int, *selection: str, tests: Sequence[str] = (),
+           preset: str = "release", guessed_s: float = 10, **variables: str) -> Part:
+    def run(steps: Steps, *options: str, **more_variables: str) -> None:
+        names, env = steps.tests or tests, {**variables, **more_variables}
+        only = [f"--only={name}" for name in names]
+        data = tempfile.mkdtemp(prefix="replog-", dir="/var/tmp")
+        argv = [*PYTEST, *files_of(suite, names), *(only or selection), *seed_option(steps),
+                *options, f"--dir={data}", "-n", str(0 if len(only) == 1 else workers)]
+        if preset != "release":
+            argv.append(f"--bin=build-{preset}/bin")
+            env |= {"REPLOG_TEST_SLOW": "4",
+                    "ASAN_OPTIONS": os.environ["ASAN_OPTIONS"] + ":detect_leaks=0"}
+        try:
+            steps.suite(PYTEST_LIMIT_S, argv, env=env)
+        except OutOfTime:
+            failed = {result.test for result in having(FAILED, steps.results)}
+            for path in [p for p in pathlib.Path(data).glob("*") if p.name not in failed]:
+                shutil.rmtree(path, ignore_errors=True)
+            raise
+    return Part(about, preset, run, lambda steps: list(tests) or collect(steps, suite, *selection),
+                workers, guessed_s)
 
 
 def soak(minutes: float) -> Part:
-    def run(steps: Steps) -> None:
-        steps.suite(1200 + 120 * minutes, [*PYTEST, "tests/soak", f"--minutes={minutes}",
-                                           *(f"--only={name}" for name in steps.tests),
-                                           *seed_option(steps)])
+    def run(steps: Steps, run_tests: Callable[..., None]) -> None:
+        run_tests(steps, f"--minutes={minutes}")
         for result in steps.results:
             result.details.append(" ".join([f"replay: tests/run.sh --soak {minutes:g}",
                                             *seed_option(steps)]))
-    return Part("all features at once, with faults", "release", run)
+    return pytest("all features at once, with faults", "soak", 1,
+                  guessed_s=60 * minutes + 60).around(run)
 
 
 def lint(*checks):
@@ -163,6 +216,19 @@ def lint_new_code(steps: Steps) -> None:
     commit = re.findall(r"(?m)^\w+ (\w+)", releases)[-1]
     steps.suite(2400, ["bash", "tests/lint.sh", "--since", commit,
                        *(steps.tests or ["headers", "tidy"])], env=FEWER_PAGE_FAULTS)
+
+
+def c_folders(steps: Steps) -> list[str]:
+    return sorted({str(path.parent) for top in ("src", "server", "client", "tests")
+                   for path in pathlib.Path(top).rglob("*.c") if "node_modules" not in path.parts})
+
+
+def analyze(steps: Steps) -> None:
+    """Each test is a folder. The check `analyzer` includes `tidy`, but leaves out the tests."""
+    for folder in steps.tests or c_folders(steps):
+        check = "tidy" if folder.startswith("tests") else "analyzer"
+        steps.suite(2400, ["bash", "tests/lint.sh", "--in", folder, check],
+                    functools.partial(re.sub, r"(?<= lint )\w+", folder), FEWER_PAGE_FAULTS)
 
 
 def quickstart(steps):
@@ -191,18 +257,12 @@ def build_packages(steps):
     return "packages" in _built
 
 
-def packages(steps):
+def with_packages(steps: Steps, run_tests: Callable[..., None]) -> None:
     if build_packages(steps):
-        pytest("packages", 2)(steps)
+        run_tests(steps)
 
 
-def kubernetes(steps):
-    """The proxies are for micromamba and apt. The clusters do not inherit them."""
-    if build_packages(steps):
-        pytest("kubernetes", 2, variables=PROXIES)(steps)
-
-
-def pip(steps):
+def with_pip(steps: Steps, run_tests: Callable[..., None]) -> None:
     """Installs a copy of client/python, because pip builds in the source directory."""
     with tempfile.TemporaryDirectory(dir=os.path.dirname(steps.log_path)) as directory:
         source, venv = shutil.copytree("client/python", f"{directory}/source"), f"{directory}/venv"
@@ -215,12 +275,12 @@ def pip(steps):
 
         if steps.single("pip install", 600, ["sh", "-c", script, sys.executable, venv, source],
                         show_versions, PROXIES):
-            pytest("cluster", 4, "-k", WITH_PIP, variables={"REPLOG_TEST_VENV": venv})(steps)
+            run_tests(steps, REPLOG_TEST_VENV=venv)
 
 
-def with_version(package: str, selection: str, *pins: str) -> Callable[[Steps], None]:
+def with_version(about: str, package: str, selection: str, *pins: str) -> Part:
     """Returns a part that tests a client with a Python or a Node from conda-forge."""
-    def run(steps: Steps) -> None:
+    def run(steps: Steps, run_tests: Callable[..., None]) -> None:
         if not shutil.which("micromamba"):
             skip(steps, f"{package} needs micromamba in PATH")
             return
@@ -242,8 +302,8 @@ def with_version(package: str, selection: str, *pins: str) -> Callable[[Steps], 
 
             if steps.single(f"install {package}", 600, ["sh", "-c", script, prefix, package, *pins],
                             show_versions, PROXIES):
-                pytest("cluster", 3, "-k", selection, variables=variables)(steps)
-    return run
+                run_tests(steps, **variables)
+    return pytest(about, "cluster", 4, "-k", selection).around(run)
 
 
 def fresh_debian(steps: Steps) -> None:
@@ -268,85 +328,98 @@ def from_simulator(line):
     return line.replace(": the process ended with", ": [crash] the process ended with")
 
 
-def seeds(steps):
+def seeds_in(tests: Iterable[str]) -> list[int]:
     """Each test is a seed, or a range A..B."""
-    for test in steps.tests or ["1001..1200", "6000..6040"]:
-        numbers = test if ".." in test else f"{test}..{test}"
-        steps.suite(9000, ["build/bin/replog-sim", "--seeds", numbers, "--jobs", "2", "--results"],
-                    from_simulator, FEWER_PAGE_FAULTS)
+    return [seed for test in tests
+            for seed in range(int(test.partition("..")[0]), int(test.rpartition("..")[2]) + 1)]
 
 
-def mutants(steps):
-    steps.suite(10800, [sys.executable, "-u", "tests/sim/mutants.py", *steps.tests],
-                env=FEWER_PAGE_FAULTS)
+def seeds(about: str, default: Callable[[], list[str]]) -> Part:
+    def run(steps: Steps) -> None:
+        script = 'printf "%s\\n" "$@" | xargs -P 2 -n 1 build/bin/replog-sim --results --seeds'
+        ranges = [f"{seed}..{seed}" for seed in seeds_in(steps.tests or default())]
+        steps.suite(9000, ["sh", "-c", script, "sh", *ranges], from_simulator, FEWER_PAGE_FAULTS,
+                    failure_status=123)
+    return Part(about, "release", run, lambda steps: list(map(str, seeds_in(default()))))
+
+
+def old_seeds() -> list[str]:
+    return re.findall(r"(?m)^\d+", pathlib.Path("tests/sim/seeds.txt").read_text())
+
+
+def mutants(about: str, *options: str, tests: Sequence[str] = ()) -> Part:
+    command = [sys.executable, "-u", "tests/sim/mutants.py"]
+
+    def run(steps: Steps) -> None:
+        steps.suite(10800, [*command, *options, *(steps.tests or tests)], env=FEWER_PAGE_FAULTS)
+    return Part(about, None, run,
+                lambda steps: list(tests) or lines_of(steps, [*command, "--list"]), 2)
 
 
 # Many unit and cluster tests wait for timers, so three or four share two processors.
 PARTS = {
-    "types": Part("types of the clients for Python and Node", "release",
-                  pytest("cluster", 2, tests=["python.types_are_strict", "node.types"])),
-    "unit": Part("unit tests and simulator", "release",
-                 ctest("build", "-LE", "cluster|bench", "-E", exactly(LONG_SIM_TESTS))),
-    "sim-and-wal": Part("the simulator, and some unit tests that unit-asan leaves out", "release",
-                        ctest("build", "-R", exactly(["sim_.*", *WITHOUT_ASAN]),
-                              "-E", exactly([*LONG_SIM_TESTS, "sim_same_trace"]))),
-    "cluster": Part("cluster tests", "release", pytest("cluster", 4, "-m", "not long")),
-    "java": Part("Kafka's Java client", "release", pytest("cluster", 1, tests=[
-        "kafka_running.java_writes_and_reads_through_a_change_of_leader"])),
-    "crossings": Part("each kind of data through some operations", "release",
-                      pytest("crossings", 3, "-m", "not long")),
+    "types": pytest("types of the clients for Python and Node", "cluster", 2,
+                    tests=["python.types_are_strict", "node.types"]),
+    "unit": ctest("unit tests and simulator", "release", "-LE", "cluster|bench"),
+    "sim-and-wal": ctest("the simulator, and some unit tests that unit-asan leaves out", "release",
+                         "-R", exactly(["sim_transactions", *WITHOUT_ASAN])),
+    "cluster": pytest("cluster tests", "cluster", 4, "-m", "not long"),
+    "java": pytest("Kafka's Java client", "cluster", 1, tests=[
+        "kafka_running.java_writes_and_reads_through_a_change_of_leader"]),
+    "crossings": pytest("each kind of data through some operations", "crossings", 3,
+                        "-m", "not long"),
     "quickstart": Part("the quickstart", "release", quickstart),
-    "releases": Part("the newest release", "release", pytest("releases", 3, "-m", "not long")),
-    "unit-asan": Part("unit tests under AddressSanitizer and UBSan", "asan",
-                      ctest("build-asan", "-LE", "cluster|bench|sim",
-                            "-E", exactly(SLOW_WITH_ASAN))),
+    "releases": pytest("the newest release", "releases", 3, "-m", "not long"),
+    "unit-asan": ctest("unit tests under AddressSanitizer and UBSan", "asan",
+                       "-LE", "cluster|bench|sim", "-E", exactly(SLOW_WITH_ASAN)),
     "lint": Part("linters and type checkers that need no build", None, lint("--no-build")),
     "lint-c": Part("headers, and clang-tidy on changes since the newest release", "release",
                    lint_new_code),
-    "cluster-long": Part("slow cluster tests", "release", pytest("cluster", 3, "-m", "long")),
-    "crossings-long": Part("each kind of data through the other operations", "release",
-                           pytest("crossings", 3, "-m", "long")),
-    "releases-long": Part("older releases", "release", pytest("releases", 3, "-m", "long")),
-    "old-seeds": Part("seeds of the simulator that once found a bug", "release",
-                      ctest("build", tests=["sim_old_seeds"])),
-    "pip": Part("the Python package with the newest grpcio and protobuf", "release", pip),
-    "python-oldest": Part("the oldest Python, grpcio and protobuf", "release", with_version(
-        "python=3.11.0", PYTHON_TESTS, "grpcio==1.51.*", "protobuf==4.21.*")),
-    "python-exits": Part("exits in Python 3.12.1, which refuses threads then", "release",
-                         with_version("python=3.12.1", PYTHON_EXITS)),
-    "python-newest": Part("the newest Python", "release", with_version(
-        "python", f"{PYTHON_TESTS} or {EXITS} and (in_python or in_aio)")),
-    "node-oldest": Part("the oldest Node", "release", with_version("nodejs=18", NODE_TESTS)),
-    "node-newest": Part("the newest Node", "release", with_version("nodejs", NODE_TESTS)),
-    "packages": Part("Debian packages and the container image", "release", packages),
-    "kubernetes": Part("the Helm chart on real Kubernetes", "release", kubernetes),
-    "debian-12": Part("the README's commands in a fresh Debian 12", None, fresh_debian),
-    "debian-13": Part("the README's commands in a fresh Debian 13", None, fresh_debian),
-    "torture": Part("torture", "release", pytest("torture", 2)),
+    "first-seeds": seeds("the first seeds of the simulator", lambda: CI_SEEDS),
+    "cluster-long": pytest("slow cluster tests", "cluster", 4, "-m", "long"),
+    "crossings-long": pytest("each kind of data through the other operations", "crossings", 3,
+                             "-m", "long"),
+    "releases-long": pytest("older releases", "releases", 3, "-m", "long"),
+    "pip": pytest("the Python package with the newest grpcio and protobuf", "cluster", 4,
+                  "-k", WITH_PIP).around(with_pip),
+    "python-oldest": with_version("the oldest Python, grpcio and protobuf", "python=3.11.0",
+                                  PYTHON_TESTS, "grpcio==1.51.*", "protobuf==4.21.*"),
+    "python-exits": with_version("exits in Python 3.12.1, which refuses threads then",
+                                 "python=3.12.1", PYTHON_EXITS),
+    "python-newest": with_version("the newest Python", "python",
+                                  f"{PYTHON_TESTS} or {EXITS} and (in_python or in_aio)"),
+    "node-oldest": with_version("the oldest Node", "nodejs=18", NODE_TESTS),
+    "node-newest": with_version("the newest Node", "nodejs", NODE_TESTS),
+    "packages": pytest("Debian packages and the container image", "packages", 2,
+                       guessed_s=60).around(with_packages),
+    # The proxies are for micromamba and apt. The clusters do not inherit them.
+    "kubernetes": pytest("the Helm chart on real Kubernetes", "kubernetes", 2, guessed_s=400,
+                         **PROXIES).around(with_packages),
+    **{f"debian-{n}": Part(f"the README's commands in a fresh Debian {n}", None, fresh_debian,
+                           guessed_s=1500) for n in (12, 13)},
+    "torture": pytest("torture", "torture", 2, guessed_s=30),
     "soak": soak(SOAK_MINUTES),
-    "fuzz": Part("fuzzers", None, fuzz),
-    "wal-asan": Part("the slowest unit tests under AddressSanitizer and UBSan", "asan",
-                     ctest("build-asan", tests=SLOW_WITH_ASAN)),
-    "unit-tsan": Part("threads under ThreadSanitizer", "tsan",
-                      ctest("build-tsan", tests=THREAD_TESTS)),
-    "cluster-asan": Part("cluster tests under AddressSanitizer and UBSan", "asan",
-                         pytest("cluster", 2, tests=SMOKE_TESTS, sanitizer="asan")),
-    "cluster-tsan": Part("cluster tests with eight threads under ThreadSanitizer", "tsan",
-                         pytest("cluster", 2, tests=SMOKE_TESTS + PORT_TESTS, sanitizer="tsan",
-                                variables={"REPLOG_TEST_THREADS": "8"})),
+    "fuzz": Part("fuzzers", None, fuzz, lambda steps: FUZZERS, 2),
+    "wal-asan": ctest("the slowest unit tests under AddressSanitizer and UBSan", "asan",
+                      tests=SLOW_WITH_ASAN),
+    "unit-tsan": ctest("threads under ThreadSanitizer", "tsan", tests=THREAD_TESTS),
+    "cluster-asan": pytest("cluster tests under AddressSanitizer and UBSan", "cluster", 2,
+                           tests=SMOKE_TESTS, preset="asan"),
+    "cluster-tsan": pytest("cluster tests with eight threads under ThreadSanitizer", "cluster", 2,
+                           tests=SMOKE_TESTS + PORT_TESTS, preset="tsan", REPLOG_TEST_THREADS="8"),
+    "seeds": seeds("more seeds of the simulator", lambda: LONG_SEEDS),
+    "old-seeds": seeds("seeds of the simulator that once found a bug", old_seeds),
+    "mutants": mutants("deliberate bugs"),
+    "shrink": mutants("smaller runs for deliberate bugs", "--shrink", tests=SHRUNK_BUGS),
     "clang": Part("warnings of clang", None, lambda steps: build(steps, "clang")),
-    "tidy": Part("clang-tidy on all files", "release", lint("tidy")),
-    "analyzer": Part("the path analyzer of clang-tidy", "release", lint("analyzer")),
-    "seeds": Part("more seeds of the simulator", "release", seeds),
-    "mutants": Part("deliberate bugs", None, mutants),
-    "shrink": Part("smaller runs for deliberate bugs", "release",
-                   ctest("build", tests=["sim_shrink"])),
+    "analyzer": Part("clang-tidy on all files, with its path analyzer on the product", "release",
+                     analyze, c_folders, guessed_s=30),
 }
-SHORT = ["unit", "cluster", "crossings", "quickstart"]
+SHORT = ["unit", "cluster", "crossings", "quickstart", "first-seeds"]
 LINT = ["lint", "lint-c"]
 CI = ["types", "sim-and-wal", "cluster", "java", "crossings", "quickstart", "releases", "unit-asan",
-      *LINT]
+      *LINT, "first-seeds"]
 RUNS = {"short": SHORT, "fast": ["unit-asan", "wal-asan"], "ci": CI,
-        "long": [name for name in PARTS if name not in [*CI, "debian-12"] or name == "quickstart"]}
+        "long": [name for name in PARTS if name not in [*CI, "debian-12"]]}
 # These have no timers. They start early, and use the processor time that other parts leave.
-BACKGROUND = [*LINT, "clang", "tidy", "analyzer", "seeds", "mutants"]
+BACKGROUND = [*LINT, "first-seeds", "seeds", "old-seeds", "mutants", "shrink", "clang", "analyzer"]

@@ -2,6 +2,7 @@
 
 A suite prints "ok KIND TEST", "skipped KIND TEST: why" or "FAILED KIND TEST[: cause]". Lines after
 a failure are its details. "replay: COMMAND" and "everything is in DIRECTORY" have a meaning there.
+The name of a test may be followed by "(1.5 s)", or by "(1.5 s, processor 0.4 s)".
 """
 
 import collections
@@ -13,6 +14,7 @@ OK, SKIPPED, FAILED, FLAKY = "ok", "skipped", "FAILED", "FLAKY"
 SUMMARY_LINES = 36  # with the closing lines, the summary has at most 40
 CAUSE_CHARS = 400
 RESULT = re.compile(r"(ok|skipped|FAILED) [^\s:]+(?: ([^\s:,]+))?.*?(?:: (.*))?$")
+TIMES = re.compile(r" \(([\d.]+) s(?:, processor ([\d.]+) s)?\)")
 ERROR = re.compile(r"error:|ERROR|FAILED|SUMMARY|Error\b|broken invariant|undefined reference")
 
 
@@ -24,6 +26,8 @@ class Result:
     text: str = ""
     details: list = dataclasses.field(default_factory=list)
     seed: int | None = None  # None: the fixed one
+    seconds: float = 0
+    cpu_s: float = 0
 
     @property
     def name(self):
@@ -50,14 +54,13 @@ class Result:
         return self.detail("replay: ") or shlex.join(["tests/run.sh", *seed, self.name])
 
 
-def parse(part, lines):
-    results = []
-    for line in lines:
-        if found := RESULT.match(line):
-            results.append(Result(found[1], part, found[2] or "", found[3] or ""))
-        elif results and results[-1].status == FAILED:
-            results[-1].details.append(line)
-    return results
+def parse(part: str, line: str) -> Result | None:
+    if not (found := RESULT.match(line)):
+        return None
+    result = Result(found[1], part, found[2] or "", found[3] or "")
+    if times := TIMES.search(line):
+        result.seconds, result.cpu_s = float(times[1]), float(times[2] or 0)
+    return result
 
 
 def having(status, results):
@@ -75,6 +78,12 @@ def described(result):
     evidence = result.detail("everything is in ")
     return [f"{result.status} {result.name}: {result.cause}",
             f"    again: {result.command}" + (f"  # evidence: {evidence}" if evidence else "")]
+
+
+def skips(results: list[Result]) -> list[str]:
+    """Returns lines with the skipped tests, and what they lack."""
+    return [f"skipped {same[0].name}{f' and {len(same) - 1} more' * (len(same) > 1)}: {why}"
+            for (_, why), same in grouped(having(SKIPPED, results), lambda r: (r.part, r.text))]
 
 
 def summary(results):

@@ -39,6 +39,11 @@ def late(t):
 later = latest = late
 
 
+def hangs(t):
+    is_first_run(t)
+    wait(lambda: os.path.exists("repaired"), 200, "a repair")
+
+
 def late_then_skips(t):
     late(t)
     skips(t)

@@ -1,6 +1,7 @@
 """Runs the commands of a part, each with a time limit, a log and a process group of its own."""
 
 import contextlib
+import math
 import os
 import signal
 import subprocess
@@ -17,6 +18,11 @@ TIMED_OUT = 124  # the exit status of timeout
 
 _running = set()
 _lock = threading.Lock()
+_has_ended = threading.Event()
+
+
+class OutOfTime(Exception):
+    """The time of the run has ended a step. Its unfinished tests have no result."""
 
 
 def signal_group(group, number):
@@ -26,6 +32,7 @@ def signal_group(group, number):
 
 def end_all():
     """Ends the running steps, and keeps other threads from starting new ones."""
+    _has_ended.set()
     _lock.acquire()
     for process in list(_running):
         signal_group(process.pid, signal.SIGTERM)
@@ -53,18 +60,26 @@ class Steps:
         self.log_path = os.path.join(logs, f"{part}.log")
         self.in_background = in_background
         self.results = []
-        self.held_lines = []  # the output of a part in the background
+        self.held_lines = None  # a list holds the output back
+        self.deadline = math.inf  # by time.monotonic
+        self.on_result = lambda result: None  # gets the result of each test of a suite at once
 
     def show(self, line):
-        if self.in_background:
-            self.held_lines.append(line)
+        if self.held_lines is None:
+            print(line + "\n", end="", flush=True)  # one write, because threads share the output
         else:
-            print(line, flush=True)
+            self.held_lines.append(line)
+
+    def is_over(self) -> bool:
+        return time.monotonic() >= self.deadline or _has_ended.is_set()
 
     def run(self, limit_s, argv, on_line=lambda line: None, env=None):
         """Returns the exit status and the lines of a command."""
         if self.in_background:
             limit_s, argv = BACKGROUND_LIMIT_S, [*LOWEST_PRIORITY, *argv]
+        if self.is_over():
+            raise OutOfTime
+        limit_s = min(limit_s, max(self.deadline - time.monotonic(), 0) + 0.5)
         lines = []
         with open(self.log_path, "ab") as out, open(self.log_path, errors="replace") as log:
             log.seek(0, os.SEEK_END)
@@ -75,10 +90,13 @@ class Steps:
                                            start_new_session=True)
                 _running.add(process)
             for line in lines_until_end(log, process):
-                lines.append(line)
-                on_line(line)
+                if not self.is_over():  # tests fail when they are ended
+                    lines.append(line)
+                    on_line(line)
         signal_group(process.pid, signal.SIGKILL)
         _running.discard(process)
+        if self.is_over():
+            raise OutOfTime
         return process.returncode, lines
 
     def fail(self, what, status, lines):
@@ -102,17 +120,24 @@ class Steps:
     def suite(self, limit_s, argv, translate=lambda line: line, env=None, failure_status=1):
         """Runs a command that prints results, perhaps after `translate`, which returns None to
         drop a line. It is a failure if there are none, or if they do not explain the status."""
-        shown = []
+        results, last_at = [], time.monotonic()
 
-        def on_line(line):
-            if (line := translate(line)) is not None:
-                shown.extend(line.split("\n"))
-                self.show(line)
+        def on_line(untranslated):
+            nonlocal last_at
+            if (text := translate(untranslated)) is None:
+                return
+            self.show(text)
+            for line in text.split("\n"):
+                if result := parse(self.part, line):
+                    result.seed = self.seed
+                    result.seconds = result.seconds or time.monotonic() - last_at
+                    last_at = time.monotonic()
+                    results.append(result)
+                    self.results.append(result)
+                    self.on_result(result)
+                elif results and results[-1].status == FAILED:
+                    results[-1].details.append(line)
 
         status, lines = self.run(limit_s, argv, on_line, env)
-        results = parse(self.part, shown)
-        for result in results:
-            result.seed = self.seed
-        self.results += results
         if not results or status != (failure_status if having(FAILED, results) else 0):
             self.fail("the suite", status, lines[-20:])

@@ -37,6 +37,12 @@ add_library(sim_oracle OBJECT ${oracle_sources})
 target_link_libraries(sim_oracle PUBLIC replog_replica replog_kafka test_support PRIVATE replog_options)
 target_include_directories(sim_oracle PUBLIC ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_SOURCE_DIR})
 
+add_executable(test_sim_features test_sim_features.c)
+target_link_libraries(test_sim_features PRIVATE replog_options PkgConfig::CMOCKA)
+set_target_properties(test_sim_features PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/tests)
+add_test(NAME test_sim_features COMMAND test_sim_features)
+set_tests_properties(test_sim_features PROPERTIES LABELS unit TIMEOUT 300)
+
 # Tests of the oracle alone.
 foreach(test test_sim_oracle test_sim_oracle_read)
   add_executable(${test} ${test}.c)
@@ -53,14 +59,8 @@ endforeach()
 # Labels: sim.
 add_test(NAME sim_same_trace COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/same_trace.sh 1..4
                                      $<TARGET_FILE:replog-sim>)
-add_test(NAME sim_seeds COMMAND replog-sim --seeds 5..24 --jobs 1)
 # The output must also show that each counted kind of event has happened.
 add_test(NAME sim_transactions COMMAND replog-sim --seeds 6014..6016 --nodes 3 --ms 8000)
 set_tests_properties(sim_transactions PROPERTIES LABELS sim TIMEOUT 300
                      FAIL_REGULAR_EXPRESSION "transactions:[^\n]* 0 ")
-add_test(NAME sim_old_seeds COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/seeds.sh $<TARGET_FILE:replog-sim>)
-# Uses a separate build with the deliberate bugs, the same as tests/run.sh.
-add_test(NAME sim_shrink COMMAND /usr/bin/python3 ${CMAKE_CURRENT_SOURCE_DIR}/mutants.py --shrink
-                                 COMMIT_OLD_TERM KEEP_OTHER_TERM SESSIONS_AS_APPLIED)
-set_tests_properties(sim_same_trace sim_seeds PROPERTIES LABELS sim TIMEOUT 300)
-set_tests_properties(sim_old_seeds sim_shrink PROPERTIES LABELS sim TIMEOUT 600)
+set_tests_properties(sim_same_trace PROPERTIES LABELS sim TIMEOUT 300)
