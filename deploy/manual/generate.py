@@ -11,6 +11,7 @@ import completion
 import documents
 import header_pages
 import program_pages
+import signposts
 from help_text import Help
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -36,7 +37,7 @@ def main():
     parser.add_argument("--version", required=True, help="for the footer of the pages")
     parser.add_argument("--docdir", required=True, help="where the documents will be installed")
     args = parser.parse_args()
-    update(args.output / "doc", documents.collect(ROOT))
+    update(args.output / "doc", documents.collect(ROOT) | signposts.pages())
     if not args.bin:
         return
     programs = [Help(args.bin.resolve() / name) for name in ("replog", "replogd")]
