@@ -45,6 +45,7 @@ PATH_RE = re.compile(r"`((?:src|server|client|include|proto|tests|docs|deploy|cm
 PAGE_RE = re.compile(r"\b(docs/[\w/-]+\.md)(?:#([\w-]+))?")
 SENTENCE_BYTES = 60
 EVENTS = Path("docs/reference/log-events.md")
+GENERATED = "docs/reference/commands*"  # from the help texts, which are checked in the source
 
 
 def files(*patterns):
@@ -57,7 +58,7 @@ def code_files():
 
 
 def documents():
-    return files("*.md")
+    return files("*.md", f":!{GENERATED}")
 
 
 def changed_lines(revision):
@@ -190,8 +191,7 @@ def pages_in_other_files():
 def links():
     """Links and paths that lead nowhere, and sentences that stand in two documents."""
     yield from pages_in_other_files()
-    seen = {}
-    for path in documents():
+    for path in files("*.md"):
         for number, line in prose(path):
             for link in [a or b for a, b in LINK_RE.findall(line)]:
                 file, _, anchor = link.partition("#")
@@ -207,6 +207,8 @@ def links():
                     continue
                 if not Path(name).exists() and not list(Path().glob(name + ".*")):
                     yield path, number, f"{name} does not exist"
+    seen = {}
+    for path in documents():
         for number, sentence in sentences(path):
             other = seen.setdefault(sentence, (path, number))
             if other[0] != path:

@@ -1,4 +1,4 @@
-"""Checks the manual pages, the completion for bash and the documents of an installed tree."""
+"""Checks the manual pages, the generated reference, the completion for bash and the documents."""
 
 import os
 import re
@@ -7,7 +7,7 @@ import sys
 from pathlib import Path
 
 from documents import ROOT
-from harness import check, equal, needs
+from harness import Test, check, equal, needs
 from installation import installed
 
 sys.path.append(os.path.join(ROOT, "tests"))
@@ -101,6 +101,29 @@ fi
     for part in (b"1970-01-02", b'.SH "JSON"\n.TP 4n\n\\fBseq', rb"\&.so a\eb"):
         check(part in trees[0]["man/man1/replog-new.1"], f"the page contains {part}")
     check(b"['replog new:--mode']='on off'" in trees[0]["completions/replog"], "its completion")
+
+
+def reference_in(directory: Path) -> dict[str, str]:
+    return {str(path.relative_to(directory)): path.read_text()
+            for path in [directory / "commands.md", *directory.glob("commands/*")]}
+
+
+def test_the_reference_of_commands_is_current(t: Test) -> None:
+    directory = Path(t.dir, "reference")
+    (directory / "commands").mkdir(parents=True)
+    (directory / "commands/removed.md").touch()
+    output(t, sys.executable, "-B", Path(ROOT, "deploy/manual/reference.py"), directory,
+           "--bin", Path(t.replog).parent)
+    new, old = reference_in(directory), reference_in(Path(ROOT, "docs/reference"))
+    equal(sorted(name for name in new | old if new.get(name) != old.get(name)), [],
+          "stale pages in docs/reference (build, run deploy/manual/reference.py, and commit them)")
+    for name, text in new.items():
+        argv = {"commands.md": [t.replog], "commands/replogd.md": [t.replogd]}.get(name)
+        usage = re.findall(r"(?m)^# replog (.*)", text)
+        source = output(t, *(argv or [t.replog, *usage[0].split()]), "--help")
+        source = source[source.lower().index("usage:") + len("usage:"):]
+        equal(missing_words(source, text.replace("\\", "")) - {"options", "commands"}, set(),
+              f"words that {name} lacks")
 
 
 # In these lines, <...> is the text that the tab key must insert.
