@@ -36,7 +36,7 @@ PAIR = Replog, Kafka  # where fsync makes no difference, or would only slow Kafk
 READERS = "decoded", "not decoded"
 SIZES = {100: "100 bytes", 1024: "1 KiB"}
 PROGRAMS = clients.LOADS
-# The settings of docs/use/kafka.md that shorten the pause after a frozen leader.
+# The settings of docs/use/kafka-clients.md that shorten the pause after a frozen leader.
 TUNED = {"Java": ["request.timeout.ms=3000"],
          "librdkafka": ["socket.timeout.ms=3000"]}
 FROZEN = {name + ", tuned" * bool(settings): (name, settings)
