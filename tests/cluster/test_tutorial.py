@@ -7,6 +7,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
+from command_line import on_terminal
 from documents import blocks_of
 from harness import check, equal, free_hundred, hold_ports, needs, spawn, wait
 from python_client import PYTHON
@@ -41,8 +42,12 @@ def run_step(t, env, command, shown):
     if command == "replog status":
         wait(lambda: matches(run().out.decode(), shown), 20, f"the status shows {shown}", 0.2)
         return
-    result = run()
-    output = result.fails().text if shown.startswith("replog: ") else result.ok().out.decode()
+    if command.startswith(("replog topic", "replog group")):  # only a terminal gets titles
+        output = on_terminal(t, "-e", env["REPLOG_ENDPOINTS"], *command.split()[1:]).decode()
+        output = output.rpartition("\r\x1b[K")[2]  # this erases a line of progress
+    else:
+        result = run()
+        output = result.fails().text if shown.startswith("replog: ") else result.ok().out.decode()
     check(matches(output, shown), f"{command} prints {output!r}, but the page has {shown!r}")
 
 
