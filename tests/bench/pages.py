@@ -19,6 +19,9 @@ from tables import markdown, number, with_range
 
 PAGES = "docs/performance.md", "README.md", "docs/operate/sizing.md"
 PART = re.compile(r"<!-- figures: ([\w-]+) -->.*?<!-- end -->", re.DOTALL)
+SOURCE = re.compile(r"(`tests/bench/run\.sh [\w-]+`) on (.*?)(?=\n\n<!-- end -->)", re.DOTALL)
+SAME = "the same machine and versions."
+PEERS = {"Kafka": "Kafka", "NATS": "JetStream", "etcd": "etcd"}  # a program: its columns
 Values = dict[str, dict[str, list[float]]]  # row: column: the value of each round
 
 
@@ -76,6 +79,8 @@ HEADLINES = Published("headlines", [kind.name for kind in COMPARED], [
     headline("fixed-rate", "waits", loads.WAIT.format("p99"), "ms"),
     headline("failover", "waits", loads.PAUSE, "ms"),
     headline("256", "costs", loads.MEMORY, "MiB")])
+IN_README = (loads.APPENDS["one"][4], loads.APPENDS["batches"][4], loads.REPLAY.format("disk"),
+             f"{loads.PAUSE}, ms", f"{loads.MEMORY}, MiB")
 THREADS = Published("busiest-threads", ["threads"],
                     [Row("", "threads", row, [*costs.THREADS]) for row in costs.LOADS])
 TABLES = (
@@ -117,17 +122,46 @@ def busiest(cells: dict[str, list[float]]) -> dict[str, str]:
             "allows records a second": number(1e6 / us)}
 
 
+def medians(cells: dict[str, list[float]]) -> dict[str, str]:
+    """Returns one cell for each system: its median with fsync, and then any without."""
+    texts: dict[str, list[str]] = {}
+    for column in sorted(cells, key=lambda title: title.endswith("no fsync")):
+        texts.setdefault(column.partition(",")[0], []).append(number(median(cells[column])))
+    return {system: " / ".join(both) for system, both in texts.items()}
+
+
+def without_absent_peers(machine: str, table: str) -> str:
+    """Removes the versions of those peers that have no column in the text of a table."""
+    for program, column in PEERS.items():
+        if f"| {column}" not in table.partition("\n")[0]:
+            machine = re.sub(rf", {program} \d+(\.\w+)*", "", machine)
+    return machine
+
+
+def with_sources(page: str, are_short: bool) -> str:
+    """Rewrites the line below each table. A short one refers to the previous table, if it can."""
+    previous = ""
+
+    def rewrite(found: re.Match[str]) -> str:
+        nonlocal previous
+        text = " ".join(found[2].split())
+        is_same = text in (SAME, previous)
+        previous = previous if is_same else text
+        return textwrap.fill(f"{found[1]} on {SAME if is_same and are_short else previous}", 100)
+
+    return SOURCE.sub(rewrite, page)
+
+
 def parts_of(table: Published, values: Values, machine: str) -> dict[str, str]:
-    """Returns the text for each marker. The README repeats the medians of the headlines."""
-    parts = {table.name: "\n\n".join((
-        markdown({row: busiest(cells) if table is THREADS
-                  else {column: with_range(cell) for column, cell in cells.items()}
-                  for row, cells in values.items()}),
-        textwrap.fill(f"`tests/bench/run.sh {table.name}` on {' '.join(machine.split())}", 100)))}
+    """Returns the text for each marker. The README repeats some medians of the headlines."""
+    text = markdown({row: busiest(cells) if table is THREADS
+                     else {column: with_range(cell) for column, cell in cells.items()}
+                     for row, cells in values.items()})
+    machine = without_absent_peers(" ".join(machine.split()), text)
+    parts = {table.name: f"{text}\n\n`tests/bench/run.sh {table.name}` on {machine}"}
     if table is HEADLINES:
-        parts["medians"] = markdown({
-            row: {column: number(median(cell)) for column, cell in cells.items()}
-            for row, cells in values.items()})
+        text = markdown({row: medians(values[row]) for row in IN_README}, first_columns=[])
+        parts["medians"] = f"{text}\n\nMeasured with {machine.rpartition('. ')[2]}"
     return parts
 
 
@@ -165,7 +199,8 @@ def write(root: pathlib.Path, results: dict[str, Table], machine: str) -> None:
     if lost := parts.keys() - {name for page in PAGES for name in PART.findall(files[page])}:
         raise Failed(f"no document has the marker <!-- figures: {min(lost)} -->: restore it")
     for page in PAGES:
-        files[page] = PART.sub(lambda found: (
+        text = PART.sub(lambda found: (
             f"<!-- figures: {found[1]} -->\n\n{parts[found[1]]}\n\n<!-- end -->"
-            if found[1] in parts else found[0]), files[page])
+            if found[1] in parts else found[0]), with_sources(files[page], False))
+        files[page] = with_sources(text, True)
     replace_files({root / path: text for path, text in files.items()})

@@ -64,9 +64,9 @@ def texts_of(table: Table) -> Texts:
     return texts
 
 
-def markdown(texts: Texts) -> str:
+def markdown(texts: Texts, first_columns: list[str] = COLUMNS) -> str:
     used = [column for cells in texts.values() for column in cells]
-    columns = [column for column in dict.fromkeys(COLUMNS + used) if column in used]
+    columns = [column for column in dict.fromkeys(first_columns + used) if column in used]
     lines = [["", *columns], ["---"] * (1 + len(columns)),
              *([row, *(cells.get(c, "") for c in columns)] for row, cells in texts.items())]
     return "\n".join(f"| {' | '.join(line)} |" for line in lines)

@@ -5,6 +5,7 @@ import functools
 import importlib.util
 import os
 import pathlib
+import re
 import resource
 import shutil
 import sys
@@ -145,10 +146,23 @@ def test_the_tables_of_costs_have_their_markers_and_name_the_busiest_thread(t):
     for table in ("kafka-rates", "kafka-links", "kafka-costs", "native-codecs", "busiest-threads"):
         page, _ = publish(t, "slow", table, [1, 2, 3])
         page += pathlib.Path(t.dir, "docs/operate/sizing.md").read_text()
-        check(f"`tests/bench/run.sh {table}` on slow" in page, page)
+        check(re.search(f"`tests/bench/run.sh {table}` on (slow|the same machine)", page), page)
     import pages
     equal([*pages.busiest({"wal": [1, 1, 9], "apply": [3, 4, 5]}).values()],
           ["`apply`", "4 (3–5)", "250,000"], "the busiest thread")
+
+
+def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
+    def source(table):
+        return re.search(f"run.sh {table}` on (.*)", page)[1]
+
+    versions = "replog 9.0, Kafka 4.4.0, NATS 2.1.3, etcd 3.7.4."
+    for table in ("kafka-rates", "kafka-links"):
+        page, _ = publish(t, f"slow. {versions}", table, [1, 2, 3])
+    equal(source("kafka-rates"), "slow. replog 9.0, Kafka 4.4.0.", "the first table")
+    equal(source("kafka-links"), "the same machine and versions.", "the second table")
+    page, _ = publish(t, f"fast. {versions}", "kafka-rates", [1, 2, 3])
+    equal(source("kafka-links"), "slow. replog 9.0, Kafka 4.4.0.", "after the first has changed")
 
 
 def test_a_goal_compares_its_own_part_with_a_peer_or_another_part(t):
@@ -168,7 +182,9 @@ def test_the_headlines_reach_the_readme_and_the_plots(t):
     needs(importlib.util.find_spec("matplotlib"), "Matplotlib is missing")
     page, readme = publish(t, "slow", "headlines", [4321, 5432, 9876])
     check("| one append at a time | 5,400 (4,300–9,900) |" in page, page)
-    check("| one append at a time | 5,400 | 5,400 |" in readme, readme)
+    check("|  | replog | Kafka | JetStream | etcd |" in readme, readme)
+    check("| one append at a time | 5,400 | 5,400 / 5,400 | 5,400 / 5,400 | 5,400 |" in readme,
+          readme)
     for name in ("rates", "waits"):
         plot = ElementTree.parse(f"{t.dir}/docs/{name}.svg")
         texts = [element.text for element in plot.iterfind(".//{*}text")]
