@@ -1,12 +1,13 @@
 """Checks the manual pages, the generated reference, the completion for bash and the documents."""
 
+import importlib
 import os
 import re
 import shutil
 import sys
 from pathlib import Path
 
-from documents import ROOT
+from documents import ROOT, text_of
 from harness import Test, check, equal, needs
 from installation import installed
 
@@ -124,6 +125,22 @@ def test_the_reference_of_commands_is_current(t: Test) -> None:
         source = source[source.lower().index("usage:") + len("usage:"):]
         equal(missing_words(source, text.replace("\\", "")) - {"options", "commands"}, set(),
               f"words that {name} lacks")
+
+
+def test_the_tests_and_rules_that_the_guarantees_name_exist(t: Test) -> None:
+    sys.path.insert(0, os.path.join(ROOT, "tests/torture"))
+    cells = re.findall(r"[^|\n]+(?=\|)", text_of("docs/guarantees.md"))
+    tests = [(cell.split()[0] == "torture", *name) for cell in cells
+             for name in re.findall(r"`(\w+)\.(\w+)`", cell)]
+    rules = re.findall(r"`\[([\w-]+)\]`", " ".join(cells))
+    check(len(tests) > 10 and len(rules) > 10, f"the page names {tests} and {rules}")
+    for is_torture, module, name in tests:
+        check(name in importlib.import_module(module).TESTS if is_torture
+              else f"\ndef test_{name}(" in text_of(f"tests/cluster/test_{module}.py"),
+              f"docs/guarantees.md names the test {module}.{name}, which does not exist")
+    simulator = "".join(path.read_text() for path in Path(ROOT, "tests/sim").rglob("*.c"))
+    equal([rule for rule in rules if not re.search(rf'"(\[{rule}\]|{rule}",)', simulator)], [],
+          "rules in docs/guarantees.md that the simulator lacks")
 
 
 # In these lines, <...> is the text that the tab key must insert.
