@@ -13,6 +13,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterable, Sequence
 
+from history import History, has_passed_since, includes
 from results import FAILED, SKIPPED, Result, having
 from steps import OutOfTime, Steps
 
@@ -211,9 +212,13 @@ def lint(*checks):
 
 
 def lint_new_code(steps: Steps) -> None:
-    """Leaves out the files that are as in the newest release."""
+    """Leaves out the files that are as in the newest release, or as in a later commit that has
+    passed clang-tidy on this machine."""
     releases = pathlib.Path("tests/releases/releases.txt").read_text()
     commit = re.findall(r"(?m)^\w+ (\w+)", releases)[-1]
+    last = History().entry(steps.part, "tidy")
+    if has_passed_since(last, commit) and includes("HEAD", last.revision):
+        commit = last.revision
     steps.suite(2400, ["bash", "tests/lint.sh", "--since", commit,
                        *(steps.tests or ["headers", "tidy"])], env=FEWER_PAGE_FAULTS)
 
@@ -373,7 +378,7 @@ PARTS = {
     "unit-asan": ctest("unit tests under AddressSanitizer and UBSan", "asan",
                        "-LE", "cluster|bench|sim", "-E", exactly(SLOW_WITH_ASAN)),
     "lint": Part("linters and type checkers that need no build", None, lint("--no-build")),
-    "lint-c": Part("headers, and clang-tidy on changes since the newest release", "release",
+    "lint-c": Part("headers, and clang-tidy on new code", "release",
                    lint_new_code),
     "first-seeds": seeds("the first seeds of the simulator", lambda: CI_SEEDS),
     "cluster-long": pytest("slow cluster tests", "cluster", 4, "-m", "long"),
