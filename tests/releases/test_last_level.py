@@ -81,3 +81,17 @@ def an_upgrade_that_only_begins_to_pack_is_described_for(t, old):
         text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()
         equal(("no longer make a backup" in text, "raises" in text, c.status()["packs"]),
               (is_final, False, packs), text)
+
+
+@for_releases(min_level=LEVEL, max_level=LEVEL)
+def the_command_describes_an_upgrade_that_only_begins_to_pack_in(t, old):
+    c = old.cluster(1, kafka=True)
+    connect(c).create("a").write("a", numbered(1))
+    Producer(connect(c)).init()
+    becomes(lambda: c.status()["feature_level"], LEVEL, 20, "the level")
+    for option, is_final, packs in (("--dry-run", True, False), ("--yes", True, True),
+                                    ("--yes", False, True)):
+        text = t.run(t.replog, "-e", c.endpoints, "upgrade", option).ok().out.decode()
+        equal("no longer make a backup" in text, is_final, f"the warning in {text}")
+        equal("raises" in text, False, f"a new level in {text}")
+        equal(c.status()["packs"], packs, f"packs after {option}")
