@@ -1,19 +1,22 @@
 /* state.h: the state of the protocol core. Only src/core may include it.
  *
  * The state consists of parts. All files may read them, but only the file that is named above a
- * part changes it. The functions of a part are in the header of that file. */
+ * part changes it. The functions of a part are in the header of that file. The parts of the
+ * folders checkpoint, retention, jobs and requests have a header each, such as job_state.h. */
 #ifndef CORE_COMMON_STATE_H
 #define CORE_COMMON_STATE_H
 
+#include "core/common/checkpoint_state.h"
 #include "core/common/events.h"
-#include "core/common/first_batches.h"
+#include "core/common/job_state.h"
+#include "core/common/link_flow.h"
 #include "core/common/recent_ends.h"
+#include "core/common/request_state.h"
+#include "core/common/retention_state.h"
 #include "core/common/tail.h"
 #include "record/levels.h"
 #include "state/tables/consumer_table.h"
 #include "state/tables/window.h"
-#include "core/common/link_flow.h"
-#include "core/common/catalog_state.h"
 
 enum { CORE_DEFAULT_DEADLINE_MS = 10000 };
 
@@ -284,6 +287,28 @@ struct local_log {
     uint64_t appends, appended_bytes;   /* counters of this member's appends as leader */
 };
 
+/* ---- catalog.c */
+
+/* A block or a part of a named log that is not committed yet. */
+struct named_block {
+    uint64_t log_hash, first_seq, last_seq;
+    struct log_mark part; /* zeros: no records enter the log */
+    struct timer_change timers;
+    enum part_kind kind;
+    uint64_t txn;
+    struct open_txn *begun; /* only for a BEGIN */
+};
+struct catalog {
+    struct log_table *table;    /* as of the last committed record */
+    struct named_block *blocks; /* the blocks before `first` are committed */
+    size_t first, n, capacity;
+    uint64_t changed_seq;   /* the last committed record that has changed a named log */
+    uint64_t timers_seq;    /* the last committed record that has set a timer */
+    uint64_t unsettled_seq; /* the last committed record that may need a SETTLE */
+    uint64_t version;       /* rises when a log is created, set or deleted */
+    uint64_t sampled_ms;    /* of the last samples for the rates */
+};
+
 /* ---- replication.c */
 
 /* A leader's stream of blocks to one follower. */
@@ -309,153 +334,6 @@ struct replication {
     /* for a new member while clients append: the current cycle of time slices, the bytes sent in
      * it, and the leader's counter of appended bytes at its beginning */
     uint64_t copy_cycle, copied_bytes, appended_bytes;
-};
-
-/* ---- admission.c */
-
-enum refusal_kind {
-    REFUSAL_OF_SESSION, /* `verdict` has the reason; SESSION_ADMIT: nothing is refused */
-    REFUSAL_ABOVE,      /* the position of a consumer is not committed here */
-    REFUSAL_NO_LOG,     /* the named log of a request does not exist here */
-    REFUSAL_NO_TIMER,   /* the timer that a request cancels does not wait here */
-    REFUSAL_NO_LEASE,   /* an append has a job, and there are no shared consumers */
-    REFUSAL_OF_PRODUCER /* the batch of a producer does not continue its sequence */
-};
-/* A refusal that needs a proof of leadership. */
-struct refusal {
-    enum refusal_kind kind;
-    enum session_verdict verdict;
-    uint64_t session, number, expected;
-    replog_cause cause; /* only for REFUSAL_OF_PRODUCER, whose id is `session` */
-};
-
-/* An append, or a change of the sessions, that waits for its acknowledgement. */
-enum pending_kind { PENDING_APPEND, PENDING_OPEN, PENDING_OPEN_NAME, PENDING_CLOSE };
-
-struct pending {
-    uint64_t token; /* 0: the client already has a reply */
-    uint64_t first_seq, last_seq, term, number, deadline_ms;
-    uint64_t offset, time_us; /* as in the reply */
-    enum pending_kind kind;
-    struct rejected_record rejected; /* condition 0: it was not rejected */
-};
-
-struct pending_queue { /* sorted by last_seq */
-    struct pending *ring;
-    size_t head, n, capacity;
-};
-
-struct append_admission {
-    struct pending_queue waiting[3]; /* indexed by enum ack_level */
-    uint64_t busy_ms;                /* time of the last append */
-    bool is_disk_behind;             /* the others commit more than this leader's disk can write */
-};
-
-/* ---- conditions.c */
-
-struct delayed;
-struct recent_keys;
-
-enum { CONDITIONS_BUCKETS = 2039 }; /* a prime, because ids of sessions may have any stride */
-
-struct conditions {
-    /* Appends whose conditions are being checked, and later appends of their sessions; `last` is
-     * valid if `first` is set. */
-    struct delayed *first, **last;
-    unsigned n, n_waiting;      /* n_waiting: for the store or for a feature level */
-    uint64_t size_bytes;        /* of all delayed appends */
-    struct recent_keys *recent; /* NULL: not needed */
-    uint64_t used_ms;
-    uint64_t invited_ms; /* when an append first waited for LEVEL_EXPIRIES; 0: never */
-    uint64_t last_ticket;
-    uint64_t needed_seq; /* no lookup has read an older store; updated by ticks and store steps */
-    struct delayed *buckets[CONDITIONS_BUCKETS]; /* the newest delayed append of each session */
-};
-
-/* ---- job_queues.c */
-
-struct job_queue;
-
-struct job_slot {
-    struct job_fetch fetch;
-    struct job_queue *queue; /* NULL: the queue no longer needs the results */
-    bool is_used;            /* a FETCH effect has no result yet */
-};
-
-/* Only a leader has queues. */
-struct job_queues {
-    struct job_queue **items;
-    size_t n, capacity;
-    bool has_begun;        /* the queues of this term were created */
-    struct job_queue *due; /* a list of the queues that have to be served */
-    struct job_slot slots[JOB_FETCHES];
-    size_t next_look;
-    uint64_t looked_ms;
-    size_t record_bytes, n_jobs; /* of all windows */
-    struct job_workers *workers; /* exists from the first queue on */
-    uint64_t wanted_seq;         /* a queue waits until the store has applied this seq */
-};
-
-/* ---- work.c */
-
-struct work_wait;
-
-struct work {
-    struct work_wait *decided; /* requests that wait for a commit or a read index */
-    size_t n_waits;            /* all waiting requests, also in the queues */
-    size_t reply_bytes;        /* of the jobs in the replies that are not sent yet */
-    uint64_t invited_ms;       /* when a request of this term first invited LEVEL_JOBS; 0: never */
-};
-
-/* ---- timers.c */
-
-struct timers {
-    struct timer_search *round; /* NULL: no round is running */
-    bool is_searching;          /* its SEARCH effect has no result yet */
-    uint64_t wanted_seq;        /* the end of the log when the round began; 0 without a round */
-    uint64_t term;              /* of the round, wake_us and seen_seq */
-    uint64_t wake_us, seen_seq; /* no timer that was set up to seen_seq is due before wake_us */
-    uint64_t rest_ms;           /* no timer fires before this time */
-    size_t next_log;            /* the number of the log whose turn it is */
-    /* The end of the log, and its appended_bytes, after the last round. backlog_seq 0: that round
-     * has left no due timers. */
-    uint64_t backlog_seq, backlog_bytes;
-};
-
-/* ---- producers.c */
-
-struct producers {
-    uint64_t packs_ms; /* until then, batches wait for `packs` in the CONFIG; 0: none has asked */
-    uint64_t term;     /* in which this member leads, and uses `load`; 0: it does not */
-    struct producer_load load; /* has the producers as of the end of the log */
-    bool is_loading;           /* a SEARCH effect has no result yet */
-    uint64_t wanted_seq; /* the load waits until the store has applied this seq; 0: no load waits */
-    uint64_t retry_ms;   /* no load begins before this time */
-    uint64_t inherited_seq; /* no record of an earlier term has a higher seq */
-    struct first_batches first;
-    uint64_t overdrawn_bytes; /* of batches with uses_reserve, since the disks ran out of space */
-};
-
-/* ---- reads.c */
-
-struct read_wait;
-
-struct read_queue {
-    struct read_wait *first, *last;
-};
-
-/* A read passes through these queues. Each is sorted by the position that its reads wait for. */
-enum read_stage { READS_ASKING, READS_COMMITTING, READS_DECIDING, READS_APPLYING, READ_STAGES };
-
-struct read_indexes {
-    struct read_queue queues[READ_STAGES];
-    size_t n;              /* in all queues */
-    bool is_due;           /* reads_pump has to request an index */
-    uint64_t last_context; /* of the last request for an index; each request has the next number */
-    uint64_t asked_ms;     /* time of the last request */
-    /* The member that received the last request; 0: none, or this member's raft core. */
-    uint64_t asked;
-    uint64_t decided_seq; /* READS_DECIDING was checked up to this commit seq */
 };
 
 /* ---- replay.c */
@@ -522,157 +400,6 @@ struct vitals {
     bool lacks_links;    /* a running voter and this member could not elect each other */
     uint32_t n_online;   /* on a leader: the voters that answer it, and itself */
     uint32_t read_offer; /* of the last tick */
-};
-
-/* ---- holds.c */
-
-enum {
-    HOLDS_MAX = 96, /* 64 scans, 20 backups, and 12 that linger */
-    HOLDS_LINGER_MS = 10000,
-    HOLDS_STEP_MS = 1000 /* holds that linger end at multiples of this time */
-};
-
-/* What a hold can keep. */
-enum hold_scope {
-    HOLD_WAL, /* the WAL and the default log: every hold keeps them */
-    HOLD_LOGS /* the named logs in the store: only the holds of scans keep them */
-};
-
-struct hold {
-    uint64_t id, seq;
-    uint64_t until_ms; /* 0: until it is released */
-    bool is_scan;
-};
-
-/* Reads of this member's log, such as backups and scans. Trimming must not drop what they need. */
-struct holds {
-    struct hold items[HOLDS_MAX];
-    unsigned n;
-};
-
-/* ---- space.c */
-
-struct space {
-    bool lacks[SPACE_KINDS];
-    bool is_low;         /* any of `lacks` is set */
-    bool takes_deletes;  /* is_low, but only for SPACE_OF_ROOM or SPACE_OF_LOG */
-    bool blocks_appends; /* a leader refuses appends */
-    bool blocks_deletes; /* it also refuses appends that only delete */
-    uint64_t successor;  /* number of the member that should lead instead; 0: none */
-    char full[120]; /* ends a message: ": no disk space on member 2, 3"; empty if all have some */
-};
-
-/* ---- reseed.c */
-
-struct reseed {
-    enum room_step request; /* this and the next three: of the last CORE_EV_RESEED */
-    uint64_t store_bytes, free_bytes, spare_bytes;
-    uint64_t looked_ms;
-};
-
-/* ---- checkpoint.c */
-
-struct checkpointing {
-    uint64_t durable_seq; /* this member's store is durable up to here */
-    bool flush_pending;
-    uint64_t bytes_since_flush, last_flush_ms;
-    uint64_t flush_target;                /* flush until durable_seq reaches this */
-    struct checkpoint_record from_leader; /* the committed CHECKPOINT that the leader announced */
-    uint64_t leader_wanted_seq;           /* the leader's wanted_seq of struct default_log */
-    /* On the leader: clients have requested to drop the log up to here. The CHECKPOINT record that
-     * stores the request may not be written yet. */
-    uint64_t drop_requested;
-    /* `upto` of the last TRIM_HEAD effect, and of the last effect that was completed. */
-    uint64_t trim_ordered, trim_done;
-    /* Until then, only CORE_EV_CHECKPOINT and CORE_EV_CHECKPOINT_NOW append a CHECKPOINT record. */
-    uint64_t quiet_until_ms;
-    /* The default log up to carried_seq is no longer needed in the WAL once all stores have the
-     * CARRY record at carried_at durably. That is already true of the log up to freed_seq.
-     * free_upto is the end of the last whole segment up to freed_seq: this member may trim its WAL
-     * up to there. */
-    uint64_t carried_seq, carried_at, freed_seq, free_upto;
-};
-
-/* ---- default_log.c */
-
-/* All zero unless this member leads. */
-struct default_log {
-    uint64_t term;
-    struct retention_measure size, age;
-    uint64_t due_ms, stepped_ms; /* of the next measurement, and of the last step of `age` */
-    uint64_t wanted_seq;         /* the records up to here exceed the present retention */
-    uint64_t settled_ms;         /* the last time at which nothing was left that could go */
-    uint64_t reported_seq;       /* the drops up to here have passed drops_report */
-    uint64_t holders_ms;         /* the time of the last drops_settle_holders */
-};
-
-/* ---- trimmer.c */
-
-enum { TRIMMER_MAX_POINTS = 32 };
-struct trimmer {
-    struct trim_point points[TRIMMER_MAX_POINTS]; /* of the running round */
-    uint64_t input_hashes[TRIMMER_MAX_POINTS];    /* of the inputs of each search */
-    unsigned n_points;                            /* 0: no round is running */
-    uint64_t term;                                /* in which the round began */
-    /* The next regular round is due ROUND_MS after round_ms, and an extra one EXTRA_MS after
-     * extra_ms. */
-    uint64_t round_ms, extra_ms;
-    uint64_t compact_ms;   /* when a round for the compacted logs is due; 0: none is needed */
-    bool is_hurried;       /* a client waits for a truncation */
-    size_t next_log;       /* the index of the log that had the last turn in a regular round */
-    size_t next_compacted; /* the same for the rounds of the compacted logs */
-    size_t n_unswept;      /* the sweep has not visited the logs below this index yet */
-    /* Of the trimmer's last record in `term`; the next round waits until the store has applied
-     * it. */
-    uint64_t record_seq;
-    uint64_t kept_bytes;      /* of the KEEP records of the last round */
-    uint64_t flushed_ms;      /* time of the trimmer's last request for a flush */
-    uint64_t wanted_seq;      /* the last seq that any named log should drop */
-    uint64_t logs_held_bytes; /* what the consumers of all named logs hold back */
-    /* The last search's results for the carried part of the default log: its size, for
-     * default_log.c, and the bytes that its slowest consumers hold after held_seq, for drops.c. */
-    struct retention_measure carried_size;
-    uint64_t held_seq, held_bytes;
-};
-
-/* ---- compactor.c */
-
-struct compactor {
-    uint64_t needed_seq;   /* no KEEP or TRIM lies after it */
-    uint64_t search_seq;   /* the applied seq when the worker began its last round */
-    uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
-    struct compaction_pass pass;
-    size_t next_log;       /* the index of the log that had the last pass */
-    uint64_t calm_ms;      /* until then, only urgent passes begin */
-    bool is_urgent;        /* the running pass is urgent */
-    bool is_busy;          /* the last round has made progress with a pass */
-    bool has_backlog;      /* some log has one: see struct log_backlog */
-    uint64_t growth_bytes; /* of the logs with a backlog, since has_backlog is true */
-};
-
-/* ---- carry.c */
-
-struct carry {
-    struct carry_gather gather;
-    bool is_running;     /* a SEARCH effect has no result yet */
-    uint64_t term;       /* in which `gather` began, and goal_seq and record_seq were set */
-    uint64_t goal_seq;   /* the end of the segment that is being carried */
-    uint64_t record_seq; /* of the last CARRY */
-    uint64_t wanted_seq; /* the last seq that should leave the WAL; 0: no seq should */
-    uint64_t due_ms;     /* of the next look */
-};
-
-/* ---- archiving.c */
-
-/* All zero unless this member leads, and the cluster has enabled the archive. */
-struct archiving {
-    uint64_t term, looked_ms;
-    uint64_t began_seq;             /* stands in for uploaded_seq while that is unknown */
-    uint64_t moved_ms;              /* the last time at which the backup grew or lacked nothing */
-    uint64_t uploaded_seq;          /* the backup reaches up to here; 0: unknown */
-    bool is_released;               /* the WAL is not held for the backup */
-    uint64_t wanted_seq, wanted_ms; /* the blocks up to here should move; since when */
-    uint64_t stale_seq;             /* the next base should do without the WAL up to here */
 };
 
 /* ---- presence.c */
