@@ -9,6 +9,7 @@
 #define CORE_CORE_H
 
 #include "core/common/events.h"
+#include "core/common/views.h"
 
 struct core;
 struct producer_table;

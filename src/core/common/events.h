@@ -1,11 +1,11 @@
-/* events.h: the options of the protocol core, the events that it takes, and the effects that it
- * returns. See core.h. */
+/* events.h: the events that the protocol core takes, and the effects that it returns. See
+ * core.h. */
 #ifndef CORE_COMMON_EVENTS_H
 #define CORE_COMMON_EVENTS_H
 
 #include "base/cause.h"
 #include "base/error.h"
-#include "base/logger.h"
+#include "core/common/options.h"
 #include "state/tables/ages.h"
 #include "raft/raft.h"
 #include "state/apply.h"
@@ -15,123 +15,12 @@
 #include "state/searches/trim_points.h"
 #include "state/entries/producer_table.h"
 #include "state/searches/timer_search.h"
-#include "wal/lineage.h"
 #include "wal/wal.h"
 #include "wire/peers/peer.h"
 #include "wire/work.h"
 #include "state/searches/settling.h"
 
-enum { CORE_MAX_PEERS = 32 };       /* members, and directories that want to become members */
-enum { CORE_STORE_LAGS_MS = 2000 }; /* from this lag on, a store is reported as lagging */
-
-/* For numbers with a default, 0 means that default. */
-struct core_options {
-    uint64_t self; /* number of this member */
-    /* The members that --cluster names. Their incarnations are 0. The bootstrap unites them; later
-     * this is only a list of addresses to try. */
-    struct config cluster;
-    struct config join;                   /* further addresses to try; only the addresses are set */
-    char address[CONFIG_MAX_ADDRESS + 1]; /* of this member, for the others */
-    char client_address[CONFIG_MAX_ADDRESS + 1]; /* for clients; empty: the same as `address` */
-    char kafka_address[CONFIG_MAX_ADDRESS + 1];  /* for Kafka's clients; empty: no such port */
-    char kafka_listeners[LISTENERS_TEXT_BYTES];  /* see listeners_print_named */
-    struct site site;
-    /* Interval between two heartbeats. Default: 100. */
-    uint32_t heartbeat_ms;
-    /* The shortest election timeout; the longest is twice this. Default: 500. */
-    uint32_t election_ms;
-    /* Work of the disk that takes longer is a stall (log/vitals.h). Default: 2000. */
-    uint32_t stall_ms;
-    /* A session is in use for this time after its opening and each append. Default: 10000. */
-    uint32_t session_use_ms;
-    /* Default: REPLOG_MAX_OPEN_JOBS. The other limits of jobs keep their ratios to it. */
-    uint32_t max_open_jobs;
-    /* Limit of the timers of a log. Default: REPLOG_MAX_TIMERS. */
-    uint32_t max_timers;
-    /* Limit of the producers, and the time after a batch in which a producer is not evicted.
-     * Defaults: PRODUCER_SLOTS and 300000. */
-    uint32_t max_producers, producer_use_ms;
-    uint64_t seed;
-    /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
-    uint64_t peer_window_bytes;
-    /* Limit of blocks kept in memory for followers. Only blocks that are committed and durable are
-     * dropped. Default: 8 MiB. */
-    uint64_t tail_bytes;
-    /* Limit of blocks that are passed to the store in memory. The store reads further blocks from
-     * the log. Default: 8 MiB. */
-    uint64_t apply_given_bytes;
-    /* Limit of uncommitted appends; more fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
-    uint64_t pending_bytes;
-    /* The store is flushed after this size of log. Default: 64 MiB. */
-    uint64_t checkpoint_bytes;
-    /* The store is flushed after this time, if it has changed. Default: 60000. */
-    uint64_t checkpoint_ms;
-    /* The retention of the default log, by size and by age; 0: no limit. Named logs have their own
-     * (struct log_state). */
-    uint64_t retain_bytes, retain_ms;
-    bool retention_needs_both; /* if both are set, a record must exceed both, not only one */
-    /* An absent member that holds back more log than this is released. 0: never. */
-    uint64_t absent_limit_bytes;
-    /* While all logs together exceed this size, old blocks move to the archive. Default: 16 GiB. */
-    uint64_t local_bytes;
-    uint64_t disk_bytes;      /* the size of this member's disk; 0: replica_load finds it out */
-    bool was_store_discarded; /* set by replica_load: a store built from the log would not fit */
-    const struct ages *ages;  /* of the records, from the last process; NULL: unknown. Only used by
-                                core_open */
-    /* The wall clock at core_open, in microseconds since 1970. Without `ages`, the ages of the
-     * records follow from this clock and the timestamps in the log, of which the last may be in the
-     * future. 0: unknown. */
-    uint64_t wall_us;
-    struct lineage lineage; /* of the cluster, when the process starts; replica_load sets it */
-    bool acks_are_durable;  /* false with --sync none: replies have no durable_on */
-    /* The highest feature level that this member supports (record/levels.h). It takes part in a
-     * cluster like a program that knows no higher level. Default: all levels of this program;
-     * replica_open sets it. */
-    uint32_t max_level;
-    struct logger *log; /* for log lines, whose term the core sets; borrowed; may be NULL */
-    uint32_t priority;  /* as in struct core_limits */
-};
-
-/* Options that can change while the member runs (CORE_EV_LIMITS), with the meaning and the defaults
- * that they have in core_options. */
-struct core_limits {
-    uint32_t stall_ms, checkpoint_ms;
-    uint32_t priority; /* leader_priority plus 1; 0: the default */
-    uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
-    uint64_t retain_bytes, retain_ms, absent_limit_bytes, local_bytes;
-    bool retention_needs_both;
-};
-/* Copies the limits to the options. */
-void core_set_limits(struct core_options *options, const struct core_limits *limits);
-
-/* The kinds of work that have made no progress for stall_ms. */
-struct core_stalls {
-    bool log, store, reads;
-    bool has_relief; /* this member is stalled, and another member is not */
-};
-static inline bool core_is_stalled(struct core_stalls s) {
-    return s.log || s.store || s.reads;
-}
-
-/* What the workers for the archive need to know. */
-struct archive_view {
-    uint64_t cluster_id;
-    uint64_t commit_seq;
-    struct archive_state state; /* as of commit_seq */
-    uint64_t term;              /* in which this member leads and is ready; 0: it does not */
-    int64_t clock_us;           /* the cluster's time, minus this member's monotonic clock */
-    size_t object_bytes;        /* the size at which an object is complete */
-    /* The rest is set only with `term`, and if an archive was enabled. */
-    uint64_t dropping_seq;                /* the default log should be dropped up to here */
-    bool is_released;                     /* the WAL is not held for the backup */
-    bool lacks_space;                     /* on the disk of this member */
-    uint64_t old_seq;                     /* the last seq that is older than keep_ms */
-    uint64_t local_bytes, archived_bytes; /* of all logs */
-    bool must_move;       /* local_bytes exceeds the option, or the free space of a disk */
-    struct log_state log; /* the log with the largest local part */
-    uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
-    uint32_t level;                       /* the feature level */
-};
+enum { CORE_MAX_PEERS = 32 }; /* members, and directories that want to become members */
 
 /* ---- Events */
 
@@ -731,14 +620,5 @@ void core_effects_free(struct core_effects *fx);
  * sends replies, and the third sends the remaining messages, such as a new commit seq. */
 enum { CORE_PASSES = 3 };
 unsigned core_effect_pass(const struct core_effect *fx);
-
-/* The part of the view for replica/room_maker.h. */
-struct reseed_view {
-    bool is_stuck;          /* the log or the store cannot go on for lack of space */
-    bool is_overtaken;      /* the leader has dropped records that this log lacks */
-    bool needs_size;        /* on a leader: a member needs the size of the leader's store */
-    bool needs_proof;       /* on a leader: a member waits for the proof that this store is whole */
-    struct peer_room offer; /* of the leader; zeros: none */
-};
 
 #endif

@@ -14,6 +14,7 @@
 #include "core/common/request_state.h"
 #include "core/common/retention_state.h"
 #include "core/common/tail.h"
+#include "core/common/views.h"
 #include "record/levels.h"
 #include "state/tables/consumer_table.h"
 #include "state/tables/window.h"
