@@ -1,7 +1,7 @@
 /* Admin.Kafka: passes a request of Kafka's protocol to the leader's port (kafka/tunnel.h). */
 #include "server/call/calls.h"
 #include "server/methods/services.h"
-#include "wire/carried.h"
+#include "wire/tunnel.h"
 
 static void kafka_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct server *s = rpc_call_user(call);

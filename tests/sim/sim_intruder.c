@@ -12,7 +12,7 @@
 #include "sim_rpc.h"
 #include "sim_thread.h"
 #include "wire/append.h"
-#include "wire/carried.h"
+#include "wire/tunnel.h"
 #include "wire/unary.h"
 
 enum {

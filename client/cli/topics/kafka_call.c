@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/thread.h"
 #include "client/lib/calls/call.h"
-#include "wire/carried.h"
+#include "wire/tunnel.h"
 
 enum { ARENA_BYTES = 512 << 20, REPLY_BYTES = 64 << 20, RETRY_MS = 50 };
 

@@ -15,7 +15,7 @@
 #include "server/kafka/connections/budget.h"
 #include "server/methods/gate.h"
 #include "server/methods/pace.h"
-#include "wire/carried.h"
+#include "wire/tunnel.h"
 
 enum {
     PORT_MAX_APIS = 48,

@@ -1,9 +1,9 @@
-/* carried.h: the messages of Admin.Kafka (proto/replog.proto), which carry those of Kafka.
+/* tunnel.h: the messages of Admin.Kafka (proto/replog.proto), the tunnel for those of Kafka.
  *
  * Decoders accept any bytes and return false if the message is malformed. They append the body to
  * a buffer, and set its `failed` if out of memory. */
-#ifndef WIRE_CARRIED_H
-#define WIRE_CARRIED_H
+#ifndef WIRE_TUNNEL_H
+#define WIRE_TUNNEL_H
 
 #include "base/bytes.h"
 

@@ -1,4 +1,4 @@
-#include "wire/carried.h"
+#include "wire/tunnel.h"
 
 #include <errno.h>
 
