@@ -144,7 +144,7 @@ static bool admit(struct connection *c, const struct api *api) {
         if (!is_public) connection_drop(c, err.text);
         return is_public;
     }
-    if (c->carriage) return true;
+    if (c->tunnel) return true;
     if (!is_public && c->port->s->access && !c->client.identity && !c->authorization)
         access_log_anonymous(c->port->s, c->peer);
     c->is_admitted = true;
@@ -166,8 +166,8 @@ static void decode(struct request *r) {
     r->out = kafka_allocate(&r->arena, 1, api->reply->size_bytes);
     if (!ok || r->arena.failed || !kafka_decode(api->request, r->version, &in, &r->arena, r->in))
         drop_request(r, "is malformed, or has too many items");
-    if (r->c->is_over && r->c->carriage && !r->arena.failed)
-        r->c->carriage->drop_status = REPLOG_INVALID_ARGUMENT;
+    if (r->c->is_over && r->c->tunnel && !r->arena.failed)
+        r->c->tunnel->drop_status = REPLOG_INVALID_ARGUMENT;
     r->c->work_bytes += r->arena.size_bytes;
 }
 

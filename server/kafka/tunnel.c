@@ -30,7 +30,7 @@ struct tunnel {
 
     /* For the task of the connection, until is_closed. */
     struct connection *c;
-    struct carriage carriage;
+    struct tunnel_report report;
     struct buffer in, out; /* one frame each */
     size_t read_bytes;
     atomic_bool is_abandoned; /* the stream has ended, so that a handler stops waiting */
@@ -77,15 +77,15 @@ static void fail(struct rpc_call *call, const replog_error *err, replog_outcome 
 
 /* Sends the progress, or a part of the reply. Returns true if that part is the last one. */
 static bool send_locked(const struct tunnel *t, uint64_t offset) {
-    struct carried_reply reply = {t->ticket, .done = t->carriage.done, .total = t->carriage.total};
+    struct carried_reply reply = {t->ticket, .done = t->report.done, .total = t->report.total};
     struct slice part = {0};
     struct buffer message = {0};
     if (t->is_closed) {
         size_t at = t->header_bytes + min_u64(offset, t->out.size_bytes - t->header_bytes);
         part = (struct slice){t->out.data + at, min_u64(t->out.size_bytes - at, PART_BYTES)};
         if (at + part.size_bytes == t->out.size_bytes) reply.ticket = 0;
-        memcpy(reply.reason, t->carriage.reason, sizeof reply.reason);
-        memcpy(reply.warnings, t->carriage.warnings, sizeof reply.warnings);
+        memcpy(reply.reason, t->report.reason, sizeof reply.reason);
+        memcpy(reply.warnings, t->report.warnings, sizeof reply.warnings);
     }
     carried_encode_reply(&message, &reply, part);
     server_answer(t->call, &message);
@@ -147,11 +147,11 @@ static void on_wait(struct byte_stream *stream, unsigned events) {
 static void on_close(struct byte_stream *stream) {
     struct tunnel *t = (struct tunnel *)(void *)stream;
     struct kafka_port *port = t->port;
-    t->c->carriage = NULL;
+    t->c->tunnel = NULL;
     buffer_free(&t->in);
     mutex_lock(&port->tunnel_lock);
-    if (t->carriage.drop_status)
-        (void)error_set(&t->failure, t->carriage.drop_status, "%s", t->carriage.reason);
+    if (t->report.drop_status)
+        (void)error_set(&t->failure, t->report.drop_status, "%s", t->report.reason);
     else if (!has_reply(t))
         (void)error_set(&t->failure, REPLOG_UNAVAILABLE, "the member could not finish the request");
     else if (t->out.size_bytes > PART_BYTES && !has_room_locked(t))
@@ -173,7 +173,7 @@ static void identify(struct tunnel *t, const struct rpc_call *call) {
     /* While a cluster changes to TLS, only the member that forwards the call may have it. */
     if (!t->port->s->access && role) (void)role_parse(role, strlen(role), &t->caller.role);
     (void)snprintf(t->stream.peer, sizeof t->stream.peer, "%s", rpc_call_peer(call));
-    (void)snprintf(t->carriage.forwarded_by, sizeof t->carriage.forwarded_by, "%s",
+    (void)snprintf(t->report.forwarded_by, sizeof t->report.forwarded_by, "%s",
                    member ? member : "");
 }
 
@@ -238,7 +238,7 @@ static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, rep
         free(grants);
         return error_no_memory(err, "a request");
     }
-    t->c->carriage = &t->carriage;
+    t->c->tunnel = &t->report;
     t->c->client = (struct access_client){.role = t->caller.role, .grants = grants};
     memcpy(t->c->client.name, t->caller.name, sizeof t->c->client.name);
     /* The time sets the tickets of this leader apart from those of earlier ones. */

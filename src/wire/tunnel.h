@@ -16,10 +16,10 @@ void carried_encode_request(struct buffer *out, const struct carried_request *re
 bool carried_decode_request(struct slice message, struct carried_request *request,
                             struct buffer *body);
 
-enum { CARRIED_REASON_BYTES = 512, CARRIED_WARNINGS_BYTES = 2048 };
+enum { TUNNEL_REASON_BYTES = 512, TUNNEL_WARNINGS_BYTES = 2048 };
 struct carried_reply {
     uint64_t ticket, done, total;
-    char reason[CARRIED_REASON_BYTES], warnings[CARRIED_WARNINGS_BYTES];
+    char reason[TUNNEL_REASON_BYTES], warnings[TUNNEL_WARNINGS_BYTES];
 };
 void carried_encode_reply(struct buffer *out, const struct carried_reply *reply, struct slice body);
 bool carried_decode_reply(struct slice message, struct carried_reply *reply, struct buffer *body);

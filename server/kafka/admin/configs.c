@@ -60,10 +60,10 @@ void configs_warn(const struct request *r, const struct plan *plan, const char *
     log_problem(&r->s->log, LOG_WARN, "kafka_setting_not_enforced",
                 log_object(log_text("log", topics_log_name(plan->topic, 0).text)),
                 log_text("setting", name), log_text("reason", caveat));
-    if (!r->c->carriage) return;
-    char *all = r->c->carriage->warnings;
+    if (!r->c->tunnel) return;
+    char *all = r->c->tunnel->warnings;
     size_t n = strlen(all);
-    (void)snprintf(all + n, CARRIED_WARNINGS_BYTES - n, "%s is not enforced: %s\n", name, caveat);
+    (void)snprintf(all + n, TUNNEL_WARNINGS_BYTES - n, "%s is not enforced: %s\n", name, caveat);
 }
 
 /* Returns true if the feature level cannot store a setting, and will not rise by itself. */

@@ -26,7 +26,7 @@ uint32_t crowd_add(struct connection *c) {
     mutex_lock(&port->lock);
     TAILQ_INSERT_TAIL(&port->connections, c, of_port);
     port->n_connections++;
-    if (!c->carriage) /* gRPC has admitted the caller of a tunnel */
+    if (!c->tunnel) /* gRPC has admitted the caller of a tunnel */
         replace_locked(admission_add(&port->admission, &c->admission, c->opened_ms));
     uint32_t pause_ms = admission_pause_ms(&port->admission, c->opened_ms);
     connection_wake(c);

@@ -32,16 +32,16 @@ void connection_drop(struct connection *c, const char *reason) {
         stats_add(&c->port->dropped, 1);
         log_problem(&c->port->s->log, LOG_WARN, "kafka_connection_dropped",
                     log_object(log_client("address", c->peer)), log_text("reason", reason));
-        if (c->carriage) {
-            c->carriage->drop_status = REPLOG_RESOURCE_EXHAUSTED;
-            visible_copy(c->carriage->reason, sizeof c->carriage->reason, reason);
+        if (c->tunnel) {
+            c->tunnel->drop_status = REPLOG_RESOURCE_EXHAUSTED;
+            visible_copy(c->tunnel->reason, sizeof c->tunnel->reason, reason);
         }
     }
     c->is_over = true;
 }
 
 bool connection_has_rights(struct connection *c, replog_error *err) {
-    if (c->carriage) return true;
+    if (c->tunnel) return true;
     if (c->client.identity != c->stream->identity) c->client.version = 0;
     c->client.identity = c->stream->identity;
     if (c->sasl == SASL_UNUSED || c->authorization)
@@ -122,10 +122,9 @@ struct slice request_copy(struct request *r, struct slice bytes) {
 }
 
 void request_log_refusal(const struct request *r, const char *log, const char *text) {
-    struct carriage *carriage = r->c->carriage;
+    struct tunnel_report *tunnel = r->c->tunnel;
     char group[GROUP_MAX_NAME_BYTES + 1] = "";
-    if (carriage && !carriage->reason[0])
-        visible_copy(carriage->reason, sizeof carriage->reason, text);
+    if (tunnel && !tunnel->reason[0]) visible_copy(tunnel->reason, sizeof tunnel->reason, text);
     if (r->c->n_refusals++ >= LINES_A_REQUEST) return;
     if (r->group.data) memcpy(group, r->group.data, min_u64(r->group.size_bytes, sizeof group - 1));
     log_problem(&r->s->log, LOG_WARN, "kafka_request_refused",
@@ -134,8 +133,8 @@ void request_log_refusal(const struct request *r, const char *log, const char *t
 }
 
 void request_log_call(const struct request *r, struct slice name) {
-    const struct carriage *carriage = r->c->carriage;
-    const char *member = carriage && carriage->forwarded_by[0] ? carriage->forwarded_by : NULL;
+    const struct tunnel_report *tunnel = r->c->tunnel;
+    const char *member = tunnel && tunnel->forwarded_by[0] ? tunnel->forwarded_by : NULL;
     char text[GROUP_MAX_NAME_BYTES + 1] = "";
     memcpy(text, name.data, min_u64(name.size_bytes, sizeof text - 1));
     log_event(&r->s->log, LOG_INFO, "admin_call", log_text("method", r->api->name),
@@ -144,9 +143,9 @@ void request_log_call(const struct request *r, struct slice name) {
 }
 
 void request_report_progress(const struct request *r, size_t done, size_t total) {
-    if (!r->c->carriage) return;
-    r->c->carriage->total = total;
-    r->c->carriage->done = done;
+    if (!r->c->tunnel) return;
+    r->c->tunnel->total = total;
+    r->c->tunnel->done = done;
 }
 
 void request_log_topic(const struct request *r, struct slice topic, const char *text) {

@@ -143,11 +143,11 @@ enum sasl_state {
 };
 
 /* The reports of a handler to a caller of Admin.Kafka, in addition to the reply (tunnel.h). */
-struct carriage {
+struct tunnel_report {
     char forwarded_by[24]; /* the id of a member; empty: the caller has sent the request here */
     _Atomic uint64_t done, total; /* partitions; other threads read these two */
     replog_status drop_status;    /* not OK: `reason` is that of connection_drop */
-    char reason[CARRIED_REASON_BYTES], warnings[CARRIED_WARNINGS_BYTES];
+    char reason[TUNNEL_REASON_BYTES], warnings[TUNNEL_WARNINGS_BYTES];
 };
 
 struct connection {
@@ -202,7 +202,8 @@ struct connection {
     bool may_wake_client;   /* its last request permits waking_check to close it */
 
     struct access_client client;
-    struct carriage *carriage; /* only of an open tunnel, whose `client` never changes; or NULL */
+    struct tunnel_report
+        *tunnel; /* only of an open tunnel, whose `client` never changes; or NULL */
     enum sasl_state sasl;
     char *authorization; /* of `client` */
 

@@ -30,7 +30,7 @@ static bool passes(const struct request *r, const struct txn_id *x) {
 
 /* replog's own command takes any bytes, and needs them for DescribeTransactions. */
 static struct slice copy_name(struct request *r, struct slice name) {
-    return r->c->carriage ? request_copy(r, name) : coordinator_copy_name(r, name);
+    return r->c->tunnel ? request_copy(r, name) : coordinator_copy_name(r, name);
 }
 
 static enum step serve(struct request *r, struct tables *all) {
@@ -61,7 +61,7 @@ static enum step serve(struct request *r, struct tables *all) {
 
 static enum step list_transactions(struct request *r) {
     static const struct group_handler handler = {serve, refuse, .wait = WAITS_FOR_MARKS};
-    if (!r->refusal.status && !r->c->carriage && !replica_topics(r->s->replica).leads)
+    if (!r->refusal.status && !r->c->tunnel && !replica_topics(r->s->replica).leads)
         return STEP_DONE;
     return coordinator_serve(r, &handler);
 }

@@ -126,7 +126,7 @@ static void store_offsets(struct request *r, struct tables *all, struct txn_id *
 
 static enum step serve_commit(struct request *r, struct tables *all) {
     enum kafka_error error = check_committer(r, &all->groups, false);
-    if (!error && r->c->carriage) request_log_call(r, r->group);
+    if (!error && r->c->tunnel) request_log_call(r, r->group);
     if (!error) store_offsets(r, all, NULL);
     put_results(r, error);
     return STEP_DONE;

@@ -177,7 +177,7 @@ enum step init_producer_id_begin(struct request *r) {
         return STEP_DONE;
     }
     enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
-    if (r->c->carriage) return serve_unless(r, error, &carried);
+    if (r->c->tunnel) return serve_unless(r, error, &carried);
     if (!error && (in->producer_id < 0) != (in->producer_epoch < 0)) error = KAFKA_INVALID_REQUEST;
     if (!error &&
         (in->transaction_timeout_ms <= 0 || in->transaction_timeout_ms > TXN_MAX_TIMEOUT_MS))

@@ -24,8 +24,8 @@ bool partitions_permit(struct request *r, const char *log, enum role role) {
 
 bool partitions_may_know(struct request *r, const char *log) {
     /* A caller through gRPC would receive the text of the refusal. */
-    return r->c->carriage ? access_client_role(&r->c->client, slice_of_text(log)) >= ROLE_READ
-                          : partitions_permit(r, log, ROLE_READ);
+    return r->c->tunnel ? access_client_role(&r->c->client, slice_of_text(log)) >= ROLE_READ
+                        : partitions_permit(r, log, ROLE_READ);
 }
 
 static enum kafka_error name_partition(struct request *r, struct partition *p, enum role role) {
@@ -209,7 +209,7 @@ enum step partitions_index(struct request *r, struct partitions list, unsigned f
 static enum step check_topics(struct request *r) {
     struct indexing *x = r->indexing;
     struct connection *c = r->c;
-    if (!r->topics && !c->carriage && c->now_ms >= r->began_ms + ELECTION_MS / 2)
+    if (!r->topics && !c->tunnel && c->now_ms >= r->began_ms + ELECTION_MS / 2)
         entrance_note_delay(c->port->entrance);
     if (!r->topics && c->now_ms < r->began_ms + x->patience_ms && !c->closing_ms && !c->has_ended) {
         x->retry_ms =
