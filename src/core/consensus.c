@@ -131,12 +131,12 @@ static void commit(struct core *c, uint64_t seq, struct core_effects *fx) {
     bool has_records = local_log_commit(c, seq, &listeners, &bytes);
     replay_committed(c, bytes);
     c->publish = true;
-    admission_settle(c, fx);
+    admission_answer(c, fx);
     if (!has_records) return;
-    consumers_settle(c, fx);
-    logs_settle(c, fx);
+    consumers_answer(c, fx);
+    logs_answer(c, fx);
     archive_advance(c, fx);
-    work_settle(c, 0, fx);
+    work_answer(c, 0, fx);
     checkpoint_advance(c, fx);
 }
 
@@ -187,7 +187,7 @@ static void carry_out(struct core *c, const struct raft_effect *e, const struct 
         reads_known(c, e->read_ok.context, true, e->read_ok.seq, fx);
         consumers_confirmed(c, e->read_ok.context, fx);
         logs_confirmed(c, e->read_ok.context, fx);
-        work_settle(c, e->read_ok.context, fx);
+        work_answer(c, e->read_ok.context, fx);
         break;
     case RAFT_FX_READ_FAIL:
         reads_known(c, e->read_fail.context, false, 0, fx);

@@ -164,7 +164,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     reseed_tick(c);
     admission_tick(c, fx);
     conditions_tick(c, fx);
-    consumers_settle(c, fx);
+    consumers_answer(c, fx);
     logs_tick(c, fx);
     work_tick(c, fx);
     timers_tick(c, fx);
@@ -202,7 +202,7 @@ static void on_persisted(struct core *c, uint64_t seq, uint64_t epoch, struct co
                    fx);
     local_log_persisted(c);
     c->publish = true;
-    admission_settle(c, fx);
+    admission_answer(c, fx);
 }
 
 static void on_trimmed(struct core *c, struct wal_pos base, struct core_effects *fx) {
@@ -394,7 +394,7 @@ void core_pump(struct core *c, struct core_effects *fx) {
         reads_pump(c, fx);
         replication_pump(c, fx); /* before the write, so that all disks write at the same time */
         local_log_write(c, fx);
-        reads_settle(c, fx);
+        reads_answer(c, fx);
         uint64_t commit = raft_commit(c->raft), durable = raft_persisted(c->raft);
         uint64_t safe_seq = commit < durable ? commit : durable;
         replay_pump(c, safe_seq, fx);

@@ -261,7 +261,7 @@ void inbound_message(struct core *c, const struct core_event *event, struct core
     if (p->link.in_stream != event->peer_message.stream) return;
     if (msg->kind == PEER_ADMIT) bootstrap_join(c, p, msg, fx);
     if (c->raft && is_of_cluster(c, p)) take_message(c, p, msg, fx);
-    if (core_is_leader(c)) admission_settle(c, fx);
+    if (core_is_leader(c)) admission_answer(c, fx);
 }
 
 void inbound_arriving(struct core *c, const struct core_event *event, struct core_effects *fx) {

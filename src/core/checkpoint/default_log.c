@@ -93,8 +93,8 @@ void default_log_tick(struct core *c, struct core_effects *fx) {
     checkpoint_want_flush(c, v.wanted_seq);
     if (core_may_propose(c) && c->now_ms - k->holders_ms >= HOLDERS_MS) {
         k->holders_ms = c->now_ms;
-        (void)drops_settle_holders(c, log_table_default(c->catalog.table), checkpoint_wanted_seq(c),
-                                   fx);
+        (void)drops_limit_holders(c, log_table_default(c->catalog.table), checkpoint_wanted_seq(c),
+                                  fx);
     }
     if (v.drop_seq <= c->log.logged.drop_upto) {
         k->settled_ms = c->now_ms;

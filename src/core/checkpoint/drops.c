@@ -72,8 +72,8 @@ uint64_t drops_least_hold_limit(const struct named_log *log, uint64_t upto) {
     return least;
 }
 
-bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
-                          struct core_effects *fx) {
+bool drops_limit_holders(struct core *c, const struct named_log *log, uint64_t upto,
+                         struct core_effects *fx) {
     uint64_t hash = log_name_hash(slice_of_text(log->state.name));
     const struct consumer *consumer;
     bool any_exceeds = false;

@@ -15,7 +15,7 @@ uint64_t drops_least_hold_limit(const struct named_log *log, uint64_t upto);
 /* Gives up each consumer that holds records up to `upto`, if they have more bytes than its
  * hold_limit_bytes. Returns true if any consumer exceeds its limit. Also moves a consumer of the
  * default log past `upto` if it holds only control records. */
-bool drops_settle_holders(struct core *c, const struct named_log *log, uint64_t upto,
-                          struct core_effects *fx);
+bool drops_limit_holders(struct core *c, const struct named_log *log, uint64_t upto,
+                         struct core_effects *fx);
 
 #endif

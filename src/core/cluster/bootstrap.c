@@ -289,7 +289,7 @@ static void expired(struct core *c, const struct wait *w, struct core_effects *f
 
 /* Answers an INIT. A cluster that exists, here or around this empty directory, is never replaced by
  * a new cluster. */
-static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
+static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
     struct bootstrap *b = &c->bootstrap;
     const struct core_peer *other = find_in_state(c, WAL_BOOTSTRAPPED, 0);
     uint64_t cluster_id = b->state == WAL_BOOTSTRAPPED ? b->cluster_id : 0;
@@ -303,6 +303,6 @@ static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
 }
 
 void bootstrap_tick(struct core *c, struct core_effects *fx) {
-    waits_advance(c, WAIT_INIT, settle, fx);
+    waits_advance(c, WAIT_INIT, answer, fx);
     bootstrap_advance(c, fx);
 }

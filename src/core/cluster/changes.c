@@ -359,7 +359,7 @@ void changes_request(struct core *c, const struct core_event *event, struct core
 
 /* ---- Answers */
 
-static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
+static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
     const struct config_at *committed = members_committed(c);
     /* A member that leaves still counts until the change has ended. */
     bool is_leaving = w->removed && config_find_directory(&committed->config, w->removed);
@@ -406,7 +406,7 @@ static void admit(struct core *c, struct core_effects *fx) {
 
 void changes_tick(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) return;
-    waits_advance(c, WAIT_MEMBERS, settle, fx);
+    waits_advance(c, WAIT_MEMBERS, answer, fx);
     if (c->now_ms - c->changes.looked_ms < LOOK_EVERY_MS) return;
     c->changes.looked_ms = c->now_ms;
     admit(c, fx);

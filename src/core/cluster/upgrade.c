@@ -310,7 +310,7 @@ static bool is_pledged(struct core *c, uint32_t level) {
 }
 
 /* The pledges follow the rise, so that a refused upgrade leaves the way back. */
-static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
+static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
     const struct core_upgrade *request = &w->upgrade.request;
     if (!core_can_serve(c)) return wait_expire(c, w, fx);
     if (!w->upgrade.previous_level) {
@@ -372,7 +372,7 @@ void upgrade_tick(struct core *c, struct core_effects *fx) {
     struct upgrade *u = &c->upgrade;
     const struct core_peer *leader = c->leader ? core_find_peer(c, c->leader) : NULL;
     if (!core_is_leader(c)) u->wanted = 0;
-    waits_advance(c, WAIT_UPGRADE, settle, fx);
+    waits_advance(c, WAIT_UPGRADE, answer, fx);
     if (upgrade_find_old(c)) u->old_seq = tail_end(&c->log.tail).seq;
     /* The levels of version 0.7 only: a later pledge would end the way back to that version. */
     if (u->wanted >= LEVEL_TOPICS && u->wanted <= u->demanded &&

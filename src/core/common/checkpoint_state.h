@@ -83,7 +83,7 @@ struct default_log {
     uint64_t wanted_seq;         /* the records up to here exceed the present retention */
     uint64_t settled_ms;         /* the last time at which nothing was left that could go */
     uint64_t reported_seq;       /* the drops up to here have passed drops_report */
-    uint64_t holders_ms;         /* the time of the last drops_settle_holders */
+    uint64_t holders_ms;         /* the time of the last drops_limit_holders */
 };
 
 /* ---- carry.c */

@@ -119,7 +119,7 @@ static uint64_t all_match(const struct core *c) {
     return least;
 }
 
-void admission_settle(struct core *c, struct core_effects *fx) {
+void admission_answer(struct core *c, struct core_effects *fx) {
     if (!core_is_leader(c)) return;
     uint64_t reached[3];
     reached[ACK_QUORUM] = raft_commit(c->raft);
@@ -179,7 +179,7 @@ static void check_disk(struct core *c) {
 
 void admission_tick(struct core *c, struct core_effects *fx) {
     check_disk(c);
-    admission_settle(c, fx);
+    admission_answer(c, fx);
     expire(c, fx);
 }
 
@@ -376,7 +376,7 @@ void admission_await(struct core *c, const struct wait *w, uint64_t seq, struct 
 void admission_await_batch(struct core *c, const struct pending *p, struct core_effects *fx) {
     c->admission.busy_ms = c->now_ms;
     if (wait_for(c, ACK_QUORUM, p, fx) && p->last_seq <= raft_commit(c->raft))
-        admission_settle(c, fx);
+        admission_answer(c, fx);
 }
 
 /* Refuses a tenant at a limit of the sessions. A tenant may have to wait although other callers
@@ -477,7 +477,7 @@ static void repeat(struct core *c, const struct core_event *event,
     p->first_seq = before->first_seq;
     p->last_seq = before->last_seq;
     p->term = before->term;
-    if (wait_for(c, a->ack, p, fx)) admission_settle(c, fx);
+    if (wait_for(c, a->ack, p, fx)) admission_answer(c, fx);
 }
 
 static bool only_deletes(const struct core_append *a) {

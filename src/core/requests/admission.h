@@ -30,7 +30,7 @@ void admission_await_batch(struct core *c, const struct pending *p, struct core_
 void admission_refuse(struct core *c, uint64_t token, const struct refusal *why,
                       struct core_effects *fx);
 /* Acknowledges appends whose level has been reached. */
-void admission_settle(struct core *c, struct core_effects *fx);
+void admission_answer(struct core *c, struct core_effects *fx);
 /* Fails appends whose deadline has passed. */
 void admission_tick(struct core *c, struct core_effects *fx);
 /* Fails all waiting appends, because this member has stepped down. */

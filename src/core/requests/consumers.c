@@ -341,7 +341,7 @@ void consumers_request(struct core *c, const struct core_event *event, struct co
 
 void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx) {
     waits_confirm(c, WAIT_CONSUMER, context);
-    consumers_settle(c, fx);
+    consumers_answer(c, fx);
 }
 
 void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict verdict,
@@ -352,12 +352,12 @@ void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict ver
     w->consumer.result = *result;
 }
 
-static bool settle(struct core *c, struct wait *w, struct core_effects *fx) {
+static bool try_answer(struct core *c, struct wait *w, struct core_effects *fx) {
     if (!w->is_committed) return wait_expire(c, w, fx);
     answer(c, w, fx);
     return true;
 }
 
-void consumers_settle(struct core *c, struct core_effects *fx) {
-    waits_advance(c, WAIT_CONSUMER, settle, fx);
+void consumers_answer(struct core *c, struct core_effects *fx) {
+    waits_advance(c, WAIT_CONSUMER, try_answer, fx);
 }

@@ -11,6 +11,6 @@ void consumers_committed(struct core *c, uint64_t seq, enum consumer_verdict ver
 /* Answers the moves without a record that have waited for this read index. */
 void consumers_confirmed(struct core *c, uint64_t context, struct core_effects *fx);
 /* Answers the requests whose records are committed. */
-void consumers_settle(struct core *c, struct core_effects *fx);
+void consumers_answer(struct core *c, struct core_effects *fx);
 
 #endif

@@ -303,7 +303,7 @@ static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
     return true;
 }
 
-void logs_settle(struct core *c, struct core_effects *fx) {
+void logs_answer(struct core *c, struct core_effects *fx) {
     waits_advance(c, WAIT_LOG, answer, fx);
 }
 
@@ -333,5 +333,5 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
 
 void logs_tick(struct core *c, struct core_effects *fx) {
     waits_advance(c, WAIT_LOG, await_level, fx);
-    logs_settle(c, fx);
+    logs_answer(c, fx);
 }

@@ -304,7 +304,7 @@ static void review_deciding(struct core *c) {
     }
 }
 
-void reads_settle(struct core *c, struct core_effects *fx) {
+void reads_answer(struct core *c, struct core_effects *fx) {
     struct read_wait *r;
     if (c->reads.n == 0) return;
     review_deciding(c);

@@ -28,7 +28,7 @@ void reads_answered(struct core *c, const struct core_peer *p, const struct peer
 void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct core_effects *fx);
 /* Completes reads whose index is committed on this member, and applied if they require it. Only at
  * the end of a turn: a reply points to tables, which a later commit would move beyond its seq. */
-void reads_settle(struct core *c, struct core_effects *fx);
+void reads_answer(struct core *c, struct core_effects *fx);
 void reads_tick(struct core *c, struct core_effects *fx);
 /* Returns true if no leader has been known for several elections (this member is cut off, or a
  * majority is down), or if the cluster is not bootstrapped. */

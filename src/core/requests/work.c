@@ -152,7 +152,7 @@ static void decide(struct core *c, struct work_wait *w, uint64_t record_seq,
     }
 }
 
-void work_settle(struct core *c, uint64_t context, struct core_effects *fx) {
+void work_answer(struct core *c, uint64_t context, struct core_effects *fx) {
     for (struct work_wait **at = &c->work.decided, *w; (w = *at);) {
         if (w->context <= context) w->context = 0;
         bool is_certain = !w->context && w->seq <= raft_commit(c->raft);
@@ -446,7 +446,7 @@ void work_pump(struct core *c, struct core_effects *fx) {
 
 void work_tick(struct core *c, struct core_effects *fx) {
     job_queues_look(c, true);
-    work_settle(c, 0, fx);
+    work_answer(c, 0, fx);
 }
 
 /* ---- The end of a leadership */

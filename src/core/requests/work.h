@@ -13,7 +13,7 @@ void work_request(struct core *c, const struct core_event *event, struct core_ef
 void work_pump(struct core *c, struct core_effects *fx);
 /* Answers the requests whose decisions are committed, or confirmed up to this read context, which
  * may be 0. */
-void work_settle(struct core *c, uint64_t context, struct core_effects *fx);
+void work_answer(struct core *c, uint64_t context, struct core_effects *fx);
 void work_tick(struct core *c, struct core_effects *fx);
 void work_leader_lost(struct core *c, struct core_effects *fx);
 void work_free(struct core *c);

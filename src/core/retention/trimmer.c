@@ -271,7 +271,7 @@ static void take_point(struct core *c, const struct trim_point *point, uint64_t 
         trimming->wanted_seq = point->verdict.wanted_seq;
         trimming->held_bytes = point->held_bytes;
         /* held_bytes is known only for the slowest consumers, so only they are examined. */
-        is_settled &= !drops_settle_holders(c, log, point->facts.hold_seq + 1, fx);
+        is_settled &= !drops_limit_holders(c, log, point->facts.hold_seq + 1, fx);
     } else { /* The seqs after limit_seq must stay, even if this log has no block among them. */
         trim.seq = min_u64(trim.seq, point->facts.limit_seq + 1);
         k->carried_size = point->facts.size;
