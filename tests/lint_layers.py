@@ -5,8 +5,9 @@
 - A private header is included only below its folder.
 - No folder has more than MAX_FILES files.
 - The files of client/lib form no circle, by includes or by using each other's functions.
-- Each part of the core's state is written by one file. This is a search in the text: it finds
-  assignments, memcpy and its relatives, and mutable pointers, but no writes inside a callee.
+- Each part of the core's state is written by one file, and so is each unreplicated field of a named
+  log. This is a search in the text: it finds assignments, memcpy and its relatives, and mutable
+  pointers, but no writes inside a callee.
 """
 import collections
 import graphlib
@@ -16,13 +17,19 @@ from collections.abc import Iterator
 from pathlib import Path
 
 TABLE = "docs/internals/architecture.md"
-PRIVATE = [(r"src/core/(?!core\.h|common/ages\.h)", "src/core/"),
+PRIVATE = [(r"src/core/(?!core\.h)", "src/core/"),
            (r"src/wal/wal_impl\.h", "src/wal/"),
            (r"src/raft/raft_impl\.h", "src/raft/"),
            (r"src/rpc/\w+_impl\.h", "src/rpc/")]
 MAX_FILES = 38
 SHARED_FIELDS = {"c->publish"}
-FIELD = r"\b((?:c|p|log)->\w+)[\w.]*"
+# The parts of a named log (log_parts.h), and the folders that may write them.
+LOG_PARTS = {"log->leader.": "src/core/", "log->applier.": "src/state/", "log->observed.": "src/"}
+# Writers in addition to the owner of a field. log_parts.h describes them.
+SECOND_WRITERS = {("log->applier.is_touched", "src/runs/recover.c"),
+                  ("log->observed.released_seq", "src/state/tables/transactions.c"),
+                  ("log->observed.samples", "src/state/tables/log_table.c")}
+FIELD = r"\b((?:c->|p->|log->\w+\.)\w+)[\w.]*"
 WRITES = [rf"{FIELD} *(?:(?:[-+*/%|&^]|<<|>>)?=(?!=)|\+\+|--)",
           rf"(?:\+\+|--){FIELD}",
           rf"\bmem(?:set|cpy|move)\(&?{FIELD}",
@@ -103,16 +110,20 @@ def check_writers(root):
     state = (root / "src/core/common/state.h").read_text()
     peer = re.search(r"^struct core_peer \{(.*?)^\}", state, re.M | re.S)[1]
     parts = {"p->" + name for name in re.findall(r"struct \w+ (\w+);", peer)}
-    table = (root / "src/state/tables/log_table.h").read_text()
-    log = re.search(r"^struct named_log \{(.*?)^\}", table, re.M | re.S)[1]
-    parts |= {"log->" + name for name in re.findall(r"\} (\w+)", log)}
     writers = collections.defaultdict(set)
-    for path, text in sources(root, "src/core"):
+    for path, text in sources(root, "src", "server"):
+        writer = str(path.with_suffix(".c"))
         text = re.sub(r"\[[^][]*\]", "", text)  # an element counts as its array
         text = re.sub(r"\bc->peers\.|\bpeer->", "p->", text)
-        for field in [field for write in WRITES for field in re.findall(write, text)]:
-            if field in parts or (field.startswith("c->") and field != "c->peers"):
-                writers[field].add(str(path.with_suffix(".c")))
+        for field in {field for write in WRITES for field in re.findall(write, text)}:
+            folder = LOG_PARTS.get(field.rpartition(".")[0] + ".")
+            is_of_core = field in parts or (field.startswith("c->") and field != "c->peers")
+            if (field, writer) in SECOND_WRITERS:
+                continue
+            if folder and not writer.startswith(folder):
+                yield f"{field} is written by {writer}, but only {folder} may write that part"
+            if folder or (is_of_core and writer.startswith("src/core/")):
+                writers[field].add(writer)
     for field, paths in sorted(writers.items()):
         if len(paths) > 1 and field not in SHARED_FIELDS:
             yield f"{field} is written by {' and '.join(sorted(paths))}: call its owner instead"

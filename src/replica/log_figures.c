@@ -101,7 +101,7 @@ static void rank(struct ranking *r, const struct named_log *log, uint64_t value)
 
 static uint64_t size_of(const struct named_log *log) {
     const struct log_state *s = &log->state;
-    return s->end.bytes - s->dropped.bytes + log->key_bytes + s->timers.bytes;
+    return s->end.bytes - s->dropped.bytes + log->observed.key_bytes + s->timers.bytes;
 }
 
 /* Estimates the lag without the store, as if the records were spread evenly over the log's seqs. It
@@ -128,14 +128,14 @@ static void add_up(const struct log_table *table, uint64_t now_ms, bool has_hold
         f->n_lost_consumers += info.lost_consumers;
         f->records += info.records;
         f->bytes += info.bytes;
-        f->all_key_bytes += log->key_bytes;
+        f->all_key_bytes += log->observed.key_bytes;
         f->all_timers.n += log->state.timers.n;
         f->all_timers.bytes += log->state.timers.bytes;
         f->records_per_s += info.records_per_s;
         f->bytes_per_s += info.bytes_per_s;
         if (lag) rank(&rankings[BY_LAG], log, lag);
-        if (has_holds && log->trimming.held_bytes)
-            rank(&rankings[BY_HELD], log, log->trimming.held_bytes);
+        if (has_holds && log->leader.trimming.held_bytes)
+            rank(&rankings[BY_HELD], log, log->leader.trimming.held_bytes);
         if (info.bytes_per_s) rank(&rankings[BY_RATE], log, info.bytes_per_s);
         rank(&rankings[BY_SIZE], log, size_of(log));
     }
@@ -166,8 +166,8 @@ static void choose(struct log_meter *m, const struct ranking rankings[N_MEASURES
     for (unsigned i = 0; i < chosen.n; i++) {
         const struct named_log *log = chosen.places[i].log;
         log_describe(log, now_ms, &m->fresh.logs[i]);
-        m->fresh.held_bytes[i] = m->held_bytes ? log->trimming.held_bytes : 0;
-        m->fresh.key_bytes[i] = log->key_bytes;
+        m->fresh.held_bytes[i] = m->held_bytes ? log->leader.trimming.held_bytes : 0;
+        m->fresh.key_bytes[i] = log->observed.key_bytes;
         m->fresh.timers[i] =
             (struct timer_figures){log->state.timers.n, log->state.timers.bytes, 0};
         m->states[i] = log->state;
@@ -228,8 +228,8 @@ static bool take_probes(struct log_meter *m, const struct log_table *table, stru
         const struct probe *p = &m->probes[--m->n_probes];
         struct named_log *log = log_table_find_hash(table, p->hash);
         if (!log || log->state.id != p->id) continue;
-        has_changed |= log->key_bytes != p->key_bytes;
-        log->key_bytes = p->key_bytes;
+        has_changed |= log->observed.key_bytes != p->key_bytes;
+        log->observed.key_bytes = p->key_bytes;
         if (p->late_ms >= TIMERS_LATE_MS) rank(late, log, p->late_ms);
     }
     return has_changed;

@@ -76,7 +76,7 @@ static replog_status go_back(struct refill *f, struct named_log *log, const stru
     if (h->first_seq > log->state.last_seq) return REPLOG_OK;
     log->state.end.bytes -= h->length;
     log->state.end.records -= block_data_count(h);
-    log->is_touched = true;
+    log->applier.is_touched = true;
     return REPLOG_OK;
 }
 
@@ -127,9 +127,9 @@ static replog_status put_again(struct refill *f, struct named_log *log,
                                replog_error *err) {
     struct log_state *s = &log->state;
     replog_status status =
-        log->is_touched ? find_data_seq(f->runs, s, h->first_seq, err) : REPLOG_OK;
+        log->applier.is_touched ? find_data_seq(f->runs, s, h->first_seq, err) : REPLOG_OK;
     if (status != REPLOG_OK) return status;
-    log->is_touched = false;
+    log->applier.is_touched = false;
     buffer_clear(&f->value);
     history_put_block(&f->value, s->end, (struct slice){bytes, h->length});
     if (f->value.failed) return error_no_memory(err, "a block");

@@ -20,13 +20,13 @@
 
 /* Remembers that apply_logs_finish has to store the state of the log. */
 static void note(struct log_applier *a, struct named_log *log) {
-    if (log->is_touched) return;
+    if (log->applier.is_touched) return;
     if (!ARRAY_GROW(a->touched, a->n_touched, a->capacity)) {
         a->batch->bytes.failed = true;
         return;
     }
     a->touched[a->n_touched++] = (struct touched_log){log->state.id, log};
-    log->is_touched = true;
+    log->applier.is_touched = true;
 }
 
 /* Like `note`, for a change other than a new block. The store must not defer such a state. */
@@ -48,7 +48,7 @@ void apply_logs_finish(struct log_applier *a) {
 
 void apply_logs_clear(struct log_applier *a) {
     for (size_t i = 0; i < a->n_touched; i++)
-        if (a->touched[i].log) a->touched[i].log->is_touched = false;
+        if (a->touched[i].log) a->touched[i].log->applier.is_touched = false;
     a->n_touched = 0;
     a->has_change = false;
     buffer_free(&a->part_block);

@@ -6,7 +6,7 @@
 static void check_batches(const struct core *c, const struct producer *p) {
     const struct named_log *log = log_table_find_id(c->catalog.table, p->log_id);
     uint64_t end_offset = log ? log->state.end.records : UINT64_MAX;
-    if (log && log->proposed.term == c->raft->term) end_offset = catalog_next_offset(log);
+    if (log && log->leader.proposed.term == c->raft->term) end_offset = catalog_next_offset(log);
     ALWAYS("a known producer has a batch", p->counts[0] > 0);
     for (size_t i = 0; i < PRODUCER_BATCHES && p->counts[i]; i++) {
         ORDERED("the batches of a producer are in its log, in order", p->offsets[i] + p->counts[i],
@@ -53,11 +53,11 @@ size_t invariants_compactor(const struct core *c) {
     for (size_t i = 0; i < n; i++) {
         const struct named_log *log = log_table_at(c->catalog.table, i);
         if (k->log_id && log->state.id == k->log_id) check_pass(&k->pass, &log->state);
-        if (log->passes.term != k->term) continue;
-        ORDERED("a pass has seen only applied records", log->passes.seen_seq,
+        if (log->leader.passes.term != k->term) continue;
+        ORDERED("a pass has seen only applied records", log->leader.passes.seen_seq,
                 c->replay.applied_seq);
-        ORDERED("the next pass looks up the keys of all future records", log->passes.new_offset,
-                log->state.end.records);
+        ORDERED("the next pass looks up the keys of all future records",
+                log->leader.passes.new_offset, log->state.end.records);
     }
     return n;
 }

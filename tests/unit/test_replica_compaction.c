@@ -94,23 +94,23 @@ static int finish(void **state) {
 
 static void only_the_trim_of_an_unseen_record_causes_a_pass(void **state) {
     (void)state;
-    assert_int_equal(the_log()->passes.ended_ms, 0);
+    assert_int_equal(the_log()->leader.passes.ended_ms, 0);
     uint64_t first_seq = put(0), second_seq = put(1);
     trim(first_seq);
     assert_int_equal(count_kept(), KEYS - 1);
-    uint64_t ended_ms = the_log()->passes.ended_ms;
+    uint64_t ended_ms = the_log()->leader.passes.ended_ms;
     trim(second_seq);
     assert_int_equal(count_kept(), KEYS);
-    assert_int_equal(the_log()->passes.ended_ms, ended_ms);
+    assert_int_equal(the_log()->leader.passes.ended_ms, ended_ms);
 }
 
 static void the_trim_of_a_delete_causes_a_pass(void **state) {
     (void)state;
     uint64_t put_seq = put(0), delete_seq = append(REPLOG_OP_DELETE, 1);
     trim(put_seq);
-    uint64_t ended_ms = the_log()->passes.ended_ms;
+    uint64_t ended_ms = the_log()->leader.passes.ended_ms;
     trim(delete_seq);
-    assert_true(the_log()->passes.ended_ms > ended_ms);
+    assert_true(the_log()->leader.passes.ended_ms > ended_ms);
 }
 
 static void a_record_without_a_key_stays_only_at_the_end(void **state) {

@@ -91,7 +91,7 @@ static void run_large_log(struct store *store, bool loses_entries) {
         store_batch_clear(&b);
         if (loses_entries && draw(0, 9) == 0) {
             (void)thin_out(store, 3);
-            log.spans = (struct open_spans){0};
+            log.applier.spans = (struct open_spans){0};
         }
         for (int i = 0; i < 3; i++)
             assert_true(check_search(store, &log.state) < 2 * (uint64_t)SPAN_BYTES ||

@@ -145,7 +145,7 @@ static void look_up(const struct indexing *x, struct partition *p, const struct 
     p->end_seq = s->last_seq + 1;
     p->stable_offset = log_state_stable_offset(s);
     p->is_held = (x->flags & INDEX_HOLDERS) && consumer_table_limit(log->consumers) != UINT64_MAX;
-    p->size_bytes = log_state_local_bytes(s) + log->key_bytes;
+    p->size_bytes = log_state_local_bytes(s) + log->observed.key_bytes;
     p->leader_epoch = epochs_at(&log->epochs, x->r->epoch_term);
     p->archived_offset = s->archived.records;
     p->compacts = log_state_compacts(s);

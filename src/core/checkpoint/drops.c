@@ -14,7 +14,7 @@ void drops_report(struct core *c, struct named_log *log, uint64_t upto,
                   enum retention_reason reason, struct retention_settings settings) {
     static const char *const reasons[RETENTION_N_REASONS] = {"request", "retain_bytes", "retain_ms",
                                                              "both"};
-    struct drop_lines *lines = &log->drop_lines;
+    struct drop_lines *lines = &log->leader.drop_lines;
     const uint64_t parts[] = {settings.retain_bytes, settings.retain_ms, raft_term(c->raft)};
     uint64_t hash = hash64(parts, sizeof parts);
     uint64_t repeat_ms = REPEAT_MS + REPEAT_MS_PER_LOG * log_table_count(c->catalog.table);
@@ -32,7 +32,7 @@ void drops_report(struct core *c, struct named_log *log, uint64_t upto,
  * measured the part in the store. */
 static uint64_t held_bytes_of(const struct core *c, const struct named_log *log,
                               const struct consumer *consumer, uint64_t upto) {
-    if (log->state.id) return log->trimming.held_bytes;
+    if (log->state.id) return log->leader.trimming.held_bytes;
     uint64_t after_seq = consumer->next_seq - 1;
     if (!core_has_logs(c))
         return local_log_bytes_above(c, after_seq) - local_log_bytes_above(c, upto);

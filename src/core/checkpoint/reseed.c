@@ -43,8 +43,8 @@ static uint64_t estimate_store(const struct core *c, uint64_t default_seq) {
     const struct named_log *log;
     for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++) {
         all += bytes_upto(&log->state, UINT64_MAX);
-        dropped += bytes_upto(
-            &log->state, min_u64(log->trimming.wanted_seq, consumer_table_limit(log->consumers)));
+        dropped += bytes_upto(&log->state, min_u64(log->leader.trimming.wanted_seq,
+                                                   consumer_table_limit(log->consumers)));
     }
     /* Records take at most 2.5 times their size, with the room for a compaction. */
     double bytes = (double)c->reseed.store_bytes, scale = bytes < 2.5 * all ? bytes / all : 2.5;

@@ -138,7 +138,8 @@ struct log_bounds core_default_bounds(const struct core *c) {
 }
 
 bool core_is_trimmed(const struct core *c, const struct named_log *log, uint64_t seq) {
-    bool is_settled = log->trimming.term == raft_term(c->raft) && log->trimming.settled_seq >= seq;
+    bool is_settled =
+        log->leader.trimming.term == raft_term(c->raft) && log->leader.trimming.settled_seq >= seq;
     bool is_gone = log->state.first_seq > seq || log->state.first_seq > log->state.last_seq;
     return (is_settled || is_gone) && c->replay.applied_seq >= c->trimmer.record_seq;
 }

@@ -271,7 +271,8 @@ static unsigned lanes_wanted(struct core *c, const struct job_queue *q) {
 static bool wants_records(struct core *c, const struct job_queue *q) {
     if (c->work.reply_bytes >= ALL_BYTES) return false;
     bool wants_new = new_wanted(c, q) > 0;
-    if (wants_new && q->log) c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->log->released_seq);
+    if (wants_new && q->log)
+        c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, q->log->observed.released_seq);
     if (wants_new && q->log &&
         (q->is_starved || job_window_count(&q->window, SET_READY + LANE_RETRY)))
         c->jobs.wanted_seq = max_u64(c->jobs.wanted_seq, data_seq(c, q));

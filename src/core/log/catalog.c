@@ -130,7 +130,7 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
     k->version += verdict == LOG_DONE && r->change->log.change <= LOG_DELETE;
     if (verdict == LOG_DONE && r->change->log.change == LOG_CREATE) {
         struct named_log *log = log_table_find(k->table, name);
-        log->samples[0].ms = log->samples[1].ms = c->now_ms;
+        log->observed.samples[0].ms = log->observed.samples[1].ms = c->now_ms;
     }
     return verdict;
 }
@@ -154,7 +154,7 @@ void catalog_tick(struct core *c) {
     if (k->sampled_ms && c->now_ms - k->sampled_ms < SAMPLE_MS) return;
     k->sampled_ms = c->now_ms;
     for (size_t i = 0; (log = log_table_at(k->table, i)); i++) {
-        struct log_sample *samples = log->samples;
+        struct log_sample *samples = log->observed.samples;
         struct log_sample now = {c->now_ms, log->state.end.bytes, log->state.end.records};
         samples[0] = samples[1].ms ? samples[1] : now;
         samples[1] = now;
@@ -165,18 +165,19 @@ void catalog_tick(struct core *c) {
 
 const struct log_proposed *catalog_proposed(struct core *c, struct named_log *log) {
     uint64_t term = raft_term(c->raft);
-    if (log->proposed.term != term) log->proposed = (struct log_proposed){.term = term};
-    return &log->proposed;
+    if (log->leader.proposed.term != term)
+        log->leader.proposed = (struct log_proposed){.term = term};
+    return &log->leader.proposed;
 }
 
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq) {
-    if (record->change == LOG_SET) log->proposed.changed_seq = seq;
-    if (record->change == LOG_DELETE) log->proposed.is_deleted = true;
+    if (record->change == LOG_SET) log->leader.proposed.changed_seq = seq;
+    if (record->change == LOG_DELETE) log->leader.proposed.is_deleted = true;
     if (record->change != LOG_IMPORT || record->id != log->state.id ||
         !log_state_takes_import(&log->state, record))
         return;
-    log->proposed.end_offset = record->mark.records;
-    log->proposed.data_seq = seq;
+    log->leader.proposed.end_offset = record->mark.records;
+    log->leader.proposed.data_seq = seq;
 }
 
 struct named_log *catalog_find(struct core *c, struct slice name) {
@@ -192,7 +193,7 @@ void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t
         struct named_log *log = part_enters_log(&part) ? catalog_find(c, part.log) : NULL;
         struct block_header own = part_header(&h, &part);
         if (log) catalog_propose_data(log, block_data_seq(&own), block_data_count(&own));
-        if (log && part.kind == PART_TXN_PRODUCED) log->proposed.has_txns = true;
+        if (log && part.kind == PART_TXN_PRODUCED) log->leader.proposed.has_txns = true;
         struct open_txn *ended = part.kind >= PART_COMMIT
                                      ? open_txns_find(log_table_txns(c->catalog.table), part.txn)
                                      : NULL;

@@ -35,24 +35,24 @@ uint64_t catalog_last_data_seq(struct core *c, struct named_log *log);
 const struct log_proposed *catalog_proposed(struct core *c, struct named_log *log);
 /* Returns the offset of the next record of a log from catalog_find. */
 static inline uint64_t catalog_next_offset(const struct named_log *log) {
-    return log->proposed.data_seq ? log->proposed.end_offset : log->state.end.records;
+    return log->leader.proposed.data_seq ? log->leader.proposed.end_offset : log->state.end.records;
 }
 /* Notes an uncommitted record of this leader for a log from catalog_find: a LOG record, or n PUT
  * and DELETE records that end at `seq`. */
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq);
 static inline void catalog_propose_data(struct named_log *log, uint64_t seq, uint32_t n) {
-    log->proposed.end_offset = catalog_next_offset(log) + n;
-    log->proposed.data_seq = seq;
+    log->leader.proposed.end_offset = catalog_next_offset(log) + n;
+    log->leader.proposed.data_seq = seq;
 }
 /* Calls catalog_propose_data for each part of an append that ends at last_seq. */
 void catalog_propose_parts(struct core *c, const struct core_append *a, uint64_t last_seq);
 /* Notes that a round of timers.c takes care of all timers that a log from catalog_find has now. */
 static inline void catalog_sleep(struct named_log *log) {
-    log->proposed.wake_us = UINT64_MAX;
+    log->leader.proposed.wake_us = UINT64_MAX;
 }
 /* Notes that a timer of the log may be due at this time. */
 static inline void catalog_wake_by(struct named_log *log, uint64_t due_us) {
-    log->proposed.wake_us = min_u64(log->proposed.wake_us, due_us);
+    log->leader.proposed.wake_us = min_u64(log->leader.proposed.wake_us, due_us);
 }
 
 /* Returns a transaction whose BEGIN is committed, and whose end is not in the log; otherwise NULL.
@@ -62,7 +62,7 @@ const struct open_txn *catalog_find_txn(const struct core *c, uint64_t txn);
 bool catalog_has_open_txns(const struct core *c);
 bool catalog_has_timers(const struct core *c, const struct named_log *log);
 static inline bool catalog_has_had_txns(const struct named_log *log) {
-    return log->state.txns.owed_seq || log->proposed.has_txns;
+    return log->state.txns.owed_seq || log->leader.proposed.has_txns;
 }
 
 #endif

@@ -71,14 +71,14 @@ static void choose_logs(struct core *c) {
     for (size_t i = t->next_log, end = i + n; i < end; i++) {
         struct named_log *log = log_table_at(c->catalog.table, i % n);
         if (log->state.timers.n == 0 || catalog_proposed(c, log)->is_deleted) continue;
-        uint64_t due_us = max_u64(log->proposed.wake_us, log->state.timers.bound.due_us);
+        uint64_t due_us = max_u64(log->leader.proposed.wake_us, log->state.timers.bound.due_us);
         t->wake_us = min_u64(t->wake_us, due_us);
         if (due_us > now_us) continue;
         struct timer_search *s = open_round(c);
         s->logs[s->n_logs++] =
             (struct due_log){.id = log->state.id,
                              .name_hash = log_name_hash(slice_of_text(log->state.name)),
-                             .from.due_us = log->proposed.wake_us};
+                             .from.due_us = log->leader.proposed.wake_us};
         catalog_sleep(log);
         if (s->n_logs == 1 || s->n_logs == TIMER_SEARCH_LOGS) t->next_log = i % n + 1;
         if (s->n_logs == TIMER_SEARCH_LOGS) return;
@@ -96,7 +96,7 @@ static void choose_cancels(struct core *c) {
         s->cancels[s->n_cancels++] =
             (struct timer_cancel){.log_id = log ? log->state.id : 0,
                                   .seq = w->timer.seq,
-                                  .wake_us = log ? log->proposed.wake_us : 0};
+                                  .wake_us = log ? log->leader.proposed.wake_us : 0};
         w->timer.number = s->n_cancels;
     }
 }
@@ -114,7 +114,7 @@ static struct named_log *log_of(struct core *c, const struct due_log *due) {
 /* Returns the place that no timer of a log precedes. wake_us may have passed cancelled timers. */
 static struct timer_place first_place(const struct named_log *log, uint64_t old_wake_us) {
     if (!log || log->state.timers.n == 0) return (struct timer_place){UINT64_MAX, 0};
-    const struct timer_place wake = {min_u64(old_wake_us, log->proposed.wake_us), 0};
+    const struct timer_place wake = {min_u64(old_wake_us, log->leader.proposed.wake_us), 0};
     return wake.due_us > log->state.timers.bound.due_us ? wake : log->state.timers.bound;
 }
 
@@ -218,7 +218,7 @@ static bool cancel(struct core *c, struct wait *w, struct core_effects *fx) {
     } else if (admission_has_space(c, w->token, s->early.records.size_bytes, s->fires_early, fx)) {
         struct output out = {0};
         /* Otherwise the bound would never move in a log whose timers are all cancelled. */
-        k->timer.floor_us = min_u64(s->now_us, min_u64(k->wake_us, log->proposed.wake_us));
+        k->timer.floor_us = min_u64(s->now_us, min_u64(k->wake_us, log->leader.proposed.wake_us));
         if (!is_cancelled(s, k->timer.timer_seq)) add(c, &out, log, k->timer, fx);
         if (s->fires_early && !add_early(c, &out, log, w->token, fx)) return true;
         flush(c, &out, fx);

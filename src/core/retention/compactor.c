@@ -62,23 +62,23 @@ static uint64_t append(struct core *c, const struct trim_point *point, struct co
 
 static struct log_passes *passes_of(const struct core *c, struct named_log *log) {
     uint64_t term = raft_term(c->raft);
-    if (log->passes.term != term) log->passes = (struct log_passes){.term = term};
-    return &log->passes;
+    if (log->leader.passes.term != term) log->leader.passes = (struct log_passes){.term = term};
+    return &log->leader.passes;
 }
 
 /* Notes that each kept record gets compared with a store that has applied `seq`. */
 static void note_seen(struct named_log *log, uint64_t seq) {
     const struct log_state *s = &log->state;
     if (s->txns.settled_seq) seq = min_u64(seq, s->dropped.data_seq); /* its view lags */
-    log->passes.seen_seq = seq;
-    log->passes.new_offset = s->last_seq <= seq ? s->end.records : s->dropped.records;
+    log->leader.passes.seen_seq = seq;
+    log->leader.passes.new_offset = s->last_seq <= seq ? s->end.records : s->dropped.records;
 }
 
 /* With a minimum lag, every further trim needs a pass. */
 static void respect_lag(struct named_log *log) {
     if (!log_state_min_lag_ms(&log->state)) return;
-    log->passes.new_offset = 0;
-    log->passes.seen_seq = min_u64(log->passes.seen_seq, log->state.dropped.data_seq);
+    log->leader.passes.new_offset = 0;
+    log->leader.passes.seen_seq = min_u64(log->leader.passes.seen_seq, log->state.dropped.data_seq);
 }
 
 bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
@@ -104,12 +104,12 @@ void compactor_note_trim(struct core *c, const struct trim_point *point) {
     struct named_log *log = catalog_find(c, slice_of_text(point->log.name));
     c->compactor.needed_seq = max_u64(c->compactor.needed_seq, c->trimmer.record_seq);
     if (!log || log->state.id != point->log.id) return;
-    log->backlog.is_there = point->is_partial && !c->space.blocks_appends;
-    c->compactor.has_backlog |= log->backlog.is_there;
+    log->leader.backlog.is_there = point->is_partial && !c->space.blocks_appends;
+    c->compactor.has_backlog |= log->leader.backlog.is_there;
 }
 
 void compactor_end_backlog(struct named_log *log) {
-    log->backlog.is_there = false;
+    log->leader.backlog.is_there = false;
 }
 
 /* Adds to growth_bytes what the logs with a backlog have grown since the last round. The backlog
@@ -122,12 +122,12 @@ static void measure_growth(struct core *c) {
     k->has_backlog = false;
     for (size_t i = 0; (log = log_table_at(c->catalog.table, i)); i++) {
         if (!log_state_compacts(&log->state)) continue;
-        struct log_backlog *b = &log->backlog;
+        struct log_backlog *b = &log->leader.backlog;
         uint64_t counted_bytes = log->state.end.bytes - log->state.dropped.bytes / 8 * 7;
         if (b->term != k->term) *b = (struct log_backlog){.term = k->term};
         if (b->was_there) growth_bytes += (int64_t)counted_bytes - (int64_t)b->counted_bytes;
         b->counted_bytes = counted_bytes;
-        b->was_there = b->is_there || log->lags_in_settling;
+        b->was_there = b->is_there || log->leader.lags_in_settling;
         k->has_backlog |= b->was_there;
     }
     k->growth_bytes = k->has_backlog && growth_bytes > 0 ? (uint64_t)growth_bytes : 0;
@@ -173,10 +173,10 @@ static struct named_log *begin_pass(struct core *c) {
         k->log_id = log->state.id;
         compactor_free(c);
         k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records,
-                                           .new_offset = log->passes.new_offset,
-                                           .max_new_bytes = log->passes.size_bytes};
-        k->is_urgent = is_urgent(&log->passes);
-        log->passes = (struct log_passes){.term = k->term};
+                                           .new_offset = log->leader.passes.new_offset,
+                                           .max_new_bytes = log->leader.passes.size_bytes};
+        k->is_urgent = is_urgent(&log->leader.passes);
+        log->leader.passes = (struct log_passes){.term = k->term};
         note_seen(log, c->replay.applied_seq);
         return log;
     }

@@ -20,7 +20,7 @@ static void choose(struct core *c, struct settling *round) {
         if (log_state_final_seq(&log->state) < log_state_decided_seq(&log->state))
             round->logs[round->n++].log = log->state;
         else
-            log->lags_in_settling = false;
+            log->leader.lags_in_settling = false;
     }
 }
 
@@ -74,7 +74,7 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
                                           .mark.data_seq = x->log.txns.settled_seq,
                                           .kept = {x->blocks.data, x->blocks.size_bytes}};
         struct named_log *log = log_table_find(c->catalog.table, name);
-        if (log) log->lags_in_settling = x->is_partial;
+        if (log) log->leader.lags_in_settling = x->is_partial;
         if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
         has_passed_all &= !x->is_partial || record.seq > 0;
         if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;

@@ -63,8 +63,9 @@ static void prepare_default(struct core *c, const struct log_state *s, struct tr
 
 static struct log_trimming *trimming_of(const struct core *c, struct named_log *log) {
     uint64_t term = raft_term(c->raft);
-    if (log->trimming.term != term) log->trimming = (struct log_trimming){.term = term};
-    return &log->trimming;
+    if (log->leader.trimming.term != term)
+        log->leader.trimming = (struct log_trimming){.term = term};
+    return &log->leader.trimming;
 }
 
 /* Returns a seq that the stores of all present and future scans have applied. */
@@ -88,7 +89,7 @@ static uint64_t txn_limit_seq(struct core *c, struct named_log *log) {
     while (t->least_view_seq != settled_seq && t->view_at <= least_scanned_seq(c)) {
         t->least_view_seq = t->view_seq;
         t->view_seq = settled_seq;
-        t->view_at = log->released_seq ? log->released_seq : raft_commit(c->raft);
+        t->view_at = log->observed.released_seq ? log->observed.released_seq : raft_commit(c->raft);
     }
     return t->least_view_seq;
 }
@@ -125,12 +126,12 @@ static void consider(struct core *c, struct named_log *log, uint64_t unneeded_se
     if (log_state_compacts(s) ? !compactor_may_search(c) : selection == ONLY_COMPACTED) return;
     if (k->n_points == TRIMMER_MAX_POINTS || !prepare(c, log, unneeded_seq, point)) return;
     if (selection == ONLY_DUE && point->verdict.drop_seq < s->first_seq) return;
-    bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->released_seq);
+    bool store_lags = c->replay.applied_seq < max_u64(s->carried_at, log->observed.released_seq);
     uint64_t parts[] = {hash64(&point->facts, sizeof point->facts),
                         point->upto_bytes,
                         s->first_seq,
-                        log->proposed.changed_seq,
-                        log->released_seq,
+                        log->leader.proposed.changed_seq,
+                        log->observed.released_seq,
                         store_lags,
                         drops_least_hold_limit(log, point->facts.hold_seq + 1)};
     uint64_t input_hash = hash64(parts, sizeof parts);
@@ -248,7 +249,7 @@ static struct named_log *find_unchanged(struct core *c, const struct log_state *
     bool is_same = log && log->state.id == asked->id && log->state.retain_ms == asked->retain_ms &&
                    log->state.retain_bytes == asked->retain_bytes &&
                    log_state_min_lag_ms(&log->state) == log_state_min_lag_ms(asked);
-    return is_same && log->proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
+    return is_same && log->leader.proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
 }
 
 /* Appends the TRIM record for a trim point, unless a scan or a new member has meanwhile come to

@@ -65,8 +65,8 @@ replog_status time_index_load(struct store *store, struct log_table *table, repl
     struct named_log *log;
     for (size_t i = 0; status == REPLOG_OK && (log = log_table_at(table, i)); i++)
         if (log->state.time_bound)
-            status = get(store, log->state.id, OPEN_SPANS, &log->spans.number, log->spans.bounds,
-                         TIME_HEIGHTS, err);
+            status = get(store, log->state.id, OPEN_SPANS, &log->applier.spans.number,
+                         log->applier.spans.bounds, TIME_HEIGHTS, err);
     return status;
 }
 
@@ -85,7 +85,7 @@ static bool closes(const struct log_state *log, const struct block_header *h, un
 static void close_spans(struct store_batch *b, struct named_log *log, const struct block_header *h,
                         uint64_t bound) {
     const struct log_state *s = &log->state;
-    struct open_spans *spans = &log->spans;
+    struct open_spans *spans = &log->applier.spans;
     const uint64_t place[] = {block_last_seq(h) + 1, s->end.bytes + h->length,
                               s->end.records + block_data_count(h)};
     bool are_known = spans->number == s->end.bytes / LOWEST_SPAN_BYTES;

@@ -29,8 +29,8 @@ void time_leads_note(struct store_batch *b, struct named_log *log, const struct 
     unsigned rank = 0;
     if (lead_ms <= LEAST_MS) return;
     while (lead_ms > rank_start_ms(rank + 1)) rank++;
-    if (log->stored_leads & 1u << rank) return;
-    log->stored_leads |= (uint16_t)(1u << rank);
+    if (log->applier.stored_leads & 1u << rank) return;
+    log->applier.stored_leads |= (uint16_t)(1u << rank);
     struct lead_key key;
     store_batch_add(b, STORE_LOG_PUT, 0, make_key(&key, log->state.id, rank), (struct slice){0});
 }

@@ -65,7 +65,7 @@ void log_table_free(struct log_table *t) {
 
 void log_describe(const struct named_log *log, uint64_t now_ms, replog_log_info *info) {
     const struct log_state *s = &log->state;
-    const struct log_sample *then = &log->samples[0];
+    const struct log_sample *then = &log->observed.samples[0];
     *info = (replog_log_info){.id = s->id,
                               .settings = {s->retain_ms, s->retain_bytes, s->no_kv},
                               .first_seq = s->first_seq,
@@ -221,7 +221,7 @@ static struct named_log *insert(struct log_table *t, const struct log_state *sta
     }
     *log = (struct named_log){.state = *state, .consumers = consumers};
     /* Not counted in the rate. */
-    log->samples[0].records = log->samples[1].records = state->end.records;
+    log->observed.samples[0].records = log->observed.samples[1].records = state->end.records;
     bound_consumers(log);
     struct log_slot slot = {log_name_hash(slice_of_text(state->name)), log};
     memmove(&t->by_name[name_at + 1], &t->by_name[name_at], (t->n - name_at) * sizeof slot);
@@ -386,7 +386,7 @@ static enum log_verdict import_offsets(struct named_log *log, uint64_t seq,
     s->first_seq = seq + 1;
     s->last_seq = seq;
     s->dropped = s->end = (struct log_mark){.data_seq = seq, .records = r->mark.records};
-    log->samples[0].records = log->samples[1].records = s->end.records;
+    log->observed.samples[0].records = log->observed.samples[1].records = s->end.records;
     bound_consumers(log);
     return LOG_DONE;
 }
@@ -395,7 +395,7 @@ static enum log_verdict settle(struct named_log *log, uint64_t seq, const struct
     uint64_t *settled_seq = &log->state.txns.settled_seq;
     if (!*settled_seq || r->mark.data_seq != *settled_seq) return LOG_UNCHANGED;
     *settled_seq = r->seq;
-    log->released_seq = seq;
+    log->observed.released_seq = seq;
     return LOG_DONE;
 }
 
@@ -534,7 +534,7 @@ static bool rewrite_object(struct named_log *log, uint64_t seq, const struct arc
     if (r->add.upto_seq < s->first_seq || r->add.upto_seq > s->archived_seq) return false;
     if (r->add.before.bytes > s->dropped.bytes) return false;
     *before = r->add.before;
-    log->released_seq = seq;
+    log->observed.released_seq = seq;
     return true;
 }
 

@@ -21,6 +21,7 @@
 #include "replog/client.h"
 #include "state/tables/consumer_table.h"
 #include "state/tables/epochs.h"
+#include "state/tables/log_parts.h"
 #include "state/tables/timer.h"
 #include "state/tables/open_txns.h"
 
@@ -141,71 +142,18 @@ static inline struct log_bounds log_bounds_join(struct log_bounds wal, struct lo
     return carried_seq + 1 >= wal.first_seq && carried.first_seq < wal.first_seq ? carried : wal;
 }
 
-enum { TIME_HEIGHTS = 5 };
-
 struct named_log {
+    /* The replicated part: only committed records change it. */
     struct log_state state;
     struct consumer_table *consumers;
     struct epochs epochs; /* the default log has only the base for new logs */
     struct blob *given;   /* see record/given.h */
     struct txn_shares shares;
-    /* The other fields are not replicated, and are zero in a new log and in a copy of the table,
-     * except samples[].records. Each comment names the only file that changes the field later. */
-    /* apply_logs.c: the batch must store the state. runs/recover.c, in its own table: end.data_seq
-     * is not valid yet. */
-    bool is_touched;
-    uint16_t stored_leads; /* time_leads.c: a bit for each rank that this process has stored */
-    /* log_table.c, transactions.c: of the last REWRITE, SETTLE, or end of a transaction. Each may
-     * permit a trim. */
-    uint64_t released_seq;
-    bool lags_in_settling; /* settler.c: the last round has left decided blocks */
-    /* time_index.c: the bounds of the open spans, up to the lowest span with that number. */
-    struct open_spans {
-        uint64_t number, bounds[TIME_HEIGHTS];
-    } spans;
-    /* catalog.c: the effect of the records of the leader of `term`, committed or not. */
-    struct log_proposed {
-        uint64_t term, data_seq;
-        uint64_t changed_seq; /* of that leader's last SET for the log */
-        uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
-        uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
-        bool is_deleted, has_txns;
-    } proposed;
-    struct log_sample {
-        uint64_t ms, bytes, records;
-    } samples[2]; /* catalog.c: of state.end, for the rates; the older sample first */
-    /* trimmer.c: the results of the last searches for this log's trim point, by the leader of
-     * `term`.
-     * - settled_hash identifies the inputs of the last search that found nothing to trim. The
-     *   trimmer repeats no search with these inputs.
-     * - settled_seq is the seq up to which that search was permitted to drop records. So no further
-     *   block up to it can go.
-     * - wanted_seq is the seq up to which records should go, regardless of holds. */
-    struct log_trimming {
-        uint64_t term, settled_hash, settled_seq, wanted_seq;
-        uint64_t held_bytes; /* of the records up to wanted_seq that consumers need */
-        /* txns.settled_seq was view_seq at the seq view_at. All scans see least_view_seq. */
-        uint64_t view_seq, view_at, least_view_seq;
-    } trimming;
-    /* compactor.c: the results of the last pass over the kept records by the leader of `term`.
-     * Until the log is trimmed beyond seen_seq, another pass has no replaced record to remove.
-     * Such trims have added added_bytes to size_bytes. The pass has appended written_bytes. */
-    struct log_passes {
-        uint64_t term, ended_ms, seen_seq, size_bytes, added_bytes, written_bytes;
-        uint64_t new_offset; /* for the next struct compaction_pass */
-        bool has_deletes, has_young_records;
-    } passes;
-    /* compactor.c, for the leader of `term`. A log has a backlog if the budget of its last search
-     * did not reach the trim point. was_there and counted_bytes are from the last measurement. */
-    struct log_backlog {
-        uint64_t term, counted_bytes;
-        bool is_there, was_there;
-    } backlog;
-    struct drop_lines {
-        uint64_t settings_hash, since_ms;
-        unsigned reasons; /* a bit for each retention_reason that was logged since since_ms */
-    } drop_lines;         /* drops.c */
-    uint64_t key_bytes;   /* replica/log_figures.c: the last estimate of the keys' size */
+
+    /* The parts that belong to this member (log_parts.h). */
+    struct log_leader_part leader;
+    struct log_applier_part applier;
+    struct log_observed_part observed;
 };
 
 /* Returns the lowest position of the log's consumers that are not lost, or else UINT64_MAX. */

@@ -40,7 +40,7 @@ static void end_share(const struct txn_end *end, struct named_log *log, struct t
     memmove(at, at + 1, (--log->shares.n - (size_t)(at - log->shares.items)) * sizeof *at);
     if (end->commits) x->owed_seq = max_u64(x->owed_seq, share.last_seq);
     x->n_aborted += !end->commits;
-    log->released_seq = end->seq;
+    log->observed.released_seq = end->seq;
     find_stable_place(log);
     end->on_share(end, log, share);
 }
