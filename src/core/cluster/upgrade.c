@@ -12,8 +12,8 @@
  * A member that has pledged the level (pledging.c) cannot be downgraded, and may be absent. It
  * stores the level when it returns, before it writes the CONFIG.
  *
- * A level that is on demand is left out, unless a request waits for it. LEVEL_RUNS comes with
- * LEVEL_LOGS, or as soon after it as all members support it.
+ * The triggers in the table of record/levels.c decide which level is next. A level that is on
+ * demand is left out, unless a request waits for it.
  *
  * Packed blocks also need the flag `packs` in the CONFIG. Only a leader that has pledged their
  * level sets it. A cluster pledges that level when it reaches LEVEL_TOPICS, if all members support
@@ -214,7 +214,7 @@ static enum upgrade_gate check_members(struct core *c, uint32_t level, const cha
 enum upgrade_gate upgrade_gate(struct core *c, uint32_t level, const char *feature, uint64_t token,
                                const struct wait *w, struct core_effects *fx) {
     if (upgrade_has_level(c, level)) return GATE_OPEN;
-    if (!level_info(level)->is_on_demand) {
+    if (level_info(level)->trigger == RISES_AT_ONCE) {
         fx_refuse_caused(
             c, fx, token, REPLOG_UNAVAILABLE, CAUSE(OLD_MEMBERS),
             "not every member supports %s yet: install this version on all members, without "
@@ -272,25 +272,28 @@ enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w,
     return GATE_WAIT;
 }
 
+/* Sets `packs` in the CONFIG if its level permits that, and a request waits for it. */
+static bool begin_packing(const struct core *c, struct config *next) {
+    if (next->level < LEVEL_PACKS || next->packs || c->now_ms >= c->upgrade.packs_ms) return false;
+    next->packs = true;
+    return true;
+}
+
+/* Returns true if the CONFIG has to be written again, so that all stores are equal. Versions up to
+ * 0.2 do not keep it in their store. */
+static bool must_repeat_config(struct core *c, const struct config *config) {
+    return c->upgrade.old_seq && c->members.current.seq <= c->upgrade.old_seq &&
+           is_supported(c, config, LEVEL_MEMBERS, &(bool){0});
+}
+
 bool upgrade_raise(struct core *c, struct config *next) {
     struct upgrade *u = &c->upgrade;
-    uint32_t level = level_of(next) + 1;
+    if (begin_packing(c, next) || must_repeat_config(c, next)) return true;
     bool is_stored;
     uint32_t demanded = c->now_ms < u->demanded_ms ? u->demanded : 0;
-    if (level > LEVEL_PACKS && !next->packs && c->now_ms < u->packs_ms) {
-        next->packs = true;
-        return true;
-    }
-    if (level == LEVEL_RUNS) demanded = LEVEL_RUNS;
-    while (level <= level_newest() && level_info(level)->is_on_demand && level > demanded) level++;
-    if (level == LEVEL_LOGS && is_supported(c, next, LEVEL_RUNS, &is_stored)) level = LEVEL_RUNS;
-    if (level > LEVEL_RUNS && level < demanded && is_supported(c, next, demanded, &is_stored))
-        level = demanded;
-    /* Versions up to 0.2 do not keep the CONFIG in their store. It is written again, so that all
-     * stores are equal. */
-    if (c->members.current.seq <= u->old_seq && u->old_seq &&
-        is_supported(c, next, LEVEL_MEMBERS, &is_stored))
-        return true;
+    uint32_t level = level_next(level_of(next), demanded);
+    uint32_t further = level_shortcut(level, demanded);
+    if (further > level && is_supported(c, next, further, &is_stored)) level = further;
     u->wanted = is_supported(c, next, level, &is_stored) ? level : 0;
     if (!u->wanted || !is_stored) return false;
     next->level = level;
