@@ -4,10 +4,6 @@
 #include "base/protobuf.h"
 #include "replog.fields.h"
 
-void bundle_encode_append(struct buffer *out, struct slice append) {
-    pb_put_bytes(out, PB_APPEND_REQUEST_BUNDLE, append.data, append.size_bytes);
-}
-
 static bool take_field(const struct pb_field *f, struct bundle *at) {
     switch (f->number) {
     case PB_APPEND_REQUEST_SESSION:

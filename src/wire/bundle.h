@@ -15,8 +15,6 @@ struct bundle {
     uint32_t n_left;
 };
 
-/* Adds an encoded AppendRequest to a bundle. append_encode_request adds its numbers. */
-void bundle_encode_append(struct buffer *out, struct slice append);
 /* Goes to the first append of an untrusted message. Returns false if that is no valid bundle. */
 bool bundle_open(struct slice message, struct bundle *at);
 /* Replaces *request by the next append with its numbers, as an unchecked AppendRequest. n_left must

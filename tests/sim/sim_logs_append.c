@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/check.h"
+#include "base/protobuf.h"
 #include "replog.fields.h"
 #include "sim_impl.h"
 #include "sim_logs.h"
@@ -169,7 +170,7 @@ static unsigned send_bundle(struct sim_tenant *t, const struct burst *b, unsigne
         struct buffer one =
             encode_append(t, &b->plans[from + n], b->appends[from + n], (struct append_request){0});
         fits = bundle.size_bytes + FRAME_BYTES + one.size_bytes <= limit_bytes;
-        if (fits) bundle_encode_append(&bundle, (struct slice){one.data, one.size_bytes});
+        if (fits) pb_put_bytes(&bundle, PB_APPEND_REQUEST_BUNDLE, one.data, one.size_bytes);
         buffer_free(&one);
     }
     sim_trace(t->sim, t->caller.who, "bundles %u appends from %" PRIu32, n, b->appends[from]);
