@@ -3,8 +3,8 @@
 #include "base/error.h"
 #include "record/given.h"
 
-#define GROUP_MARK UINT64_MAX /* in the place of a single record's seq */
-enum { GROUP_HEAD_BYTES = 29 };
+#define SLAB_MARK UINT64_MAX /* in the place of a single record's seq */
+enum { SLAB_HEAD_BYTES = 29 };
 enum { ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC };
 
 size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
@@ -53,7 +53,7 @@ bool kept_record_decode(struct slice stored, struct kept_record *r) {
     r->seq = get_u64(stored.data);
     r->time_us = get_u64(stored.data + 8);
     r->bytes = (struct slice){stored.data + 16, stored.size_bytes - 16};
-    return r->seq != GROUP_MARK && block_is_user_record(r->bytes);
+    return r->seq != SLAB_MARK && block_is_user_record(r->bytes);
 }
 
 bool kept_record_take(struct slice *kept, struct kept_record *r) {
@@ -61,10 +61,10 @@ bool kept_record_take(struct slice *kept, struct kept_record *r) {
     return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
 }
 
-void kept_entry_encode_group(const struct kept_entry *g, struct buffer *out) {
+void kept_entry_encode_slab(const struct kept_entry *g, struct buffer *out) {
     buffer_u64(out, g->last_offset);
-    buffer_u32(out, (uint32_t)(GROUP_HEAD_BYTES + g->rows.size_bytes + g->batches.size_bytes));
-    buffer_u64(out, GROUP_MARK);
+    buffer_u32(out, (uint32_t)(SLAB_HEAD_BYTES + g->rows.size_bytes + g->batches.size_bytes));
+    buffer_u64(out, SLAB_MARK);
     buffer_u64(out, g->first_offset);
     buffer_u64(out, (uint64_t)g->latest_ms);
     buffer_u8(out, g->codec);
@@ -77,8 +77,8 @@ bool kept_entry_decode(uint64_t offset, struct slice stored, struct kept_entry *
     struct cursor c = {.data = stored.data, .size_bytes = stored.size_bytes};
     *e =
         (struct kept_entry){.first_offset = offset, .last_offset = offset, .single.offset = offset};
-    e->is_group = cursor_u64(&c) == GROUP_MARK;
-    if (!e->is_group) return kept_record_decode(stored, &e->single);
+    e->is_slab = cursor_u64(&c) == SLAB_MARK;
+    if (!e->is_slab) return kept_record_decode(stored, &e->single);
     e->first_offset = cursor_u64(&c);
     e->latest_ms = (int64_t)cursor_u64(&c);
     e->codec = cursor_u8(&c);

@@ -7,8 +7,8 @@
  *          with LOG_KEEP, for each entry: its last offset (8), size of the rest (4), and then
  *            for a removal: nothing
  *            for a single record: seq (8), time_us (8), and the record as in its block
- *            for a group, only with config.packs: all ones (8), first_offset (8), latest_ms (8),
- *            codec (1), size of the rows (4), rows, batches (state/compaction/kept_group.h)
+ *            for a slab, only with config.packs: all ones (8), first_offset (8), latest_ms (8),
+ *            codec (1), size of the rows (4), rows, batches (state/compaction/kept_slab.h)
  *          with LOG_IMPORT: from_offset (8), and single records as with LOG_KEEP
  *          with LOG_TRIM, optionally: from_offset (8), and the aborted transactions (8 each) that
  *          lose their last blocks if the log begins at that offset before the TRIM
@@ -144,23 +144,23 @@ bool kept_record_take(struct slice *kept, struct kept_record *record);
 /* Returns true if the records of an IMPORT are valid, and ascend within its offsets. */
 bool log_record_is_import(const struct log_record *record);
 
-/* A single record, or a group. A group has all kept records of a range of offsets. Any offset of
- * that range may lack a record, also the last one, and the group may be empty. */
+/* A single record, or a slab. A slab has all kept records of a range of offsets. Any offset of
+ * that range may lack a record, also the last one, and the slab may be empty. */
 struct kept_entry {
     uint64_t first_offset, last_offset;
     uint64_t keep_seq; /* of the KEEP that has stored it; not encoded */
-    bool is_group;
+    bool is_slab;
     struct kept_record single;
-    int64_t latest_ms; /* of a group's records */
+    int64_t latest_ms; /* of a slab's records */
     uint8_t codec;
     struct slice rows, batches;
 };
-void kept_entry_encode_group(const struct kept_entry *group, struct buffer *out);
+void kept_entry_encode_slab(const struct kept_entry *slab, struct buffer *out);
 /* Decodes the results of kept_record_next. Returns false for a removal or a malformed entry. Does
  * not check rows and batches. */
 bool kept_entry_decode(uint64_t offset, struct slice stored, struct kept_entry *entry);
 /* Takes the entries for one KEEP from a longer list: size_bytes, or a little more. The removals
- * after a group that lie in its range stay with it, so that entries never overlap in the store. */
+ * after a slab that lie in its range stay with it, so that entries never overlap in the store. */
 struct slice kept_entries_cut(struct slice *kept, size_t size_bytes);
 
 /* All blocks of the default log after after_seq, up to upto_seq. There may be none. If the last

@@ -1,4 +1,4 @@
-"""Tests the groups in which compaction keeps records."""
+"""Tests the slabs in which compaction keeps records."""
 
 import random
 
@@ -36,15 +36,15 @@ def test_no_record_gets_the_codec_of_its_neighbours(t):
     equal(codecs(), [0] * 10 + [GZIP] * 8 + [0] * 2, "the codecs after a pass")
 
 
-def test_thinned_groups_merge(t):
+def test_thinned_slabs_merge(t):
     k = connect(c := kafka_cluster(t))
     table = Table(c, "a").write(range(1000), ZSTD).settle()
-    sound(len(batches(k, "a")) >= 5, "the records fill too few groups")
+    sound(len(batches(k, "a")) >= 5, "the records fill too few slabs")
     table.write([i for i in range(1000) if i % 50], ZSTD).settle()
-    equal(batches(k, "a")[0], (ZSTD, table.kept()[:20]), "the rest of the first groups")
+    equal(batches(k, "a")[0], (ZSTD, table.kept()[:20]), "the rest of the first slabs")
 
 
-def test_a_search_by_time_skips_groups(t):
+def test_a_search_by_time_skips_slabs(t):
     c = kafka_cluster(t, 1, QUIET)
     table = Table(c, "a")
     for first in range(0, 6000, 500):

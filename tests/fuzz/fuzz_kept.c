@@ -1,5 +1,5 @@
-/* Builds a group of kept records, which must decode to the same records. The rest of the input then
- * changes its bytes. A group that still decodes must survive another encoding. */
+/* Builds a slab of kept records, which must decode to the same records. The rest of the input then
+ * changes its bytes. A slab that still decodes must survive another encoding. */
 #include "fuzz.h"
 #include "kafka/batches/batch.h"
 #include "state/compaction/compaction.h"
@@ -35,7 +35,7 @@ static bool decode(const struct buffer *kept, struct kept_list *list) {
     struct kept_entry entry;
     uint64_t offset;
     bool is_valid = kept_record_next(&rest, &offset, &stored) &&
-                    kept_entry_decode(offset, stored, &entry) && entry.is_group &&
+                    kept_entry_decode(offset, stored, &entry) && entry.is_slab &&
                     kept_list_add_entry(list, &entry, NULL) == REPLOG_OK;
     free(exact);
     return is_valid;
@@ -44,7 +44,7 @@ static bool decode(const struct buffer *kept, struct kept_list *list) {
 static void encode(const struct kept_list *list, struct buffer *kept) {
     struct kept_list copy = {0};
     buffer_clear(kept);
-    kept_group_encode(list, 0, INT64_MAX, 0, kept);
+    kept_slab_encode(list, 0, INT64_MAX, 0, kept);
     CHECK(decode(kept, &copy) && copy.n == list->n);
     for (size_t i = 0; i < copy.n; i++) {
         const struct kept_record a = kept_list_at(list, i), b = kept_list_at(&copy, i);

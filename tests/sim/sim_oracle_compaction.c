@@ -2,7 +2,7 @@
 #include <inttypes.h>
 
 #include "sim_oracle_impl.h"
-#include "state/compaction/kept_group.h"
+#include "state/compaction/kept_slab.h"
 
 /* The flags of an offset in oracle_log.kept. */
 enum { HAS_RECORD = 1, IN_ENTRY = 2, ENDS_ENTRY = 4 };
@@ -91,7 +91,7 @@ static const struct oracle_block *block_at(const struct oracle_log *log, uint64_
 /* Returns NULL, or the fault of the entry. */
 static const char *add_entry(struct oracle *o, struct oracle_log *log, const struct kept_entry *e) {
     struct kept_list list = {0};
-    const char *why = kept_list_add_entry(&list, e, NULL) ? "has a malformed group" : NULL;
+    const char *why = kept_list_add_entry(&list, e, NULL) ? "has a malformed slab" : NULL;
     for (uint64_t offset = e->first_offset; offset <= e->last_offset; offset++) {
         if (log->kept.data[offset]) why = "leaves entries that overlap";
         log->kept.data[offset] = IN_ENTRY;

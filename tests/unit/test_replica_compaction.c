@@ -62,7 +62,7 @@ static size_t count_kept(void) {
     struct store_scan *scan;
     assert_int_equal(compaction_open(store, the_log()->state.id, 0, &scan, NULL), REPLOG_OK);
     for (struct kept_entry e; !compaction_next(store, scan, UINT64_MAX, &e, NULL);)
-        assert_true(e.is_group && !kept_list_add_entry(&list, &e, NULL));
+        assert_true(e.is_slab && !kept_list_add_entry(&list, &e, NULL));
     store->ops->scan_close(scan);
     size_t n = list.n;
     kept_list_free(&list);

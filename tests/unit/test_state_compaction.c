@@ -19,7 +19,7 @@ struct history {
         bool is_delete;
     } records[RECORDS];
     uint8_t n;
-    uint64_t n_single_steps;      /* before the cluster permits groups */
+    uint64_t n_single_steps;      /* before the cluster permits slabs */
     uint64_t old_seq, new_offset; /* for the next pass */
 };
 
@@ -78,7 +78,7 @@ static unsigned read_kept(const struct history *h, bool is_kept[RECORDS]) {
     for (uint64_t end = 0; !compaction_next(h->s->store, scan, log.dropped.records, &entry, NULL);
          n++) {
         assert_true(entry.first_offset >= end && entry.last_offset < log.dropped.records);
-        assert_false(entry.is_group && h->n_single_steps);
+        assert_false(entry.is_slab && h->n_single_steps);
         assert_int_equal(kept_list_add_entry(&list, &entry, NULL), REPLOG_OK);
         end = entry.last_offset + 1;
     }
@@ -146,7 +146,7 @@ static struct compaction_budget draw_budget(struct history *h) {
     struct compaction_budget budget = {.read_bytes = rng_between(&h->rng, 1, 4000)};
     budget.kept_bytes = rng_between(&h->rng, 1, 1500);
     if (h->n_single_steps) h->n_single_steps--;
-    if (!h->n_single_steps) budget.group_bytes = rng_between(&h->rng, 1, 1000);
+    if (!h->n_single_steps) budget.slab_bytes = rng_between(&h->rng, 1, 1000);
     return budget;
 }
 
@@ -249,7 +249,7 @@ static void a_delete_outlasts_its_puts_by_its_lifetime(void **state) {
     }
 }
 
-/* Runs a pass in one step, with groups that have room for all. Returns the bytes of its changes. */
+/* Runs a pass in one step, with slabs that have room for all. Returns the bytes of its changes. */
 static size_t merge_all(struct history *h) {
     const struct log_state log = state_of(h->s, h->log);
     struct compaction_pass pass = {

@@ -79,11 +79,11 @@ static bool copy_batch(struct filling *g, struct slice batch, uint64_t offset, u
     return !g->f->is_full;
 }
 
-/* Copies the batches of a group of kept records, or has the reader return its records. */
-static enum read_result add_group(struct filling *g) {
+/* Copies the batches of a slab of kept records, or has the reader return its records. */
+static enum read_result add_slab(struct filling *g) {
     struct fetched *f = g->f;
     struct slice rest = g->reader.entry.batches;
-    for (struct kept_batch b; kept_group_next_batch(&rest, &b);) {
+    for (struct kept_batch b; kept_slab_next_batch(&rest, &b);) {
         if (b.last_offset < f->offset) continue;
         if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_entry(&g->reader);
         if (!copy_batch(g, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000)) return READ_OK;
@@ -149,7 +149,7 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
     enum read_result result = reader_open(&g->reader, r, p, x->reads_committed, &x->archive);
     if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
     g->place.seq = g->reader.seq;
-    g->reader.takes_groups = true;
+    g->reader.takes_slabs = true;
     while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
         if (block.offset > max_u64(f->offset, g->reader.kept_end)) {
             request_log_refusal(r, p->log, "the store lacks records before its next block");
@@ -159,7 +159,7 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
         f->offset = max_u64(f->offset, block.offset);
         result = block.is_aborted ? omit_block(g, &block)
                  : block.bytes    ? add_block(g, &block)
-                                  : add_group(g);
+                                  : add_slab(g);
         f->is_full |= expects_no_room(g, p);
     }
     if (result == READ_ENDS && g->reader.kept_end > f->offset)

@@ -162,7 +162,7 @@ static enum read_result next_kept(struct reader *reader, struct source_block *bl
         reader->kept_end = max_u64(reader->kept_end, entry->last_offset + 1);
         reader->r->c->work_bytes += entry->batches.size_bytes;
         *block = (struct source_block){.offset = entry->first_offset};
-        if (entry->is_group && reader->takes_groups) return READ_OK;
+        if (entry->is_slab && reader->takes_slabs) return READ_OK;
         enum read_result result = reader_open_entry(reader);
         if (result != READ_OK) return result;
     }

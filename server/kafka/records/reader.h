@@ -5,7 +5,7 @@
 
 #include "replica/read_source.h"
 #include "server/kafka/topics/partitions.h"
-#include "state/compaction/kept_group.h"
+#include "state/compaction/kept_slab.h"
 
 /* Wakes a connection when a piece arrives from the archive. One serves a whole request. */
 struct archive_wait {
@@ -32,7 +32,7 @@ struct reader {
     struct store *store;
     struct store_scan *kept; /* NULL: the reader is among the real blocks */
     uint64_t kept_end;       /* up to this offset, there may be gaps */
-    bool takes_groups; /* set by the caller: a kept group is a block without bytes; see `entry` */
+    bool takes_slabs; /* set by the caller: a kept slab is a block without bytes; see `entry` */
     struct kept_entry entry;
     struct kept_list records; /* of that entry */
     size_t n_returned;

@@ -17,8 +17,8 @@
 
 enum {
     RECORD_BYTES = 256 << 10,
-    GROUP_BYTES = 64 << 10,
-    GROUPS_PER_BUDGET = 64,      /* at least, so that a step can merge groups */
+    SLAB_BYTES = 64 << 10,
+    SLABS_PER_BUDGET = 64,       /* at least, so that a step can merge slabs */
     REWRITTEN_BYTES_PER_MS = 16, /* by the calm passes of one log */
     CALM_MS = 200,
     CALM_BYTES_PER_MS = 1024,
@@ -26,10 +26,10 @@ enum {
     LOW_SPACE_GAIN = 3      /* on a low disk, a trim must free this multiple of what it keeps */
 };
 
-_Static_assert(RECORD_BYTES + 4 * GROUP_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES +
+_Static_assert(RECORD_BYTES + 4 * SLAB_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES +
                        2 * REPLOG_MAX_VALUE_BYTES <
                    BLOCK_MAX_BYTES,
-               "a KEEP has room for one more group, which ends with the largest record");
+               "a KEEP has room for one more slab, which ends with the largest record");
 
 bool compactor_may_search(struct core *c) {
     struct compactor *k = &c->compactor;
@@ -44,7 +44,7 @@ struct compaction_budget compactor_begin_search(struct core *c) {
     uint64_t bytes = c->options.pending_bytes;
     c->compactor.search_seq = c->replay.applied_seq;
     return (struct compaction_budget){
-        bytes, bytes / 8, core_packs(c) ? min_u64(GROUP_BYTES, bytes / GROUPS_PER_BUDGET) : 0};
+        bytes, bytes / 8, core_packs(c) ? min_u64(SLAB_BYTES, bytes / SLABS_PER_BUDGET) : 0};
 }
 
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
@@ -155,7 +155,7 @@ static bool is_due(struct core *c, struct named_log *log) {
     if (c->replay.applied_seq < s->dropped.data_seq) return false; /* the store lacks an IMPORT */
     const struct log_passes *p = passes_of(c, log);
     if (is_urgent(p)) return true;
-    /* The removal of one record writes its whole group again. */
+    /* The removal of one record writes its whole slab again. */
     uint64_t rest_ms = min_u64(p->written_bytes / REWRITTEN_BYTES_PER_MS, s->retain_ms / 2);
     return c->now_ms >= max_u64(c->compactor.calm_ms, p->ended_ms + rest_ms) &&
            (p->seen_seq < s->dropped.data_seq ||
@@ -206,7 +206,7 @@ uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point
                         struct core_effects *fx) {
     struct compactor *k = &c->compactor;
     struct log_passes *p = passes_of(c, log);
-    /* On a low disk, a pass omits the steps whose groups take more space than they free. */
+    /* On a low disk, a pass omits the steps whose slabs take more space than they free. */
     bool omits = c->space.blocks_appends && core_packs(c) &&
                  point->kept.size_bytes > point->pass.tally.removed_bytes;
     uint64_t seq = c->space.blocks_deletes ? 0 : omits ? 1 : append(c, point, fx);

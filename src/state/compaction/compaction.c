@@ -11,8 +11,8 @@ enum {
     KIND = 'i',
     KEY_BYTES = HISTORY_PREFIX_BYTES + 8,
     SUMMARY_BYTES = 16,
-    MAX_SKIPPED_GROUPS = 16384, /* in one call */
-    SORTED_BYTES = 4 << 20      /* of the records whose keys are looked up together */
+    MAX_SKIPPED_SLABS = 16384, /* in one call */
+    SORTED_BYTES = 4 << 20     /* of the records whose keys are looked up together */
 };
 
 struct kept_key {
@@ -37,11 +37,11 @@ void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, stru
         enum store_op_type type = stored.size_bytes ? STORE_LOG_PUT : STORE_LOG_DELETE;
         uint8_t summary[SUMMARY_BYTES];
         store_batch_add(b, type, seq, make_key(&key, log_id, offset), stored);
-        if (kept_entry_decode(offset, stored, &entry) && !entry.is_group) continue;
+        if (kept_entry_decode(offset, stored, &entry) && !entry.is_slab) continue;
         put_u64(summary, entry.first_offset);
         put_u64(summary + 8, (uint64_t)entry.latest_ms);
         store_batch_add(b, type, seq, make_summary_key(&key, log_id, offset),
-                        (struct slice){summary, entry.is_group ? sizeof summary : 0});
+                        (struct slice){summary, entry.is_slab ? sizeof summary : 0});
     }
 }
 
@@ -151,11 +151,11 @@ replog_status compaction_skip_earlier(struct store *store, const struct log_stat
         open_range(store, make_summary_key(&from, log->id, *offset),
                    make_summary_key(&to, log->id, log->dropped.records), &scan, err);
     if (status != REPLOG_OK) return status;
-    for (int n = 0; n < MAX_SKIPPED_GROUPS && !(status = store->ops->scan_next(scan, &op, err));
+    for (int n = 0; n < MAX_SKIPPED_SLABS && !(status = store->ops->scan_next(scan, &op, err));
          n++) {
         if (op.value.size_bytes != SUMMARY_BYTES) status = malformed(err);
         if (status || (int64_t)get_u64(op.value.data + 8) >= time_ms) break;
-        if (get_u64(op.value.data) > *offset) break; /* single records may precede the group */
+        if (get_u64(op.value.data) > *offset) break; /* single records may precede the slab */
         *offset = offset_in(op.key) + 1;
     }
     store->ops->scan_close(scan);
@@ -267,9 +267,9 @@ static void count(const struct step *s, size_t i, bool stays, struct compaction_
 /* Lists the next entry if it has changed, and begins another one. */
 static void finish_entry(struct step *s) {
     size_t before_bytes = s->kept->size_bytes;
-    if (s->is_changed && s->budget->group_bytes) {
-        kept_group_encode(&s->staying, s->first_offset, s->end_offset - 1,
-                          (enum topic_compression)s->log->topic[TOPIC_COMPRESSION], s->kept);
+    if (s->is_changed && s->budget->slab_bytes) {
+        kept_slab_encode(&s->staying, s->first_offset, s->end_offset - 1,
+                         (enum topic_compression)s->log->topic[TOPIC_COMPRESSION], s->kept);
         buffer_append(s->kept, s->removals.data, s->removals.size_bytes);
     } else if (s->is_changed) {
         struct kept_record single = {.offset = s->end_offset - 1};
@@ -315,9 +315,9 @@ static replog_status keep_read(struct step *s, uint64_t cleanable_seq,
         count(s, i, stays, tally);
         if (stays) kept_list_add(&s->staying, *k, kept_list_at(&s->read, i).bytes);
         s->end_offset = k->offset + 1;
-        /* Even an empty group is listed: a search by time stops at a gap between groups. */
-        s->is_changed = stays || s->budget->group_bytes;
-        if (kept_list_bytes(&s->staying) > s->budget->group_bytes) finish_entry(s);
+        /* Even an empty slab is listed: a search by time stops at a gap between slabs. */
+        s->is_changed = stays || s->budget->slab_bytes;
+        if (kept_list_bytes(&s->staying) > s->budget->slab_bytes) finish_entry(s);
     }
     forget_read(s);
     return status;
@@ -364,7 +364,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     if (is_undecodable(status, err) && done.seq > log->first_seq) status = REPLOG_OK;
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;
-    if (is_omitted && budget->group_bytes) { /* the last group covers these offsets */
+    if (is_omitted && budget->slab_bytes) { /* the last slab covers these offsets */
         s.end_offset = done.before.records;
         s.is_changed = true;
     }
@@ -440,7 +440,7 @@ static void visit_entry(struct step *s, struct compaction_pass *pass, const stru
         size_bytes += KEPT_ITEM_BYTES + s->read.items[i].size_bytes;
         s->read.items[end++] = s->read.items[i];
     }
-    if (size_bytes >= s->budget->group_bytes) finish_entry(s);
+    if (size_bytes >= s->budget->slab_bytes) finish_entry(s);
     bool merges = s->first_offset < s->end_offset;
     if (merges)
         kept_record_encode(&(struct kept_record){.offset = s->end_offset - 1}, &s->removals);
@@ -463,7 +463,7 @@ static replog_status visit_some(struct step *s, struct compaction_pass *pass,
         size_t first = s->read.n;
         status = kept_list_add_entry(&s->read, &e, err);
         spend(&s->budget->read_bytes, sizeof *entries);
-        if (e.is_group && !s->budget->group_bytes) s->budget->group_bytes = 1; /* stays a group */
+        if (e.is_slab && !s->budget->slab_bytes) s->budget->slab_bytes = 1; /* stays a slab */
         if (ARRAY_GROW(entries, n, capacity))
             entries[n++] = (struct read_entry){e.first_offset, e.last_offset, first, s->read.n};
         else

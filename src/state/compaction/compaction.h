@@ -11,7 +11,7 @@
  *
  *   'i' ID OFFSET         the entry that ends there (struct kept_entry), with the seq of its KEEP
  *   'i' ID 2^64-1         no value. Its seq is that of the last record with EXTRA_EMPTY_KEY
- *   'i' ID 2^64-1 OFFSET  first_offset and latest_ms of that entry, if it is a group
+ *   'i' ID 2^64-1 OFFSET  first_offset and latest_ms of that entry, if it is a slab
  *
  * Entries never overlap. An entry is valid only if it begins below the log's first block: the TRIM
  * may not have followed its KEEP. The next trim removes such entries. Thread-safe. */
@@ -20,7 +20,7 @@
 
 #include "state/tables/ages.h"
 #include "state/entries/history.h"
-#include "state/compaction/kept_group.h"
+#include "state/compaction/kept_slab.h"
 #include "state/compaction/key_offsets.h"
 #include "state/entries/store_batch.h"
 
@@ -42,7 +42,7 @@ replog_status compaction_open(struct store *store, uint64_t log_id, uint64_t off
 /* Returns the next entry. NOT_FOUND: no entry is left that begins below end_offset. */
 replog_status compaction_next(struct store *store, struct store_scan *scan, uint64_t end_offset,
                               struct kept_entry *entry, replog_error *err);
-/* Moves *offset past groups whose records are all earlier than time_ms, without reading them. May
+/* Moves *offset past slabs whose records are all earlier than time_ms, without reading them. May
  * stop early. */
 replog_status compaction_skip_earlier(struct store *store, const struct log_state *log,
                                       int64_t time_ms, uint64_t *offset, replog_error *err);
@@ -63,10 +63,10 @@ static inline uint64_t compaction_cleanable_seq(const struct log_state *log,
 }
 
 /* The bytes that a worker may still read, after decompression, and add to KEEP records. One block
- * and one group may exceed them. */
+ * and one slab may exceed them. */
 struct compaction_budget {
     uint64_t read_bytes, kept_bytes;
-    uint64_t group_bytes; /* of a full group, as in kept_list_bytes; 0: write single records */
+    uint64_t slab_bytes; /* of a full slab, as in kept_list_bytes; 0: write single records */
 };
 /* The sums of the records that a trim or a pass has examined, before compression. */
 struct compaction_tally {
@@ -82,7 +82,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
 
 /* One pass over the kept records of a log. end_offset is the offset of the log's first block when
  * the pass began. The pass goes in the order of the offsets, so it reaches a DELETE only after it
- * has removed the earlier PUTs of that key. It merges neighbouring entries that fit into one group.
+ * has removed the earlier PUTs of that key. It merges neighbouring entries that fit into one slab.
  *
  * The key-value view knows only the newest record of a key. If that is not cleanable, the key
  * waits, and the pass notes its last cleanable record. A sweep then removes the earlier ones. When

@@ -1,4 +1,4 @@
-#include "state/compaction/kept_group.h"
+#include "state/compaction/kept_slab.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -30,7 +30,7 @@ void kept_list_free(struct kept_list *list) {
     *list = (struct kept_list){0};
 }
 
-bool kept_group_next_batch(struct slice *batches, struct kept_batch *batch) {
+bool kept_slab_next_batch(struct slice *batches, struct kept_batch *batch) {
     const uint8_t *h = batches->data;
     if (batches->size_bytes < KAFKA_BATCH_HEADER_BYTES) return false;
     uint64_t size_bytes = (uint64_t)(kafka_get(h + KAFKA_AT_LENGTH, 4) + KAFKA_AT_LEADER_EPOCH);
@@ -65,9 +65,9 @@ static uint8_t codec_of(const struct kept_item *k, enum topic_compression compre
     return (uint8_t)kafka_codec_for(compression, k->codec);
 }
 
-void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint64_t last_offset,
-                       enum topic_compression compression, struct buffer *out) {
-    struct kept_entry group = {first_offset, last_offset, .latest_ms = INT64_MIN};
+void kept_slab_encode(const struct kept_list *list, uint64_t first_offset, uint64_t last_offset,
+                      enum topic_compression compression, struct buffer *out) {
+    struct kept_entry slab = {first_offset, last_offset, .latest_ms = INT64_MIN};
     struct kafka_batches plain = {0};
     struct buffer rows = {0}, batches = {0};
     for (size_t i = 0; i < list->n; i++) {
@@ -76,7 +76,7 @@ void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint
         (void)block_read_record(list->bytes.data + k->at, &r);
         bool has_other_codec = i && codec_of(k, compression) != codec_of(k - 1, compression);
         if (has_other_codec) kafka_batches_finish(&plain);
-        if (i == 0 || has_other_codec) group.codec = i ? KAFKA_PLAIN : codec_of(k, compression);
+        if (i == 0 || has_other_codec) slab.codec = i ? KAFKA_PLAIN : codec_of(k, compression);
         (void)kafka_batches_add(&plain, &r, k->offset, k->time_us, SIZE_MAX);
         put_number(&rows, k->seq ^ (i ? k[-1].seq : 0));
         const struct extras e = block_extras_of(&r);
@@ -87,14 +87,14 @@ void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint
     kafka_batches_finish(&plain);
     struct slice rest = {plain.bytes.data, plain.bytes.size_bytes};
     const struct kept_item *first = list->items; /* of the batch */
-    for (struct kept_batch batch; kept_group_next_batch(&rest, &batch);) {
+    for (struct kept_batch batch; kept_slab_next_batch(&rest, &batch);) {
         while (first->offset < batch.first_offset) first++;
-        if (batch.latest_ms > group.latest_ms) group.latest_ms = batch.latest_ms;
+        if (batch.latest_ms > slab.latest_ms) slab.latest_ms = batch.latest_ms;
         put_batch(batch.bytes, codec_of(first, compression), &batches);
     }
-    group.rows = (struct slice){rows.data, rows.size_bytes};
-    group.batches = (struct slice){batches.data, batches.size_bytes};
-    kept_entry_encode_group(&group, out);
+    slab.rows = (struct slice){rows.data, rows.size_bytes};
+    slab.batches = (struct slice){batches.data, batches.size_bytes};
+    kept_entry_encode_slab(&slab, out);
     out->failed |= plain.bytes.failed || rows.failed || batches.failed;
     buffer_free(&plain.bytes);
     buffer_free(&rows);
@@ -115,7 +115,7 @@ static uint64_t take_number(struct cursor *rows) {
 }
 
 struct decoder {
-    const struct kept_entry *group;
+    const struct kept_entry *slab;
     struct cursor rows;
     uint64_t seq, next_offset;
     struct block_builder block; /* encodes the records, and bounds their size */
@@ -130,13 +130,12 @@ static enum kafka_error add_record(struct decoder *d, const struct kept_batch *b
     uint64_t number = take_number(&d->rows);
     struct kept_item item = {batch->first_offset + (uint64_t)r.delta, d->seq,
                              .codec = (uint8_t)kafka_batch_codec(batch->bytes)};
-    if (item.codec == KAFKA_PLAIN) item.codec = d->group->codec;
-    if (item.offset < d->next_offset || item.offset > d->group->last_offset)
+    if (item.codec == KAFKA_PLAIN) item.codec = d->slab->codec;
+    if (item.offset < d->next_offset || item.offset > d->slab->last_offset)
         return KAFKA_INVALID_RECORD;
     d->next_offset = item.offset + 1;
     if (!(r.extras.flags & EXTRA_TIME)) item.time_us = (uint64_t)batch->latest_ms * 1000;
-    if (r.op == REPLOG_OP_DELETE && !item.seq)
-        item.noted_seq = number ? number : d->group->keep_seq;
+    if (r.op == REPLOG_OP_DELETE && !item.seq) item.noted_seq = number ? number : d->slab->keep_seq;
     if (r.op == REPLOG_OP_PUT && number) {
         r.extras.flags |= EXTRA_TTL;
         r.extras.ttl_ms = number - 1;
@@ -149,14 +148,14 @@ static enum kafka_error add_record(struct decoder *d, const struct kept_batch *b
     return KAFKA_OK;
 }
 
-static enum kafka_error add_group(struct kept_list *list, const struct kept_entry *group) {
-    struct decoder d = {group,
-                        {.data = group->rows.data, .size_bytes = group->rows.size_bytes},
-                        .next_offset = group->first_offset};
-    struct slice rest = group->batches;
+static enum kafka_error add_slab(struct kept_list *list, const struct kept_entry *slab) {
+    struct decoder d = {slab,
+                        {.data = slab->rows.data, .size_bytes = slab->rows.size_bytes},
+                        .next_offset = slab->first_offset};
+    struct slice rest = slab->batches;
     block_begin_sized(&d.block, rest.size_bytes, NULL);
     enum kafka_error error = d.block.failed ? KAFKA_STORAGE_ERROR : KAFKA_OK;
-    for (struct kept_batch batch; !error && kept_group_next_batch(&rest, &batch);) {
+    for (struct kept_batch batch; !error && kept_slab_next_batch(&rest, &batch);) {
         struct kafka_records records = {.is_stored = true, .is_checked = true};
         error = kafka_records_open(&records, batch.bytes);
         while (!error && records.n_left) error = add_record(&d, &batch, &records, list);
@@ -170,8 +169,8 @@ static enum kafka_error add_group(struct kept_list *list, const struct kept_entr
 replog_status kept_list_add_entry(struct kept_list *list, const struct kept_entry *e,
                                   replog_error *err) {
     const struct kept_record *r = &e->single;
-    enum kafka_error error = e->is_group ? add_group(list, e) : KAFKA_OK;
-    if (!e->is_group)
+    enum kafka_error error = e->is_slab ? add_slab(list, e) : KAFKA_OK;
+    if (!e->is_slab)
         kept_list_add(list,
                       (struct kept_item){r->offset, r->seq, r->time_us,
                                          .noted_seq = r->seq ? 0 : e->keep_seq},

@@ -1,5 +1,5 @@
-/* kept_group.h: converts between the entries of a compacted log and lists of their records. An
- * entry (record/log_record.h) is a single record or a group. A group has:
+/* kept_slab.h: converts between the entries of a compacted log and lists of their records. An
+ * entry (record/log_record.h) is a single record or a slab. A slab has:
  *
  *   rows     two varints for each record: its seq XOR that of the record before it, and
  *            a PUT's TTL plus 1, or a DELETE's noted_seq. 0: no TTL, or the seq of this KEEP
@@ -8,11 +8,11 @@
  *
  * Unless its log has a compression, each record keeps the codec of its producer: a batch ends where
  * the codec changes. A batch stays plain if its codec saves nothing. If all records have the same
- * codec, the group notes that, so that such batches are compressed again once they are merged.
+ * codec, the slab notes that, so that such batches are compressed again once they are merged.
  * A record keeps the millisecond of its block only if it has no event time.
  * Thread-safe. */
-#ifndef STATE_COMPACTION_KEPT_GROUP_H
-#define STATE_COMPACTION_KEPT_GROUP_H
+#ifndef STATE_COMPACTION_KEPT_SLAB_H
+#define STATE_COMPACTION_KEPT_SLAB_H
 
 #include "record/log_record.h"
 
@@ -29,7 +29,7 @@ struct kept_list {
     size_t n, capacity;
     struct buffer bytes;
 };
-/* The cost of a record in budgets and in the size of a group, in addition to its bytes. */
+/* The cost of a record in budgets and in the size of a slab, in addition to its bytes. */
 enum { KEPT_ITEM_BYTES = 64 };
 
 static inline uint64_t kept_list_bytes(const struct kept_list *list) {
@@ -53,15 +53,15 @@ replog_status kept_no_memory(replog_error *err);
 void kept_list_clear(struct kept_list *list);
 void kept_list_free(struct kept_list *list);
 
-/* Appends to the `kept` of a KEEP the group that has these offsets and records. */
-void kept_group_encode(const struct kept_list *list, uint64_t first_offset, uint64_t last_offset,
-                       enum topic_compression compression, struct buffer *out);
+/* Appends to the `kept` of a KEEP the slab that has these offsets and records. */
+void kept_slab_encode(const struct kept_list *list, uint64_t first_offset, uint64_t last_offset,
+                      enum topic_compression compression, struct buffer *out);
 struct kept_batch {
     struct slice bytes;
     uint64_t first_offset, last_offset;
     int64_t latest_ms;
 };
-/* Takes the next batch of a group. Returns false at the end, or at an incomplete batch. */
-bool kept_group_next_batch(struct slice *batches, struct kept_batch *batch);
+/* Takes the next batch of a slab. Returns false at the end, or at an incomplete batch. */
+bool kept_slab_next_batch(struct slice *batches, struct kept_batch *batch);
 
 #endif
