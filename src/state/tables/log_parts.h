@@ -60,6 +60,7 @@ struct log_leader_part {
     struct log_backlog backlog;   /* compactor.c */
     struct drop_lines drop_lines; /* drops.c */
     bool lags_in_settling;        /* settler.c: the last round has left decided blocks */
+    uint64_t recount_ms;          /* settler.c: rounds count the aborts again from this time on */
 };
 
 /* ---- The applier's part, in the table that is saved in the store */
