@@ -110,11 +110,11 @@ replog_status read_source_find_offset(struct read_source *s, uint64_t offset, ui
     status = replica_find_store(s->replica, &store, err);
     if (status != REPLOG_OK) return status;
     status = checked(s, history_find(store, &s->log, HISTORY_BY_COUNT, offset, &place, err), err);
-    bool takes_packed = s->takes_packed, takes_uncommitted = s->takes_uncommitted;
-    s->takes_packed = s->takes_uncommitted = true; /* the walk needs only headers */
+    bool takes_packed = s->takes_packed, takes_uncommitted = s->visibility.takes_uncommitted;
+    s->takes_packed = s->visibility.takes_uncommitted = true; /* the walk needs only headers */
     if (status == REPLOG_OK) status = walk_to_offset(s, place.seq, offset, seq, err);
     s->takes_packed = takes_packed;
-    s->takes_uncommitted = takes_uncommitted;
+    s->visibility.takes_uncommitted = takes_uncommitted;
     read_source_pause(s);
     bool was_trimmed = s->log.dropped.records > first_offset;
     return status != REPLOG_OK && was_trimmed ? REPLOG_ABORTED : status;
@@ -223,23 +223,18 @@ replog_status read_source_unpack(struct read_source *s, struct source_block *blo
  * last look has followed the snapshot, so it knows the transactions of all blocks in that. */
 static replog_status hide_uncommitted(struct read_source *s, struct source_block *block,
                                       replog_error *err) {
-    uint64_t decided_seq = log_state_cap_seq(&s->log, UINT64_MAX);
+    enum block_verdict verdict = VERDICT_VISIBLE;
     struct store *store;
-    if (s->takes_uncommitted && block_txn(&block->header) != TXN_VOID) return REPLOG_OK;
-    if (!s->takes_uncommitted && block->last_seq > decided_seq) {
-        *block = (struct source_block){.last_seq = decided_seq, .is_end = true};
+    replog_status status = replica_find_store(s->replica, &store, err);
+    s->visibility.trusts_store = !replica_is_damaged(s->replica);
+    if (!status)
+        status = visibility_judge(&s->visibility, store, &s->log, &block->header, &verdict, err);
+    block->is_aborted = verdict == VERDICT_ABORTED;
+    if (block->is_aborted) block->bytes = NULL;
+    if (verdict == VERDICT_UNDECIDED) {
+        *block = (struct source_block){.last_seq = log_state_decided_seq(&s->log), .is_end = true};
         read_source_pause(s);
     }
-    if (!block_txn(&block->header)) return REPLOG_OK;
-    replog_status status = replica_find_store(s->replica, &store, err);
-    /* A damaged member still serves reads, but it may have lost the entry of an abort. */
-    if (!status && !s->has_counted_aborts && replica_is_damaged(s->replica)) {
-        status = txn_store_check(store, &s->log, err);
-        s->has_counted_aborts = status == REPLOG_OK;
-    }
-    if (!status) status = txn_store_judge(store, &s->log, &block->header, &s->outcome, err);
-    block->is_aborted = s->outcome.is_aborted;
-    if (block->is_aborted) block->bytes = NULL;
     if (status) *block = (struct source_block){0};
     return checked(s, status, err);
 }

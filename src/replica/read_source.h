@@ -2,19 +2,18 @@
  * is in the WAL, except for its carried part. The oldest blocks of each may be in the archive. Used
  * by one thread at a time. The functions wait for the disk, and report its damage to the replica.
  *
- * Readers, consumers and jobs get their blocks here, and this file hides those of aborted and open
- * transactions (state/tables/transactions.h). Two kinds of copies are read elsewhere, and are made
- * only of committed records: returned dead letters, and the records that a compaction keeps. */
+ * Readers, consumers and jobs get their blocks here, by the rule in state/entries/visibility.h.
+ * Only returned dead letters are read elsewhere. */
 #ifndef REPLICA_READ_SOURCE_H
 #define REPLICA_READ_SOURCE_H
 
 #include "kafka/batches/inflate.h"
 #include "replica/cold/cold_cache.h"
 #include "replica/replica.h"
-#include "state/entries/txn_store.h"
+#include "state/entries/visibility.h"
 
-/* Set `replica`, the name in `log`, and optionally `waiter` and the two `takes` flags, and leave
- * the rest zero. */
+/* Set `replica`, the name in `log`, and optionally `waiter` and the `takes` flags, also that in
+ * `visibility`. Leave the rest zero. */
 struct read_source {
     struct replica *replica;
     struct log_state log;     /* its part in the store, at the last look */
@@ -29,10 +28,8 @@ struct read_source {
     uint64_t cold_end_seq;
     uint64_t cold_offset;   /* of the first record in cold_blocks */
     bool takes_packed;      /* the caller gets packed blocks as they are stored */
-    bool takes_uncommitted; /* it also gets the blocks of aborted and open transactions */
     struct blob *unpacked;
-    struct txn_outcome outcome;
-    bool has_counted_aborts; /* txn_store_check has passed since the member found damage */
+    struct visibility visibility;
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {

@@ -1,10 +1,12 @@
 /* Tests the trim points of a log with transactions, in a store that lags behind its leader, and
- * the count of its aborts. */
+ * the count of its aborts, also by those who write what they read. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <cmocka.h>
 
+#include "state/compaction/rekeying.h"
+#include "state/searches/settling.h"
 #include "state/searches/trim_points.h"
 #include "state/entries/txn_store.h"
 #include "store_mem.h"
@@ -97,9 +99,77 @@ static void a_later_abort_hides_no_lost_one(void **state) {
     store_close(store);
 }
 
+/* Returns a store with two aborted blocks in a compacted log. It may lack the second abort. */
+static struct store *two_aborts(struct log_state *log, bool loses_one) {
+    uint8_t key[HISTORY_PREFIX_BYTES + 8];
+    struct store *store = store_mem_new();
+    struct store_batch batch = {0};
+    *log = (struct log_state){
+        .name = "a", .id = ID, .txns.owed_seq = ID, .topic[TOPIC_POLICY] = TOPIC_COMPACTS};
+    add_aborted(&batch, log, FIRST_SEQ);
+    add_aborted(&batch, log, FIRST_SEQ + 1);
+    if (loses_one)
+        store_batch_add(&batch, STORE_LOG_DELETE, 0,
+                        history_number_key(key, TXN_STORE_ABORTED, ID, FIRST_SEQ + 1 - BLOCKS),
+                        (struct slice){0});
+    write_with_state(store, &batch, log);
+    store_batch_free(&batch);
+    return store;
+}
+
+static void a_lost_abort_is_not_kept(void **state) {
+    (void)state;
+    for (int loses = 0; loses < 2; loses++) {
+        struct trim_point point = {
+            .facts = {.requested_seq = LAST_SEQ, .hold_seq = LAST_SEQ, .limit_seq = LAST_SEQ}};
+        struct store *store = two_aborts(&point.log, loses);
+        trim_point_find_for_leader(store, &point, &(struct compaction_budget){1 << 20, 1 << 20, 0});
+        assert_int_equal(point.error.status, loses ? REPLOG_DATA_LOSS : REPLOG_OK);
+        assert_int_equal(point.place.before.records, loses ? 0 : 2);
+        assert_int_equal(point.kept.size_bytes, 0);
+        buffer_free(&point.forgotten);
+        store_close(store);
+    }
+}
+
+static void a_lost_abort_is_not_settled(void **state) {
+    (void)state;
+    for (int loses = 0; loses < 2; loses++) {
+        struct settling round = {.max_bytes = 1 << 20, .n = 1};
+        struct store *store = two_aborts(&round.logs[0].log, loses);
+        settling_gather(store, &round);
+        assert_int_equal(round.error.status, loses ? REPLOG_DATA_LOSS : REPLOG_OK);
+        assert_int_equal(round.logs[0].upto_seq, loses ? 0 : FIRST_SEQ + 1);
+        assert_int_equal(round.logs[0].has_counted, !loses);
+        assert_int_equal(round.logs[0].blocks.size_bytes, 0);
+        store_close(store);
+    }
+}
+
+static void a_lost_abort_gives_no_keys(void **state) {
+    (void)state;
+    for (int loses = 0; loses < 2; loses++) {
+        struct log_state log;
+        struct store *store = two_aborts(&log, loses);
+        struct history_cursor c;
+        struct history_block b;
+        struct rekeying x;
+        assert_int_equal(history_open(&c, store, &log, FIRST_SEQ + 1, NULL), REPLOG_OK);
+        assert_int_equal(history_next(&c, &b, NULL), REPLOG_OK);
+        assert_int_equal(rekeying_begin(&x, store, &log, &b, NULL),
+                         loses ? REPLOG_DATA_LOSS : REPLOG_OK);
+        rekeying_free(&x);
+        history_close(&c);
+        store_close(store);
+    }
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {cmocka_unit_test(a_trim_ends_at_the_settled_seq),
                                        cmocka_unit_test(no_abort_is_forgotten_twice),
-                                       cmocka_unit_test(a_later_abort_hides_no_lost_one)};
+                                       cmocka_unit_test(a_later_abort_hides_no_lost_one),
+                                       cmocka_unit_test(a_lost_abort_is_not_kept),
+                                       cmocka_unit_test(a_lost_abort_is_not_settled),
+                                       cmocka_unit_test(a_lost_abort_gives_no_keys)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

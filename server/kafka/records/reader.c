@@ -59,7 +59,7 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
                               .source = {.replica = r->s->replica,
                                          .waiter = &wait->waiter,
                                          .takes_packed = true,
-                                         .takes_uncommitted = !reads_committed}};
+                                         .visibility.takes_uncommitted = !reads_committed}};
     memcpy(reader->source.log.name, p->log, strlen(p->log) + 1);
     r->c->work_bytes += OPEN_BYTES;
     const struct store *store = replica_store(r->s->replica);
@@ -113,7 +113,8 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
         return READ_FAILED;
     }
     if (offset >= reader->source.log.end.records) return READ_ENDS;
-    if (!reader->source.takes_uncommitted && offset >= log_state_stable_offset(&reader->source.log))
+    if (!reader->source.visibility.takes_uncommitted &&
+        offset >= log_state_stable_offset(&reader->source.log))
         return READ_ENDS;
     if (reader->p->compacts && offset < reader->source.log.dropped.records)
         return open_kept(reader, offset);

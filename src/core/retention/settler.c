@@ -11,6 +11,8 @@
 #include "core/checkpoint/space.h"
 
 enum { PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
+/* A log may have millions of aborts. This rate keeps their counts from delaying the rounds. */
+enum { COUNTED_ABORTS_PER_MS = 100 };
 
 /* Fills a round. It begins with the first log for which the last round had no room. */
 static void choose(struct core *c, struct settling *round) {
@@ -18,7 +20,8 @@ static void choose(struct core *c, struct settling *round) {
     for (size_t i = 0; i < n && round->n < SETTLING_MAX_LOGS; i++) {
         struct named_log *log = log_table_at(c->catalog.table, (first + i) % n);
         if (log_state_final_seq(&log->state) < log_state_decided_seq(&log->state))
-            round->logs[round->n++].log = log->state;
+            round->logs[round->n++] = (struct settling_log){
+                log->state, .trusts_store = c->now_ms < log->leader.recount_ms};
         else
             log->leader.lags_in_settling = false;
     }
@@ -75,6 +78,8 @@ void settler_gathered(struct core *c, struct core_effects *fx) {
                                           .kept = {x->blocks.data, x->blocks.size_bytes}};
         struct named_log *log = log_table_find(c->catalog.table, name);
         if (log) log->leader.lags_in_settling = x->is_partial;
+        if (log && x->has_counted)
+            log->leader.recount_ms = c->now_ms + x->log.txns.n_aborted / COUNTED_ABORTS_PER_MS;
         if (x->is_partial || i + 1 == SETTLING_MAX_LOGS) k->due_ms = 0;
         has_passed_all &= !x->is_partial || record.seq > 0;
         if (has_passed_all) k->next_log = log_table_lower_bound(c->catalog.table, name) + 1;

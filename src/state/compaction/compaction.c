@@ -5,7 +5,7 @@
 
 #include "base/array.h"
 #include "base/error.h"
-#include "state/entries/txn_store.h"
+#include "state/entries/visibility.h"
 
 enum {
     KIND = 'i',
@@ -334,19 +334,16 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
                               struct buffer *kept, replog_error *err) {
     struct step s = {store, log, budget, kept, .first_offset = log->dropped.records};
     struct history_place done = {log->first_seq, log->dropped};
-    struct history_cursor cursor;
+    struct decided_cursor cursor;
     struct history_block block;
-    struct txn_outcome outcome = {0};
-    bool is_omitted = false;
-    replog_status status = history_open(&cursor, store, log, log->first_seq, err);
+    bool is_aborted = false, is_omitted = false;
+    replog_status status = decided_open(&cursor, store, log, log->first_seq, err);
     if (status == REPLOG_OK && may_read(&s)) status = remove_invalid(&s, err);
     while (status == REPLOG_OK && done.before.records < place->before.records && may_read(&s)) {
-        status = history_next(&cursor, &block, err);
+        status = decided_next(&cursor, &block, &is_aborted, err);
         if (status == REPLOG_OK && block.before.records != done.before.records)
             status = error_set(err, REPLOG_ABORTED, "the log was trimmed meanwhile");
-        if (status == REPLOG_OK)
-            status = txn_store_judge(store, &cursor.log, &block.header, &outcome, err);
-        if (status == REPLOG_OK && !outcome.is_aborted)
+        if (status == REPLOG_OK && !is_aborted)
             status =
                 kept_list_add_block(&s.read, block.bytes, block.header, done.before.records, err);
         bool is_dropped =
@@ -354,13 +351,13 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
             block.header.first_seq + block_data_count(&block.header) <= log->drop_upto + 1;
         if (status != REPLOG_OK && !is_dropped) break;
         status = REPLOG_OK;
-        is_omitted = is_dropped || outcome.is_aborted;
+        is_omitted = is_dropped || is_aborted;
         if (is_omitted) spend(&budget->read_bytes, block.header.length);
         done.seq = block_last_seq(&block.header) + 1;
         log_mark_add(&done.before, log_mark_of(&block.header));
         if (!may_read(&s)) status = keep_read(&s, cleanable_seq, tally, err);
     }
-    history_close(&cursor);
+    decided_close(&cursor);
     if (is_undecodable(status, err) && done.seq > log->first_seq) status = REPLOG_OK;
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;

@@ -2,7 +2,7 @@
 
 #include "base/error.h"
 #include "kafka/batches/packed.h"
-#include "state/entries/txn_store.h"
+#include "state/entries/visibility.h"
 
 enum { ENTRY_COST_BYTES = 64 };
 
@@ -11,14 +11,10 @@ static struct slice key_of(const replog_record *r) {
 }
 
 /* Points *bytes to the records that a block gives to the keys, or to NULL if it gives none. */
-static replog_status find_records(struct store *store, const struct log_state *log,
-                                  struct block_header *h, const uint8_t **bytes,
+static replog_status find_records(bool is_aborted, struct block_header *h, const uint8_t **bytes,
                                   struct blob **plain, replog_error *err) {
-    struct txn_outcome outcome = {0};
-    replog_status status = txn_store_judge(store, log, h, &outcome, err);
-    if (status != REPLOG_OK) return status;
-    if (!outcome.is_aborted) status = kafka_unpack(bytes, h, plain, err);
-    if (outcome.is_aborted || status != REPLOG_OK) *bytes = NULL;
+    replog_status status = is_aborted ? REPLOG_OK : kafka_unpack(bytes, h, plain, err);
+    if (is_aborted || status != REPLOG_OK) *bytes = NULL;
     return status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
 }
 
@@ -26,11 +22,14 @@ replog_status rekeying_begin(struct rekeying *x, struct store *store, const stru
                              const struct history_block *block, replog_error *err) {
     const uint8_t *bytes = block->bytes;
     struct blob *plain = NULL;
+    enum block_verdict verdict;
     replog_record r;
     *x = (struct rekeying){.log_id = log->id, .header = block->header};
     if (log->no_kv || block_last_seq(&x->header) > log_state_final_seq(log))
         return REPLOG_NOT_FOUND;
-    replog_status status = find_records(store, log, &x->header, &bytes, &plain, err);
+    replog_status status =
+        visibility_judge(&(struct visibility){0}, store, log, &x->header, &verdict, err);
+    if (!status) status = find_records(verdict != VERDICT_VISIBLE, &x->header, &bytes, &plain, err);
     x->plain = !status && bytes ? blob_ref(plain) : NULL;
     blob_unref(plain);
     for (struct block_walk at = {0}; x->plain && block_next(bytes, &x->header, &at, &r);)
@@ -69,15 +68,17 @@ static replog_status delete_foreign(struct rekeying *x, struct store *store, siz
 /* Notes the keys that later blocks have. NOT_FOUND: it has reached the end of the keys' view. */
 static replog_status pass_later(struct rekeying *x, struct store *store,
                                 const struct log_state *log, size_t max_bytes, replog_error *err) {
-    struct history_cursor c;
+    struct decided_cursor c;
     struct history_block b;
     struct blob *plain = NULL;
+    bool is_aborted;
     replog_record r;
-    replog_status status = history_open(&c, store, log, x->next_seq, err);
-    for (size_t bytes = 0; !status && bytes < max_bytes && !(status = history_next(&c, &b, err));) {
+    replog_status status = decided_open(&c, store, log, x->next_seq, err);
+    for (size_t bytes = 0;
+         !status && bytes < max_bytes && !(status = decided_next(&c, &b, &is_aborted, err));) {
         status = block_last_seq(&b.header) > log_state_final_seq(log)
                      ? REPLOG_NOT_FOUND
-                     : find_records(store, log, &b.header, &b.bytes, &plain, err);
+                     : find_records(is_aborted, &b.header, &b.bytes, &plain, err);
         for (struct block_walk at = {0};
              !status && b.bytes && block_next(b.bytes, &b.header, &at, &r);) {
             uint64_t *seq = r.key_bytes ? key_offsets_find(&x->keys, key_of(&r)) : NULL;
@@ -86,7 +87,7 @@ static replog_status pass_later(struct rekeying *x, struct store *store,
         x->next_seq = block_last_seq(&b.header) + 1;
         bytes += b.header.length; /* find_records has set that of the unpacked block */
     }
-    history_close(&c);
+    decided_close(&c);
     blob_unref(plain);
     return status;
 }

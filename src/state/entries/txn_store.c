@@ -150,32 +150,3 @@ replog_status txn_store_check(struct store *store, const struct log_state *log, 
     if (!is_calm) return error_set(err, REPLOG_ABORTED, "the log has changed meanwhile");
     return n == log->txns.n_aborted ? REPLOG_OK : txn_store_miscount(log->name, err);
 }
-
-/* ---- Outcomes */
-
-/* A TRIM deletes the entries of aborts. So a missing entry means "committed" only if the log still
- * has the block after the lookup. */
-static replog_status look_up(struct store *store, struct log_state log,
-                             const struct block_header *h, bool *is_aborted, replog_error *err) {
-    if (log.txns.n_aborted > 0) {
-        replog_status status = store->ops->get_log(
-            store, KEY(TXN_STORE_ABORTED, log.id, block_txn(h)), NULL, &(uint64_t){0}, err);
-        *is_aborted = status == REPLOG_OK;
-        if (status == REPLOG_NOT_FOUND) status = history_refresh(store, &log, err);
-        if (status || *is_aborted) return status;
-    }
-    if (h->first_seq >= log.first_seq) return REPLOG_OK;
-    return error_set(err, REPLOG_ABORTED, "the log was trimmed meanwhile");
-}
-
-replog_status txn_store_judge(struct store *store, const struct log_state *log,
-                              const struct block_header *h, struct txn_outcome *outcome,
-                              replog_error *err) {
-    struct txn_outcome found = {block_txn(h), block_txn(h) == TXN_VOID};
-    if (found.txn == outcome->txn) return REPLOG_OK;
-    replog_status status = found.txn && !found.is_aborted
-                               ? look_up(store, *log, h, &found.is_aborted, err)
-                               : REPLOG_OK;
-    if (status == REPLOG_OK) *outcome = found;
-    return status;
-}

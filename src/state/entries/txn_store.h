@@ -6,7 +6,8 @@
  *   'w' ID TXN   its share of a log: first_seq (8) and first_offset (8), with last_seq
  *
  * A committed transaction has no entry, so a lost entry would commit records. The state of a log
- * therefore counts its entries, and continuity.h checks these numbers.
+ * therefore counts its entries, and continuity.h checks these numbers. Only visibility.h looks up
+ * the outcome of a transaction.
  *
  * The functions that read are thread-safe, and have the errors of history.h. */
 #ifndef STATE_ENTRIES_TXN_STORE_H
@@ -32,17 +33,6 @@ void txn_store_forget(struct store_batch *b, const struct named_log *log);
 
 /* Adds the open transactions to a table from history_load. The store must not change. */
 replog_status txn_store_load(struct store *store, struct log_table *table, replog_error *err);
-
-/* The outcome of the transaction that was looked up last. Begins as zeros. */
-struct txn_outcome {
-    uint64_t txn;
-    bool is_aborted;
-};
-/* Finds out whether a block is aborted. `log` must be a state from this store, and the block must
- * precede its stable place. ABORTED: the block was trimmed, so its outcome is unknown. */
-replog_status txn_store_judge(struct store *store, const struct log_state *log,
-                              const struct block_header *h, struct txn_outcome *outcome,
-                              replog_error *err);
 
 /* Lists the aborted transactions that have no block from first_seq on, for a TRIM. Leaves some to
  * the next TRIM if they are very many. */

@@ -13,7 +13,9 @@ struct settling {
     unsigned n;
     struct settling_log {
         struct log_state log; /* as of the commit seq; the store may lag behind this state */
+        bool trusts_store;    /* as in struct visibility */
         /* Results */
+        bool has_counted;     /* likewise */
         uint64_t upto_seq;    /* the new settled_seq, but only if it exceeds the one in `log` */
         struct buffer blocks; /* without aborted blocks; the owner of the struct frees it */
         bool is_partial;      /* max_bytes was too small */

@@ -3,7 +3,7 @@
  * A transaction is a BEGIN, batches in any logs, and one COMMIT or ABORT (record/part.h). Batches
  * enter their logs at once, and take offsets. The single COMMIT or ABORT decides all batches. So
  * readers stop at the stable place of a log, and omit the aborted blocks before it
- * (replica/read_source.h).
+ * (state/entries/visibility.h).
  *
  * From its first transactional batch on, the blocks of a log write no keys. SETTLE records do that
  * later, for the decided blocks (settling.h). */
