@@ -4,8 +4,19 @@
 
 #include "base/error.h"
 #include "kafka/batches/packed.h"
+#include "state/compaction/compaction.h"
+
+static void close_kept(struct kept_source *k) {
+    if (!k->scan) return;
+    k->store->ops->scan_close(k->scan);
+    k->scan = NULL;
+    k->n_returned = 0;
+    kept_list_free(&k->records);
+    buffer_free(&k->block);
+}
 
 void read_source_pause(struct read_source *s) {
+    close_kept(&s->kept);
     history_close(&s->stored);
     if (s->cold) cold_cache_release(replica_cold_cache(s->replica), s->cold);
     s->cold = NULL;
@@ -267,4 +278,50 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
         status = read_source_unpack(s, block, err);
     if (status != REPLOG_OK) read_source_close(s);
     return status;
+}
+
+/* ---- Kept records */
+
+replog_status read_source_open_kept(struct read_source *s, uint64_t offset, replog_error *err) {
+    struct kept_source *k = &s->kept;
+    close_kept(k);
+    k->end_offset = s->log.dropped.records;
+    replog_status status = replica_find_store(s->replica, &k->store, err);
+    if (status == REPLOG_OK) status = compaction_open(k->store, s->log.id, offset, &k->scan, err);
+    return checked(s, status, err);
+}
+
+replog_status read_source_open_slab(struct read_source *s, replog_error *err) {
+    struct kept_source *k = &s->kept;
+    kept_list_clear(&k->records);
+    k->n_returned = 0;
+    return checked(s, kept_list_add_entry(&k->records, &k->entry, err), err);
+}
+
+replog_status read_source_next_kept(struct read_source *s, struct source_block *block,
+                                    replog_error *err) {
+    struct kept_source *k = &s->kept;
+    while (k->n_returned == k->records.n) {
+        replog_status status = compaction_next(k->store, k->scan, k->end_offset, &k->entry, err);
+        *block = (struct source_block){.is_end = status == REPLOG_NOT_FOUND};
+        if (block->is_end) close_kept(k);
+        if (status != REPLOG_OK) return block->is_end ? REPLOG_OK : checked(s, status, err);
+        /* A pass may have merged the entry with those of a later trim. */
+        k->end_offset = max_u64(k->end_offset, k->entry.last_offset + 1);
+        k->read_bytes += k->entry.batches.size_bytes;
+        block->offset = k->entry.first_offset;
+        if (k->entry.is_slab && s->takes_slabs) return REPLOG_OK;
+        if ((status = read_source_open_slab(s, err)) != REPLOG_OK) return status;
+    }
+    const struct kept_record record = kept_list_at(&k->records, k->n_returned++);
+    buffer_clear(&k->block);
+    (void)buffer_extend(&k->block, BLOCK_HEADER_BYTES);
+    buffer_append(&k->block, record.bytes.data, record.bytes.size_bytes);
+    if (k->block.failed) return error_no_memory(err, "a record");
+    *block = (struct source_block){.header = {.length = (uint32_t)k->block.size_bytes,
+                                              .n_records = 1,
+                                              .timestamp_us = record.time_us},
+                                   .bytes = k->block.data,
+                                   .offset = record.offset};
+    return REPLOG_OK;
 }

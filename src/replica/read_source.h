@@ -10,6 +10,7 @@
 #include "kafka/batches/inflate.h"
 #include "replica/cold/cold_cache.h"
 #include "replica/replica.h"
+#include "state/compaction/kept_slab.h"
 #include "state/entries/visibility.h"
 
 /* Set `replica`, the name in `log`, and optionally `waiter` and the `takes` flags, also that in
@@ -30,6 +31,17 @@ struct read_source {
     bool takes_packed;      /* the caller gets packed blocks as they are stored */
     struct blob *unpacked;
     struct visibility visibility;
+    bool takes_slabs; /* a slab of kept records is a block without bytes; see kept.entry */
+    struct kept_source {
+        struct store *store;
+        struct store_scan *scan; /* NULL: it is closed */
+        uint64_t end_offset;     /* at which the blocks continue. Earlier offsets may have gaps */
+        struct kept_entry entry;
+        struct kept_list records; /* of that entry */
+        size_t n_returned;
+        struct buffer block;
+        uint64_t read_bytes; /* of all slabs, as they are stored */
+    } kept;
 };
 
 static inline bool read_source_is_named(const struct read_source *s) {
@@ -81,7 +93,25 @@ replog_status read_source_next(struct read_source *s, uint64_t seq, uint64_t rea
 /* Makes the records of that block readable, if it is packed. */
 replog_status read_source_unpack(struct read_source *s, struct source_block *block,
                                  replog_error *err);
-/* Releases the snapshot of the store, which would keep deleted records on the disk, and the
+
+/* ---- The kept records of a compacted log (compaction.h), which precede its blocks */
+
+/* Returns true if a record at that offset can only be a kept one, as of the last look. */
+static inline bool read_source_is_kept(const struct read_source *s, uint64_t offset) {
+    return log_state_compacts(&s->log) && offset < s->log.dropped.records;
+}
+/* Begins to read at such an offset, in a snapshot of the store. */
+replog_status read_source_open_kept(struct read_source *s, uint64_t offset, replog_error *err);
+/* Returns the next kept record as a block without a seq. The first ones may precede the offset.
+ * After is_end, continue at kept.end_offset, which a later trim may have passed, too. */
+replog_status read_source_next_kept(struct read_source *s, struct source_block *block,
+                                    replog_error *err);
+/* Makes read_source_next_kept return the records of the slab that it has just returned. */
+replog_status read_source_open_slab(struct read_source *s, replog_error *err);
+
+/* ---- The end */
+
+/* Releases the snapshots of the store, which would keep deleted records on the disk, and the
  * piece from the archive. */
 void read_source_pause(struct read_source *s);
 /* Releases the segment of the WAL, too. The source can be used again afterwards. */

@@ -82,15 +82,15 @@ static bool copy_batch(struct filling *g, struct slice batch, uint64_t offset, u
 /* Copies the batches of a slab of kept records, or has the reader return its records. */
 static enum read_result add_slab(struct filling *g) {
     struct fetched *f = g->f;
-    struct slice rest = g->reader.entry.batches;
+    struct slice rest = g->reader.source.kept.entry.batches;
     for (struct kept_batch b; kept_slab_next_batch(&rest, &b);) {
         if (b.last_offset < f->offset) continue;
-        if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_entry(&g->reader);
+        if (!may_copy(g, b.bytes, b.first_offset)) return reader_open_slab(&g->reader);
         if (!copy_batch(g, b.bytes, b.first_offset, (uint64_t)b.latest_ms * 1000)) return READ_OK;
         f->offset = b.last_offset + 1;
         g->reader.p->end_offset = max_u64(g->reader.p->end_offset, f->offset);
     }
-    return rest.size_bytes ? reader_open_entry(&g->reader) : READ_OK; /* which reports the damage */
+    return rest.size_bytes ? reader_open_slab(&g->reader) : READ_OK; /* which reports the damage */
 }
 
 /* Returns true if the client can take the batch of a block as it is stored. */
@@ -149,9 +149,9 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
     enum read_result result = reader_open(&g->reader, r, p, x->reads_committed, &x->archive);
     if (result == READ_OK) result = reader_seek(&g->reader, f->offset);
     g->place.seq = g->reader.seq;
-    g->reader.takes_slabs = true;
+    g->reader.source.takes_slabs = true;
     while (result == READ_OK && !f->is_full && !(result = reader_next(&g->reader, &block))) {
-        if (block.offset > max_u64(f->offset, g->reader.kept_end)) {
+        if (block.offset > max_u64(f->offset, g->reader.source.kept.end_offset)) {
             request_log_refusal(r, p->log, "the store lacks records before its next block");
             p->error = KAFKA_STORAGE_ERROR;
             break;
@@ -162,8 +162,8 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
                                   : add_slab(g);
         f->is_full |= expects_no_room(g, p);
     }
-    if (result == READ_ENDS && g->reader.kept_end > f->offset)
-        f->offset = g->omitted_end = g->reader.kept_end;
+    if (result == READ_ENDS && g->reader.source.kept.end_offset > f->offset)
+        f->offset = g->omitted_end = g->reader.source.kept.end_offset;
     if (g->omitted_end && g->omitted_end == f->offset)
         kafka_batches_add_filler(&f->batches, f->offset - 1, clock_wall_us());
     reader_close(&g->reader);

@@ -77,32 +77,9 @@ enum read_result reader_open(struct reader *reader, struct request *r, struct pa
     return READ_OK;
 }
 
-static enum read_result kept_result(struct reader *reader, replog_status status,
-                                    replog_error *err) {
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(reader->source.replica, err);
-    return status == REPLOG_NOT_FOUND ? READ_ENDS : result_of(reader, status, err);
-}
-
-static enum read_result open_kept(struct reader *reader, uint64_t offset) {
-    replog_error err;
-    reader->kept_end = reader->source.log.dropped.records;
-    replog_status status = replica_find_store(reader->source.replica, &reader->store, &err);
-    if (status == REPLOG_OK)
-        status = compaction_open(reader->store, reader->p->log_id, offset, &reader->kept, &err);
-    return result_of(reader, status, &err);
-}
-
-static void close_kept(struct reader *reader) {
-    if (reader->kept) reader->store->ops->scan_close(reader->kept);
-    reader->kept = NULL;
-}
-
 void reader_close(struct reader *reader) {
     struct partition *p = reader->p;
     p->stable_offset = max_u64(p->stable_offset, log_state_stable_offset(&reader->source.log));
-    close_kept(reader);
-    kept_list_free(&reader->records);
-    buffer_free(&reader->block);
     read_source_close(&reader->source);
 }
 
@@ -116,8 +93,8 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset) {
     if (!reader->source.visibility.takes_uncommitted &&
         offset >= log_state_stable_offset(&reader->source.log))
         return READ_ENDS;
-    if (reader->p->compacts && offset < reader->source.log.dropped.records)
-        return open_kept(reader, offset);
+    if (read_source_is_kept(&reader->source, offset))
+        return result_of(reader, read_source_open_kept(&reader->source, offset, &err), &err);
     reader->seq = reader_find_place(reader->r->c->port, reader->p->log_id, offset).seq;
     if (reader->seq && !read_source_lacks(&reader->source, reader->seq)) return READ_OK;
     reader->r->c->work_bytes += 16 * (size_t)OPEN_BYTES;
@@ -145,47 +122,21 @@ enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_
     return result_of(reader, status, &err);
 }
 
-enum read_result reader_open_entry(struct reader *reader) {
+enum read_result reader_open_slab(struct reader *reader) {
     replog_error err;
-    kept_list_clear(&reader->records);
-    reader->n_returned = 0;
-    return kept_result(reader, kept_list_add_entry(&reader->records, &reader->entry, &err), &err);
-}
-
-/* Returns READ_ENDS after the last kept record. */
-static enum read_result next_kept(struct reader *reader, struct source_block *block) {
-    struct kept_entry *entry = &reader->entry;
-    replog_error err;
-    while (reader->n_returned == reader->records.n) {
-        replog_status status =
-            compaction_next(reader->store, reader->kept, reader->kept_end, entry, &err);
-        if (status != REPLOG_OK) return kept_result(reader, status, &err);
-        reader->kept_end = max_u64(reader->kept_end, entry->last_offset + 1);
-        reader->r->c->work_bytes += entry->batches.size_bytes;
-        *block = (struct source_block){.offset = entry->first_offset};
-        if (entry->is_slab && reader->takes_slabs) return READ_OK;
-        enum read_result result = reader_open_entry(reader);
-        if (result != READ_OK) return result;
-    }
-    const struct kept_record record = kept_list_at(&reader->records, reader->n_returned++);
-    buffer_clear(&reader->block);
-    (void)buffer_extend(&reader->block, BLOCK_HEADER_BYTES);
-    buffer_append(&reader->block, record.bytes.data, record.bytes.size_bytes);
-    if (reader->block.failed) return result_of(reader, error_no_memory(&err, "a record"), &err);
-    *block = (struct source_block){.header = {.n_records = 1, .timestamp_us = record.time_us},
-                                   .bytes = reader->block.data,
-                                   .offset = record.offset};
-    reader->r->c->work_bytes += reader->block.size_bytes;
-    return READ_OK;
+    return result_of(reader, read_source_open_slab(&reader->source, &err), &err);
 }
 
 enum read_result reader_next(struct reader *reader, struct source_block *block) {
+    const struct kept_source *kept = &reader->source.kept;
     replog_error err;
-    if (reader->kept) {
-        enum read_result result = next_kept(reader, block);
-        if (result != READ_ENDS) return result;
-        close_kept(reader);
-        if ((result = reader_seek(reader, reader->kept_end)) != READ_OK) return result;
+    if (kept->scan) {
+        uint64_t before_bytes = kept->read_bytes;
+        replog_status status = read_source_next_kept(&reader->source, block, &err);
+        reader->r->c->work_bytes += kept->read_bytes - before_bytes + block->header.length;
+        if (status != REPLOG_OK || !block->is_end) return result_of(reader, status, &err);
+        enum read_result result = reader_seek(reader, kept->end_offset);
+        if (result != READ_OK) return result;
     }
     do {
         replog_status status =

@@ -5,7 +5,6 @@
 
 #include "replica/read_source.h"
 #include "server/kafka/topics/partitions.h"
-#include "state/compaction/kept_slab.h"
 
 /* Wakes a connection when a piece arrives from the archive. One serves a whole request. */
 struct archive_wait {
@@ -28,15 +27,6 @@ struct reader {
     struct partition *p;
     struct read_source source;
     uint64_t seq; /* the next block ends here, or later */
-    /* Of a compacted partition. Each kept record is returned as a block without a seq. */
-    struct store *store;
-    struct store_scan *kept; /* NULL: the reader is among the real blocks */
-    uint64_t kept_end;       /* up to this offset, there may be gaps */
-    bool takes_slabs; /* set by the caller: a kept slab is a block without bytes; see `entry` */
-    struct kept_entry entry;
-    struct kept_list records; /* of that entry */
-    size_t n_returned;
-    struct buffer block;
 };
 /* Opens a partition after its read index, and raises its start and end to those in the store.
  * Close the reader after any result. */
@@ -48,12 +38,13 @@ enum read_result reader_seek(struct reader *reader, uint64_t offset);
  * If the blocks up to *end_offset have no such record, seek again from there. */
 enum read_result reader_seek_time(struct reader *reader, uint64_t offset, int64_t time_ms,
                                   uint64_t *end_offset);
-/* Returns the next block, whose bytes are valid until the next call. An aborted one has none. */
+/* Returns the next block, whose bytes are valid until the next call. An aborted one has none.
+ * Kept records come first, as from read_source_next_kept. */
 enum read_result reader_next(struct reader *reader, struct source_block *block);
 /* Makes the records of a block from reader_next readable, if it is packed. */
 enum read_result reader_unpack(struct reader *reader, struct source_block *block);
-/* Makes reader_next return the records of `entry`. */
-enum read_result reader_open_entry(struct reader *reader);
+/* Makes reader_next return the records of the slab that it has just returned. */
+enum read_result reader_open_slab(struct reader *reader);
 void reader_close(struct reader *reader);
 
 /* Notes a seq from which the next record of a log has that offset, for a later reader_seek. */
