@@ -130,6 +130,17 @@ replog_status replog_producer_delete_with(replog_producer *producer, const void 
 replog_status replog_reader_open_at_offset(replog_client *log, uint64_t offset,
                                            const replog_read_options_v2 *options,
                                            replog_reader **reader, replog_error *err);
+/* Makes a new reader also return the kept records of a compacted partition: the last record of
+ * each key before its first seq. Call it before replog_reader_next. It changes nothing in another
+ * named log. Kept records have the seq 0, and each ends a batch. One with an event time may have
+ * the time_us 0. After them, the position has the next_seq 0, so save the offset instead.
+ * INVALID_ARGUMENT: the reader is of the default log, has begun, or has from_seq, since_us,
+ * from_end, consumer, to_seq or markers. The members need version 0.8. */
+replog_status replog_reader_include_kept(replog_reader *reader, replog_error *err);
+/* Returns a warning after replog_reader_next has returned a record or NOT_FOUND. Not 0: the reader
+ * has begun where a compacted partition begins, and omits the kept records before this offset.
+ * Members before version 0.8 do not report that. */
+uint64_t replog_reader_omitted_before_offset(const replog_reader *reader);
 /* Returns the offset of the record that replog_reader_next has just returned, or false. */
 bool replog_reader_offset(const replog_reader *reader, uint64_t *offset);
 /* Returns the extras of the record that replog_reader_next has just returned; NULL: it has none.

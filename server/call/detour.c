@@ -11,6 +11,7 @@ void detour_begin_locked(struct call_context *p, uint64_t next_seq, uint64_t now
     if (!(p->entry->method->flags & METHOD_FOLLOWS) ||
         read_decode_request(p->message, p->size_bytes, &ask, NULL) != REPLOG_OK)
         return;
+    if (ask.kept) return; /* no seq continues such a read, so its client has to do that */
     if (next_seq) d->next_seq = next_seq;
     d->follows = ask.follow;
     d->seeks_time = ask.since_us && !d->next_seq;

@@ -12,7 +12,7 @@
 #include "server/call/needs.h"
 #include "server/call/scope.h"
 #include "server/methods/live_reads.h"
-#include "replica/read_source.h"
+#include "server/methods/read_beginning.h"
 #include "server/methods/services.h"
 
 enum {
@@ -55,6 +55,7 @@ struct read {
     /* from here on: only used by the worker that runs the task */
     struct read_source source;
     bool needs_index;
+    bool seeks_offset; /* it may send kept records, and then sets from_seq */
     bool started, over;
     bool has_place;     /* the client or a time has fixed its first seq */
     bool may_lack_time; /* it seeks a time from the first block on, and data was truncated */
@@ -233,6 +234,12 @@ static enum run_result out_of_range(struct read *r, struct cause cause, const ch
     return finish(r, REPLOG_OUT_OF_RANGE, cause, text);
 }
 
+/* Has the first reply report the kept records, for a read that begins where the blocks begin. */
+static void note_omitted(struct read *r) {
+    if (log_state_compacts(&r->source.log))
+        r->live.out.omitted_before_offset = r->source.log.dropped.records;
+}
+
 /* Sets the seq at which the read begins. */
 static replog_status find_begin(struct read *r, uint64_t index, replog_error *err) {
     struct read_outlet *o = &r->live.out;
@@ -243,50 +250,23 @@ static replog_status find_begin(struct read *r, uint64_t index, replog_error *er
         o->next_seq = log_state_position(log, seq);
     else
         o->next_seq = o->ask.markers && !r->consumer[0] ? seq : log_bounds_skip(bounds, seq);
+    if (r->consumer[0] && o->next_seq <= bounds.first_seq) note_omitted(r);
     if (r->consumer[0] || seq) return REPLOG_OK;
     o->next_seq = bounds.first_seq;
     if (o->ask.from_end) o->next_seq = log_state_cap_seq(log, max_u64(index, log->id)) + 1;
+    if (!o->ask.since_us && !o->ask.from_end) note_omitted(r);
     if (!o->ask.since_us) return REPLOG_OK;
     replog_status status = read_source_find_time(&r->source, o->ask.since_us, &o->next_seq, err);
     r->may_lack_time = o->next_seq == bounds.first_seq && bounds.lost_seq > log->id;
     return status;
 }
 
-/* Returns true if the read first asks the leader for the commit seq. Otherwise, a member that lags
- * could reject a position that exists, or know only a deleted log with that name. */
-static bool needs_index(const struct server *s, const struct read_request *ask) {
-    if (ask->local) return false;
-    return !ask->follow || ask->from_end || ask->consumer.size_bytes > 0 ||
-           ask->log.size_bytes > 0 || ask->from_seq > replica_readable_seq(s->replica) + 1;
-}
-
-/* Checks the consumer at which the read begins. Returns false if the stream was ended. */
-static bool check_consumer(struct read *r) {
-    char text[300];
-    if (!r->consumer[0]) return true;
-    if (!r->position.name[0]) {
-        (void)snprintf(text, sizeof text, "there is no consumer %s: create it first", r->consumer);
-        (void)finish(r, REPLOG_NOT_FOUND, CAUSE(NO_CONSUMER), text);
-        return false;
-    }
-    if (r->position.is_shared) {
-        (void)snprintf(text, sizeof text, CONSUMER_HAS_NO_POSITION, r->consumer);
-        (void)finish(r, REPLOG_FAILED_PRECONDITION, CAUSE(NONE), text);
-        return false;
-    }
-    if (!consumer_is_lost(r->source.bounds, &r->position)) return true;
-    (void)snprintf(text, sizeof text,
-                   "consumer %s is lost: it needs seq %" PRIu64
-                   ", and records from there on were given up or dropped. Get the state from "
-                   "somewhere else, then move the consumer with seek",
-                   r->consumer, r->position.next_seq);
-    (void)finish(r, REPLOG_OUT_OF_RANGE, CAUSE(TRUNCATED), text);
-    return false;
-}
-
 static enum run_result below_log(struct read *r, const char *what) {
     const struct log_state *log = &r->source.log;
     uint64_t seq = r->live.out.next_seq;
+    if (r->live.out.ask.kept && log_state_compacts(log))
+        return finish(r, REPLOG_UNAVAILABLE, CAUSE(NONE),
+                      "a compaction has passed this read: continue at its next offset");
     if (seq > 1 && seq <= log->id)
         return out_of_range(r, CAUSE(NONE), what, seq, "before the creation of this log at seq",
                             log->id);
@@ -318,6 +298,8 @@ static bool find_place(struct read *r, uint64_t *index) {
     if (!r->needs_index) *index = own_index(r);
     if (is_overtaken) *index = max_u64(*index, own_index(r));
     if (status == REPLOG_OK) status = find_begin(r, *index, &err);
+    if (status == REPLOG_OK && r->consumer[0])
+        status = read_check_consumer(r->consumer, &r->position, r->source.bounds, &err);
     if (status != REPLOG_OK) {
         (void)finish(r, status, cause_of_error(&err), err.text);
         return false;
@@ -328,8 +310,23 @@ static bool find_place(struct read *r, uint64_t *index) {
 
 static void ask_index(struct read *r);
 
-/* Sets from_seq according to from_offset. */
-static enum run_result find_offset(struct read *r) {
+static bool send_chunk(struct read *r, size_t share_bytes);
+
+/* Sends one reply of kept records. Each one has a snapshot of its own. */
+static enum run_result send_kept(struct read *r, size_t share_bytes) {
+    struct read_outlet *o = &r->live.out;
+    replog_error err;
+    o->ask.has_from_offset = true;
+    scope_bind(o->call, r->source.log.id);
+    replog_status status =
+        read_gather_kept(&r->source, o, share_bytes, SEARCHED_BYTES, &r->chunk, &err);
+    bool has_room = !(r->chunk.size_bytes || r->chunk.failed) || send_chunk(r, share_bytes);
+    if (status != REPLOG_OK) return finish(r, status, cause_of_error(&err), err.text);
+    return has_room ? RUN_AGAIN : RUN_PARK;
+}
+
+/* Sets from_seq according to from_offset, after the kept records if the client wants these. */
+static enum run_result find_offset(struct read *r, size_t share_bytes) {
     struct read_request *ask = &r->live.out.ask;
     replog_error err;
     replog_status status = read_source_begin(&r->source, ask->log_id, &err);
@@ -338,13 +335,17 @@ static enum run_result find_offset(struct read *r) {
         ask_index(r);
         return RUN_PARK;
     }
-    if (status == REPLOG_OK)
+    ask->log_id = r->source.log.id;
+    if (status == REPLOG_OK && ask->kept && read_source_is_kept(&r->source, ask->from_offset))
+        return send_kept(r, share_bytes);
+    ask->has_from_offset |= log_state_compacts(&r->source.log);
+    if (status == REPLOG_OK && ask->has_from_offset)
         status = read_source_find_offset(&r->source, ask->from_offset, &ask->from_seq, &err);
     if (status == REPLOG_ABORTED) return RUN_AGAIN;
     if (status != REPLOG_OK) return finish(r, status, cause_of_error(&err), err.text);
-    ask->log_id = r->source.log.id;
     r->index_seq = max_u64(r->index_seq, own_index(r));
-    return ask->from_seq ? RUN_AGAIN : RUN_PARK;
+    r->seeks_offset = ask->has_from_offset && !ask->from_seq;
+    return r->seeks_offset ? RUN_PARK : RUN_AGAIN;
 }
 
 /* Checks the requested range against the log. Returns false if the stream was ended. */
@@ -353,7 +354,7 @@ static bool start(struct read *r) {
     uint64_t index = r->index_seq;
     r->started = true;
     r->has_place = o->ask.from_seq || o->ask.from_end || r->consumer[0];
-    if (!find_place(r, &index) || !check_consumer(r)) return false;
+    if (!find_place(r, &index)) return false;
     o->sent_seq = o->ask.from_seq && !o->ask.has_from_offset ? o->next_seq : 0;
     if (r->consumer[0]) read_encode_start(&r->chunk, r->position_seq, 0, 0);
     o->to_seq = o->ask.to_seq ? o->ask.to_seq : UINT64_MAX;
@@ -407,8 +408,10 @@ static void pass_gap(struct read *r, uint64_t last_seq) {
 
 /* Warns once if dropped records may lie between since_us and the time at which the log begins. */
 static void warn_of_truncation(struct read *r, uint64_t first_us) {
-    if (r->may_lack_time && first_us >= r->live.out.ask.since_us)
+    if (r->may_lack_time && first_us >= r->live.out.ask.since_us) {
         read_encode_start(&r->chunk, 0, first_us, 0);
+        note_omitted(r);
+    }
     r->may_lack_time = false;
 }
 
@@ -506,9 +509,10 @@ static enum run_result give_up(struct read *r) {
 static enum run_result caught_up(struct read *r) {
     const struct read_outlet *o = &r->live.out;
     enum need need = read_current_need(&o->ask);
-    bool may_stay = o->ask.local || (o->ask.follow ? needs_follow(r->s, o->call, need,
-                                                                  o->ask.since_us ? 0 : o->next_seq)
-                                                   : needs_require(r->s, o->call, need));
+    bool is_movable = o->ask.follow && !o->ask.kept; /* to the leader, by its seq */
+    bool may_stay = o->ask.local || (is_movable ? needs_follow(r->s, o->call, need,
+                                                               o->ask.since_us ? 0 : o->next_seq)
+                                                : needs_require(r->s, o->call, need));
     if (!may_stay) return give_up(r);
     if (!o->ask.follow && log_state_cap_seq(&r->source.log, o->to_seq) < o->to_seq) {
         ask_index(r);
@@ -580,10 +584,10 @@ static enum run_result run_once(struct read *r, bool indexed) {
         return RUN_PARK;
     }
     if (!needs_require(s, o->call, read_own_need(&o->ask))) return give_up(r);
-    if (o->ask.has_from_offset && !o->ask.from_seq) return find_offset(r);
-    if (!r->started && !start(r)) return RUN_PARK;
     uint64_t n_live = live_count(s->reads->live), n_all = stats_get(&s->stats.reads_open);
     uint64_t n_own = n_all > n_live ? n_all - n_live : 1;
+    if (r->seeks_offset) return find_offset(r, read_outlet_share(n_own));
+    if (!r->started && !start(r)) return RUN_PARK;
     enum run_result result = send_more(r, read_outlet_share(n_own));
     read_source_pause(&r->source);
     if (n_own > MAX_BUFFERED) drop_buffers(r);
@@ -684,6 +688,7 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     r->moved_ms = clock_mono_ms();
     r->live.out.sent_ms = r->moved_ms;
     r->needs_index = asks_index;
+    r->seeks_offset = ask->has_from_offset || ask->kept;
     r->indexed = !r->needs_index;
     buffer_append(&r->key_prefix, ask->key_prefix.data, ask->key_prefix.size_bytes);
     r->live.out.ask.key_prefix = (struct slice){r->key_prefix.data, r->key_prefix.size_bytes};
@@ -740,21 +745,12 @@ static void read_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     struct read_request ask;
     replog_error err;
     replog_status st = read_decode_request(bytes, size_bytes, &ask, &err);
+    if (st == REPLOG_OK) st = read_check_cluster(s, &ask, &err);
     if (st != REPLOG_OK) {
         rpc_finish_caused(call, st, cause_of_error(&err), err.text);
         return;
     }
-    uint64_t cluster_id = wal_identity(replica_log(s->replica)).cluster_id;
-    if (ask.cluster_id && cluster_id && ask.cluster_id != cluster_id) {
-        char text[160];
-        (void)snprintf(text, sizeof text,
-                       "from_seq is a position in cluster %016" PRIx64
-                       ", and this is cluster %016" PRIx64,
-                       ask.cluster_id, cluster_id);
-        rpc_finish_caused(call, REPLOG_FAILED_PRECONDITION, CAUSE(FOREIGN_POSITION), text);
-        return;
-    }
-    bool asks = needs_index(s, &ask);
+    bool asks = read_needs_index(s, &ask);
     bool is_behind = !ask.local && replica_lacks(s->replica, NEED_LOG) == AILMENT_BEHIND;
     if (!needs_admit(s, call, asks || is_behind ? read_current_need(&ask) : read_own_need(&ask)))
         return;

@@ -27,8 +27,8 @@ struct read_source {
     struct cold_span *cold; /* has a piece from the archive: its remaining blocks, and its end */
     struct slice cold_blocks;
     uint64_t cold_end_seq;
-    uint64_t cold_offset;   /* of the first record in cold_blocks */
-    bool takes_packed;      /* the caller gets packed blocks as they are stored */
+    uint64_t cold_offset; /* of the first record in cold_blocks */
+    bool takes_packed;    /* the caller gets packed blocks as they are stored */
     struct blob *unpacked;
     struct visibility visibility;
     bool takes_slabs; /* a slab of kept records is a block without bytes; see kept.entry */

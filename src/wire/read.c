@@ -29,6 +29,7 @@ void read_encode_request(struct buffer *out, const struct read_request *request)
     pb_put_varint(out, PB_READ_REQUEST_FROM_END, request->from_end);
     if (request->has_from_offset)
         pb_put_present(out, PB_READ_REQUEST_FROM_OFFSET, request->from_offset);
+    pb_put_varint(out, PB_READ_REQUEST_KEPT, request->kept);
     pb_put_varint(out, PB_READ_REQUEST_LOG_ID, request->log_id);
     pb_put_varint(out, PB_READ_REQUEST_CLUSTER_ID, request->cluster_id);
     request_encode_log(out, request->log);
@@ -53,6 +54,8 @@ static bool take_request_field(const struct pb_field *f, struct read_request *re
     case PB_READ_REQUEST_FROM_OFFSET:
         request->has_from_offset = true;
         return pb_get_u64(f, &request->from_offset);
+    case PB_READ_REQUEST_KEPT:
+        return pb_get_bool(f, &request->kept);
     case PB_READ_REQUEST_LOG_ID:
         return pb_get_u64(f, &request->log_id);
     case PB_READ_REQUEST_CLUSTER_ID:
@@ -78,6 +81,10 @@ static replog_status check_beginning(const struct read_request *request, replog_
     if (request->has_from_offset && request->log.size_bytes == 0)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the default log has no offsets: name a log, or read from a seq");
+    if (request->kept && (n || request->to_seq || request->markers || !request->log.size_bytes))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "kept needs a named log, and excludes from_seq, since_us, from_end, "
+                         "consumer, to_seq and markers");
     if (request->consumer.size_bytes > 0 && !name_is_valid(request->consumer))
         return error_set(err, REPLOG_INVALID_ARGUMENT, NAME_RULES);
     return REPLOG_OK;
@@ -279,6 +286,20 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
     return n;
 }
 
+bool read_encode_kept(struct buffer *out, const uint8_t *record, uint64_t offset, uint64_t time_us,
+                      const struct read_request *request) {
+    replog_record r = {0};
+    (void)block_read_record(record, &r);
+    if (!is_wanted(request, &r)) return false;
+    const struct read_more more = {offset, block_extras_of(&r)};
+    read_encode_record(out, &r, &more, time_us, true);
+    return more.extras.flags != 0;
+}
+
+void read_encode_omitted(struct buffer *out, uint64_t before_offset) {
+    pb_put_varint(out, PB_READ_REPLY_OMITTED_BEFORE_OFFSET, before_offset);
+}
+
 void read_encode_has_extras(struct buffer *out) {
     pb_put_varint(out, PB_READ_REPLY_EXTRAS, true);
 }
@@ -396,7 +417,7 @@ static bool decode_record(struct slice bytes, struct read_record *record) {
         e->value = NULL;
         e->value_bytes = 0;
     }
-    return !r.failed && e->seq > 0;
+    return !r.failed && (e->seq > 0 || record->details.has_offset); /* a kept record has no seq */
 }
 
 bool read_decode_record(struct read_reply *reply, struct read_record *record) {
@@ -418,6 +439,8 @@ bool read_decode_record(struct read_reply *reply, struct read_record *record) {
             ok = pb_get_fixed64(&f, &reply->truncated_before_us);
         } else if (f.number == PB_READ_REPLY_LOG_ID) {
             ok = pb_get_u64(&f, &reply->log_id);
+        } else if (f.number == PB_READ_REPLY_OMITTED_BEFORE_OFFSET) {
+            ok = pb_get_u64(&f, &reply->omitted_before_offset);
         } else if (f.number == PB_READ_REPLY_EXTRAS) {
             ok = pb_get_bool(&f, &reply->has_extras);
         }

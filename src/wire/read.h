@@ -11,7 +11,7 @@
 struct read_request {
     uint64_t from_seq, to_seq; /* from_seq 0: the first record; to_seq 0: the last committed
                                   record */
-    bool follow, markers, local;
+    bool follow, markers, local, kept;
     uint64_t since_us; /* 0: no limit */
     bool from_end, has_from_offset;
     uint64_t from_offset;
@@ -53,6 +53,12 @@ void read_encode_of_block(struct buffer *out, const replog_record *r,
 size_t read_encode_block(struct buffer *out, const uint8_t *block,
                          const struct block_header *header, uint64_t first_offset,
                          const struct read_request *request, uint64_t from_seq, uint64_t to_seq);
+/* Appends a kept record, given as in its block, if it has the key prefix of the request. Returns
+ * true if it has appended extras. */
+bool read_encode_kept(struct buffer *out, const uint8_t *record, uint64_t offset, uint64_t time_us,
+                      const struct read_request *request);
+/* Notes in a message that the read omits the kept records before an offset, unless that is 0. */
+void read_encode_omitted(struct buffer *out, uint64_t before_offset);
 /* Notes in a message that its records may have extras. */
 void read_encode_has_extras(struct buffer *out);
 /* Completes the message. `commit_seq` is the last seq that this member knows to be committed,
@@ -66,6 +72,7 @@ void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
 
 enum {
     READ_MAX_REPLY_BYTES = 4 << 20, /* the default limit of gRPC clients */
+    READ_OMITTED_BYTES = 11,        /* at most, for read_encode_omitted */
     READ_POSITION_BYTES = 46        /* at most, for the position, the id of a log, and `extras` */
 };
 /* The beginning of encoded records that one reply takes. */
@@ -90,6 +97,7 @@ struct read_reply {
     struct pb_reader at;                       /* `failed` is set if the message is malformed */
     uint64_t commit_seq, next_seq, cluster_id; /* 0 until all records have been decoded */
     uint64_t consumer_as_of_seq, truncated_before_us, log_id; /* likewise */
+    uint64_t omitted_before_offset;                           /* likewise */
     bool has_extras;                                          /* likewise */
 };
 /* The fields of a decoded record that replog_entry lacks. Absent ones are zero. */

@@ -373,8 +373,11 @@ static void open_reader(char **words) {
     const replog_read_options_v2 all = {options, number(option(words, "count"))};
     const char *offset = option(words, "offset");
     close_reader();
-    answer(offset ? replog_reader_open_at_offset(client, number(offset), &all, &reader, &err)
-                  : replog_reader_open_v2(client, &all, &reader, &err));
+    replog_status status =
+        offset ? replog_reader_open_at_offset(client, number(offset), &all, &reader, &err)
+               : replog_reader_open_v2(client, &all, &reader, &err);
+    if (!status && number(option(words, "kept"))) status = replog_reader_include_kept(reader, &err);
+    answer(status);
 }
 
 static void print_record(const replog_entry *e) {
@@ -621,6 +624,8 @@ static void run(char *line) {
     if (strcmp(name, "followed") == 0) followed();
     if (strcmp(name, "abandon") == 0) abandon(words);
     if (strcmp(name, "commit") == 0) commit(words);
+    if (strcmp(name, "omitted") == 0)
+        printf("ok %" PRIu64, replog_reader_omitted_before_offset(reader));
     if (strcmp(name, "truncated") == 0)
         printf("ok %" PRIu64, replog_reader_truncated_before_us(reader));
     if (strcmp(name, "create-consumer") == 0) create_consumer(words);

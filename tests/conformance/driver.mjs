@@ -373,7 +373,7 @@ const commands = {
   },
   async open(...words) {
     const { from = 0, cluster = 0, consumer, prefix = "x", follow, since = 0, end, count, at,
-      offset } = settings(words);
+      offset, kept } = settings(words);
     const { clusterId, nextSeq } =
       at === undefined ? { clusterId: BigInt(cluster), nextSeq: BigInt(from) } : parsePosition(at);
     const old = reader;
@@ -381,7 +381,7 @@ const commands = {
     follows = follow === "1";
     await old?.close();
     reader = log.read({ fromSeq: nextSeq, clusterId, consumer,
-      fromOffset: offset && BigInt(offset),
+      fromOffset: offset && BigInt(offset), kept: kept === "1",
       prefix: bytes(prefix), follow: follows, sinceUs: BigInt(since), fromEnd: end === "1",
       count: optional(count) });
     await reader.ready().catch(() => {}); // `next` tries again, and reports the error
@@ -439,6 +439,7 @@ const commands = {
     await new Promise((resolve) => setTimeout(resolve));
     globalThis.gc();
   },
+  omitted: () => [reader.omittedBeforeOffset],
   truncated: () => [reader.truncatedBeforeUs],
   async "create-consumer"(name, hold) {
     await log.createConsumer(name, { hold: hold === "1" });

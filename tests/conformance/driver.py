@@ -79,6 +79,7 @@ def read_options(words):
             "consumer": o.get("consumer"), "prefix": decode(o.get("prefix", "x")),
             "since_us": int(o.get("since", 0)), "from_end": o.get("end") == "1",
             "from_offset": int(o["offset"]) if "offset" in o else None,
+            "kept": o.get("kept") == "1",
             "count": int(o.get("count", 0)) or None, "follow": o.get("follow") == "1"}
 
 
@@ -540,6 +541,9 @@ class Commands(JobCommands):
                 reader.cycle = reader
             del reader
         gc.collect()
+
+    def omitted(self):
+        return [self.reader.omitted_before_offset]
 
     def truncated(self):
         return [self.reader.truncated_before_us]

@@ -194,6 +194,9 @@ class Commands(driver.JobCommands):
         await asyncio.sleep(0.01)
         gc.collect()
 
+    async def omitted(self) -> Words:
+        return [self.reader.omitted_before_offset]
+
     async def truncated(self) -> Words:
         return [self.reader.truncated_before_us]
 

@@ -2,6 +2,7 @@
 
 import dataclasses
 import itertools
+import warnings
 
 from harness import becomes, equal, sound
 from kafka_transactions import FILLER_KEY, read_isolated
@@ -123,7 +124,10 @@ class Log:
     def check_native(self, client):
         self.settle(client)
         handle, name = self.on(client), self.name or "the default log"
-        got = list(handle.read())
+        with warnings.catch_warnings(action="ignore"), handle.read() as reader:
+            got = list(reader)
+        equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
+              f"the offset before which a read of {name} omits records")
         equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
         offsets = [*(r.offset for r in self.visible(self.first)), self.stable]
         for offset, r in zip(offsets, got):
@@ -139,9 +143,18 @@ class Log:
               {consumer: (min([self.next_visible(offset), *self.pending]), False)
                for consumer, offset in self.positions.items()}, f"the consumers of {name}")
         if self.name:
+            self.check_kept(client)
             equal(self.info(client).retain_ms, self.retain_ms, f"the retention of {name}")
             equal(sorted((timer.kind, timer.key) for timer in handle.timers()),
                   sorted(self.timers), f"the timers of {name}")
+
+    def check_kept(self, client):
+        """Compares a read with the kept records. Compaction may remove old, replaced records."""
+        got = [*map(fields_of, self.on(client).read(kept=True))]
+        stays = {*{r.key: r.offset for r in self.visible()}.values(), *(r[0] for r in got)}
+        wanted = [r for r in self.native(0 if self.is_compacted else self.first)
+                  if r[0] >= self.first or r[0] in stays]
+        equal_records(got, wanted, f"the records of {self.name} with the kept ones")
 
     def check_kafka(self, k):
         topic, p, got, offset = self.topic, self.partition, [], self.start

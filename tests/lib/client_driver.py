@@ -47,7 +47,7 @@ scan PREFIX [limit=N] [reverse=1] => pair KEY VALUE SEQ; ok AS_OF_SEQ
 Readers
 
 open [from=SEQ] [offset=N] [cluster=ID] [at=TEXT] [consumer=NAME] [since=MICROSECONDS] [end=1]
-     [prefix=KEY] [count=N] [follow=1]
+     [prefix=KEY] [count=N] [follow=1] [kept=1]
     Replaces the reader. A malformed position in "at" fails here with INVALID_ARGUMENT, but errors
     of the cluster are left to "next".
 next N
@@ -67,6 +67,7 @@ position [text=1] => ok CLUSTER_ID NEXT_SEQ after the last record, or the text f
 commit [keep=1] [wait=1]
     Commits that position, and closes the reader unless "keep". "wait" waits until it is stored.
 truncated => ok TIME at which the log begins, if the reader has warned of truncation; else 0
+omitted => ok OFFSET before which the reader omits kept records; else 0
 follow PREFIX N
     Follows the logs PREFIX0 to PREFIX(N-1), and waits until each reader has a record or an error.
     => failed STATUS CAUSE TEXT for the first error; ok SERVED FAILED

@@ -216,6 +216,13 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
     return status;
 }
 
+void cli_warn_of_compaction(struct cli *cli) {
+    if (cli->if_compacted)
+        fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,
+                cli->if_compacted);
+    cli->if_compacted = NULL;
+}
+
 void cli_check_topic(struct cli *cli) {
     enum { WAIT_MS = 1000, LEADERLESS_MS = 100 };
     struct partition p;
@@ -227,9 +234,7 @@ void cli_check_topic(struct cli *cli) {
     cli->is_topic_known = cli->needs_no_leader ||
                           (status != REPLOG_UNAVAILABLE && status != REPLOG_DEADLINE_EXCEEDED);
     partition_warn(&p, NULL);
-    if (p.is_compacted && cli->if_compacted)
-        fprintf(stderr, "replog: warning: log %s is a compacted partition: %s\n", cli->log,
-                cli->if_compacted);
+    if (p.is_compacted) cli_warn_of_compaction(cli);
 }
 
 int cli_connect(struct cli *cli, const replog_client_options *options) {

@@ -14,6 +14,7 @@
 const char help_read[] =
     "usage: replog read [--from SEQ | --from-offset N | --since TIME | --new | --consumer NAME]\n"
     "                   [--to SEQ] [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
+    "                   [--kept]\n"
     "\n"
     "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
     "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
@@ -33,6 +34,9 @@ const char help_read[] =
     "      --follow      waits for new records, until --to, --count or an interrupt\n"
     "      --markers     prints control records too, such as COMMIT, CHECKPOINT and CONFIG\n"
     "                    and SESSION\n"
+    "      --kept        begins with the older records that a compacted partition keeps.\n"
+    "                    They have the seq 0. Of the other beginnings and ends, it permits\n"
+    "                    only --from-offset and --count\n"
     "      --node        reads from the one endpoint that is given, whatever it knows to\n"
     "                    be committed, without asking the leader\n"
     "      --timeout MS  how long to wait for a member; --follow waits for ever\n"
@@ -131,7 +135,9 @@ struct notes {
 };
 
 /* Prints the warnings of a reader, each once. Forgets *next_seq after a seek. */
-static void report(const replog_reader *reader, struct notes *n, uint64_t *next_seq) {
+static void report(struct cli *cli, const replog_reader *reader, struct notes *n,
+                   uint64_t *next_seq) {
+    if (replog_reader_omitted_before_offset(reader)) cli_warn_of_compaction(cli);
     uint64_t first_us = replog_reader_truncated_before_us(reader);
     if (first_us && !n->is_truncated) {
         char text[32];
@@ -162,8 +168,8 @@ static void extend_object(struct buffer *line, const replog_reader *reader) {
 }
 
 /* Prints the records from *offset on; if that is NULL, from the beginning in the options. */
-static int read_records(struct cli *cli, const replog_read_options_v2 *all,
-                        const uint64_t *offset) {
+static int read_records(struct cli *cli, const replog_read_options_v2 *all, const uint64_t *offset,
+                        bool kept) {
     const replog_read_options *o = &all->base;
     struct notes notes = {0};
     replog_reader *reader;
@@ -172,6 +178,8 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all,
     replog_status status =
         offset ? replog_reader_open_at_offset(cli->client, *offset, all, &reader, &err)
                : replog_reader_open_v2(cli->client, all, &reader, &err);
+    if (!status && kept && (status = replog_reader_include_kept(reader, &err)))
+        replog_reader_close(reader);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -185,7 +193,7 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all,
     while (printed && !cli_interrupted()) {
         uint32_t patience_ms = !o->follow ? 0 : unflushed ? FOLLOW_FLUSH_MS : FOLLOW_POLL_MS;
         status = replog_reader_next(reader, patience_ms, &entry, &err);
-        report(reader, &notes, &next_seq);
+        report(cli, reader, &notes, &next_seq);
         /* With --follow, these errors do not end the read: flush the output and wait. */
         if (o->follow && (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE)) {
             if (unflushed) printed = flush_records(reader, o, next_seq);
@@ -259,10 +267,11 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"consumer", required_argument, NULL, 'c'},
                                         {"count", required_argument, NULL, 'C'},
                                         {"from-offset", required_argument, NULL, 'o'},
+                                        {"kept", no_argument, NULL, 'k'},
                                         {0}};
     replog_read_options o = {0};
     uint64_t count = 0, offset = 0;
-    bool node = false, has_offset = false;
+    bool node = false, has_offset = false, kept = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'f' && !parse_from(optarg, &o)) return CLI_USAGE;
@@ -284,6 +293,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         if (option == 'F') o.follow = true;
         if (option == 'm') o.markers = true;
         if (option == 'n') node = true;
+        if (option == 'k') kept = true;
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
@@ -292,6 +302,10 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                          "use only one of --from, --from-offset, --since, --new and --consumer");
     if (has_offset && !cli->log)
         return cli_usage("read", "--from-offset needs a named log: add --log");
+    if (kept && !cli->log) return cli_usage("read", "--kept needs a named log: add --log");
+    if (kept && (o.from_seq || o.since_us || o.from_end || o.consumer || o.to_seq || o.markers))
+        return cli_usage("read",
+                         "--kept excludes --from, --since, --new, --consumer, --to and --markers");
     if (!o.follow && o.since_us > clock_wall_us())
         fprintf(stderr, "replog: warning: the time of --since lies in the future\n");
     if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
@@ -301,12 +315,14 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     }
     if (node) o.only_endpoint = cli->endpoints;
     cli->needs_no_leader = node;
-    cli->if_compacted =
-        "this omits the records that compaction has passed; 'replog scan' has their values, and 'replog topic consume' shows them";
+    if (!kept) /* cli_connect also finds this out from members before version 0.8 */
+        cli->if_compacted =
+            "this omits the records that compaction has passed; 'replog read --kept' includes them, and 'replog scan' has their values";
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    return read_records(cli, &(replog_read_options_v2){o, count}, has_offset ? &offset : NULL);
+    return read_records(cli, &(replog_read_options_v2){o, count}, has_offset ? &offset : NULL,
+                        kept);
 }
 
 static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,

@@ -44,7 +44,7 @@ static replog_status take(struct client_records *r, struct read_record *record, 
         }
         if (record->members.failed) return malformed(err);
     }
-    r->next_seq = e->seq + 1;
+    r->next_seq = e->seq ? e->seq + 1 : 0;
     r->extras.received = record->details;
     *entry = *e;
     if (!e->consumer) return REPLOG_OK;
@@ -59,7 +59,8 @@ replog_status client_records_next(struct client_records *r, replog_entry *entry,
     while (read_decode_record(&r->reply, &record)) {
         uint64_t seq = record.entry.seq;
         read_complete_offset(&r->base, &record);
-        if (seq < r->next_seq) continue; /* already returned during an earlier call */
+        if (!seq && !r->has_kept) return malformed(err);
+        if (seq && seq < r->next_seq) continue; /* already returned during an earlier call */
         if (!r->to_seq || seq <= r->to_seq) return take(r, &record, entry, err);
         r->next_seq = seq; /* the position must not pass a record that is not returned */
         return REPLOG_NOT_FOUND;

@@ -11,6 +11,7 @@ struct client_records {
     uint64_t next_seq; /* of the next record; 0: start with the first record of the log */
     uint64_t to_seq;   /* later records are skipped; 0: none */
     bool has_all;      /* all records are returned, so a missing seq is an error */
+    bool has_kept;     /* calls continue at an offset, and records may have the seq 0 */
     struct read_reply reply;
     struct offset_base base;
     struct buffer members;    /* text of the last CONFIG record */

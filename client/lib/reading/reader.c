@@ -22,7 +22,8 @@ struct replog_reader {
     uint64_t log_id;               /* of the named log that the first reply came from; 0: none */
     uint64_t n_left;               /* of the option `count` */
     uint64_t truncated_before_us, n_seeks;
-    uint64_t from_offset;
+    uint64_t omitted_before_offset;
+    uint64_t from_offset; /* with kept records, it follows the last returned one */
     bool has_from_offset;
     bool has_record;  /* the last call of replog_reader_next has returned one */
     bool is_in_batch; /* the last record that was returned does not end its batch */
@@ -37,6 +38,7 @@ struct replog_reader {
 static void put_request(void *user, struct buffer *message) {
     const replog_reader *r = user;
     struct read_request request = {.from_seq = r->records.next_seq,
+                                   .kept = r->records.has_kept,
                                    .to_seq = r->options.to_seq,
                                    .follow = r->options.follow,
                                    .markers = r->options.markers,
@@ -46,7 +48,7 @@ static void put_request(void *user, struct buffer *message) {
                                    .key_prefix = {r->key_prefix.data, r->key_prefix.size_bytes}};
     const char *consumer = r->position.name;
     /* The first reply has a position, with which later calls begin. */
-    if (r->records.next_seq == 0 || r->seeks_time) {
+    if (r->records.next_seq == 0 || r->seeks_time || request.kept) {
         request.from_seq = 0;
         request.consumer = (struct slice){(const uint8_t *)consumer, strlen(consumer)};
         request.since_us = r->options.since_us;
@@ -60,6 +62,7 @@ static void put_request(void *user, struct buffer *message) {
 /* Returns an option of the current call that version 0.1 does not know, or NULL. */
 static const char *newer_option(const replog_reader *r) {
     bool begins = r->records.next_seq == 0;
+    if (r->records.has_kept) return "a read of kept records";
     if (begins && r->has_from_offset) return "a read from an offset";
     if (r->position.name[0]) return "a consumer";
     if (r->key_prefix.size_bytes) return "a key prefix";
@@ -73,7 +76,7 @@ static const char *newer_option(const replog_reader *r) {
 static const char *check_first(void *user, const struct receiver_chunk *first) {
     replog_reader *r = user;
     /* Newer members always answer a from_seq of 0. For others, all versions may send nothing. */
-    if (!first) return r->records.next_seq == 0 ? newer_option(r) : NULL;
+    if (!first) return r->records.next_seq == 0 || r->records.has_kept ? newer_option(r) : NULL;
     struct read_reply reply = {.at = pb_read(first->data, first->size_bytes)};
     struct read_record record;
     while (read_decode_record(&reply, &record)) continue;
@@ -81,6 +84,7 @@ static const char *check_first(void *user, const struct receiver_chunk *first) {
     if (reply.log_id) r->log_id = reply.log_id;
     if (reply.consumer_as_of_seq) r->origin.as_of_seq = reply.consumer_as_of_seq;
     if (reply.truncated_before_us) r->truncated_before_us = reply.truncated_before_us;
+    if (reply.omitted_before_offset) r->omitted_before_offset = reply.omitted_before_offset;
     return reply.cluster_id ? NULL : newer_option(r);
 }
 
@@ -204,6 +208,22 @@ replog_status replog_reader_open_at_offset(replog_client *log, uint64_t offset,
     return REPLOG_OK;
 }
 
+replog_status replog_reader_include_kept(replog_reader *r, replog_error *err) {
+    const replog_read_options *o = &r->options;
+    if (!r->receiver.log[0])
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the default log has no kept records: read a named log");
+    if (o->from_seq || o->since_us || o->from_end || r->position.name[0] || o->to_seq || o->markers)
+        return error_set(
+            err, REPLOG_INVALID_ARGUMENT,
+            "kept records exclude from_seq, since_us, from_end, consumer, to_seq and markers");
+    if (r->receiver.last_endpoint >= 0)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the reader has begun: include kept records before replog_reader_next");
+    r->records.has_kept = true;
+    return REPLOG_OK;
+}
+
 /* Moves the consumer over records without the key prefix, and over control records, unless the
  * application still has to process an earlier record. Otherwise a consumer whose key is rare would
  * hold the whole log. */
@@ -249,6 +269,10 @@ replog_status replog_reader_next(replog_reader *r, uint32_t timeout_ms, replog_e
                 r->seeks_time = false;
                 r->has_record = true;
                 r->n_left--;
+                if (r->records.has_kept) {
+                    r->has_from_offset = true;
+                    r->from_offset = r->records.extras.received.offset + 1;
+                }
                 return REPLOG_OK;
             }
             client_receiver_drop(in);
@@ -291,6 +315,10 @@ replog_position replog_reader_position(const replog_reader *r) {
 
 uint64_t replog_reader_truncated_before_us(const replog_reader *r) {
     return r->truncated_before_us;
+}
+
+uint64_t replog_reader_omitted_before_offset(const replog_reader *r) {
+    return r->omitted_before_offset;
 }
 
 uint64_t replog_reader_seeks(const replog_reader *r) {

@@ -45,6 +45,7 @@ export class Reader implements AsyncIterable<ReadRecord> {
   #seeksTime: boolean; // sinceUs may still lie ahead, so each call needs it
   #seeks = 0;
   #truncatedBeforeUs = 0n;
+  #omittedBeforeOffset = 0n;
 
   /**
    * `onPlacing` receives a promise for the end of each request for the end of the log.
@@ -60,10 +61,14 @@ export class Reader implements AsyncIterable<ReadRecord> {
     validate(log || !hasOffset, "fromOffset needs a named log: call client.log(name).read()");
     validate([fromSeq, hasOffset, consumer, sinceUs, fromEnd].filter(Boolean).length <= 1,
       "only one of fromSeq, fromOffset, consumer, sinceUs and fromEnd can be set");
+    const kept = options.kept || undefined; // older members also refuse the field with false
+    validate(log || !kept, "kept needs a named log: call client.log(name).read()");
+    validate(!kept || !(fromSeq || consumer || sinceUs || fromEnd || toSeq),
+             "kept excludes fromSeq, consumer, sinceUs, fromEnd and toSeq");
     validate(!toSeq || fromSeq <= toSeq, `fromSeq ${fromSeq} is greater than toSeq ${toSeq}`);
     this.#cluster = cluster;
     this.#log = log;
-    this.#options = { ...options, keyPrefix: copy("prefix", options.prefix ?? "") };
+    this.#options = {...options, kept, keyPrefix : copy("prefix", options.prefix ?? "")};
     this.#position = { clusterId, nextSeq: fromSeq };
     if (consumer) this.#committer = new Committer(cluster, consumer, log);
     this.#left = itemLimit("count", options.count);
@@ -92,6 +97,12 @@ export class Reader implements AsyncIterable<ReadRecord> {
   get truncatedBeforeUs(): bigint {
     return this.#truncatedBeforeUs;
   }
+
+  /**
+   * Not 0n: the reader omits the kept records of a compacted partition before this offset. It is
+   * set before the first record, with the warning REPLOG_COMPACTED unless there is a consumer.
+   */
+  get omittedBeforeOffset(): bigint { return this.#omittedBeforeOffset; }
 
   /**
    * Waits until a reader with `fromEnd` has its position: it then gets the later appends of all
@@ -167,9 +178,9 @@ export class Reader implements AsyncIterable<ReadRecord> {
         replies: for await (const reply of this.#replies(signal)) {
           for (const unread = reply.records.reverse(); unread.length;) {
             if (mustStop()) break replies;
-            if (unread[unread.length - 1].seq < this.#position.nextSeq) {
-              unread.pop();
-              continue;
+            if (!this.#options.kept && unread[unread.length - 1].seq < this.#position.nextSeq) {
+                unread.pop();
+                continue;
             }
             this.#cluster.checkOpen();
             yield take(unread);
@@ -190,7 +201,8 @@ export class Reader implements AsyncIterable<ReadRecord> {
   #take(unread: ReadRecord[]): ReadRecord {
     const record = unread.pop()!, { seq, endsBatch } = record;
     this.#returnedSeq = seq;
-    this.#position.nextSeq = seq + 1n;
+    this.#position.nextSeq = seq && seq + 1n; // a kept record has no seq
+    if (this.#options.kept) this.#options.fromOffset = record.offset! + 1n;
     this.#isInBatch = !endsBatch;
     this.#seeksTime = false;
     this.#left--;
@@ -213,7 +225,7 @@ export class Reader implements AsyncIterable<ReadRecord> {
 
   /** True if the next call begins according to the options, instead of the position. */
   get #begins(): boolean {
-    return !this.#position.nextSeq || this.#seeksTime;
+      return !this.#position.nextSeq || this.#seeksTime || !!this.#options.kept;
   }
 
   #beginAgain(): void {
@@ -252,6 +264,7 @@ export class Reader implements AsyncIterable<ReadRecord> {
       position.clusterId ||= reply.clusterId;
       if (this.#committer && reply.consumerAsOfSeq) this.#committer.asOfSeq = reply.consumerAsOfSeq;
       if (reply.truncatedBeforeUs > this.#truncatedBeforeUs) this.#warn(reply.truncatedBeforeUs);
+      if (reply.omittedBeforeOffset) this.#noteOmitted(reply.omittedBeforeOffset);
       if (Date.now() - CLOCKS_DIFFER_MS > sinceUs / 1000n) this.#seeksTime = false;
       yield reply;
     }
@@ -263,6 +276,16 @@ export class Reader implements AsyncIterable<ReadRecord> {
       .map((timeUs) => new Date(Number(timeUs / 1000n)).toJSON());
     process.emitWarning(`replog: the log was truncated, and begins at ${begin}; earlier records `
       + `since ${since} may be missing`, { code: "REPLOG_TRUNCATED" });
+  }
+
+  #noteOmitted(offset: bigint): void {
+      const warns = !this.#omittedBeforeOffset && !this.#committer;
+      this.#omittedBeforeOffset = offset;
+      if (!warns) return;
+      process.emitWarning(
+          `replog: log ${this.#log} is compacted: this read omits the records that it ` +
+              "keeps before its first seq; pass kept: true to get them",
+          {code : "REPLOG_COMPACTED"});
   }
 
   /** Moves the position to the end of a reply whose records were all returned. */
@@ -278,12 +301,12 @@ export class Reader implements AsyncIterable<ReadRecord> {
 
   /** Returns the filters of the current call, if its first reply shows that they were ignored. */
   #ignored(first?: Replies["Read"]): string | undefined {
-    const { keyPrefix: prefix, clusterId, fromOffset } = this.#options;
-    if (fromOffset !== undefined) return undefined; // older members refuse such a read
-    const filters = filtersOf(this.#begins ? this.#options : { prefix, clusterId });
-    // No version replies to a fromSeq at the end of the log.
-    const isSupported = first ? first.clusterId : !this.#begins;
-    return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
+      const {keyPrefix : prefix, clusterId, fromOffset, kept} = this.#options;
+      if (kept || fromOffset !== undefined) return undefined; // older members refuse such a read
+      const filters = filtersOf(this.#begins ? this.#options : {prefix, clusterId});
+      // No version replies to a fromSeq at the end of the log.
+      const isSupported = first ? first.clusterId : !this.#begins;
+      return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
   }
 }
 

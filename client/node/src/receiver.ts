@@ -154,8 +154,10 @@ export async function* receive<M extends "Read" | "Scan">(
         call?.cancel();
         failure = expected(error);
         if (failure.code === "open-transaction") awaitedSeq = failure.number;
-        if (failure.code === "unknown-field" && fields.fromOffset !== undefined)
-          failure = outage.noteOld("reads with fromOffset", member, failure);
+        if (failure.code === "unknown-field" && (fields.kept || fields.fromOffset !== undefined)) {
+            const option = fields.kept ? "kept" : "fromOffset";
+            failure = outage.noteOld(`reads with ${option}`, member, failure);
+        }
         if (!signal.aborted) await outage.note(failure, member.address);
       }
     }

@@ -212,6 +212,11 @@ export interface ReadOptions {
   fromSeq?: bigint;
   /** The first offset, in a named log. OUT_OF_RANGE: it was dropped, or is above the next one. */
   fromOffset?: bigint;
+  /**
+   * Also returns the kept records of a compacted partition, which have the seq 0n. Excludes
+   * `toSeq`, and all beginnings but `fromOffset`.
+   */
+  kept?: boolean;
   /** The cluster from which `fromSeq` comes. Any other one fails with FAILED_PRECONDITION. */
   clusterId?: bigint;
   /** Begins at the position of this consumer, which must exist. */

@@ -36,6 +36,7 @@ export interface Replies {
   };
   Read: Position & {
     records: ReadRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
+    omittedBeforeOffset: bigint;
   };
   Get: Pair;
   GetMany: { values: Buffer[]; seqs: bigint[]; expiresUs: bigint[]; asOfSeq: bigint };

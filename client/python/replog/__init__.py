@@ -8,8 +8,8 @@
 
 from ._batch import Ack, Condition, Write, delete, put
 from ._client import Client, Log
-from ._errors import (ConditionFailed, LeaseLost, Outcome, ReplogError, SessionTakenOver, Status,
-                      TruncatedWarning)
+from ._errors import (CompactedWarning, ConditionFailed, LeaseLost, Outcome, ReplogError,
+                      SessionTakenOver, Status, TruncatedWarning)
 from ._producer import Producer
 from ._reader import Reader, Scan
 from ._tls import Tls
@@ -18,9 +18,9 @@ from ._types import (Appended, Consumer, Holder, JobCounts, JobInfo, LogInfo, Pa
 from ._worker import Job, JobBatch, Worker
 
 __all__ = [
-    "Ack", "Appended", "Client", "Condition", "ConditionFailed", "Consumer", "Holder", "Job",
-    "JobBatch", "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome", "Pair", "Pairs",
-    "Position", "Producer", "Reader", "Record", "ReplogError", "Scan", "Session",
+    "Ack", "Appended", "Client", "CompactedWarning", "Condition", "ConditionFailed", "Consumer",
+    "Holder", "Job", "JobBatch", "JobCounts", "JobInfo", "LeaseLost", "Log", "LogInfo", "Outcome",
+    "Pair", "Pairs", "Position", "Producer", "Reader", "Record", "ReplogError", "Scan", "Session",
     "SessionTakenOver", "Status", "Timer", "Tls", "TruncatedWarning", "Truncation", "Worker",
     "Write", "delete", "put",
 ]

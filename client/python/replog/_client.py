@@ -114,7 +114,7 @@ class Log:
     def read(self, start: int | Position = 0, *, consumer: str | None = None, since_us: int = 0,
              from_end: bool = False, to_seq: int = 0, prefix: bytes | str = b"",
              count: int | None = None, follow: bool = False, from_offset: int | None = None,
-             timeout: float | None = None) -> Reader:
+             kept: bool = False, timeout: float | None = None) -> Reader:
         """Returns a reader of the log. Errors of the cluster are raised when it is read.
 
         Args:
@@ -125,6 +125,9 @@ class Log:
             from_end: Waits for the end of the log, and begins there instead. The reader returns
                 all records that are appended after this call, or first raises an error.
             from_offset: Begins at this offset of a named log instead.
+            kept: Also returns the kept records of a compacted partition, which have the seq 0.
+                Excludes `to_seq`, and all beginnings but `from_offset`. A reader that omits such
+                records issues a `CompactedWarning`, unless it has a consumer.
             to_seq: The last seq; 0: the present end of the log, or no end with `follow`.
             prefix: Returns only records whose keys begin with it.
             count: Ends after this number of records, also within a batch.
@@ -132,7 +135,7 @@ class Log:
             timeout: The limit for each reply of a member; 3 seconds more with `follow`.
         """
         return run(self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
-                                   to_seq, prefix, count, follow, from_offset, timeout))
+                                   to_seq, prefix, count, follow, from_offset, kept, timeout))
 
     def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                         hold_limit_bytes: int = 0, shared: bool = False, ordered: bool = False,

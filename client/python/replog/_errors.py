@@ -86,6 +86,10 @@ class TruncatedWarning(UserWarning):
     """A read with `since_us` may miss records, because the log begins at a later time."""
 
 
+class CompactedWarning(UserWarning):
+    """A read without `kept` omits the older records that a compacted partition keeps."""
+
+
 def no_log_error(name: str) -> ReplogError:
     """Returns the error for a named log that does not exist."""
     return ReplogError("NOT_FOUND", f"there is no log {name}: create it with create_log",

@@ -13,7 +13,7 @@ from typing import Any, Self
 from . import replog_pb2 as pb
 from ._checks import checked_number, checked_real, checked_s
 from ._commits import Commits, Cursor
-from ._errors import ReplogError, TruncatedWarning, copy_of
+from ._errors import CompactedWarning, ReplogError, TruncatedWarning, copy_of
 from ._features import filters_of
 from ._io import run
 from ._members import Members
@@ -40,6 +40,7 @@ class _Progress:
     consumer_as_of_seq: int = 0  # a commit with it fails if a seek has moved the consumer since
     earlier_seq: int = 0  # of the last record before them
     starts_in_batch: bool = False  # that record does not end its batch
+    next_offset: int = 0  # after them, in a read with `kept`; 0: no record has arrived
     n_returned: int = 0  # of the records
 
     def place(self) -> tuple[Position, int]:
@@ -49,7 +50,7 @@ class _Progress:
         seq = self.records[n_returned - 1].seq
         if n_returned == len(self.records):
             return self.received, seq
-        return Position(self.received.cluster_id, seq + 1), seq
+        return Position(self.received.cluster_id, seq and seq + 1), seq  # a kept record has 0
 
     @property
     def n_left(self) -> float:
@@ -87,6 +88,8 @@ class BaseReader:
                                   request.follow and not request.to_seq)
         if request.HasField("from_offset"):
             self._receiver.new_feature = "reads with from_offset"
+        if request.kept:
+            self._receiver.new_feature = "reads with kept"
         self._timeout_s = timeout_s + (HEARTBEAT_S if request.follow else 0)
         self._commit_timeout_s = commit_timeout_s
         self._waited_s = 0.0  # since the last reply
@@ -98,6 +101,7 @@ class BaseReader:
         self._is_closed, self._seeks = False, 0
         self._seeks_time = bool(request.since_us)  # it may lie ahead, so each call needs it
         self._truncated_before_us, self._has_warned = 0, False
+        self._omitted_before_offset, self._warns_of_kept = 0, not request.consumer
         self._log_id = 0  # of the named log that the first reply came from
         self._open_failure: ReplogError | None = None
 
@@ -113,6 +117,11 @@ class BaseReader:
     def truncated_before_us(self) -> int:
         """The time at which the log begins, after a `TruncatedWarning`; otherwise 0."""
         return self._truncated_before_us
+
+    @property
+    def omitted_before_offset(self) -> int:
+        """Not 0: the reader omits the kept records of a compacted partition before this offset."""
+        return self._omitted_before_offset
 
     @property
     def seeks(self) -> int:
@@ -196,6 +205,8 @@ class BaseReader:
                 raise copy_of(failure, failure.outcome)
             if self._truncated_before_us and not self._has_warned:
                 self._warn()
+            if self._omitted_before_offset and self._warns_of_kept:
+                self._warn_of_kept()
             progress = self._progress
             if not progress.n_left:
                 self._receiver.close()
@@ -220,6 +231,12 @@ class BaseReader:
                       f"truncated, and begins at {self._truncated_before_us} us", TruncatedWarning,
                       stacklevel=4 + self._members.io.frames)
 
+    def _warn_of_kept(self) -> None:
+        self._warns_of_kept = False
+        warnings.warn(f"log {self._request.log} is compacted: this read omits the records that it "
+                      "keeps before its first seq; pass kept=True to get them", CompactedWarning,
+                      stacklevel=4 + self._members.io.frames)
+
     def _begin_again(self) -> None:
         """Forgets all records and commits, so that the next call asks for the consumer's place."""
         self._receiver.restart()
@@ -237,7 +254,10 @@ class BaseReader:
     def _remainder(self) -> pb.ReadRequest:
         """Returns the part of the program's request that no reply has covered."""
         request, next_seq = self._request, self._progress.received.next_seq
-        if next_seq == request.from_seq or self._seeks_time:
+        if next_offset := self._progress.next_offset:
+            return pb.ReadRequest(kept=True, from_offset=next_offset, follow=request.follow,
+                                  key_prefix=request.key_prefix, log=request.log)
+        if next_seq == request.from_seq or self._seeks_time or request.kept:
             return request
         return pb.ReadRequest(from_seq=next_seq, cluster_id=request.cluster_id,
                               to_seq=request.to_seq, follow=request.follow,
@@ -288,7 +308,9 @@ class BaseReader:
     def _accept(self, message: bytes) -> None:
         reply, old = pb.ReadReply.FromString(message), self._progress
         before, to_seq = old.received, self._request.to_seq or 1 << 64
-        records = decode_records(reply)
+        records, next_offset = decode_records(reply), old.next_offset
+        if self._request.kept and records:  # its calls continue at an offset, and repeat nothing
+            before, next_offset = Position(before.cluster_id, 0), (records[-1].offset or 0) + 1
         if records and (records[0].seq < before.next_seq or records[-1].seq > to_seq):
             records = [r for r in records if before.next_seq <= r.seq <= to_seq]
         # If to_seq lies inside a batch, next_seq of the reply is after the whole batch.
@@ -300,12 +322,14 @@ class BaseReader:
             position = Position(received.cluster_id, records[0].seq)
         if len(records) > old.n_left:
             del records[int(old.n_left):]
-            received = Position(received.cluster_id, records[-1].seq + 1) if records else position
+            seq = records[-1].seq if records else 0
+            received = Position(received.cluster_id, seq and seq + 1) if records else position
         self._log_id = reply.log_id or self._log_id
         self._truncated_before_us = reply.truncated_before_us or self._truncated_before_us
+        self._omitted_before_offset = reply.omitted_before_offset or self._omitted_before_offset
         self._progress = _Progress(position, records, received, old.n_left - len(records),
                                    old.cursor, reply.consumer_as_of_seq or old.consumer_as_of_seq,
-                                   returned_seq, old.is_in_batch)
+                                   returned_seq, old.is_in_batch, next_offset)
         if records or (time() - CLOCKS_DIFFER_S) * 1e6 > self._request.since_us:
             self._seeks_time = False
         if received.next_seq > to_seq:

@@ -323,10 +323,11 @@ class Log:
     async def read(self, start: int | Position = 0, *, consumer: str | None = None,
                    since_us: int = 0, from_end: bool = False, to_seq: int = 0,
                    prefix: bytes | str = b"", count: int | None = None, follow: bool = False,
-                   from_offset: int | None = None, timeout: float | None = None) -> Reader:
+                   from_offset: int | None = None, kept: bool = False,
+                   timeout: float | None = None) -> Reader:
         """Returns a reader of the log. With `from_end`, it gets all records after this call."""
         return await self._core.read(Reader, self._log_name, start, consumer, since_us, from_end,
-                                     to_seq, prefix, count, follow, from_offset, timeout)
+                                     to_seq, prefix, count, follow, from_offset, kept, timeout)
 
     async def create_consumer(self, name: str, *, next_seq: int = 0, hold: bool = False,
                               hold_limit_bytes: int = 0, shared: bool = False,

@@ -909,13 +909,14 @@ class PreviewSetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., upto_seq: _Optional[int] = ..., held_records: _Optional[int] = ...) -> None: ...
 
 class ReadReply(_message.Message):
-    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "records", "truncated_before_us"]
+    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "omitted_before_offset", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     EXTRAS_FIELD_NUMBER: _ClassVar[int]
     LOG_ID_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    OMITTED_BEFORE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_BEFORE_US_FIELD_NUMBER: _ClassVar[int]
     cluster_id: int
@@ -924,18 +925,20 @@ class ReadReply(_message.Message):
     extras: bool
     log_id: int
     next_seq: int
+    omitted_before_offset: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
     truncated_before_us: int
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ..., extras: bool = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ..., extras: bool = ..., omitted_before_offset: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_offset", "from_seq", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]
+    __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_offset", "from_seq", "kept", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     FOLLOW_FIELD_NUMBER: _ClassVar[int]
     FROM_END_FIELD_NUMBER: _ClassVar[int]
     FROM_OFFSET_FIELD_NUMBER: _ClassVar[int]
     FROM_SEQ_FIELD_NUMBER: _ClassVar[int]
+    KEPT_FIELD_NUMBER: _ClassVar[int]
     KEY_PREFIX_FIELD_NUMBER: _ClassVar[int]
     LOCAL_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
@@ -949,6 +952,7 @@ class ReadRequest(_message.Message):
     from_end: bool
     from_offset: int
     from_seq: int
+    kept: bool
     key_prefix: bytes
     local: bool
     log: str
@@ -956,7 +960,7 @@ class ReadRequest(_message.Message):
     markers: bool
     since_us: int
     to_seq: int
-    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., from_offset: _Optional[int] = ..., log_id: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, from_seq: _Optional[int] = ..., to_seq: _Optional[int] = ..., follow: bool = ..., markers: bool = ..., local: bool = ..., consumer: _Optional[str] = ..., since_us: _Optional[int] = ..., key_prefix: _Optional[bytes] = ..., from_end: bool = ..., from_offset: _Optional[int] = ..., kept: bool = ..., log_id: _Optional[int] = ..., cluster_id: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class Record(_message.Message):
     __slots__ = ["actual_seq", "consumer", "drop_upto", "empty_key", "ends_batch", "event_time_ms", "headers", "key", "members", "null_value", "offset", "op", "safe_seq", "seq", "session", "session_name", "term", "time_us", "ttl_ms", "value"]

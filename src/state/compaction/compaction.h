@@ -1,4 +1,4 @@
-/* compaction.h: the records of a compacted log that outlast their blocks, for Kafka's clients.
+/* compaction.h: the records of a compacted log that outlast their blocks.
  *
  * Before the leader trims such a log, it appends KEEP records (log_record.h) with the last record
  * of each key. Later the leader passes over the kept records, and removes the records whose key was

@@ -1,0 +1,25 @@
+/* read_beginning.h: the steps of a Read call that precede its first block. */
+#ifndef SERVER_METHODS_READ_BEGINNING_H
+#define SERVER_METHODS_READ_BEGINNING_H
+
+#include "replica/read_source.h"
+#include "server/methods/read_outlet.h"
+
+/* Returns true if the read first asks the leader for the commit seq. Otherwise, a member that lags
+ * could reject a position that exists, or know only a deleted log with that name. */
+bool read_needs_index(const struct server *s, const struct read_request *ask);
+/* Checks that the position in a request comes from this cluster. */
+replog_status read_check_cluster(const struct server *s, const struct read_request *ask,
+                                 replog_error *err);
+/* Checks the consumer `name` at which a read begins. `position` has no name if it is missing. */
+replog_status read_check_consumer(const char *name, const struct consumer *position,
+                                  struct log_bounds bounds, replog_error *err);
+
+/* Adds about share_bytes of the kept records from o->ask.from_offset on to `chunk`, and moves that
+ * offset past them, also after an error. Skips up to search_bytes without the key prefix. Needs
+ * read_source_is_kept, and pauses the source. Waits for the disk. */
+replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
+                               size_t share_bytes, size_t search_bytes, struct buffer *chunk,
+                               replog_error *err);
+
+#endif
