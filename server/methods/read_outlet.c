@@ -18,7 +18,7 @@ static void encode_position(struct read_outlet *o, struct buffer *out, uint64_t 
     uint64_t cluster_id = 0;
     if (!o->has_told_cluster) cluster_id = wal_identity(replica_log(replica)).cluster_id;
     if (!o->has_told_cluster) read_encode_start(out, 0, 0, o->ask.log_id);
-    if (!o->has_told_cluster) read_encode_omitted(out, o->omitted_before_offset);
+    if (!o->has_told_cluster) read_encode_kept_note(out, o->kept_note);
     if (o->has_extras) read_encode_has_extras(out);
     read_encode_position(out, max_u64(replica_readable_seq(replica), o->known_seq), next_seq,
                          cluster_id);
@@ -56,7 +56,9 @@ static replog_status send_portion(struct read_outlet *o, struct blob *shared, st
     struct server *s = o->s;
     size_t own_bytes = own->size_bytes;
     size_t reply_bytes = s->read_reply_bytes ? s->read_reply_bytes : READ_MAX_REPLY_BYTES;
-    if (!o->has_told_cluster && o->omitted_before_offset) reply_bytes -= READ_OMITTED_BYTES;
+    if (!o->has_told_cluster &&
+        (o->kept_note.omitted_before_offset || o->kept_note.is_not_compacted))
+        reply_bytes -= READ_KEPT_NOTE_BYTES;
     struct slice records = unsent(shared, own, *left_bytes);
     struct read_portion portion = read_first_portion(records, reply_bytes);
     if (portion.next_seq && !own->failed) {

@@ -21,7 +21,7 @@ struct read_outlet {
     uint64_t sent_seq;  /* next_seq in the last message to the client; 0: it knows no position */
     _Atomic uint64_t sent_ms;       /* time of the last message; read by all threads */
     bool has_told_cluster;          /* the first reply has the ids of cluster and log */
-    uint64_t omitted_before_offset; /* for that reply */
+    struct read_kept_note kept_note; /* for that reply */
     bool has_extras;                /* the records for the next read_outlet_send may have some */
     /* The handler `writable` counts its calls. The send queue is full until the number reaches
      * needs_writable. */

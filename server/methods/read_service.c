@@ -237,7 +237,7 @@ static enum run_result out_of_range(struct read *r, struct cause cause, const ch
 /* Has the first reply report the kept records, for a read that begins where the blocks begin. */
 static void note_omitted(struct read *r) {
     if (log_state_compacts(&r->source.log))
-        r->live.out.omitted_before_offset = r->source.log.dropped.records;
+        r->live.out.kept_note.omitted_before_offset = r->source.log.dropped.records;
 }
 
 /* Sets the seq at which the read begins. */
@@ -338,6 +338,7 @@ static enum run_result find_offset(struct read *r, size_t share_bytes) {
     ask->log_id = r->source.log.id;
     if (status == REPLOG_OK && ask->kept && read_source_is_kept(&r->source, ask->from_offset))
         return send_kept(r, share_bytes);
+    r->live.out.kept_note.is_not_compacted = ask->kept && !log_state_compacts(&r->source.log);
     ask->has_from_offset |= log_state_compacts(&r->source.log);
     if (status == REPLOG_OK && ask->has_from_offset)
         status = read_source_find_offset(&r->source, ask->from_offset, &ask->from_seq, &err);

@@ -296,8 +296,9 @@ bool read_encode_kept(struct buffer *out, const uint8_t *record, uint64_t offset
     return more.extras.flags != 0;
 }
 
-void read_encode_omitted(struct buffer *out, uint64_t before_offset) {
-    pb_put_varint(out, PB_READ_REPLY_OMITTED_BEFORE_OFFSET, before_offset);
+void read_encode_kept_note(struct buffer *out, struct read_kept_note note) {
+    pb_put_varint(out, PB_READ_REPLY_OMITTED_BEFORE_OFFSET, note.omitted_before_offset);
+    pb_put_varint(out, PB_READ_REPLY_NOT_COMPACTED, note.is_not_compacted);
 }
 
 void read_encode_has_extras(struct buffer *out) {
@@ -441,6 +442,8 @@ bool read_decode_record(struct read_reply *reply, struct read_record *record) {
             ok = pb_get_u64(&f, &reply->log_id);
         } else if (f.number == PB_READ_REPLY_OMITTED_BEFORE_OFFSET) {
             ok = pb_get_u64(&f, &reply->omitted_before_offset);
+        } else if (f.number == PB_READ_REPLY_NOT_COMPACTED) {
+            ok = pb_get_bool(&f, &reply->is_not_compacted);
         } else if (f.number == PB_READ_REPLY_EXTRAS) {
             ok = pb_get_bool(&f, &reply->has_extras);
         }

@@ -57,8 +57,12 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
  * true if it has appended extras. */
 bool read_encode_kept(struct buffer *out, const uint8_t *record, uint64_t offset, uint64_t time_us,
                       const struct read_request *request);
-/* Notes in a message that the read omits the kept records before an offset, unless that is 0. */
-void read_encode_omitted(struct buffer *out, uint64_t before_offset);
+/* The fields of a first reply about kept records. At most one is set. */
+struct read_kept_note {
+    uint64_t omitted_before_offset;
+    bool is_not_compacted;
+};
+void read_encode_kept_note(struct buffer *out, struct read_kept_note note);
 /* Notes in a message that its records may have extras. */
 void read_encode_has_extras(struct buffer *out);
 /* Completes the message. `commit_seq` is the last seq that this member knows to be committed,
@@ -72,7 +76,7 @@ void read_encode_start(struct buffer *out, uint64_t consumer_as_of_seq,
 
 enum {
     READ_MAX_REPLY_BYTES = 4 << 20, /* the default limit of gRPC clients */
-    READ_OMITTED_BYTES = 11,        /* at most, for read_encode_omitted */
+    READ_KEPT_NOTE_BYTES = 11,      /* at most, for read_encode_kept_note */
     READ_POSITION_BYTES = 46        /* at most, for the position, the id of a log, and `extras` */
 };
 /* The beginning of encoded records that one reply takes. */
@@ -98,7 +102,7 @@ struct read_reply {
     uint64_t commit_seq, next_seq, cluster_id; /* 0 until all records have been decoded */
     uint64_t consumer_as_of_seq, truncated_before_us, log_id; /* likewise */
     uint64_t omitted_before_offset;                           /* likewise */
-    bool has_extras;                                          /* likewise */
+    bool has_extras, is_not_compacted;                        /* likewise */
 };
 /* The fields of a decoded record that replog_entry lacks. Absent ones are zero. */
 struct read_details {

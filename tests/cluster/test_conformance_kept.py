@@ -4,7 +4,7 @@ import pathlib
 from collections.abc import Callable
 
 from client_driver import Driver, for_each_language
-from harness import Test, becomes, check, equal
+from harness import Test, becomes, check, equal, wait
 from kafka_clusters import connect as connect_kafka
 from kafka_clusters import kafka_cluster
 from record_options import HOUR_MS, Extras, appended, extras_of, item, offsets, put, read
@@ -74,5 +74,30 @@ def a_reader_continues_among_the_kept_records(t: Test, connect: Connect) -> None
     c.start().ready()
     appended(writer, put(b"last"))
     equal(offsets(client.rows("next", 1)), [(b"last", 4)], "the record after the kept ones")
+    client.close()
+    writer.close()
+
+
+@for_each_language
+def kept_does_not_change_where_a_reader_of_another_log_continues(t: Test, connect: Connect) -> None:
+    """Its last record is trimmed, but it has passed the later ones without its prefix."""
+    c = t.cluster(1)
+    c.cli("log", "create", "a").ok()
+    client, writer = on_topic(connect(c.endpoints)), on_topic(connect(c.endpoints))
+    appended(writer, put(b"x"), put(b"other"), put(b"other"))
+    seq = appended(writer, put(b"other"))
+    client.call("open", kept=1, follow=1, prefix=b"x")
+    equal(offsets(client.rows("next", 1)), [(b"x", 0)], "the first record")
+
+    def next_seq() -> int:
+        client.rows("next", 1, 100)
+        return client.value("position")[1]
+
+    wait(lambda: next_seq() > seq, 20, "a position after the other records")
+    c.cli("--log", "a", "truncate", str(seq)).ok()
+    c[1].kill()
+    c.start().ready()
+    appended(writer, put(b"x"))
+    equal(offsets(client.rows("next", 1)), [(b"x", 4)], "the record after a restart")
     client.close()
     writer.close()

@@ -84,6 +84,7 @@ static const char *check_first(void *user, const struct receiver_chunk *first) {
     if (reply.log_id) r->log_id = reply.log_id;
     if (reply.consumer_as_of_seq) r->origin.as_of_seq = reply.consumer_as_of_seq;
     if (reply.truncated_before_us) r->truncated_before_us = reply.truncated_before_us;
+    if (reply.is_not_compacted) r->records.has_kept = false;
     if (reply.omitted_before_offset) r->omitted_before_offset = reply.omitted_before_offset;
     return reply.cluster_id ? NULL : newer_option(r);
 }

@@ -64,11 +64,11 @@ export class Reader implements AsyncIterable<ReadRecord> {
     const kept = options.kept || undefined; // older members also refuse the field with false
     validate(log || !kept, "kept needs a named log: call client.log(name).read()");
     validate(!kept || !(fromSeq || consumer || sinceUs || fromEnd || toSeq),
-             "kept excludes fromSeq, consumer, sinceUs, fromEnd and toSeq");
+      "kept excludes fromSeq, consumer, sinceUs, fromEnd and toSeq");
     validate(!toSeq || fromSeq <= toSeq, `fromSeq ${fromSeq} is greater than toSeq ${toSeq}`);
     this.#cluster = cluster;
     this.#log = log;
-    this.#options = {...options, kept, keyPrefix : copy("prefix", options.prefix ?? "")};
+    this.#options = { ...options, kept, keyPrefix: copy("prefix", options.prefix ?? "") };
     this.#position = { clusterId, nextSeq: fromSeq };
     if (consumer) this.#committer = new Committer(cluster, consumer, log);
     this.#left = itemLimit("count", options.count);
@@ -102,7 +102,9 @@ export class Reader implements AsyncIterable<ReadRecord> {
    * Not 0n: the reader omits the kept records of a compacted partition before this offset. It is
    * set before the first record, with the warning REPLOG_COMPACTED unless there is a consumer.
    */
-  get omittedBeforeOffset(): bigint { return this.#omittedBeforeOffset; }
+  get omittedBeforeOffset(): bigint {
+    return this.#omittedBeforeOffset;
+  }
 
   /**
    * Waits until a reader with `fromEnd` has its position: it then gets the later appends of all
@@ -179,8 +181,8 @@ export class Reader implements AsyncIterable<ReadRecord> {
           for (const unread = reply.records.reverse(); unread.length;) {
             if (mustStop()) break replies;
             if (!this.#options.kept && unread[unread.length - 1].seq < this.#position.nextSeq) {
-                unread.pop();
-                continue;
+              unread.pop();
+              continue;
             }
             this.#cluster.checkOpen();
             yield take(unread);
@@ -225,7 +227,7 @@ export class Reader implements AsyncIterable<ReadRecord> {
 
   /** True if the next call begins according to the options, instead of the position. */
   get #begins(): boolean {
-      return !this.#position.nextSeq || this.#seeksTime || !!this.#options.kept;
+    return !this.#position.nextSeq || this.#seeksTime || !!this.#options.kept;
   }
 
   #beginAgain(): void {
@@ -264,6 +266,7 @@ export class Reader implements AsyncIterable<ReadRecord> {
       position.clusterId ||= reply.clusterId;
       if (this.#committer && reply.consumerAsOfSeq) this.#committer.asOfSeq = reply.consumerAsOfSeq;
       if (reply.truncatedBeforeUs > this.#truncatedBeforeUs) this.#warn(reply.truncatedBeforeUs);
+      if (reply.notCompacted) this.#options.kept = undefined;
       if (reply.omittedBeforeOffset) this.#noteOmitted(reply.omittedBeforeOffset);
       if (Date.now() - CLOCKS_DIFFER_MS > sinceUs / 1000n) this.#seeksTime = false;
       yield reply;
@@ -279,13 +282,11 @@ export class Reader implements AsyncIterable<ReadRecord> {
   }
 
   #noteOmitted(offset: bigint): void {
-      const warns = !this.#omittedBeforeOffset && !this.#committer;
-      this.#omittedBeforeOffset = offset;
-      if (!warns) return;
-      process.emitWarning(
-          `replog: log ${this.#log} is compacted: this read omits the records that it ` +
-              "keeps before its first seq; pass kept: true to get them",
-          {code : "REPLOG_COMPACTED"});
+    const warns = !this.#omittedBeforeOffset && !this.#committer;
+    this.#omittedBeforeOffset = offset;
+    if (!warns) return;
+    process.emitWarning(`replog: log ${this.#log} is compacted: this read omits the records that `
+      + "it keeps before its first seq; pass kept: true to get them", { code: "REPLOG_COMPACTED" });
   }
 
   /** Moves the position to the end of a reply whose records were all returned. */
@@ -301,12 +302,12 @@ export class Reader implements AsyncIterable<ReadRecord> {
 
   /** Returns the filters of the current call, if its first reply shows that they were ignored. */
   #ignored(first?: Replies["Read"]): string | undefined {
-      const {keyPrefix : prefix, clusterId, fromOffset, kept} = this.#options;
-      if (kept || fromOffset !== undefined) return undefined; // older members refuse such a read
-      const filters = filtersOf(this.#begins ? this.#options : {prefix, clusterId});
-      // No version replies to a fromSeq at the end of the log.
-      const isSupported = first ? first.clusterId : !this.#begins;
-      return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
+    const { keyPrefix: prefix, clusterId, fromOffset, kept } = this.#options;
+    if (kept || fromOffset !== undefined) return undefined; // older members refuse such a read
+    const filters = filtersOf(this.#begins ? this.#options : { prefix, clusterId });
+    // No version replies to a fromSeq at the end of the log.
+    const isSupported = first ? first.clusterId : !this.#begins;
+    return filters.length && !isSupported ? `reads with ${filters.join(" and ")}` : undefined;
   }
 }
 

@@ -155,8 +155,8 @@ export async function* receive<M extends "Read" | "Scan">(
         failure = expected(error);
         if (failure.code === "open-transaction") awaitedSeq = failure.number;
         if (failure.code === "unknown-field" && (fields.kept || fields.fromOffset !== undefined)) {
-            const option = fields.kept ? "kept" : "fromOffset";
-            failure = outage.noteOld(`reads with ${option}`, member, failure);
+          const option = fields.kept ? "kept" : "fromOffset";
+          failure = outage.noteOld(`reads with ${option}`, member, failure);
         }
         if (!signal.aborted) await outage.note(failure, member.address);
       }

@@ -36,7 +36,7 @@ export interface Replies {
   };
   Read: Position & {
     records: ReadRecord[]; consumerAsOfSeq: bigint; truncatedBeforeUs: bigint; logId: bigint;
-    omittedBeforeOffset: bigint;
+    omittedBeforeOffset: bigint; notCompacted: boolean;
   };
   Get: Pair;
   GetMany: { values: Buffer[]; seqs: bigint[]; expiresUs: bigint[]; asOfSeq: bigint };

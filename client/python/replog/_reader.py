@@ -309,6 +309,8 @@ class BaseReader:
         reply, old = pb.ReadReply.FromString(message), self._progress
         before, to_seq = old.received, self._request.to_seq or 1 << 64
         records, next_offset = decode_records(reply), old.next_offset
+        if reply.not_compacted:
+            self._request.kept, next_offset = False, 0
         if self._request.kept and records:  # its calls continue at an offset, and repeat nothing
             before, next_offset = Position(before.cluster_id, 0), (records[-1].offset or 0) + 1
         if records and (records[0].seq < before.next_seq or records[-1].seq > to_seq):

@@ -909,13 +909,14 @@ class PreviewSetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., upto_seq: _Optional[int] = ..., held_records: _Optional[int] = ...) -> None: ...
 
 class ReadReply(_message.Message):
-    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "omitted_before_offset", "records", "truncated_before_us"]
+    __slots__ = ["cluster_id", "commit_seq", "consumer_as_of_seq", "extras", "log_id", "next_seq", "not_compacted", "omitted_before_offset", "records", "truncated_before_us"]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_AS_OF_SEQ_FIELD_NUMBER: _ClassVar[int]
     EXTRAS_FIELD_NUMBER: _ClassVar[int]
     LOG_ID_FIELD_NUMBER: _ClassVar[int]
     NEXT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    NOT_COMPACTED_FIELD_NUMBER: _ClassVar[int]
     OMITTED_BEFORE_OFFSET_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
     TRUNCATED_BEFORE_US_FIELD_NUMBER: _ClassVar[int]
@@ -925,10 +926,11 @@ class ReadReply(_message.Message):
     extras: bool
     log_id: int
     next_seq: int
+    not_compacted: bool
     omitted_before_offset: int
     records: _containers.RepeatedCompositeFieldContainer[Record]
     truncated_before_us: int
-    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ..., extras: bool = ..., omitted_before_offset: _Optional[int] = ...) -> None: ...
+    def __init__(self, records: _Optional[_Iterable[_Union[Record, _Mapping]]] = ..., commit_seq: _Optional[int] = ..., next_seq: _Optional[int] = ..., cluster_id: _Optional[int] = ..., consumer_as_of_seq: _Optional[int] = ..., truncated_before_us: _Optional[int] = ..., log_id: _Optional[int] = ..., extras: bool = ..., omitted_before_offset: _Optional[int] = ..., not_compacted: bool = ...) -> None: ...
 
 class ReadRequest(_message.Message):
     __slots__ = ["cluster_id", "consumer", "follow", "from_end", "from_offset", "from_seq", "kept", "key_prefix", "local", "log", "log_id", "markers", "since_us", "to_seq"]

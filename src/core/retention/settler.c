@@ -17,11 +17,12 @@ enum { COUNTED_ABORTS_PER_MS = 100 };
 /* Fills a round. It begins with the first log for which the last round had no room. */
 static void choose(struct core *c, struct settling *round) {
     size_t n = log_table_count(c->catalog.table), first = c->settler.next_log;
+    bool has_gap = c->vitals.wholeness == WHOLENESS_GAP;
     for (size_t i = 0; i < n && round->n < SETTLING_MAX_LOGS; i++) {
         struct named_log *log = log_table_at(c->catalog.table, (first + i) % n);
         if (log_state_final_seq(&log->state) < log_state_decided_seq(&log->state))
             round->logs[round->n++] = (struct settling_log){
-                log->state, .trusts_store = c->now_ms < log->leader.recount_ms};
+                log->state, .trusts_store = !has_gap && c->now_ms < log->leader.recount_ms};
         else
             log->leader.lags_in_settling = false;
     }

@@ -27,7 +27,8 @@
  * A committed transaction has no entry, so a store that has lost an entry would commit records.
  * Before the first verdict on a transaction, the entries are therefore counted. A wrong number
  * fails with DATA_LOSS. SETTLE and KEEP would carry a wrong verdict to all members, so they count
- * even if no damage is known. Readers count only after their member has found damage.
+ * even if no damage is known; with many aborts, SETTLE pauses between its counts (settler.c).
+ * Readers count only after their member has found damage.
  *
  * Each struct belongs to one thread at a time. The functions wait for the disk, and have the errors
  * of history.h. */
