@@ -90,7 +90,7 @@ def kept_does_not_change_where_a_reader_of_another_log_continues(t: Test, connec
     equal(offsets(client.rows("next", 1)), [(b"x", 0)], "the first record")
 
     def next_seq() -> int:
-        client.rows("next", 1, 100)
+        client.call("poll", 100)
         return client.value("position")[1]
 
     wait(lambda: next_seq() > seq, 20, "a position after the other records")

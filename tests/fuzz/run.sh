@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds the fuzz targets, and runs each on its corpus (tests/fuzz/corpus/TARGET) for some seconds.
 # Prints one line for each:
-#   ok fuzz NAME (N runs, C edges)
+#   ok fuzz NAME (T s) with N runs, C edges
 #   FAILED fuzz NAME: the error, then the command that repeats it; or "its seeds" (accepted.sh)
 # The exit status is 1 if a target failed. Without clang and libFuzzer: "skipped fuzz: why", and 0.
 # usage: tests/fuzz/run.sh [--seconds N] [--build DIR] [--work DIR] [--jobs N] [--no-build]
@@ -82,7 +82,7 @@ max_len() {
 }
 
 run_one() {
-    local target=$1 log=$temporary/$1.log status=0 corpus=tests/fuzz/corpus/$1
+    local target=$1 log=$temporary/$1.log status=0 corpus=tests/fuzz/corpus/$1 began=$SECONDS
     local found=${work:-$temporary/found}/$target
     mkdir -p "$found" "$build/failed"
     if ! tests/fuzz/accepted.sh --build "$build" "$target" >"$log" 2>&1; then
@@ -100,7 +100,7 @@ run_one() {
     runs=$(sed -n 's/^stat::number_of_executed_units: *//p' "$log" | tail -n 1)
     edges=$(grep -oE 'cov: [0-9]+' "$log" | tail -n 1 | cut -c6- || true)
     if [ "$status" = 0 ] && [ -n "$runs" ] && [ "$runs" -gt 0 ]; then
-        echo "ok fuzz $target ($runs runs, ${edges:-0} edges)"
+        echo "ok fuzz $target ($((SECONDS - began)) s) with $runs runs, ${edges:-0} edges"
         return 0
     fi
     local artefact
@@ -116,18 +116,15 @@ run_one() {
 failed=0
 running=0
 for target in "${targets[@]}"; do
-    run_one "$target" >"$temporary/$target.out" &
+    (trap 'cat "$temporary/$target.out"' EXIT; run_one "$target" >"$temporary/$target.out") &
     running=$((running + 1))
     if [ "$running" -ge "$jobs" ]; then
         wait -n || failed=1
         running=$((running - 1))
     fi
-    # results of finished targets, in order
-    [ "$jobs" != 1 ] || { cat "$temporary/$target.out"; : >"$temporary/$target.out"; }
 done
 while [ "$running" -gt 0 ]; do
     wait -n || failed=1
     running=$((running - 1))
 done
-for target in "${targets[@]}"; do cat "$temporary/$target.out"; done
 exit "$failed"

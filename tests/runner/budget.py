@@ -9,6 +9,7 @@ import concurrent.futures
 import dataclasses
 import math
 import time
+import traceback
 
 import parts
 from history import Entry, has_passed_since, key_of
@@ -51,6 +52,7 @@ class Budget(Schedule):
             self.deadline = self.began + minutes * 60
         self.minutes, self.since = minutes, since
         self.tests: list[Due] = []
+        self.overruns: set[str] = set()  # parts
 
     def take_turn(self, turn: list[Due], results: list[Result]) -> None:
         part, began = turn[0].part, time.monotonic()
@@ -62,17 +64,30 @@ class Budget(Schedule):
         except OutOfTime:
             steps.tests = [result.test for result in steps.results if result.test]
             if not steps.tests:
+                self.note_overrun(turn, began)
                 return
         finally:
             results += steps.results
         self.judge(steps)
 
+    def note_overrun(self, turn: list[Due], began: float) -> None:
+        """A turn that has had most of the time, and got no result, must not take the next run, too.
+        Its tests go to the end of the queue, also failed ones."""
+        if self.minutes and time.monotonic() - began > self.minutes * 60 / 2:
+            self.overruns.add(turn[0].part)
+            for due in turn:
+                status = "" if due.entry.status == FAILED else due.entry.status
+                self.history.write(due.part, due.test,
+                                   dataclasses.replace(due.entry, status=status, at=time.time()))
+
     def record_rest(self, turn: list[Due], steps: Steps, seconds: float) -> None:
         """Tests without a result of their own get that of the part, such as a failed build."""
         named = {result.test for result in steps.results if result.test}
         whole = [result for result in steps.results if not result.test]
+        if {due.test for due in turn} <= named and having(FAILED, whole):
+            named = set()  # the suite has failed after its tests, so none of them counts
         for due in turn:
-            if due.test in named:
+            if due.test in named or self.seed is not None:
                 continue
             status = next((status for status in (FAILED, SKIPPED) if having(status, whole)), OK)
             if status == OK and (due.test or not whole):
@@ -82,7 +97,11 @@ class Budget(Schedule):
 
     def run_lane(self, queue: list[Due], results: list[Result]) -> None:
         while turn := next_turn(queue, self.deadline - time.monotonic()):
-            self.take_turn(turn, results)
+            try:
+                self.take_turn(turn, results)
+            except Exception:  # it would only end the thread of this lane
+                results.append(Result(FAILED, turn[0].part,
+                                      details=traceback.format_exc().splitlines()))
             taken = {(due.part, due.test) for due in turn}
             queue = [due for due in queue if (due.part, due.test) not in taken]
 
@@ -107,6 +126,7 @@ class Budget(Schedule):
         background = self.start(self.run_lane, lanes.get(True, []), results)
         self.run_lane(lanes.get(False, []), results)
         background.join()
+        self.max_flaky = max(MAX_FLAKY, len(results) // TESTS_FOR_ONE_FLAKY)
         self.limit_flaky(results)
 
     def outlook(self) -> list[str]:
@@ -124,5 +144,7 @@ class Budget(Schedule):
             longest = math.ceil(max(due.seconds for due in same) / 60)
             if self.minutes and longest >= self.minutes:
                 notes.append(f"one needs --minutes {longest + 1} or more")
+            elif part in self.overruns:
+                notes.append("this run was too short for its first result")
             lines.append(", ".join([f"    {part}: {len(same)} in about {minutes} min", *notes]))
         return lines

@@ -8,7 +8,7 @@ import threading
 import time
 
 from npm import CACHE
-from results import FLAKY, OK, Result
+from results import FAILED, FLAKY, OK, Result
 
 PATH = CACHE / "results.sqlite"
 
@@ -36,12 +36,19 @@ def commit_of(revision: str) -> str:
 
 
 @functools.cache
+def head() -> str:
+    return commit_of("HEAD")
+
+
+@functools.cache
 def includes(revision: str, commit: str) -> bool:
     return revision == commit or git("merge-base", revision, commit) == commit
 
 
 def has_passed_since(entry: Entry, commit: str) -> bool:
-    return entry.status in (OK, FLAKY) and includes(entry.revision, commit)
+    """A pass on another branch, or on a later commit than HEAD, does not count."""
+    return (entry.status in (OK, FLAKY) and includes(entry.revision, commit)
+            and includes(head(), entry.revision))
 
 
 def key_of(part: str, test: str) -> str:
@@ -54,7 +61,7 @@ class History:
 
     def __init__(self) -> None:
         PATH.parent.mkdir(parents=True, exist_ok=True)
-        self.revision, self.lock = commit_of("HEAD"), threading.Lock()
+        self.revision, self.lock = head(), threading.Lock()
         self.db = sqlite3.connect(PATH, timeout=60, isolation_level=None, check_same_thread=False)
         self.db.execute("PRAGMA synchronous = OFF")  # a sync would delay those of the tests
         self.db.execute("CREATE TABLE IF NOT EXISTS results "
@@ -67,8 +74,15 @@ class History:
         return Entry(*row[1:]) if row else Entry()
 
     def record(self, result: Result) -> None:
-        times = result if result.status in (OK, FLAKY) else self.entry(result.part, result.test)
+        last = self.entry(result.part, result.test)
+        if (last.status == FAILED and last.revision != self.revision
+                and includes(last.revision, self.revision)):
+            return  # older code does not clear a failure
+        times = result if result.status in (OK, FLAKY) else last
+        self.write(result.part, result.test,
+                   Entry(result.status, self.revision, time.time(), times.seconds, times.cpu_s))
+
+    def write(self, part: str, test: str, entry: Entry) -> None:
         with self.lock:
             self.db.execute("REPLACE INTO results VALUES (?, ?, ?, ?, ?, ?)",
-                            [key_of(result.part, result.test), result.status, self.revision,
-                             time.time(), times.seconds, times.cpu_s])
+                            [key_of(part, test), *dataclasses.astuple(entry)])

@@ -13,7 +13,7 @@ import tempfile
 import threading
 from collections.abc import Callable, Iterable, Sequence
 
-from history import History, has_passed_since, includes
+from history import History, has_passed_since
 from results import FAILED, SKIPPED, Result, having
 from steps import OutOfTime, Steps
 
@@ -217,7 +217,7 @@ def lint_new_code(steps: Steps) -> None:
     releases = pathlib.Path("tests/releases/releases.txt").read_text()
     commit = re.findall(r"(?m)^\w+ (\w+)", releases)[-1]
     last = History().entry(steps.part, "tidy")
-    if has_passed_since(last, commit) and includes("HEAD", last.revision):
+    if has_passed_since(last, commit):
         commit = last.revision
     steps.suite(2400, ["bash", "tests/lint.sh", "--since", commit,
                        *(steps.tests or ["headers", "tidy"])], env=FEWER_PAGE_FAULTS)

@@ -64,7 +64,7 @@ class Schedule:
         return steps
 
     def record(self, result: Result) -> None:
-        if result.test:
+        if result.test and self.seed is None:
             self.history.record(result)
 
     @staticmethod
