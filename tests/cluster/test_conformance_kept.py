@@ -90,11 +90,12 @@ def kept_does_not_change_where_a_reader_of_another_log_continues(t: Test, connec
     equal(offsets(client.rows("next", 1)), [(b"x", 0)], "the first record")
 
     def next_seq() -> int:
-        client.call("poll", 100)
+        equal(client.rows("poll", 100), [], "the other records")
         return client.value("position")[1]
 
     wait(lambda: next_seq() > seq, 20, "a position after the other records")
-    c.cli("--log", "a", "truncate", str(seq)).ok()
+    c.cli("--log", "a", "truncate", "--upto", str(seq)).ok()
+    becomes(lambda: c.cli("log", "list", "a").ok().json[0]["records"], 0, 20, "the trim")
     c[1].kill()
     c.start().ready()
     appended(writer, put(b"x"))
