@@ -33,6 +33,7 @@ static void apply(struct server *s) {
     const struct options *o = &s->options;
     struct core_limits limits = server_limits(s);
     replica_set_limits(s->replica, &limits, o->reserve_bytes);
+    replica_set_copy_rate(s->replica, o->copy_rate);
     retention_publish(s);
     retention_warn(s);
     appends_set_limit(s);

@@ -114,6 +114,12 @@ static void close_store(void *ctx, struct store *store) {
     store_close(store);
 }
 
+static replog_status move_dir(void *ctx, const char *from, const char *to, replog_error *err) {
+    const struct disk *disk = ((const struct server *)ctx)->io.disk;
+    replog_status status = disk->rename(disk->ctx, from, to, err);
+    return status ? status : disk_sync_name(disk, to, err);
+}
+
 static replog_status mark_kept(void *ctx, const char *path, replog_error *err) {
     (void)ctx;
     return aside_mark_kept(path, err);
@@ -153,6 +159,7 @@ void server_use_system(struct server *s) {
                                 .log = &s->log,
                                 .open_store = open_store,
                                 .set_aside = set_aside,
+                                .move_dir = move_dir,
                                 .mark_kept = mark_kept,
                                 .drop_aside = drop_aside,
                                 .used_bytes = used_bytes,
@@ -229,6 +236,7 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                       .store_reserve_bytes =
                                           2 * o->store_write_buffer_bytes + RESERVE_MORE_BYTES,
                                       .fills_ahead = true,
+                                      .copy_rate = o->copy_rate,
                                       .scrub = o->scrub,
                                       .scrub_start_ms = o->scrub_start_ms,
                                       .tls = s->tls,

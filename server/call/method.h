@@ -5,7 +5,7 @@
 #include "rpc/rpc.h"
 #include "server/call/roles.h"
 
-enum { METHODS_MAX = 64 }; /* limit of the rows of the table */
+enum { METHODS_MAX = 80 }; /* limit of the rows of the table */
 
 enum method_flag {
     /* "stream" before the request, and before the reply, in the .proto file */

@@ -170,10 +170,12 @@ static const struct spec specs[] = {
      "size of the metadata of one call"},
     {"handshake_ms", KIND_DURATION, AT(handshake_ms), 0, 100, 600000, "DURATION", "120000",
      "time of a new connection for TLS, and HTTP/2's preface or a login"},
+    {"copy_rate", KIND_SIZE, AT(copy_rate), 0, 0, UINT64_MAX, "SIZE", "0",
+     "bytes a second that this member fetches to fill or repair its store; 0: no limit"},
     {"scrub", KIND_SWITCH, AT(scrub), 0, 0, 0, "on|off", "on",
      "check the log and the store for damage in the background"},
     {"scrub_start_ms", KIND_DURATION, AT(scrub_start_ms), 0, 0, 24 * HOUR_MS, "DURATION", "60000",
-     "time from the start to the first check; later ones follow every six hours"},
+     "time from the start to the first check; six hours lie between two checks"},
     {"log_level", KIND_LEVEL, AT(log_level), 0, 0, 0, "debug|info|warn|error", "info",
      "least severity of the messages on stderr"},
     {"log_format", KIND_FORMAT, AT(log_format), 0, 0, 0, "text|json", "text",
@@ -185,7 +187,7 @@ static const char *const live[] = {
     "retain_ms",     "absent_limit",      "stall_ms",           "tail_bytes",
     "pending_bytes", "reserve_bytes",     "max_connections",    "max_calls",
     "max_readers",   "max_message_bytes", "max_metadata_bytes", "log_level",
-    "retain_beyond", "leader_priority",   "local_bytes"};
+    "retain_beyond", "leader_priority",   "local_bytes",        "copy_rate"};
 /* Below these values, a number without a unit has probably another one in the user's mind. */
 static const struct {
     const char *name;
@@ -193,6 +195,7 @@ static const struct {
 } plausible[] = {{"retain_ms", PLAUSIBLE_RETAIN_MS},
                  {"retain_bytes", PLAUSIBLE_RETAIN_BYTES},
                  {"absent_limit", 64 * KIB},
+                 {"copy_rate", 64 * KIB},
                  {"scrub_start_ms", 100},
                  {"reserve_bytes", 64 * KIB},
                  {"checkpoint_ms", 1000},

@@ -57,7 +57,7 @@ struct options {
     uint64_t reserve_bytes; /* 0: options_parse computes the default */
     uint64_t store_write_buffer_bytes, store_block_cache_bytes;
     uint64_t max_connections, max_calls, max_readers, max_message_bytes, max_metadata_bytes;
-    uint64_t scrub_start_ms;
+    uint64_t scrub_start_ms, copy_rate;
     uint64_t threads; /* 0: according to the cores */
     /* Values that are valid, but probably not meant. The entries up to n_doubts are in use. */
     struct options_doubt {

@@ -19,6 +19,8 @@
 #define CAUSE_STORE_GAP ((replog_cause)110)
 /* One run is damaged, and the rest of the store still works: */
 #define CAUSE_RUN_DAMAGED ((replog_cause)111)
+/* Blocks of a log are missing or wrong. Like a damaged run, they can be fetched (runs/mend.h): */
+#define CAUSE_BLOCKS_LOST ((replog_cause)108)
 /* The store is whole, but no member can decode the batch in a block (kafka/batches/packed.h): */
 #define CAUSE_UNDECODABLE ((replog_cause)109)
 
@@ -36,6 +38,10 @@
 #define CAUSE_TXN_ENDED   ((replog_cause)116)
 #define CAUSE_TXN_REFUSED ((replog_cause)117)
 #define CAUSE_TXN_OPEN    ((replog_cause)118)
+
+static inline bool cause_is_hole(replog_cause cause) {
+    return cause == CAUSE_RUN_DAMAGED || cause == CAUSE_BLOCKS_LOST;
+}
 
 struct cause {
     replog_cause code;

@@ -64,6 +64,7 @@ static replog_status open_store(struct backup_source *s, replog_error *err) {
 static replog_status add_entries(struct backup_source *s, replog_error *err) {
     replog_status status = REPLOG_OK;
     size_t start = backup_begin_entries(&s->bytes);
+    uint64_t n_before = s->sum.n_entries;
     while (status == REPLOG_OK && s->bytes.size_bytes - start < BACKUP_STEP_BYTES) {
         struct store_op entry;
         status = continuity_scan_next(&s->continuity, s->sum.n_entries + 1, s->store, s->scan,
@@ -72,7 +73,11 @@ static replog_status add_entries(struct backup_source *s, replog_error *err) {
         if (s->bytes.failed) return error_no_memory(err, "a backup");
     }
     backup_end_entries(&s->bytes, start);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(s->replica, err);
+    if (s->sum.n_entries > n_before) s->waits_since_ms = 0;
+    if (status == REPLOG_DATA_LOSS && replica_awaits_repair(s->replica, err, &s->waits_since_ms)) {
+        if (s->sum.n_entries == n_before) s->bytes.size_bytes = start;
+        return REPLOG_OK;
+    }
     if (status != REPLOG_NOT_FOUND) return status;
     backup_put_store(&s->bytes, s->pos, s->sum);
     close_scan(s);

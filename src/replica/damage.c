@@ -4,10 +4,13 @@
 
 #include "base/error.h"
 #include "base/logger.h"
+#include "runs/salvage.h"
 #include "state/apply.h"
 #include "wal/offline/adopt.h"
 
 enum { PATH_BYTES = 4096 };
+#define LOG_DAMAGED "DAMAGED"
+#define SALVAGE     "SALVAGE" /* in a store whose runs the next one takes over */
 
 void damage_aside_path(char *out, size_t size_bytes, const char *path, unsigned n) {
     (void)snprintf(out, size_bytes, n > 1 ? "%s.damaged.%u" : "%s.damaged", path, n);
@@ -43,23 +46,6 @@ bool damage_is_repairable(const struct replica_io *io, const struct replica_opti
     return options->core.cluster.n_members > 1 || options->core.join.n_members > 0;
 }
 
-enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own,
-                                   uint64_t base_seq) {
-    if (view->is_seeding) return DAMAGE_REPLACE_NOW;
-    if (!view->leader_incarnation) return DAMAGE_KEEP;
-    uint64_t last = 0;
-    bool has_source = false;
-    for (unsigned i = 0; i < view->n_peers; i++) {
-        const struct replica_member *p = &view->peers[i];
-        if (!config_votes(&view->config.members[i]) || !p->online || p->applied_seq < base_seq)
-            continue;
-        if (p->wholeness == WHOLENESS_GAP) continue;
-        has_source |= p->incarnation != own;
-        if (!last || p->incarnation == view->leader_incarnation) last = p->incarnation;
-    }
-    return !has_source ? DAMAGE_KEEP : last == own ? DAMAGE_REPLACE_LAST : DAMAGE_REPLACE_NOW;
-}
-
 bool damage_leader_is_whole(const struct replica_view *view) {
     for (const struct replica_member *p = view->peers; p < view->peers + view->n_peers; p++)
         if (p->incarnation == view->leader_incarnation && p->online && !view->has_diverged)
@@ -69,17 +55,36 @@ bool damage_leader_is_whole(const struct replica_view *view) {
 
 /* ---- Setting aside */
 
+replog_status damage_put_mark(const struct replica_io *io, const char *dir, const char *name) {
+    return disk_replace(io->disk, dir, name, &(struct buffer){0}, &(bool){false}, NULL);
+}
+
+static const char *path_in(const char *dir, const char *name, struct wal_path *path) {
+    (void)snprintf(path->text, sizeof path->text, "%.4000s/%s", dir, name);
+    return path->text;
+}
+
+bool damage_has_mark(const struct replica_io *io, const char *dir, const char *name) {
+    struct wal_path path;
+    struct disk_file *file = NULL;
+    if (io->disk->open(io->disk->ctx, path_in(dir, name, &path), DISK_READ, &file, NULL))
+        return false;
+    io->disk->close(file);
+    return true;
+}
+
+static replog_status remove_mark(const struct replica_io *io, const char *dir, const char *name) {
+    struct wal_path path;
+    return io->disk->unlink(io->disk->ctx, path_in(dir, name, &path), NULL);
+}
+
 replog_status damage_mark_log(const struct replica_io *io, const char *path) {
-    return disk_replace(io->disk, path, "DAMAGED", &(struct buffer){0}, &(bool){false}, NULL);
+    return damage_put_mark(io, path, LOG_DAMAGED);
 }
 
 bool damage_take_mark(const struct replica_io *io, const char *path) {
-    char mark[PATH_BYTES + 16];
-    (void)snprintf(mark, sizeof mark, "%s/DAMAGED", path);
-    struct disk_file *file = NULL;
-    if (io->disk->open(io->disk->ctx, mark, DISK_READ, &file, NULL) != REPLOG_OK) return false;
-    io->disk->close(file);
-    return io->disk->unlink(io->disk->ctx, mark, NULL) == REPLOG_OK;
+    return damage_has_mark(io, path, LOG_DAMAGED) &&
+           remove_mark(io, path, LOG_DAMAGED) == REPLOG_OK;
 }
 
 static replog_status set_aside(const struct replica_io *io, const char *path, const char *cause,
@@ -90,7 +95,7 @@ static replog_status set_aside(const struct replica_io *io, const char *path, co
         log_event(io->log, LOG_ERROR,
                   is_store ? "damaged_store_set_aside" : "damaged_log_set_aside",
                   log_text("dir", path), log_text("error", cause),
-                  log_text("action", "everything is copied from the other members"));
+                  log_text("action", "what it lacks is copied from the other members"));
     return status;
 }
 
@@ -100,8 +105,54 @@ replog_status damage_set_log_aside(const struct replica_io *io, const char *path
 }
 
 replog_status damage_set_store_aside(const struct replica_io *io, const char *path,
-                                     const char *cause, replog_error *err) {
+                                     const char *cause, bool keeps_history, replog_error *err) {
+    if (keeps_history && io->move_dir)
+        (void)damage_put_mark(io, path, SALVAGE);
+    else
+        (void)remove_mark(io, path, SALVAGE);
     return set_aside(io, path, cause, true, err);
+}
+
+static replog_status salvage_from(const struct replica_io *io, const char *aside,
+                                  const struct runs_options *new_store, replog_error *err) {
+    struct store *old = NULL;
+    struct wal_path from, to;
+    uint64_t kept_bytes = 0;
+    (void)damage_put_mark(io, aside, STORE_DAMAGED);
+    replog_status status = io->open_store(io->ctx, aside, &old, err);
+    if (status != REPLOG_OK) return status;
+    status = runs_salvage(old, aside, new_store, &kept_bytes, err);
+    io->close_store(io->ctx, old);
+    if (status == REPLOG_OK)
+        status = io->move_dir(io->ctx, path_in(aside, RUNS_DIR, &from),
+                              path_in(new_store->dir, RUNS_DIR, &to), err);
+    if (status == REPLOG_OK)
+        log_event(io->log, LOG_INFO, "history_kept", log_u64("mib", kept_bytes >> 20));
+    return status;
+}
+
+replog_status damage_salvage(const struct replica_io *io, const struct runs_options *new_store,
+                             replog_error *err) {
+    for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
+        struct wal_path aside;
+        replog_error why;
+        damage_aside_path(aside.text, sizeof aside.text, new_store->dir, n);
+        if (!damage_has_mark(io, aside.text, SALVAGE)) continue;
+        /* Version 0.7 may have filled the new store meanwhile. */
+        struct store *index = new_store->index;
+        bool is_due = index->ops->applied(index) == 0 && runs_have_dir(io->disk, aside.text);
+        if (is_due && salvage_from(io, aside.text, new_store, &why) != REPLOG_OK) {
+            log_event(io->log, LOG_WARN, "history_not_kept", log_text("error", why.text));
+            /* The index may name files that have not moved. They would count as damaged runs. */
+            replog_status status =
+                index->ops->write(index, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
+            if (status == REPLOG_OK) status = index->ops->flush(index, &(uint64_t){0}, err);
+            if (status != REPLOG_OK) return status;
+        }
+        if (remove_mark(io, aside.text, SALVAGE) == REPLOG_OK)
+            (void)io->disk->sync_dir(io->disk->ctx, aside.text, NULL);
+    }
+    return REPLOG_OK;
 }
 
 replog_status damage_mark_replacement(const struct replica_io *io, struct wal *wal,

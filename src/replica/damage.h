@@ -2,8 +2,8 @@
  * damaged. That includes damage among the records that the store lacks at the start. Other damage
  * of the log is repaired in place (repair.h).
  *
- * A damaged store is set aside. It is built again from the log, or filled by the leader. With
- * named logs, one that can be opened is kept while no other member has a complete one.
+ * A damaged store is set aside. It is built again from the log, or filled by the others. The new
+ * store takes over the runs of the old one. store_damage.h has the rules for a store that opens.
  *
  * A damaged log may lack votes and records that the member has acknowledged, so the member must
  * not go on with a part of it. It sets the whole directory aside, and waits with an empty one,
@@ -15,6 +15,7 @@
 #define REPLICA_DAMAGE_H
 
 #include "replica/replica.h"
+#include "runs/runs.h"
 
 /* While a member is being replaced, its new directory may be damaged, too. */
 enum { DAMAGE_MAX_ASIDE = 3 };
@@ -26,20 +27,13 @@ void damage_aside_path(char *out, size_t size_bytes, const char *path, unsigned 
  * can be read, or else --cluster and --join. */
 bool damage_is_repairable(const struct replica_io *io, const struct replica_options *options);
 
-enum damage_turn {
-    DAMAGE_KEEP,         /* no other voter with a complete store is in contact */
-    DAMAGE_REPLACE_LAST, /* only if such a voter stays for some time */
-    DAMAGE_REPLACE_NOW
-};
-/* Returns when the member with the incarnation `own` may replace a damaged store that has records
- * of named logs. The other stores may be damaged, too, so one voter with a complete store goes
- * last: the leader, or else the first in the CONFIG. `base_seq` is that of the member's WAL. */
-enum damage_turn damage_store_turn(const struct replica_view *view, uint64_t own,
-                                   uint64_t base_seq);
 /* Returns true if another member leads, and has proven that its store has no gap (gap_check.h).
  * Only then may a store with a gap be replaced: gaps come from copies, so all may have one. */
 bool damage_leader_is_whole(const struct replica_view *view);
 
+/* Creates an empty file in a directory, or returns true if it exists. */
+replog_status damage_put_mark(const struct replica_io *io, const char *dir, const char *name);
+bool damage_has_mark(const struct replica_io *io, const char *dir, const char *name);
 /* Marks an open log that is beyond repair, so that the next start sets it aside. */
 replog_status damage_mark_log(const struct replica_io *io, const char *path);
 /* Returns true if the log has that mark, and removes it: the cause would be found again. */
@@ -47,9 +41,13 @@ bool damage_take_mark(const struct replica_io *io, const char *path);
 /* Sets the log in `path` aside. `cause` is for the log line. */
 replog_status damage_set_log_aside(const struct replica_io *io, const char *path, const char *cause,
                                    replog_error *err);
-/* Sets the store in `path` aside. */
+/* Sets the store in `path` aside. With keeps_history, damage_salvage brings its runs back. */
 replog_status damage_set_store_aside(const struct replica_io *io, const char *path,
-                                     const char *cause, replog_error *err);
+                                     const char *cause, bool keeps_history, replog_error *err);
+/* Moves such runs into the new store, before runs_open. If the old index cannot be read, the runs
+ * stay aside, which is no error. A crash only repeats the work. */
+replog_status damage_salvage(const struct replica_io *io, const struct runs_options *new_store,
+                             replog_error *err);
 /* Stores in the new and empty log which directory's place it takes: the one that was set aside from
  * `path` last. Does nothing if there is none, or if a person has to replace the member, because its
  * directory cannot be read. */

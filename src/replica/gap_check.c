@@ -3,14 +3,13 @@
 #include "base/clock.h"
 #include "base/logger.h"
 #include "replica/replica_impl.h"
-#include "runs/runs.h"
 
 enum {
     SLICE_BYTES = 8 << 20,
     SLICE_WAIT_MS = 10,
     ENTRY_COST_BYTES = 64,
     RETRY_MS = 10000,
-    REST_TIMES = 20, /* after a damaged run, the pause is this multiple of the time of the check */
+    HOLE_MS = 1000,
     PROOF_MS = 3600 * 1000, /* the limit for one that stays needed */
     FORGET_MS = 10000 /* a proof that nobody needs expires, because files may be damaged later */
 };
@@ -38,29 +37,27 @@ static replog_status read_slice(struct gap_check *c, struct store *store, replog
 static void advance(struct gap_check *c) {
     struct replica *r = c->replica;
     replog_error err;
-    if (!c->scan) c->began_ms = clock_mono_ms();
     replog_status status = read_slice(c, r->store, &err);
     c->due_ms = clock_mono_ms() + SLICE_WAIT_MS;
     if (status == REPLOG_OK) return;
     c->gap = c->continuity.gap;
-    c->is_damaged_run = status == REPLOG_DATA_LOSS && replog_error_cause(&err) == CAUSE_RUN_DAMAGED;
+    bool is_lost = status == REPLOG_DATA_LOSS;
     if (status == REPLOG_NOT_FOUND) {
         c->found = WHOLENESS_PROVEN;
         c->proven_ms = clock_mono_ms();
         atomic_store(&r->has_gap, false);
         log_event(r->io->log, LOG_INFO, "store_has_no_gap",
                   log_u64("entries", c->continuity.n_entries));
-    } else if (c->is_damaged_run) {
-        c->found = WHOLENESS_GAP;
-        c->due_ms += RETRY_MS + REST_TIMES * (c->due_ms - c->began_ms);
-    } else if (status == REPLOG_DATA_LOSS && replog_error_cause(&err) == CAUSE_STORE_GAP) {
+    } else if (is_lost && cause_is_hole(replog_error_cause(&err))) {
+        c->due_ms += HOLE_MS;
+    } else if (is_lost && replog_error_cause(&err) == CAUSE_STORE_GAP) {
         c->found = WHOLENESS_GAP;
     } else {
         c->due_ms += RETRY_MS;
         log_problem(r->io->log, LOG_WARN, "scrub_failed", log_text("error", err.text));
     }
     gap_check_cancel(c);
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &err);
+    if (is_lost) replica_report_store_damage(r, &err);
 }
 
 /* Returns true if this member could become the source for one that gives up its store. */
@@ -76,26 +73,26 @@ static bool is_needed(struct replica *r) {
 
 static bool is_outdated(const struct gap_check *c, uint64_t now_ms) {
     const struct replica *r = c->replica;
-    if (c->found == WHOLENESS_GAP && c->is_damaged_run) return now_ms >= c->due_ms;
     if (c->found == WHOLENESS_GAP) return continuity_gap_is_gone(&c->gap, r->store);
-    return atomic_load(&r->has_gap) || now_ms >= c->needed_ms + FORGET_MS ||
-           now_ms >= c->proven_ms + PROOF_MS;
+    return atomic_load(&r->has_gap) || holes_exist(&r->holes) ||
+           now_ms >= c->needed_ms + FORGET_MS || now_ms >= c->proven_ms + PROOF_MS;
 }
 
-uint64_t gap_check_step(struct gap_check *c) {
+uint64_t gap_check_step(struct gap_check *c, bool wants_proof) {
     struct replica *r = c->replica;
     uint64_t now_ms = clock_mono_ms();
     bool can_read = replica_store(r) && !atomic_load(&r->has_damaged_store);
     bool has_cause = is_needed(r);
     if (has_cause) c->needed_ms = now_ms;
-    if (!can_read) gap_check_cancel(c);
+    if (!can_read || holes_exist(&r->holes)) gap_check_cancel(c);
     if (!can_read || is_outdated(c, now_ms)) c->found = WHOLENESS_UNKNOWN;
     has_cause |= c->scan || atomic_load(&r->has_gap);
-    if (can_read && has_cause && c->found == WHOLENESS_UNKNOWN && now_ms >= c->due_ms) advance(c);
-    enum wholeness now = atomic_load(&r->has_gap) ? WHOLENESS_GAP : c->found;
+    if (can_read && !holes_exist(&r->holes) && has_cause && c->found == WHOLENESS_UNKNOWN &&
+        now_ms >= c->due_ms)
+        advance(c);
+    enum wholeness now = wants_proof || atomic_load(&r->has_gap) ? WHOLENESS_GAP : c->found;
     if (now != c->reported)
         inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_WHOLENESS, .wholeness = now});
     c->reported = now;
-    if (c->found == WHOLENESS_GAP) replica_review_gap(r, c->is_damaged_run);
     return c->scan ? SLICE_WAIT_MS : WORKER_SLEEPS;
 }

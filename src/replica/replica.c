@@ -24,9 +24,6 @@
 #include "replica/workers/seed_shelf.h"
 
 enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, PATH_BYTES = 4096 };
-/* A member with DAMAGE_REPLACE_LAST keeps its store for this time, in which it notices others that
- * have set theirs aside at the same moment. */
-enum { LAST_STORE_WAIT_MS = 3000 };
 
 /* ---- Publishing */
 
@@ -96,30 +93,13 @@ static void sweep(void *user) {
     seed_shelf_sweep(r->seeds, false);
 }
 
-static void fail(void *user, const char *text) {
-    struct replica *r = user;
+void replica_fail(void *replica, const char *text) {
+    struct replica *r = replica;
     if (r->loop) run_loop_kill(r->loop);
     if (r->wal && wal_is_beyond_repair(r->wal) &&
         damage_mark_log(r->io, wal_dir(r->wal)) == REPLOG_OK)
         atomic_store(&r->must_restart, true);
     r->owner.fatal(r->owner.user, text);
-}
-
-/* Returns true if a new store can be built from the log, or filled by another member. */
-static bool can_fill(const struct replica *r) {
-    return wal_base(r->wal).seq == 0 || atomic_load(&r->can_repair);
-}
-
-/* Sets the store aside, once, and starts again with an empty one. */
-static void replace_store(struct replica *r, const char *text) {
-    char path[PATH_BYTES];
-    (void)snprintf(path, sizeof path, "%s/store", r->options.dir);
-    store_space_before_open(&r->store_space); /* the next store needs the reserve */
-    mutex_lock(&r->damage_lock); /* the new process must not begin before the store is renamed */
-    if (!atomic_load(&r->must_restart))
-        atomic_store(&r->must_restart, !damage_set_store_aside(r->io, path, text, NULL));
-    mutex_unlock(&r->damage_lock);
-    fail(r, text);
 }
 
 void replica_discard_store(struct replica *r) {
@@ -129,87 +109,13 @@ void replica_discard_store(struct replica *r) {
         atomic_store(&r->must_restart, !r->io->discard(r->io->ctx, r->store_space.dir.text, &err));
     mutex_unlock(&r->damage_lock);
     if (atomic_load(&r->must_restart))
-        fail(r, "the disk is full, and a new copy of the cluster's data fits");
+        replica_fail(r, "the disk is full, and a new copy of the cluster's data fits");
     else
         log_problem(r->io->log, LOG_WARN, "store_frees_no_space", log_text("error", err.text));
 }
 
-/* Returns true if a damaged store that is open may be replaced now. */
-static bool may_replace_store(struct replica *r) {
-    struct replica_view v;
-    uint64_t base_seq = wal_base(r->wal).seq;
-    if (base_seq == 0 || wal_level(r->wal) < LEVEL_LOGS) return can_fill(r);
-    replica_view(r, &v);
-    if (atomic_load(&r->has_gap)) return damage_leader_is_whole(&v);
-    enum damage_turn turn = damage_store_turn(&v, wal_identity(r->wal).incarnation, base_seq);
-    if (turn != DAMAGE_REPLACE_LAST) {
-        atomic_store(&r->store_source_ms, 0);
-        return turn == DAMAGE_REPLACE_NOW;
-    }
-    uint64_t since_ms = 0, now_ms = clock_mono_ms() | 1;
-    return !atomic_compare_exchange_strong(&r->store_source_ms, &since_ms, now_ms) &&
-           now_ms >= since_ms + LAST_STORE_WAIT_MS;
-}
-
-static void report_gap(struct replica *r, const char *text) {
-    if (atomic_exchange(&r->has_gap, true)) return;
-    log_event(r->io->log, LOG_ERROR, "store_has_gap", log_text("error", text),
-              log_text("action", "it is replaced if another voter has a whole store; otherwise see "
-                                 "'A log has a gap' in recovery.md"));
-}
-
-static void log_store_damage(struct replica *r, const char *text) {
-    log_event(r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
-              log_text("action", can_fill(r)
-                                     ? "it is kept until another member has a complete store"
-                                     : "no other member has these records: restore a backup"));
-}
-
-static void give_up_store(struct replica *r, const char *text) {
-    if (may_replace_store(r)) {
-        replace_store(r, text);
-        return;
-    }
-    if (!atomic_exchange(&r->has_damaged_store, true)) log_store_damage(r, text);
-}
-
-/* A damaged run counts as a gap, because the other runs may be the last copies. */
-void replica_report_store_damage(struct replica *r, const replog_error *err) {
-    replog_cause cause = replog_error_cause(err);
-    if (cause == CAUSE_UNDECODABLE) return; /* every copy of the store has that batch */
-    if (cause == CAUSE_STORE_GAP)
-        report_gap(r, err->text);
-    else if (cause != CAUSE_RUN_DAMAGED || wal_base(r->wal).seq == 0 || !replica_store(r))
-        give_up_store(r, err->text);
-    else if (!atomic_exchange(&r->has_gap, true))
-        log_store_damage(r, err->text);
-}
-
 bool replica_report_invalid_batch(struct replica *r, uint64_t log_id, uint64_t seq) {
     return store_worker_note_invalid(r->applying, log_id, seq);
-}
-
-void replica_review_gap(struct replica *r, bool is_damaged_run) {
-    replog_error err;
-    struct replica_view v;
-    replica_view(r, &v);
-    if (!damage_leader_is_whole(&v) || atomic_load(&r->draining)) return;
-    if (is_damaged_run) {
-        replace_store(r, "a run of the store is damaged, and the store of the leader is whole");
-        return;
-    }
-    /* It is kept if there is room, because the leader's proof does not cover keys and consumers. */
-    if (!r->io->mark_kept ||
-        r->io->mark_kept(r->io->ctx, r->store_space.dir.text, &err) == REPLOG_OK)
-        replace_store(r, "the store has a gap, and that of the leader has none");
-    else
-        log_problem(r->io->log, LOG_WARN, "gap_not_repaired", log_text("error", err.text));
-}
-
-void replica_review_store_damage(struct replica *r) {
-    if (atomic_load(&r->has_damaged_store) && wal_level(r->wal) >= LEVEL_LOGS &&
-        may_replace_store(r))
-        replace_store(r, "damage was found in the store earlier");
 }
 
 static void report_store_damage(void *user, const replog_error *err) {
@@ -220,19 +126,15 @@ static void report_log_damage(void *user, const replog_error *err) {
     replica_report_damage(user, err->text);
 }
 
-/* The store worker cannot go on. */
-static void store_damaged(void *user, const char *text) {
-    struct replica *r = user;
-    if (can_fill(r))
-        give_up_store(r, text);
-    else
-        fail(r, text);
-}
-
 static void reopen_store(void *user, const char *text) {
     struct replica *r = user;
     atomic_store(&r->must_restart, true);
-    fail(r, text);
+    replica_fail(r, text);
+}
+
+static void suspect(void *user, uint64_t log_id, uint64_t seq, uint64_t lost_file) {
+    struct replica *r = user;
+    if (holes_add(&r->holes, log_id, seq, lost_file) && r->scrub) scrub_worker_wake(r->scrub);
 }
 
 void replica_help(void *replica) {
@@ -249,7 +151,8 @@ static replog_status give_up_log(struct replica *r, const char *cause, replog_er
     wal_close(r->wal);
     r->wal = NULL;
     (void)snprintf(path, sizeof path, "%s/store", r->options.dir);
-    replog_status status = damage_set_store_aside(r->io, path, "it belongs to a damaged log", err);
+    replog_status status =
+        damage_set_store_aside(r->io, path, "it belongs to a damaged log", true, err);
     (void)snprintf(path, sizeof path, "%s/wal", r->options.dir);
     return status ? status : damage_set_log_aside(r->io, path, cause, err);
 }
@@ -320,7 +223,10 @@ replog_status replica_open(const struct replica_options *options, const struct r
     mutex_init(&r->view_lock);
     compressed_logs_init(&r->compressed);
     mutex_init(&r->damage_lock);
-    r->inbox = (struct inbox){.io = io, .help = replica_help, .fail = fail, .user = r};
+    holes_init(&r->holes);
+    mutex_init(&r->trials.lock);
+    r->pace.bytes_per_s = options->copy_rate;
+    r->inbox = (struct inbox){.io = io, .help = replica_help, .fail = replica_fail, .user = r};
     queue_init(&r->inbox.events, options->inbox_bytes ? options->inbox_bytes : INBOX_BYTES);
     store_space_init(&r->store_space, io, options->dir, options->store_reserve_bytes,
                      options->reserve_bytes, options->store_recovery_ms);
@@ -342,7 +248,11 @@ static replog_status try_store(struct replica *r, const char *path, replog_error
                                       .log = r->io->log,
                                       .buffer_bytes = r->options.run_buffer_bytes,
                                       .wake = run_workers_wake,
-                                      .user = &r->run_workers};
+                                      .user = &r->run_workers,
+                                      .suspect = suspect,
+                                      .suspect_user = r};
+    if (status == REPLOG_OK) status = damage_salvage(r->io, &runs, err);
+    r->has_damaged_store = status == REPLOG_OK && damage_has_mark(r->io, path, STORE_DAMAGED);
     if (status == REPLOG_OK) status = runs_open(&runs, &r->store, err);
     if (status == REPLOG_OK) store_space_worked(&r->store_space);
     if (status == REPLOG_OK)
@@ -366,9 +276,10 @@ static replog_status open_store(struct replica *r, replog_error *err) {
     replog_error why;
     replog_status status = try_store(r, path, &why);
     bool is_ahead = r->store && r->store->ops->applied(r->store) > wal_tail(r->wal).seq;
-    if (status == REPLOG_DATA_LOSS && !is_ahead && !wal_damaged_seq(r->wal) && can_fill(r)) {
+    if (status == REPLOG_DATA_LOSS && !is_ahead && !wal_damaged_seq(r->wal) &&
+        store_damage_can_fill(r)) {
         close_store(r);
-        status = damage_set_store_aside(r->io, path, why.text, err);
+        status = damage_set_store_aside(r->io, path, why.text, wal_base(r->wal).seq > 0, err);
         if (status == REPLOG_OK) status = try_store(r, path, err);
     } else if (status != REPLOG_OK) {
         *err = why;
@@ -463,22 +374,31 @@ static bool make_workers(struct replica *r) {
                                                                 .inbox = &r->inbox,
                                                                 .stats = &r->stats,
                                                                 .fill = r->fill});
-    r->seed = seed_target_new(r->wal, r->store, wake_store_worker, r);
+    r->seed = seed_target_new(&(struct seed_target_options){.wal = r->wal,
+                                                            .store = r->store,
+                                                            .log = r->io->log,
+                                                            .stats = &r->stats,
+                                                            .pace = &r->pace,
+                                                            .round_bytes = o->round_bytes,
+                                                            .list_sources = replica_sources,
+                                                            .wake = wake_store_worker,
+                                                            .user = r});
     r->snapshots = snapshots_new(r->store);
     r->seeds = seed_shelf_new(r->store);
     if (!r->seed || !r->snapshots || !r->seeds) return false;
     apply_on_checkpoint(r->applier, take_snapshot, r);
     apply_on_log(r->applier, r->owner.log_changed, r->owner.user);
-    r->applying = store_worker_new(&(struct store_worker_options){.applier = r->applier,
-                                                                  .store = r->store,
-                                                                  .seed = r->seed,
-                                                                  .space = &r->store_space,
-                                                                  .inbox = &r->inbox,
-                                                                  .stats = &r->stats,
-                                                                  .slice_bytes = o->apply_bytes,
-                                                                  .can_repair = &r->can_repair,
-                                                                  .store_damaged = store_damaged,
-                                                                  .reopen = reopen_store});
+    r->applying =
+        store_worker_new(&(struct store_worker_options){.applier = r->applier,
+                                                        .store = r->store,
+                                                        .seed = r->seed,
+                                                        .space = &r->store_space,
+                                                        .inbox = &r->inbox,
+                                                        .stats = &r->stats,
+                                                        .slice_bytes = o->apply_bytes,
+                                                        .can_repair = &r->can_repair,
+                                                        .store_damaged = store_damage_stops_writes,
+                                                        .reopen = reopen_store});
     for (int kind = 0; kind < READ_KINDS; kind++) {
         r->readers[kind] =
             read_workers_new(r->io, (enum read_kind)kind, kind == READ_BULK ? sweep : NULL, r);
@@ -684,6 +604,8 @@ void replica_free(struct replica *r) {
     mutex_destroy(&r->view_lock);
     compressed_logs_free(&r->compressed);
     mutex_destroy(&r->damage_lock);
+    holes_free(&r->holes);
+    mutex_destroy(&r->trials.lock);
     free(r);
 }
 
@@ -725,6 +647,10 @@ void replica_set_limits(struct replica *r, const struct core_limits *limits,
     store_space_set_low(&r->store_space, reserve_bytes);
     if (r->fill) fill_worker_set_reserve(r->fill, reserve_bytes);
     inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_LIMITS, .limits = *limits});
+}
+
+void replica_set_copy_rate(struct replica *r, uint64_t copy_rate) {
+    r->pace.bytes_per_s = copy_rate;
 }
 
 void replica_move_hold(struct replica *r, uint64_t id, uint64_t seq) {

@@ -10,10 +10,12 @@
 #define REPLICA_REPLICA_H
 
 #include "replica/fitness.h"
+#include "replica/holes.h"
 #include "replica/streams.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/io.h"
 #include "replica/workers/read_workers.h"
+#include "replica/workers/sources.h"
 #include "replica/workers/stats.h"
 #include "replog/wal.h"
 #include "rpc/rpc.h"
@@ -43,6 +45,8 @@ struct replica_options {
     bool fills_ahead;        /* a separate worker fills spare segments, not the writer */
     bool scrub;              /* a worker reads the log periodically to find damage */
     uint64_t scrub_start_ms; /* delay of the first of these checks after the start */
+    uint64_t copy_rate;      /* bytes a second that it fetches for its store; 0: no limit */
+    uint64_t round_bytes;    /* a copy begins with Peer.History if it lacks more; 0 means 64 MiB */
     struct rpc_tls *tls;     /* for connections to other members; borrowed; NULL: no TLS */
     bool tls_is_optional;    /* connects without TLS to members that do not use it */
 };
@@ -132,6 +136,7 @@ void replica_transfer(struct replica *r, uint64_t to);
  * reserve_bytes. */
 void replica_set_limits(struct replica *r, const struct core_limits *limits,
                         uint64_t reserve_bytes);
+void replica_set_copy_rate(struct replica *r, uint64_t copy_rate);
 
 /* Moves a hold (CORE_EV_HOLD): its reader needs the log from `seq` on. */
 void replica_move_hold(struct replica *r, uint64_t id, uint64_t seq);
@@ -156,7 +161,7 @@ bool replica_is_draining(const struct replica *r);
 struct store_lags replica_store_lags(const struct replica *r);
 /* Returns core_quorum_bytes, with the same restriction. */
 uint64_t replica_quorum_bytes(const struct replica *r);
-/* Returns true if damage was found in the log. */
+/* Returns true if damage was found in the log or the store, and is not repaired yet. */
 bool replica_is_damaged(const struct replica *r);
 /* Returns true after a fatal error that a new start solves: the cluster has dropped records that
  * this member lacks, and its log begins again, its damaged store was set aside, or its store does
@@ -164,17 +169,18 @@ bool replica_is_damaged(const struct replica *r);
 bool replica_must_reopen(const struct replica *r);
 /* Reports damage that a reader of the log found. */
 void replica_report_damage(struct replica *r, const char *text);
-/* Reports damage that a reader of the store found. Ends the replica: the store is set aside, and
- * the process has to start again (replica_must_reopen). If no other member could fill a new store,
- * or if the cause is CAUSE_STORE_GAP or CAUSE_RUN_DAMAGED, only marks the replica as damaged. */
+/* Reports damage that a reader of the store found, and starts its repair (store_damage.h). May end
+ * the replica, and the process then has to start again (replica_must_reopen). */
 void replica_report_store_damage(struct replica *r, const replog_error *err);
+/* Does the same for a scan of everything. Returns true if the scan should try the same entry again
+ * shortly. Set *since_ms to 0 whenever the scan has advanced. Without `err`, returns true for a
+ * short time while holes are being repaired. */
+bool replica_awaits_repair(struct replica *r, const replog_error *err, uint64_t *since_ms);
+/* Returns the holes in the history. */
+struct holes *replica_holes(struct replica *r);
 /* Reports the block at `seq` of a named log, whose batch is invalid (workers/invalid_batches.h).
  * Returns false if too many reports wait. */
 bool replica_report_invalid_batch(struct replica *r, uint64_t log_id, uint64_t seq);
-/* Sets a damaged store aside if another member can fill a new one by now. Not within a turn. */
-void replica_review_store_damage(struct replica *r);
-/* Does the same for a store with a confirmed gap (gap_check.h). */
-void replica_review_gap(struct replica *r, bool is_damaged_run);
 /* Ends the replica, which starts again with an empty store (room_maker.h). Not within a turn. */
 void replica_discard_store(struct replica *r);
 /* Writes the address at which clients reach a member: the one that it advertises, or else the one
@@ -196,8 +202,8 @@ size_t replica_inbox_bytes(struct replica *r);       /* size of the events that 
 size_t replica_write_queue_bytes(struct replica *r); /* size of the blocks that wait for the
                                                         writer */
 uint64_t replica_store_memory_bytes(const struct replica *r);
-/* Returns the bytes that were received of the store with which this member is being filled. Sets
- * *total_bytes to the estimated final value; 0: unknown. */
+/* Returns the bytes that this member has of the store with which it is being filled, including the
+ * history that it has kept. Sets *total_bytes to the estimated final value; 0: unknown. */
 uint64_t replica_seeded_bytes(struct replica *r, uint64_t *total_bytes);
 /* Sets the expiry that this member reports, in seconds since 1970. The owner supplies it, because
  * rpc_tls_expiry may wait for a disk. */
@@ -249,7 +255,9 @@ struct logger *replica_logger(const struct replica *r);
 /* Returns the channel for calls to the member with that directory. Returns NULL for this member and
  * for unknown ones. */
 struct rpc_channel *replica_channel(struct replica *r, uint64_t incarnation);
-/* Does the same for calls that this member forwards for clients. */
+/* Lists the members that this one can fetch from. `replica` is a struct replica *. */
+void replica_sources(void *replica, struct sources *out);
+/* Does the same as replica_channel for calls that this member forwards for clients. */
 struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation,
                                             enum forward_kind kind);
 /* Lists the directories that wait to be taken into the cluster, and returns their number. */

@@ -5,6 +5,7 @@
 
 #include "replica/replica.h"
 #include "replica/run_loop.h"
+#include "replica/store_damage.h"
 #include "replica/workers/store_space.h"
 #include "replica/workers/run_workers.h"
 #include "replica/compressed_logs.h"
@@ -64,10 +65,15 @@ struct replica {
     struct mutex damage_lock;         /* held while the store is set aside */
     atomic_bool must_restart;         /* the store was set aside, or has to be opened again */
     atomic_bool can_repair;           /* other members may have copies of damaged data */
-    atomic_bool has_damaged_store;    /* it was kept, because nobody could fill it again */
-    atomic_bool has_gap;              /* the store lacks blocks or has a damaged run */
-    _Atomic uint64_t store_source_ms; /* since when its turn is DAMAGE_REPLACE_LAST, or 0 */
+    atomic_bool has_damaged_store;    /* a table is damaged, and the store is still in use */
+    atomic_bool has_gap;              /* its state lacks entries (gap_check.h) */
+    struct holes holes;
+    struct trial_gate trials;
+    struct pace pace; /* of all that is fetched for the store */
     struct replica_stats stats;
 };
+
+/* Ends the replica after a fatal error. `replica` is a struct replica *. */
+void replica_fail(void *replica, const char *text);
 
 #endif

@@ -49,7 +49,11 @@ struct store_lags replica_store_lags(const struct replica *r) {
 
 bool replica_is_damaged(const struct replica *r) {
     return atomic_load(&r->damaged) || atomic_load(&r->has_damaged_store) ||
-           atomic_load(&r->has_gap);
+           atomic_load(&r->has_gap) || holes_exist(&r->holes);
+}
+
+struct holes *replica_holes(struct replica *r) {
+    return &r->holes;
 }
 
 void replica_report_damage(struct replica *r, const char *text) {
@@ -258,6 +262,27 @@ struct snapshots *replica_snapshots(struct replica *r) {
 
 struct rpc_channel *replica_channel(struct replica *r, uint64_t incarnation) {
     return streams_channel(r->streams, incarnation);
+}
+
+void replica_sources(void *replica, struct sources *out) {
+    struct replica *r = replica;
+    struct replica_view v;
+    replica_view(r, &v);
+    uint64_t own = wal_identity(r->wal).incarnation;
+    *out = (struct sources){.cluster_id = v.cluster_id, .leads = v.role == RAFT_LEADER};
+    for (int takes_leader = 0; takes_leader < 2; takes_leader++)
+        for (const struct config_member *m = v.config.members;
+             m < v.config.members + v.config.n_members; m++) {
+            if ((m->incarnation == v.leader_incarnation) != takes_leader) continue;
+            out->n_voters += config_votes(m);
+            if (m->incarnation == own) continue;
+            struct rpc_channel *channel = replica_channel(r, m->incarnation);
+            if (channel && !v.has_diverged && streams_hears(r->streams, m->incarnation))
+                out->items[out->n++] = (struct source){channel, config_votes(m)};
+            else
+                out->n_absent++;
+        }
+    if (!out->leads) out->leader = replica_channel(r, v.leader_incarnation);
 }
 
 struct rpc_channel *replica_forward_channel(struct replica *r, uint64_t incarnation,

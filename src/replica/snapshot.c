@@ -104,6 +104,21 @@ struct snapshot *snapshots_find(struct snapshots *s, uint64_t seq) {
     return found;
 }
 
+struct store_scan *snapshots_claim(struct snapshots *s, uint64_t seq) {
+    struct snapshot *found = snapshots_find(s, seq);
+    if (!found) return NULL;
+    mutex_lock(&found->lock);
+    struct store_scan *scan = found->end.status || found->sum.n_entries ? NULL : found->scan;
+    if (scan) {
+        found->scan = NULL;
+        (void)error_set(&found->end, REPLOG_UNAVAILABLE,
+                        "a repair has taken the snapshot: try again");
+    }
+    mutex_unlock(&found->lock);
+    snapshot_unref(found);
+    return scan;
+}
+
 replog_status snapshot_hash_some(struct snapshot *s, struct buffer *entries, replog_error *err) {
     buffer_clear(entries);
     mutex_lock(&s->lock);
@@ -116,6 +131,8 @@ replog_status snapshot_hash_some(struct snapshot *s, struct buffer *entries, rep
     }
     s->end.status = status;
     if (status != REPLOG_OK) *err = s->end;
+    if (status == REPLOG_DATA_LOSS && replog_error_cause(err) == CAUSE_RUN_DAMAGED)
+        s->end.status = REPLOG_OK;
     mutex_unlock(&s->lock);
     return entries->failed ? error_no_memory(err, "the store's entries") : status;
 }

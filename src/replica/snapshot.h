@@ -1,5 +1,5 @@
 /* snapshot.h: keeps a snapshot of the store for some seconds after each CHECKPOINT, in case that
- * somebody asks for its hash. */
+ * somebody asks for its hash or its entries. */
 #ifndef REPLICA_SNAPSHOT_H
 #define REPLICA_SNAPSHOT_H
 
@@ -20,8 +20,12 @@ void snapshots_free(struct snapshots *s);
 
 /* Returns the snapshot as of `seq`, with a reference, or NULL. */
 struct snapshot *snapshots_find(struct snapshots *s, uint64_t seq);
+/* Takes the scan of the snapshot as of `seq`, which the caller then closes. Returns NULL if there is
+ * none, or if its hash was requested. */
+struct store_scan *snapshots_claim(struct snapshots *s, uint64_t seq);
 void snapshot_unref(struct snapshot *snapshot); /* NULL is ignored */
-/* Hashes the next entries, with `entries` as scratch space. Returns NOT_FOUND after the last. */
+/* Hashes the next entries, with `entries` as scratch space. Returns NOT_FOUND after the last.
+ * After CAUSE_RUN_DAMAGED, the next call tries that run again. */
 replog_status snapshot_hash_some(struct snapshot *s, struct buffer *entries, replog_error *err);
 /* Returns the hash of all entries, after that NOT_FOUND. */
 uint64_t snapshot_sum(const struct snapshot *s);

@@ -105,7 +105,7 @@ static replog_status split(struct step *s, struct floor_work *work, struct run_p
     struct run_item item = {0};
     f->split_ms = s->now_ms + SPLIT_AFTER_MS;
     replog_status status = run_read(&s->runs->dir, run, &s->memory, err);
-    if (status != REPLOG_OK) return status;
+    if (status != REPLOG_OK) return runs_checked(s->runs, last, run, status);
     struct run later = {.data_seq = run->data_seq, .bytes = run->bytes};
     for (struct slice rest = run->bytes; run_item_take(&rest, &item) && item.key_seq < f->goal.seq;)
         later.bytes = rest;

@@ -51,6 +51,12 @@ static replog_status sync_names(const struct run_dir *dir, replog_error *err) {
 
 /* ---- The directory */
 
+struct run_dir run_dir_of(const struct disk *disk, const char *store_dir) {
+    struct run_dir dir = {.disk = disk};
+    (void)snprintf(dir.path, sizeof dir.path, "%s/" RUNS_DIR, store_dir);
+    return dir;
+}
+
 static replog_status make_dir(const struct run_dir *dir, replog_error *err) {
     replog_status status = dir->disk->make_dir(dir->disk->ctx, dir->path, err);
     return status ? status : disk_sync_name(dir->disk, dir->path, err);
@@ -73,7 +79,7 @@ static void note_number(const char *name, void *numbers) {
     if (strcmp(suffix, ".run") == 0) buffer_u64(numbers, number);
 }
 
-static replog_status list(const struct run_dir *dir, struct buffer *numbers, replog_error *err) {
+replog_status run_dir_list(const struct run_dir *dir, struct buffer *numbers, replog_error *err) {
     replog_status status = dir->disk->list(dir->disk->ctx, dir->path, note_number, numbers, err);
     if (numbers->failed) return error_no_memory(err, "the files of %s", dir->path);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
@@ -82,7 +88,7 @@ static replog_status list(const struct run_dir *dir, struct buffer *numbers, rep
 replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file,
                                    replog_error *err) {
     struct buffer numbers = {0};
-    replog_status status = list(dir, &numbers, err);
+    replog_status status = run_dir_list(dir, &numbers, err);
     for (size_t at = 0; status == REPLOG_OK && at < numbers.size_bytes; at += 8)
         if (get_u64(numbers.data + at) > last_file)
             status = delete_file(dir, get_u64(numbers.data + at), err);
@@ -92,7 +98,7 @@ replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file
 
 void run_dir_uncache(const struct run_dir *dir) {
     struct buffer numbers = {0};
-    if (dir->disk->uncache) (void)list(dir, &numbers, NULL);
+    if (dir->disk->uncache) (void)run_dir_list(dir, &numbers, NULL);
     for (size_t at = 0; at < numbers.size_bytes; at += 8) {
         struct disk_file *file = NULL;
         if (open_file(dir, get_u64(numbers.data + at), DISK_READ, &file, NULL)) continue;
@@ -197,6 +203,44 @@ void run_writer_close(struct run_writer *w, bool keeps_file) {
     free(w->chunk);
 }
 
+/* Whole pages bypass the cache, so the system need not read a bad sector first. */
+static replog_status overwrite(const struct run_dir *dir, const struct run *run,
+                               const struct iovec *pages, replog_error *err) {
+    struct disk_file *file = NULL;
+    replog_status status = open_file(dir, run->file, DISK_WRITE, &file, err);
+    if (status == REPLOG_NOT_FOUND) {
+        status = make_dir(dir, err);
+        if (status == REPLOG_OK) status = open_file(dir, run->file, DISK_CREATE, &file, err);
+        if (status == REPLOG_OK) status = sync_names(dir, err);
+    }
+    if (status == REPLOG_OK) status = dir->disk->write_direct(file, pages, 1, run->offset, err);
+    if (status == REPLOG_OK) status = dir->disk->sync(file, err);
+    if (file) dir->disk->close(file);
+    return status;
+}
+
+replog_status run_rewrite(const struct run_dir *dir, const struct run *run, struct slice raw,
+                          replog_error *err) {
+    struct buffer packed = {0};
+    struct slice stored = run->stored_bytes < run->raw_bytes ? pack(&packed, raw) : raw;
+    size_t bytes = run_padded(stored.size_bytes);
+    uint8_t *pages = aligned_alloc(RUN_PAGE_BYTES, bytes);
+    replog_status status = REPLOG_OK;
+    if (!pages || packed.failed) {
+        status = error_no_memory(err, "a run");
+    } else if (stored.size_bytes != run->stored_bytes ||
+               hash64(stored.data, stored.size_bytes) != run->hash) {
+        status = error_set(err, REPLOG_ABORTED, "the blocks have another hash than the run");
+    } else {
+        memcpy(pages, stored.data, stored.size_bytes);
+        memset(pages + stored.size_bytes, 0, bytes - stored.size_bytes);
+        status = overwrite(dir, run, &(struct iovec){pages, bytes}, err);
+    }
+    free(pages);
+    buffer_free(&packed);
+    return status;
+}
+
 /* ---- Reading */
 
 static replog_status damaged(const struct run_dir *dir, const struct run *run, const char *how,
@@ -225,7 +269,8 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct blob *
     uint8_t *stored = reserve(memory, packed_bytes + run->raw_bytes);
     if (!stored) return error_no_memory(err, "a run of %" PRIu64 " bytes", run->raw_bytes);
     replog_status status = open_file(dir, run->file, DISK_READ, &file, err);
-    if (status == REPLOG_NOT_FOUND) return damaged(dir, run, "is missing with its file", err);
+    run->is_cut_off = status == REPLOG_NOT_FOUND;
+    if (run->is_cut_off) return damaged(dir, run, "is missing with its file", err);
     if (status != REPLOG_OK) return status;
     if (dir->disk->read_cached)
         run->missed_cache = !dir->disk->read_cached(file, stored, got, run->offset);
@@ -234,7 +279,8 @@ replog_status run_read(const struct run_dir *dir, struct run *run, struct blob *
     dir->disk->close(file);
     if (status == REPLOG_DATA_LOSS) return damaged(dir, run, "cannot be read from the disk", err);
     if (status != REPLOG_OK) return status;
-    if (got != run->stored_bytes) return damaged(dir, run, "is cut off", err);
+    run->is_cut_off = got != run->stored_bytes;
+    if (run->is_cut_off) return damaged(dir, run, "is cut off", err);
     if (hash64(stored, got) != run->hash) return damaged(dir, run, "has a wrong checksum", err);
     if (packed_bytes && LZ4_decompress_safe((const char *)stored, (char *)stored + got, (int)got,
                                             (int)run->raw_bytes) != (int)run->raw_bytes)
@@ -252,6 +298,14 @@ void run_prefetch(const struct run_dir *dir, struct run_span span) {
 
 /* ---- Freeing */
 
+static replog_status punch_range(const struct run_dir *dir, struct disk_file *file, uint64_t from,
+                                 uint64_t to, replog_error *err) {
+    replog_status status = dir->disk->punch(file, from, to - from, err);
+    /* The store was moved to another file system. The space returns with the last run. */
+    if (status == REPLOG_UNIMPLEMENTED) status = dir->disk->write_zeros(file, from, to - from, err);
+    return status;
+}
+
 static replog_status punch(const struct run_dir *dir, const struct run *runs, size_t n,
                            replog_error *err) {
     struct disk_file *file = NULL;
@@ -260,10 +314,25 @@ static replog_status punch(const struct run_dir *dir, const struct run *runs, si
     for (size_t i = 0; status == REPLOG_OK && i < n;) {
         uint64_t from = runs[i].offset, to = from;
         while (i < n && runs[i].offset == to) to += run_padded(runs[i++].stored_bytes);
-        status = dir->disk->punch(file, from, to - from, err);
-        /* The store was moved to another file system. The space returns with the last run. */
-        if (status == REPLOG_UNIMPLEMENTED)
-            status = dir->disk->write_zeros(file, from, to - from, err);
+        status = punch_range(dir, file, from, to, err);
+    }
+    if (status == REPLOG_OK) status = dir->disk->sync(file, err);
+    dir->disk->close(file);
+    return status;
+}
+
+replog_status run_free_others(const struct run_dir *dir, uint64_t number,
+                              const struct run_span *runs, size_t n, replog_error *err) {
+    struct disk_file *file = NULL;
+    uint64_t from = 0, size_bytes = 0;
+    if (n == 0) return run_free(dir, &(struct run){.file = number}, 1, true, err);
+    replog_status status = open_file(dir, number, DISK_WRITE, &file, err);
+    if (status != REPLOG_OK) return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+    status = dir->disk->size(file, &size_bytes, err);
+    for (size_t i = 0; status == REPLOG_OK && i <= n; i++) {
+        uint64_t to = i < n ? runs[i].offset : run_padded(size_bytes);
+        if (from < to) status = punch_range(dir, file, from, to, err);
+        if (i < n) from = to + runs[i].size_bytes;
     }
     if (status == REPLOG_OK) status = dir->disk->sync(file, err);
     dir->disk->close(file);

@@ -10,11 +10,14 @@ struct run_dir {
     char path[WAL_PATH_BYTES - 32];
 };
 
+struct run_dir run_dir_of(const struct disk *disk, const char *store_dir);
 /* Creates the directory. UNIMPLEMENTED: its file system cannot free a part of a file. */
 replog_status run_dir_prepare(const struct run_dir *dir, replog_error *err);
 /* Deletes the files after `last_file`. */
 replog_status run_dir_delete_after(const struct run_dir *dir, uint64_t last_file,
                                    replog_error *err);
+/* Appends the number of each file to `numbers`, in 8 bytes and in any order. */
+replog_status run_dir_list(const struct run_dir *dir, struct buffer *numbers, replog_error *err);
 /* Drops all files from the page cache. */
 void run_dir_uncache(const struct run_dir *dir);
 
@@ -44,6 +47,11 @@ void run_writer_close(struct run_writer *w, bool keeps_file);
 replog_status run_read(const struct run_dir *dir, struct run *run, struct blob **memory,
                        replog_error *err);
 
+/* Writes a run to its old place again, durably, and creates a missing file. ABORTED: `raw` does not
+ * give the stored bytes, and nothing was written. */
+replog_status run_rewrite(const struct run_dir *dir, const struct run *run, struct slice raw,
+                          replog_error *err);
+
 /* Adjacent runs. */
 struct run_span {
     uint64_t file, offset, size_bytes;
@@ -55,5 +63,8 @@ void run_prefetch(const struct run_dir *dir, struct run_span span);
  * runs must be in the order of their offsets, and may be free already. */
 replog_status run_free(const struct run_dir *dir, const struct run *runs, size_t n,
                        bool are_the_last, replog_error *err);
+/* Frees all of a file except these runs, which are in the same order. Deletes it if n is 0. */
+replog_status run_free_others(const struct run_dir *dir, uint64_t number,
+                              const struct run_span *runs, size_t n, replog_error *err);
 
 #endif

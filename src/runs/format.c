@@ -119,6 +119,11 @@ void run_item_write(uint8_t *to, const struct run_item *item) {
     memcpy(to + RUN_ITEM_HEAD_BYTES, item->value.data, item->value.size_bytes);
 }
 
+void run_item_append(struct buffer *out, const struct run_item *item) {
+    uint8_t *to = buffer_extend(out, RUN_ITEM_HEAD_BYTES + item->value.size_bytes);
+    if (to) run_item_write(to, item);
+}
+
 struct run_item run_item_at(const uint8_t *from) {
     return (struct run_item){
         get_u64(from), get_u64(from + 8), {from + RUN_ITEM_HEAD_BYTES, get_u32(from + 16)}};

@@ -4,6 +4,7 @@
  *
  *   'R' 'f' ID       a floor, as the entry's seq: the blocks of that log below it are deleted
  *   'R' 'h' 0        struct runs_header
+ *   'R' 'k' 0        of a copy: the applied seq that its blocks and floors need (copy.h)
  *   'R' 'l' FILE     the number of runs in that file, as the entry's seq
  *   'r' ID LAST_SEQ  with the seq RUN_ENTRY_SEQ: struct run, in the place of its last block
  *
@@ -30,7 +31,12 @@ static inline struct slice run_key_slice(const struct run_key *key) {
     return (struct slice){key->bytes, key->size_bytes};
 }
 
-enum index_meta { INDEX_META_FLOOR = 'f', INDEX_META_HEADER = 'h', INDEX_META_FILE = 'l' };
+enum index_meta {
+    INDEX_META_FLOOR = 'f',
+    INDEX_META_HEADER = 'h',
+    INDEX_META_COPY = 'k',
+    INDEX_META_FILE = 'l'
+};
 struct run_key index_meta_key(int kind, uint64_t number);
 bool index_meta_is_entry(const struct store_op *entry);
 uint64_t index_meta_number(const struct store_op *entry);
@@ -79,6 +85,7 @@ struct run {
     uint64_t hash;         /* of the stored bytes */
     struct slice bytes;
     bool missed_cache;   /* not stored: run_read has missed the page cache */
+    bool is_cut_off;     /* not stored: run_read has found its file missing or too short */
     bool follows_recent; /* not stored: a reader has just finished the run before it (recent.h) */
 };
 void run_put(struct store_batch *b, struct run_place last, const struct run *run);
@@ -95,6 +102,7 @@ struct run_item {
 };
 /* Writes RUN_ITEM_HEAD_BYTES and the value. */
 void run_item_write(uint8_t *to, const struct run_item *item);
+void run_item_append(struct buffer *out, const struct run_item *item);
 struct run_item run_item_at(const uint8_t *from);
 /* Takes the first block from the rest of a run. Returns false if no whole block is left. */
 bool run_item_take(struct slice *rest, struct run_item *item);

@@ -1,5 +1,4 @@
 /* Opens and closes the store, and passes on the calls that concern only the index. */
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "base/error.h"
@@ -92,6 +91,11 @@ static replog_status check(struct store *s, struct buffer *position, uint64_t *b
     return status;
 }
 
+static void suspect(struct store *s, uint64_t log_id, uint64_t seq) {
+    (void)runs_checked(runs_of(s), (struct run_place){log_id, seq}, &(struct run){0},
+                       REPLOG_DATA_LOSS);
+}
+
 static void close_runs(struct store *s) {
     struct runs *r = runs_of(s);
     runs_end_seal(r, true); /* the next start deletes the file */
@@ -131,6 +135,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .room_bytes = index->room_bytes ? room_bytes : NULL,
                               .reclaim = index->reclaim ? reclaim : NULL,
                               .check = index->check ? check : NULL,
+                              .suspect = suspect,
                               .close = close_runs};
 }
 
@@ -145,8 +150,7 @@ replog_status runs_open(const struct runs_options *options, struct store **store
     r->index = options->index;
     r->ops = ops_over(r->index->ops);
     r->base.ops = &r->ops;
-    r->dir.disk = options->disk;
-    (void)snprintf(r->dir.path, sizeof r->dir.path, "%s/runs", options->dir);
+    r->dir = run_dir_of(options->disk, options->dir);
     r->recent.limit_bytes = r->options.buffer_bytes;
     mutex_init(&r->recent.lock);
     mutex_init(&r->cleaning);

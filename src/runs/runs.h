@@ -12,15 +12,21 @@
 #include "store/store.h"
 #include "wal/wal.h"
 
+#define RUNS_DIR "runs"
+
 struct runs_options {
     struct store *index; /* borrowed */
     struct wal *wal;     /* below LEVEL_RUNS, all blocks go to the index */
     const struct disk *disk;
-    const char *dir; /* of the index; the files are in its subdirectory "runs" */
+    const char *dir; /* of the index; the files are in its subdirectory RUNS_DIR */
     struct logger *log;
     size_t buffer_bytes;      /* of each of the two buffers; 0 means 16 MiB */
     void (*wake)(void *user); /* called when runs_seal has work */
     void *user;
+    /* Called when a read has failed on the blocks of a log at `seq` (mend.h). lost_file is not 0 if
+     * that file is missing or cut off. Must not call the store. May be NULL. */
+    void (*suspect)(void *suspect_user, uint64_t log_id, uint64_t seq, uint64_t lost_file);
+    void *suspect_user;
 };
 
 /* Opens the store, and reads the blocks that a crash has lost from the buffers again from the WAL.

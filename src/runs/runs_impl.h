@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "base/thread.h"
+#include "record/log_record.h"
 #include "runs/buffer.h"
 #include "runs/ends.h"
 #include "runs/recent.h"
@@ -68,6 +69,7 @@ struct runs {
     uint64_t plain_upto;      /* the last seq of a plain block that this process has written */
     uint64_t prepare_ms;      /* when run_dir_prepare may be tried again */
     bool has_cleared_files;   /* files from before a STORE_CLEAR still exist */
+    atomic_bool is_copy;      /* it may have blocks that no state names yet (copy.h) */
 
     struct mutex cleaning;
     uint64_t next_id; /* the log with whose floor the round over all floors continues */
@@ -108,6 +110,11 @@ static inline bool runs_are_used(const struct runs_header *header) {
 
 /* ---- state.c. Unless stated, the caller has locked `lock`. */
 
+struct run_entry {
+    struct run_place last;
+    struct run run;
+};
+
 struct floor *runs_find_floor(const struct runs *r, uint64_t id); /* NULL: no floor */
 /* Creates or raises the floor of the log from.id to `seq`. from.seq is where the deleted range
  * begins: if the log has no floor yet, it has no runs below that seq. */
@@ -118,12 +125,23 @@ void runs_release_buffer(struct runs *r, struct run_buffer *b); /* NULL is ignor
  * the state in memory before a scan opens. */
 replog_status runs_change(struct runs *r, const struct store_op *ops, size_t n,
                           uint64_t applied_seq, replog_error *err);
-/* Like runs_change, for a batch, to which it adds a new header. */
+replog_status runs_change_batch(struct runs *r, struct store_batch *batch, uint64_t applied_seq,
+                                replog_error *err);
+/* Like runs_change_batch, and adds a new header to the batch. */
 replog_status runs_change_header(struct runs *r, struct store_batch *batch,
                                  const struct runs_header *header, replog_error *err);
 /* Opens a scan of the index. Needs no mutex. */
 replog_status runs_scan_index(const struct runs *r, struct run_key from, struct run_key to,
                               bool is_reversed, struct store_scan **scan, replog_error *err);
+/* Finds the first entry of a log with a key from from_seq to before end_seq, or the last one.
+ * Presents a plain block as a run. Unless `bytes` is NULL, run->bytes then lies in that buffer.
+ * Needs no mutex. NOT_FOUND: there is no such entry, without an error text. */
+replog_status runs_find_entry(const struct runs *r, struct run_place from, uint64_t end_seq,
+                              bool takes_last, struct run_entry *entry, struct buffer *bytes,
+                              replog_error *err);
+/* Passes on the status of a read of the run at `last`, and reports damage. Needs no mutex. */
+replog_status runs_checked(const struct runs *r, struct run_place last, const struct run *run,
+                           replog_status status);
 /* Implements `whole_seq` of store_ops. The caller has not locked `lock`. */
 uint64_t runs_whole_seq(const struct store *store);
 
@@ -135,6 +153,14 @@ replog_status runs_freeze(struct runs *r, replog_error *err);
 /* Frees the state of a seal, if one has begun. The caller has locked `sealing`, or is the only
  * thread. */
 void runs_end_seal(struct runs *r, bool keeps_file);
+/* Writes blocks of one log to a new file, and adds their entries to a batch. The caller has
+ * locked `sealing`. Before it unlocks that, it calls runs_count_file, and closes `writer`. */
+replog_status runs_seal_apart(struct runs *r, uint64_t id, struct slice items,
+                              struct store_batch *batch, struct run_writer *writer,
+                              replog_error *err);
+/* Enters the file of a writer that has runs into a header and a batch. */
+void runs_count_file(struct runs_header *header, struct store_batch *batch,
+                     const struct run_writer *w);
 /* Flushes the index alone. */
 replog_status runs_flush_index(struct runs *r, replog_error *err);
 /* Makes runs_seal flush the store up to `seq`. */
@@ -149,6 +175,20 @@ replog_status runs_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_s
 
 replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
                          uint64_t applied_seq, replog_error *err);
+/* Deletes everything but the runs, their floors and plain blocks of named logs. */
+replog_status runs_clear_state(struct runs *r, replog_error *err);
+
+/* ---- mend.c */
+
+/* Reads an entry of runs_find_entry, and checks its blocks. Sets *first and *end to the marks
+ * around them, and *hash to that of the last one. DATA_LOSS: it is damaged. */
+replog_status runs_check_entry(const struct runs *r, struct run_entry *entry,
+                               struct log_mark *first, struct log_mark *end, uint64_t *hash,
+                               replog_error *err);
+/* Frees the place of an entry in its file. Then replaces the entry with `items`, or deletes it if
+ * these are empty. The caller has locked `cleaning`. */
+replog_status runs_replace_entry(struct runs *r, const struct run_entry *entry, struct slice items,
+                                 replog_error *err);
 
 /* ---- scan.c */
 

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/check.h"
 #include "base/error.h"
+#include "runs/copy.h"
 #include "runs/runs_impl.h"
 #include "state/entries/history.h"
 
@@ -20,12 +21,14 @@ struct runs_scan {
     struct run_buffer *buffers[BUFFERS];
     struct run_place *floors;
     size_t n_floors;
+    const struct prefixes *omitted; /* may be NULL */
 
     struct run_place at;   /* the next block has this place or a later one */
     struct store_op ahead; /* the next entry of the index, if has_ahead */
     bool has_ahead, has_index_ended;
     struct slice rest; /* the unread blocks of the present run, of the log at.id */
     struct blob *memory;
+    struct buffer mended;
     struct run_key key; /* of the last returned block */
     unsigned n_covered; /* the number of coming runs that a prefetch already covers */
 };
@@ -137,6 +140,7 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
     }
     s->pin = (struct pin){.first_id = max_u64(s->at.id, 1), .end_id = end.id};
     s->has_states = !range || has_states(range);
+    if (!range && r->is_copy) s->omitted = &prefixes_all; /* blocks alone are no content */
     bool has_blocks = s->pin.first_id < s->pin.end_id;
     CHECK(!(run_place_is_named(end) && end.seq) && !(has_blocks && range && range->is_reversed));
     replog_status status =
@@ -152,6 +156,10 @@ replog_status runs_scan_open(struct store *store, const struct store_range *rang
     return REPLOG_OK;
 }
 
+void runs_scan_omit(struct store_scan *scan, const struct prefixes *omitted) {
+    scan_of(scan)->omitted = omitted;
+}
+
 void runs_scan_close(struct store_scan *scan) {
     struct runs_scan *s = scan_of(scan);
     if (!s) return;
@@ -165,6 +173,7 @@ void runs_scan_close(struct store_scan *scan) {
         mutex_unlock(&r->lock);
     }
     blob_unref(s->memory);
+    buffer_free(&s->mended);
     blob_unref(s->ends);
     free(s->floors);
     free(s);
@@ -176,6 +185,7 @@ void runs_scan_close(struct store_scan *scan) {
 static struct run_place wanted_of(const struct runs_scan *s, uint64_t id) {
     size_t i = ARRAY_COUNT_BELOW(s->floors, s->n_floors, id);
     uint64_t floor_seq = i < s->n_floors && s->floors[i].id == id ? s->floors[i].seq : 0;
+    if (s->omitted) floor_seq = max_u64(floor_seq, prefixes_next_seq(s->omitted, id));
     return (struct run_place){id, max_u64(floor_seq, id == s->at.id ? s->at.seq : 0)};
 }
 
@@ -225,6 +235,29 @@ static void read_ahead(struct runs_scan *s, struct run_place last, const struct 
         s->n_covered = runs_read_ahead(s->runs, last) / 2;
 }
 
+/* A repair may have moved a damaged run into its entry since the scan was opened. Returns true if
+ * that entry has all blocks that the scan needs, and sets run->bytes. */
+static bool take_mended(struct runs_scan *s, struct run_place last, struct run *run) {
+    struct run_entry now;
+    if (runs_find_entry(s->runs, last, last.seq + 1, false, &now, &s->mended, NULL) ||
+        now.run.file || now.run.bytes.size_bytes < RUN_ITEM_HEAD_BYTES)
+        return false;
+    bool has_all = now.run.first_seq <= run->first_seq ||
+                   run_item_at(now.run.bytes.data).entry_seq < s->at.seq;
+    if (has_all) run->bytes = now.run.bytes;
+    return has_all;
+}
+
+/* Moves the scan of the index past the omitted blocks of a log, with one seek. */
+static replog_status pass_omitted(struct runs_scan *s, uint64_t id, replog_error *err) {
+    s->at = wanted_of(s, id);
+    s->has_ahead = false;
+    struct run_key key = run_block_key((struct run_place){id, s->at.seq - 1});
+    replog_status status = s->runs->index->ops->scan_rewind(
+        s->index, &(struct store_op){.type = STORE_LOG_PUT, .key = run_key_slice(&key)}, err);
+    return status == REPLOG_INVALID_ARGUMENT ? REPLOG_OK : status;
+}
+
 /* Reads the run whose entry is in s->ahead, unless all its blocks lie below the floor or were
  * returned. After an error the entry stays in s->ahead. */
 static replog_status enter_run(struct runs_scan *s, struct run_place last, replog_error *err) {
@@ -239,6 +272,8 @@ static replog_status enter_run(struct runs_scan *s, struct run_place last, replo
         status = run_read(&s->runs->dir, &run, &s->memory, err);
     if (status != REPLOG_OK && s->n_clears != s->runs->n_clears)
         return error_set(err, REPLOG_UNAVAILABLE, "the store was replaced during this read");
+    if (status == REPLOG_DATA_LOSS && run.file)
+        status = take_mended(s, last, &run) ? REPLOG_OK : runs_checked(s->runs, last, &run, status);
     if (status == REPLOG_OK) s->rest = run.bytes;
     if (status == REPLOG_OK) read_ahead(s, last, &run);
     s->has_ahead = status != REPLOG_OK;
@@ -267,7 +302,9 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
             s->has_ahead ? run_place_of(s->ahead.type, s->ahead.key) : RUN_PLACE_END;
         if (next_buffered(s, &place, &item)) return give(s, place.id, &item, entry);
         if (!s->has_ahead) return REPLOG_NOT_FOUND;
-        if (!run_place_is_named(place) || s->ahead.seq != RUN_ENTRY_SEQ) {
+        bool is_omitted = s->omitted && run_place_is_named(place) &&
+                          place.seq < prefixes_next_seq(s->omitted, place.id);
+        if (!is_omitted && (!run_place_is_named(place) || s->ahead.seq != RUN_ENTRY_SEQ)) {
             s->has_ahead = false;
             s->at = place;
             *entry = s->ahead;
@@ -275,7 +312,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
                 (void)run_ends_get(s->ends, entry->key, &entry->seq, &entry->value);
             return REPLOG_OK;
         }
-        status = enter_run(s, place, err);
+        status = is_omitted ? pass_omitted(s, place.id, err) : enter_run(s, place, err);
         if (status != REPLOG_OK) return status;
     }
 }

@@ -43,7 +43,7 @@ static void set_pace(struct runs *r, struct seal *s, bool may_pause) {
     s->active_bytes = active_bytes;
     uint64_t due_bytes = max_u64(active_bytes * 100 / SPREAD_PERCENT,
                                  (clock_mono_ms() - s->began_ms) * whole_bytes / SPREAD_MS);
-    s->is_paused = may_pause && !is_awaited && !r->is_short && done_bytes > due_bytes;
+    s->is_paused = may_pause && !is_awaited && !is_copy && !r->is_short && done_bytes > due_bytes;
     /* The active buffer fills at over half the speed at which the frozen buffer is written. */
     bool is_behind = s->raced_bytes > whole_bytes / 16 + done_bytes / 2;
     s->writer.is_hurried = is_behind || active_bytes > whole_bytes / 16 + done_bytes;
@@ -71,17 +71,20 @@ static replog_status seal_run(struct seal *s, const struct run_list *list, bool 
     return REPLOG_OK;
 }
 
+void runs_count_file(struct runs_header *header, struct store_batch *batch,
+                     const struct run_writer *w) {
+    header->last_file = w->number;
+    header->raw_bytes += w->raw_bytes;
+    index_meta_set(batch, INDEX_META_FILE, w->number, w->n_runs);
+}
+
 /* Completes a seal: writes its runs, the ends and the header to the index, and releases the
  * buffer. */
 static replog_status enter(struct runs *r, struct seal *s, replog_error *err) {
     mutex_lock(&r->order);
     struct runs_header header = r->header;
     header.whole_seq = r->buffers[ACTIVE] ? r->buffers[ACTIVE]->after_seq : UINT64_MAX;
-    if (s->writer.n_runs) {
-        header.last_file = s->writer.number;
-        header.raw_bytes += s->writer.raw_bytes;
-        index_meta_set(&s->batch, INDEX_META_FILE, s->writer.number, s->writer.n_runs);
-    }
+    if (s->writer.n_runs) runs_count_file(&header, &s->batch, &s->writer);
     run_ends_put_all(r->ends, &s->batch);
     replog_status status = runs_change_header(r, &s->batch, &header, err);
     if (status == REPLOG_OK) {
@@ -145,6 +148,28 @@ static replog_status seal(struct runs *r, bool may_pause, replog_error *err) {
     if (status == REPLOG_OK) status = run_writer_finish(&s->writer, err);
     if (status == REPLOG_OK) status = enter(r, s, err);
     runs_end_seal(r, status == REPLOG_OK);
+    return status;
+}
+
+replog_status runs_seal_apart(struct runs *r, uint64_t id, struct slice items,
+                              struct store_batch *batch, struct run_writer *writer,
+                              replog_error *err) {
+    struct run_buffer *b = run_buffer_new(items.size_bytes);
+    if (!b) return error_no_memory(err, "blocks of a log");
+    for (struct run_item item; run_item_take(&items, &item);) run_buffer_add(b, id, &item);
+    replog_status status = seal(r, false, err); /* one that has begun has the next number */
+    mutex_lock(&r->lock);
+    struct seal s = {.buffer = b,
+                     .batch = *batch,
+                     .writer = {.dir = &r->dir, .number = r->header.last_file + 1}};
+    mutex_unlock(&r->lock);
+    while (status == REPLOG_OK && s.at < b->lists->n)
+        status = seal_run(&s, b->lists, s.at == 0, err);
+    if (status == REPLOG_OK) status = run_writer_finish(&s.writer, err);
+    *batch = s.batch;
+    *writer = s.writer;
+    buffer_free(&s.gathered);
+    run_buffer_free(b);
     return status;
 }
 
@@ -241,6 +266,17 @@ replog_status runs_poll_flush(struct store *s, uint64_t seq, uint64_t *durable_s
     return REPLOG_OK;
 }
 
+/* A copy continues after its last durable run, so each seal is worth a flush. But every few flushes
+ * rewrite a part of the index, so a large copy waits for several seals. */
+static bool copy_needs_flush(struct runs *r) {
+    enum { BYTES_PER_MS = 16 << 20, MOST_WAIT_MS = 10000 };
+    mutex_lock(&r->lock);
+    uint64_t due_ms = r->flushed_ms + min_u64(r->header.raw_bytes / BYTES_PER_MS, MOST_WAIT_MS);
+    bool is_due = r->is_copy && r->durable_version < r->version && clock_mono_ms() >= due_ms;
+    mutex_unlock(&r->lock);
+    return is_due;
+}
+
 uint64_t runs_seal(struct store *store) {
     struct runs *r = runs_of(store);
     replog_error ignored;
@@ -254,7 +290,8 @@ uint64_t runs_seal(struct store *store) {
     bool is_paused = r->seal.is_paused;
     mutex_unlock(&r->sealing);
     if (status == REPLOG_OK) status = seal_upto(r, wanted_seq, &ignored);
-    if (status == REPLOG_OK && wanted_seq) status = runs_flush_index(r, &ignored);
+    if (status == REPLOG_OK && (wanted_seq || copy_needs_flush(r)))
+        status = runs_flush_index(r, &ignored);
     if (status != REPLOG_OK) set_failed(r, true);
     return is_paused ? PAUSE_MS : 0;
 }

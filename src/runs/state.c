@@ -1,6 +1,7 @@
 /* Keeps the floors, buffers and header in memory consistent with the index. */
 #include "base/array.h"
 #include "base/check.h"
+#include "base/error.h"
 #include "runs/runs_impl.h"
 
 struct floor *runs_find_floor(const struct runs *r, uint64_t id) {
@@ -46,14 +47,18 @@ replog_status runs_change(struct runs *r, const struct store_op *ops, size_t n,
     return status;
 }
 
+replog_status runs_change_batch(struct runs *r, struct store_batch *batch, uint64_t applied_seq,
+                                replog_error *err) {
+    replog_status status = store_batch_finish(batch, err);
+    if (status == REPLOG_OK) return runs_change(r, batch->ops, batch->n, applied_seq, err);
+    mutex_lock(&r->lock);
+    return status;
+}
+
 replog_status runs_change_header(struct runs *r, struct store_batch *batch,
                                  const struct runs_header *header, replog_error *err) {
     runs_header_put(batch, header);
-    replog_status status = store_batch_finish(batch, err);
-    if (status == REPLOG_OK)
-        status = runs_change(r, batch->ops, batch->n, r->applied_seq, err);
-    else
-        mutex_lock(&r->lock);
+    replog_status status = runs_change_batch(r, batch, r->applied_seq, err);
     if (status == REPLOG_OK) r->header = *header;
     return status;
 }
@@ -66,6 +71,47 @@ replog_status runs_scan_index(const struct runs *r, struct run_key from, struct 
                                       .is_of_logs = true};
     uint64_t unused;
     return r->index->ops->scan_open(r->index, &range, scan, &unused, err);
+}
+
+static replog_status decode_entry(const struct store_op *op, struct run_entry *entry,
+                                  struct buffer *bytes, replog_error *err) {
+    struct run *run = &entry->run;
+    *entry = (struct run_entry){.last = run_place_of(op->type, op->key)};
+    run->first_seq = entry->last.seq;
+    bool is_plain = op->seq != RUN_ENTRY_SEQ;
+    replog_status status = is_plain ? REPLOG_OK : run_decode(op, run, err);
+    struct slice in_entry = run->bytes;
+    run->bytes = (struct slice){0};
+    if (status != REPLOG_OK || !bytes) return status;
+    buffer_clear(bytes);
+    buffer_append(bytes, in_entry.data, in_entry.size_bytes);
+    if (is_plain) run_item_append(bytes, &(struct run_item){entry->last.seq, op->seq, op->value});
+    run->bytes = (struct slice){bytes->data, bytes->size_bytes};
+    return bytes->failed ? error_no_memory(err, "a run") : REPLOG_OK;
+}
+
+replog_status runs_find_entry(const struct runs *r, struct run_place from, uint64_t end_seq,
+                              bool takes_last, struct run_entry *entry, struct buffer *bytes,
+                              replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    if (from.seq >= end_seq) return REPLOG_NOT_FOUND;
+    replog_status status =
+        runs_scan_index(r, run_block_key(from), run_block_key((struct run_place){from.id, end_seq}),
+                        takes_last, &scan, err);
+    if (status != REPLOG_OK) return status;
+    status = r->index->ops->scan_next(scan, &op, err);
+    if (status == REPLOG_OK) status = decode_entry(&op, entry, bytes, err);
+    r->index->ops->scan_close(scan);
+    return status;
+}
+
+replog_status runs_checked(const struct runs *r, struct run_place last, const struct run *run,
+                           replog_status status) {
+    const struct runs_options *o = &r->options;
+    if (status == REPLOG_DATA_LOSS && o->suspect)
+        o->suspect(o->suspect_user, last.id, last.seq, run->is_cut_off ? run->file : 0);
+    return status;
 }
 
 uint64_t runs_whole_seq(const struct store *store) {

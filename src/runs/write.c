@@ -162,18 +162,15 @@ static replog_status write_blocks(struct runs *r, struct write *w, replog_error 
     return status;
 }
 
-static void forget_all(struct runs *r) {
+static void forget_state(struct runs *r) {
     for (int i = BUFFERS; i-- > 0;) {
         struct run_buffer *b = r->buffers[i];
         r->buffers[i] = NULL;
         runs_release_buffer(r, b);
     }
-    r->has_cleared_files |= r->header.last_file > 0;
-    r->header = RUNS_NO_HEADER;
     blob_unref(r->ends);
     r->ends = NULL;
-    r->n_floors = 0;
-    r->applied_seq = r->plain_upto = r->wanted_seq = r->durable_seq = 0;
+    r->applied_seq = r->wanted_seq = r->durable_seq = 0;
     r->has_failed = false;
     r->n_clears++;
 }
@@ -187,17 +184,67 @@ static replog_status delete_files(struct runs *r, replog_error *err) {
     return status;
 }
 
-static replog_status clear(struct runs *r, const struct store_op *op, replog_error *err) {
+static replog_status clear_all(struct runs *r, replog_error *err) {
+    replog_status status = runs_change(r, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
+    if (status != REPLOG_OK) return status;
+    r->has_cleared_files |= r->header.last_file > 0;
+    r->header = RUNS_NO_HEADER;
+    r->n_floors = r->plain_upto = 0;
+    r->is_copy = false;
+    return REPLOG_OK;
+}
+
+/* The meta entries lie outside the range that the index spares, so they are put again. */
+static replog_status add_meta(const struct runs *r, struct store_batch *b, replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    replog_status status =
+        runs_scan_index(r, index_meta_key(0, 0), index_meta_key(UINT8_MAX, 0), false, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while ((status = r->index->ops->scan_next(scan, &entry, err)) == REPLOG_OK)
+        store_batch_add(b, entry.type, entry.seq, entry.key, entry.value);
+    r->index->ops->scan_close(scan);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status clear_state(struct runs *r, replog_error *err) {
+    struct run_key from = run_block_key((struct run_place){1, 0}),
+                   to = run_block_key(RUN_PLACE_END);
+    struct runs_header header = r->header;
+    struct store_batch batch = {0};
+    header.whole_seq = UINT64_MAX;
+    store_batch_add(&batch, STORE_CLEAR, 0, run_key_slice(&from), run_key_slice(&to));
+    replog_status status = add_meta(r, &batch, err);
+    if (r->applied_seq) index_meta_set(&batch, INDEX_META_COPY, 0, r->applied_seq);
+    runs_header_put(&batch, &header);
+    if (status == REPLOG_OK)
+        status = runs_change_batch(r, &batch, 0, err);
+    else
+        mutex_lock(&r->lock);
+    store_batch_free(&batch);
+    if (status == REPLOG_OK) r->header = header;
+    return status;
+}
+
+static replog_status clear(struct runs *r, bool keeps_history, replog_error *err) {
     mutex_lock(&r->cleaning);
     mutex_lock(&r->sealing);
     runs_end_seal(r, false);
     mutex_lock(&r->order);
-    replog_status status = runs_change(r, op, 1, 0, err);
-    if (status == REPLOG_OK) forget_all(r);
+    /* Both return with `lock` locked. */
+    replog_status status =
+        keeps_history && runs_are_used(&r->header) ? clear_state(r, err) : clear_all(r, err);
+    if (status == REPLOG_OK) forget_state(r);
     mutex_unlock(&r->lock);
     mutex_unlock(&r->order);
     mutex_unlock(&r->sealing);
     mutex_unlock(&r->cleaning);
+    return status;
+}
+
+replog_status runs_clear_state(struct runs *r, replog_error *err) {
+    replog_status status = clear(r, true, err);
+    if (status == REPLOG_OK) r->is_copy = true;
     return status;
 }
 
@@ -207,8 +254,11 @@ replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
     replog_status status = REPLOG_OK;
     r->writing_seq = applied_seq;
     if (n > 0 && ops->type == STORE_CLEAR) {
-        status = clear(r, ops++, err);
+        status = clear(r, false, err);
+        ops++;
         n--;
+    } else if (applied_seq > 0 && r->is_copy) {
+        status = clear(r, false, err); /* the store is built from the WAL, which has everything */
     }
     if (status == REPLOG_OK && r->has_cleared_files) status = delete_files(r, err);
     if (status != REPLOG_OK) return status;

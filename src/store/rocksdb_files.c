@@ -25,7 +25,8 @@ uint64_t rocks_property(const struct store_rocksdb *r, const char *name) {
 replog_status rocks_start_flush(struct store_rocksdb *r, replog_error *err) {
     /* In these cases rocksdb_flush blocks, even if its options forbid waiting. */
     if (rocks_property(r, "rocksdb.num-immutable-mem-table") > 0 ||
-        rocks_property(r, "rocksdb.num-files-at-level0") + 1 >= LEVEL0_SLOW_FILES)
+        (!r->is_damaged &&
+         rocks_property(r, "rocksdb.num-files-at-level0") + 1 >= LEVEL0_SLOW_FILES))
         return REPLOG_OK;
     char *text = NULL;
     rocksdb_flush(r->db, r->start_options, &text);
@@ -153,7 +154,7 @@ replog_status rocks_reclaim(struct store *s, bool is_short, uint64_t free_bytes,
                             replog_error *err) {
     struct store_rocksdb *r = rocks_of(s);
     replog_status status = delete_unused(r, err);
-    if (status != REPLOG_OK) return status;
+    if (status != REPLOG_OK || r->is_damaged) return status;
     if (is_short && free_bytes < rocks_room_bytes(s))
         return reclaim_without_room(r, free_bytes, err);
     struct levels l = measure(r);

@@ -40,6 +40,7 @@ struct store_rocksdb {
     rocksdb_writeoptions_t *write_options;
     rocksdb_readoptions_t *read_options, *durable_options;
     rocksdb_flushoptions_t *flush_options, *start_options;
+    bool is_damaged; /* it was opened with the file STORE_DAMAGED */
     uint64_t memory_bytes;
     uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
     _Atomic uint64_t applied;

@@ -16,6 +16,8 @@ struct store_scan;
 enum { STORE_RANGE_KEY_BYTES = 17 };
 /* A file in the directory of a store that is being deleted. Any other file may be missing. */
 #define STORE_DISCARDED "DISCARD"
+/* With this file, a store opens without compactions: one that meets damage stops all writes. */
+#define STORE_DAMAGED "DAMAGED"
 
 /* One operation of a batch; `key` and `value` are borrowed until `write` returns. */
 enum store_op_type {
@@ -23,7 +25,9 @@ enum store_op_type {
     STORE_DELETE,
     STORE_META_PUT,
     STORE_META_DELETE,
-    STORE_CLEAR, /* deletes all entries of all kinds; only as the first one */
+    /* Deletes all entries of all kinds; only as the first operation. Spares the entries of named
+     * logs from `key` up to `value`, which are given as for STORE_LOG_DELETE_RANGE, or empty. */
+    STORE_CLEAR,
     /* The entries of named logs (state/entries/history.h). They have a seq, like user keys. */
     STORE_LOG_PUT,
     STORE_LOG_PUT_END, /* the same, for the state of a log that only its new blocks have changed */
@@ -139,6 +143,8 @@ struct store_ops {
      * The caller then scans the blocks of named logs, which it may leave out. May be NULL. */
     replog_status (*check)(struct store *s, struct buffer *position, uint64_t *bytes,
                            replog_error *err);
+    /* Takes a reader's report that a log lacks blocks at `seq`, or has wrong ones. May be NULL. */
+    void (*suspect)(struct store *s, uint64_t log_id, uint64_t seq);
     void (*close)(struct store *s);
 };
 

@@ -15,6 +15,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -53,11 +54,24 @@ static char prefix_of(enum store_op_type type) {
     return type == STORE_META_PUT || type == STORE_META_DELETE ? PREFIX_META : PREFIX_LOG;
 }
 
-static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
-    if (op->type == STORE_CLEAR) { /* everything but the applied seq */
-        const char first = PREFIX_USER, end = PREFIX_META + 1;
-        rocksdb_writebatch_delete(batch, "c", 1);
+/* Deletes everything but the applied seq and the range that `op` spares. */
+static void add_clear(rocksdb_writebatch_t *batch, const struct store_op *op) {
+    const char first = PREFIX_USER, end = PREFIX_META + 1;
+    char from[1 + STORE_RANGE_KEY_BYTES] = {PREFIX_LOG}, to[sizeof from] = {PREFIX_LOG};
+    rocksdb_writebatch_delete(batch, "c", 1);
+    if (op->value.size_bytes == 0) {
         rocksdb_writebatch_delete_range(batch, &first, 1, &end, 1);
+        return;
+    }
+    memcpy(from + 1, op->key.data, op->key.size_bytes);
+    memcpy(to + 1, op->value.data, op->value.size_bytes);
+    rocksdb_writebatch_delete_range(batch, &first, 1, from, 1 + op->key.size_bytes);
+    rocksdb_writebatch_delete_range(batch, to, 1 + op->value.size_bytes, &end, 1);
+}
+
+static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
+    if (op->type == STORE_CLEAR) {
+        add_clear(batch, op);
         return;
     }
     const char prefix = prefix_of(op->type);
@@ -578,7 +592,10 @@ static rocksdb_options_t *make_options(uint64_t write_buffer_bytes) {
  * compressed: its files are soon merged, and writes may wait for them. */
 static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_error *err) {
     int levels[2] = {rocksdb_no_compression, rocksdb_lz4_compression};
-    char *text = NULL;
+    char *text = NULL, mark[PATH_MAX];
+    (void)snprintf(mark, sizeof mark, "%s/" STORE_DAMAGED, dir);
+    r->is_damaged = access(mark, F_OK) == 0;
+    rocksdb_options_set_disable_auto_compactions(r->options, r->is_damaged);
     rocksdb_options_set_compression_per_level(r->options, levels, 2);
     r->db = rocksdb_open(r->options, dir, &text);
     if (text && strstr(text, "not linked")) {

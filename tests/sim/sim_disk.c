@@ -240,6 +240,7 @@ void sim_disk_free(struct sim_disk *disk) {
 }
 
 void sim_disk_wipe(struct sim_disk *disk, bool log, bool store) {
+    disk->has_aside = false;
     if (log) {
         disk_mem_free(disk->mem);
         disk->mem = disk_mem_new(0);
@@ -250,6 +251,13 @@ void sim_disk_wipe(struct sim_disk *disk, bool log, bool store) {
         disk->store = full_store_new(disk);
         ((struct full_store *)(void *)disk->store)->replaced = old;
     }
+}
+
+struct store *sim_disk_aside(const struct sim_disk *disk) {
+    struct store *old = ((struct full_store *)(void *)disk->store)->replaced;
+    if (!disk->has_aside) return NULL;
+    store_mem_crash(inner(old));
+    return old;
 }
 
 void sim_disk_back_up(struct sim_disk *disk) {

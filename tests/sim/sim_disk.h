@@ -22,6 +22,7 @@ struct sim_disk {
     bool is_bloated;      /* while it is full: the store has filled it, and a new copy would not */
     bool is_discarded;    /* the store is marked for deletion */
     bool has_large_aside; /* a store that was set aside takes space */
+    bool has_aside;       /* the previous store can be opened */
     uint64_t full_until_us;
     uint64_t no_room_until_us; /* until then, the store needs more room than the disk has */
     unsigned n_reclaims;       /* calls of store_ops.reclaim */
@@ -42,6 +43,8 @@ void sim_disk_init(struct sim *sim, struct sim_disk *disk);
 void sim_disk_free(struct sim_disk *disk);
 /* Replaces the log's files, the store, or both by empty ones. */
 void sim_disk_wipe(struct sim_disk *disk, bool log, bool store);
+/* Returns the previous store as a restart finds it, or NULL. */
+struct store *sim_disk_aside(const struct sim_disk *disk);
 /* Copies the files of the log to the backup. */
 void sim_disk_back_up(struct sim_disk *disk);
 /* Replaces the log's files by the backup, and the store by an empty one. Returns false if there is

@@ -6,7 +6,9 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "base/error.h"
 #include "replica/damage.h"
+#include "sim_aside.h"
 #include "sim_node.h"
 #include "sim_objects.h"
 #include "sim_watch.h"
@@ -133,7 +135,8 @@ static void release(void *ctx, struct worker *w) {
 static replog_status open_store(void *ctx, const char *dir, struct store **store,
                                 replog_error *err) {
     struct sim_member *m = ctx;
-    *store = m->disk.store;
+    *store = strstr(dir, ".damaged") ? sim_disk_aside(&m->disk) : m->disk.store;
+    if (!*store) return error_set(err, REPLOG_DATA_LOSS, "the store that was set aside is gone");
     return m->io.disk->make_dir(m->io.disk->ctx, dir, err); /* for the store's reserve */
 }
 
@@ -189,7 +192,10 @@ static void drop_aside(void *ctx, const char *path, bool all) {
     m->disk.has_large_aside = false;
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
         damage_aside_path(aside, sizeof aside, path, n);
-        hidden_log_remove_files(m->io.disk, aside);
+        if (strcmp(path, SIM_LOG_DIR) == 0)
+            hidden_log_remove_files(m->io.disk, aside);
+        else
+            disk_mem_move_dir(m->disk.mem, aside, NULL);
     }
 }
 
@@ -197,7 +203,7 @@ static void drop_aside(void *ctx, const char *path, bool all) {
 static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
     struct sim_member *m = ctx;
     if (strcmp(path, SIM_LOG_DIR) != 0) {
-        sim_disk_wipe(&m->disk, false, true);
+        sim_aside_store(&m->disk);
         return REPLOG_OK;
     }
     if (!(m->damage & (SIM_DISK_DAMAGED | SIM_OLD_COPY | SIM_VOTE_COPY_DAMAGED)))
@@ -209,6 +215,11 @@ static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
     replog_status status = m->io.disk->sync_dir(m->io.disk->ctx, path, err);
     if (status != REPLOG_OK) sim_member_damaged(m, SIM_DISK_DAMAGED); /* some files may be back */
     return status;
+}
+
+static replog_status move_dir(void *ctx, const char *from, const char *to, replog_error *err) {
+    struct sim_member *m = ctx;
+    return sim_aside_take_runs(&m->disk, from, to, err);
 }
 
 static uint64_t used_bytes(void *ctx, const char *path) {
@@ -248,6 +259,7 @@ void sim_io_init(struct sim_member *m) {
                                 .open_store = open_store,
                                 .close_store = close_store,
                                 .set_aside = set_aside,
+                                .move_dir = move_dir,
                                 .drop_aside = drop_aside,
                                 .used_bytes = used_bytes,
                                 .discard = discard,

@@ -8,6 +8,7 @@
 #include "disk_mem.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -863,4 +864,38 @@ replog_status disk_mem_damage(struct disk_mem *mem, const char *path, uint64_t o
         if (offset < inode->durable.size_bytes) inode->durable.data[offset] ^= xor_mask;
     }
     return leave(mem, status);
+}
+
+static bool is_in_tree(const char *path, const char *dir) {
+    size_t n = strlen(dir);
+    return strncmp(path, dir, n) == 0 && (path[n] == '/' || path[n] == 0);
+}
+
+static void move_names(struct names *names, const char *from, const char *to) {
+    for (size_t i = names->n; i-- > 0;)
+        if (is_in_tree(names->items[i].path, to ? to : from)) remove_name(names, &names->items[i]);
+    for (struct name *name = names->items; name < names->items + names->n; name++) {
+        char *old = name->path;
+        if (!is_in_tree(old, from)) continue;
+        CHECK(asprintf(&name->path, "%s%s", to, old + strlen(from)) > 0);
+        free(old);
+    }
+}
+
+void disk_mem_move_dir(struct disk_mem *mem, const char *from, const char *to) {
+    mutex_lock(&mem->mutex);
+    for (size_t i = 0; i < mem->n_changes;) {
+        const char *path = mem->changes[i].path;
+        if (is_in_tree(path, from) || (to && is_in_tree(path, to))) {
+            apply_change(&mem->durable, &mem->changes[i]);
+            drop_change(mem, i);
+        } else {
+            i++;
+        }
+    }
+    move_names(&mem->cached, from, to);
+    move_names(&mem->durable, from, to);
+    mem->litter = true;
+    collect(mem);
+    mutex_unlock(&mem->mutex);
 }

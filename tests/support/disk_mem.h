@@ -60,5 +60,8 @@ replog_status disk_mem_damage(struct disk_mem *mem, const char *path, uint64_t o
 replog_status disk_mem_overwrite(struct disk_mem *mem, const char *path, uint64_t offset,
                                  const void *data, size_t size_bytes);
 replog_status disk_mem_shorten(struct disk_mem *mem, const char *path, uint64_t size_bytes);
+/* Renames a directory, durably and without faults. Deletes the tree at `to` first. If `to` is NULL,
+ * deletes the tree at `from`. */
+void disk_mem_move_dir(struct disk_mem *mem, const char *from, const char *to);
 
 #endif

@@ -113,7 +113,9 @@ static bool clear(struct store_mem *m, struct table *table) {
 static bool apply(struct store_mem *m, const struct store_op *op) {
     bool there;
     if (op->type == STORE_CLEAR)
-        return clear(m, &m->user) && clear(m, &m->logs) && clear(m, &m->meta);
+        return clear(m, &m->user) && clear(m, &m->meta) &&
+               remove_range(m, &m->logs, find(&m->logs, op->value, &there), m->logs.n) &&
+               remove_range(m, &m->logs, 0, find(&m->logs, op->key, &there));
     if (op->type == STORE_LOG_DELETE_RANGE) {
         CHECK(slice_compare(op->key, op->value) < 0); /* RocksDB would fail */
         return remove_range(m, &m->logs, find(&m->logs, op->key, &there),

@@ -79,7 +79,7 @@ static replog_status write_part(struct base_writer *w, struct duty *d, replog_er
     return REPLOG_OK;
 }
 
-/* Reads until a part is complete, or the store lags. */
+/* Reads until a part is complete, or the store lags or waits for a repair. */
 static replog_status read_part(struct base_writer *w, struct duty *d, bool *is_complete,
                                replog_error *err) {
     struct backup_source *s = &w->source;
@@ -87,7 +87,7 @@ static replog_status read_part(struct base_writer *w, struct duty *d, bool *is_c
         enum backup_phase before = s->phase;
         replog_status status = backup_source_advance(s, err);
         if (status != REPLOG_OK) return status;
-        if (before != BACKUP_AWAITS_STORE) continue;
+        if (before != BACKUP_AWAITS_STORE && !s->waits_since_ms) continue;
         if (s->phase == before) {
             d->wait_ms = DUTY_IDLE_MS;
             return REPLOG_OK;

@@ -15,11 +15,14 @@ struct snapshot_hash {
     struct snapshot *snapshot; /* NULL: the store has not reached `seq` yet */
     struct buffer entries;
     struct wal_pos pos; /* of `seq`; zero: not known yet */
+    uint64_t waits_since_ms; /* for a repair */
 };
 
 struct snapshot_hash *snapshot_hash_new(struct replica *r, uint64_t seq) {
     struct snapshot_hash *h = calloc(1, sizeof *h);
-    if (h) *h = (struct snapshot_hash){r, seq, clock_mono_ms() + WAIT_MS, NULL, {0}, {0}};
+    if (h)
+        *h =
+            (struct snapshot_hash){.replica = r, .seq = seq, .until_ms = clock_mono_ms() + WAIT_MS};
     return h;
 }
 
@@ -47,10 +50,13 @@ enum transfer_state snapshot_hash_step(struct snapshot_hash *h, struct store_has
         return TRANSFER_FAILED;
     }
     replog_status status = snapshot_hash_some(h->snapshot, &h->entries, err);
+    if (h->entries.size_bytes) h->waits_since_ms = 0;
     if (status == REPLOG_OK) return TRANSFER_WORKS;
-    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(h->replica, err);
+    if (status == REPLOG_DATA_LOSS && replica_awaits_repair(h->replica, err, &h->waits_since_ms))
+        return TRANSFER_WAITS;
     if (status != REPLOG_NOT_FOUND) return TRANSFER_FAILED;
     if (replica_is_damaged(h->replica)) {
+        if (replica_awaits_repair(h->replica, NULL, &h->waits_since_ms)) return TRANSFER_WAITS;
         error_set(err, REPLOG_DATA_LOSS,
                   "its log is damaged, or its store, and was not repaired yet");
         return TRANSFER_FAILED;

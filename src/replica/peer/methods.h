@@ -4,7 +4,7 @@
 
 #include "replica/replica.h"
 
-enum { REPLICA_PEER_METHODS = 7 };
+enum { REPLICA_PEER_METHODS = 10 };
 /* Fills in the methods of the Peer service for the owner's rpc server. */
 void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_PEER_METHODS]);
 

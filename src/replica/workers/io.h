@@ -50,6 +50,8 @@ struct replica_io {
      * names it by damage_aside_path (damage.h). Keeps those that were moved earlier. OK if there is
      * nothing. NULL: not supported. */
     replog_status (*set_aside)(void *ctx, const char *path, replog_error *err);
+    /* Renames a directory durably. `to` may be an empty directory. NULL: not supported. */
+    replog_status (*move_dir)(void *ctx, const char *from, const char *to, replog_error *err);
     /* Exempts the present files of `path` from drop_aside without `all`. NULL: not supported. */
     replog_status (*mark_kept)(void *ctx, const char *path, replog_error *err);
     /* Deletes the files that were moved away from `path`. NULL: not supported. */

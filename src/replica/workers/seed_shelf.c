@@ -32,6 +32,7 @@ struct seed_shelf *seed_shelf_new(struct store *store) {
 static void clear(const struct seed_shelf *s, struct place *p) {
     if (p->seed.scan) s->store->ops->scan_close(p->seed.scan);
     continuity_clear(&p->seed.continuity);
+    prefixes_free(&p->seed.omitted);
     memset(p, 0, sizeof *p);
 }
 
@@ -45,21 +46,23 @@ static struct place *find(struct seed_shelf *s, uint64_t id) {
     return best;
 }
 
-replog_status seed_shelf_take(struct seed_shelf *s, uint64_t id, struct rpc_call *call,
-                              struct seed **seed) {
+replog_status seed_shelf_take(struct seed_shelf *s, uint64_t id, bool creates,
+                              struct rpc_call *call, struct seed **seed) {
     mutex_lock(&s->lock);
     struct place *p = find(s, id);
+    bool is_new = !id || (!p && creates);
+    if (is_new) p = find(s, 0);
     struct rpc_call *earlier = p && p->call ? rpc_call_ref(p->call) : NULL;
-    if (p && !id) {
+    if (p && is_new) {
         clear(s, p);
-        p->seed.id = random_u64() | 1;
+        p->seed.id = id ? id : random_u64() | 1;
     }
     if (p && !earlier) {
         p->call = rpc_call_ref(call);
         *seed = &p->seed;
     }
     mutex_unlock(&s->lock);
-    if (!p) return id ? REPLOG_NOT_FOUND : REPLOG_UNAVAILABLE;
+    if (!p) return is_new ? REPLOG_UNAVAILABLE : REPLOG_NOT_FOUND;
     if (!earlier) return REPLOG_OK;
     rpc_cancel(earlier); /* this side has not noticed the end of its connection */
     rpc_call_unref(earlier);

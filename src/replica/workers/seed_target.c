@@ -3,35 +3,40 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "base/array.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "rpc/intake.h"
+#include "replica/workers/history_target.h"
+#include "replica/workers/seed_relay.h"
+#include "runs/copy.h"
 #include "state/entries/continuity.h"
-#include "wire/peers/seed.h"
+
+enum phase { PREPARES, FETCHES_HISTORY, FETCHES_STATE };
 
 struct seed_target {
-    struct wal *wal;
-    struct store *store;
+    struct seed_target_options options;
     struct intake *intake;
-    _Atomic uint64_t total_bytes; /* estimate of the source */
 
     struct mutex lock; /* guards is_active, for seed_target_start */
     bool is_active;
 
     /* Used in a step, and by seed_target_start while the transfer is not active. */
-    struct rpc_channel *source;
+    struct rpc_channel *leader, *source;
+    uint64_t min_seq;
+    enum phase phase;
+    struct copy_writer writer;
+    struct history_target history;
+    struct seed_relay relay;
+    bool uses_relay;     /* in this transfer, or else in the next one */
     uint64_t id;         /* of the transfer, which can be continued; 0: none can */
     struct buffer last;  /* the last entry that was written, without its value */
     unsigned n_failures; /* calls that have ended since then */
-    _Atomic uint64_t received_bytes;
-    bool is_cleared, is_received;
+    bool has_begun, is_received;
+    enum seed_state outcome; /* not SEED_NONE: the call is being ended */
+    replog_error error;
     struct wal_pos pos;
     struct seed_sum sum;
     struct continuity continuity; /* a source of version 0.4 does not check it */
-    struct store_op *ops;
-    size_t n_ops, capacity;
     uint64_t stuck_seq, stuck_ms; /* end of the log, and since when it is there */
     uint64_t full_ms;             /* since when the disk is full; 0: it is not */
     uint64_t differs_ms;          /* since when the log has another history; 0: it has not */
@@ -45,14 +50,20 @@ enum { SEAL_WAIT_MS = 5000 };
 enum { OLD_SOURCE_TRIES = 3 };
 /* Limit of the wait for disk space: the snapshot keeps the source from freeing any. */
 enum { FULL_WAIT_MS = 20000 };
+enum { DEFAULT_ROUND_BYTES = 64 << 20 };
 
-struct seed_target *seed_target_new(struct wal *wal, struct store *store, void (*wake)(void *user),
-                                    void *user) {
+struct seed_target *seed_target_new(const struct seed_target_options *options) {
     struct seed_target *t = calloc(1, sizeof *t);
     if (!t) return NULL;
-    t->wal = wal;
-    t->store = store;
-    t->intake = intake_new(wake, user);
+    t->options = *options;
+    t->intake = intake_new(options->wake, options->user);
+    t->writer = (struct copy_writer){
+        .store = options->store, .stats = options->stats, .pace = options->pace};
+    t->history = (struct history_target){.writer = &t->writer,
+                                         .call.intake = t->intake,
+                                         .round_bytes = options->round_bytes ? options->round_bytes
+                                                                             : DEFAULT_ROUND_BYTES};
+    t->relay.call.intake = t->intake;
     mutex_init(&t->lock);
     if (t->intake) return t;
     seed_target_free(t);
@@ -61,115 +72,213 @@ struct seed_target *seed_target_new(struct wal *wal, struct store *store, void (
 
 void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint64_t min_seq) {
     mutex_lock(&t->lock);
-    bool is_busy = t->is_active;
+    if (!t->is_active) {
+        t->leader = channel;
+        t->min_seq = min_seq;
+        t->phase = PREPARES;
+        history_target_begin(&t->history);
+    }
     t->is_active = true;
     mutex_unlock(&t->lock);
-    if (is_busy) return;
+    t->options.wake(t->options.user);
+}
+
+uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes) {
+    *total_bytes = atomic_load(&t->writer.total_bytes);
+    return atomic_load(&t->writer.done_bytes);
+}
+
+/* Reports the outcome. Waits for the end of the call first, because its handlers use the intake. */
+static enum seed_state finish(struct seed_target *t, replog_error *err) {
+    enum seed_state outcome = t->outcome;
+    if (!intake_end(t->intake)) return SEED_WAITS;
+    *err = t->error;
+    t->outcome = SEED_NONE;
+    t->is_received = false;
+    t->n_failures++;
+    t->stuck_ms = t->differs_ms = t->full_ms = 0;
+    mutex_lock(&t->lock);
+    t->is_active = false;
+    mutex_unlock(&t->lock);
+    return outcome;
+}
+
+static enum seed_state end_call(struct seed_target *t, enum seed_state outcome, replog_error *err) {
+    t->outcome = outcome;
+    t->error = *err;
+    return finish(t, err);
+}
+
+/* Ends the transfer for good. */
+static enum seed_state end(struct seed_target *t, enum seed_state outcome, replog_error *err) {
+    t->id = 0;
+    return end_call(t, outcome, err);
+}
+
+static enum seed_state fail(struct seed_target *t, replog_status status, replog_error *err) {
+    if (status != REPLOG_RESOURCE_EXHAUSTED) return end(t, SEED_FAILED, err);
+    if (!t->full_ms) t->full_ms = clock_mono_ms();
+    return clock_mono_ms() - t->full_ms < FULL_WAIT_MS ? SEED_FULL : end(t, SEED_FAILED, err);
+}
+
+/* ---- Beginning */
+
+static void call_source(struct seed_target *t, const struct seed_request *asked) {
     struct buffer request = {0};
-    struct seed_request asked = {.min_seq = min_seq};
-    if (channel != t->source && t->n_failures > OLD_SOURCE_TRIES) t->id = 0;
-    if (t->id) {
-        asked = (struct seed_request){
-            min_seq, t->id, t->sum.n_entries, {t->last.data, t->last.size_bytes}};
-    } else {
-        t->source = channel;
-        t->is_cleared = false;
-        continuity_clear(&t->continuity);
-        t->sum = (struct seed_sum){0};
-        atomic_store(&t->received_bytes, 0);
-    }
-    seed_encode_request(&request, &asked);
+    seed_encode_request(&request, asked);
     intake_start(t->intake, t->source, "/replog.v1.Peer/Seed", NULL,
                  (struct slice){request.data, request.size_bytes});
     buffer_free(&request);
 }
 
-uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes) {
-    *total_bytes = atomic_load(&t->total_bytes);
-    return atomic_load(&t->received_bytes);
+static void begin_state(struct seed_target *t, const struct sources *sources) {
+    const struct seed_request asked =
+        copy_writer_request(&t->writer, sources->cluster_id, t->min_seq);
+    t->source = t->leader;
+    t->has_begun = false;
+    t->sum = (struct seed_sum){0};
+    continuity_clear(&t->continuity);
+    t->uses_relay &= sources->n > 1 && sources->leader;
+    if (t->uses_relay)
+        seed_relay_start(&t->relay, sources, &asked);
+    else
+        call_source(t, &asked);
 }
 
-/* Ends the call. Waits for its end first, because its handlers use the intake. */
-static enum seed_state end_call(struct seed_target *t, enum seed_state state) {
-    if (!intake_end(t->intake)) return SEED_WAITS;
-    t->is_received = false;
-    t->n_failures++;
-    t->n_ops = 0;
-    t->stuck_ms = t->differs_ms = t->full_ms = 0;
-    mutex_lock(&t->lock);
-    t->is_active = false;
-    mutex_unlock(&t->lock);
-    return state;
+static enum seed_state prepare(struct seed_target *t, replog_error *err) {
+    struct sources sources;
+    t->options.list_sources(t->options.user, &sources);
+    if (t->leader != t->source && t->n_failures > OLD_SOURCE_TRIES) t->id = 0;
+    replog_status status = t->id ? REPLOG_OK : copy_writer_prepare(&t->writer, err);
+    if (status != REPLOG_OK) return fail(t, status, err);
+    t->phase = !t->id && history_target_ask(&t->history, &sources, t->leader) ? FETCHES_HISTORY
+                                                                              : FETCHES_STATE;
+    if (t->id)
+        call_source(t, &(struct seed_request){.min_seq = t->min_seq,
+                                              .id = t->id,
+                                              .n_entries = t->sum.n_entries,
+                                              .last_entry = {t->last.data, t->last.size_bytes},
+                                              .cluster_id = sources.cluster_id});
+    else if (t->phase == FETCHES_STATE)
+        begin_state(t, &sources);
+    return SEED_AGAIN;
 }
 
-/* Ends the transfer for good. */
-static enum seed_state end(struct seed_target *t, enum seed_state state) {
-    t->id = 0;
-    return end_call(t, state);
+static enum seed_state fetch_history(struct seed_target *t, replog_error *err) {
+    enum intake_state state;
+    replog_status status = history_target_step(&t->history, &state, err);
+    if (status != REPLOG_OK) return fail(t, status, err);
+    t->full_ms = 0;
+    if (state == INTAKE_ENDED) t->phase = PREPARES;
+    return state == INTAKE_WAITS ? SEED_WAITS : SEED_AGAIN;
 }
 
-/* Remembers where a later call can continue. */
-static void note_progress(struct seed_target *t, const struct seed_reply *reply, size_t bytes) {
-    struct store_op last = t->n_ops ? t->ops[t->n_ops - 1] : (struct store_op){.type = STORE_CLEAR};
-    struct seed_sum ignored = {0};
-    last.value = (struct slice){0};
-    buffer_free(&t->last);
-    if (last.type != STORE_CLEAR) seed_add_entry(&t->last, &last, &ignored);
-    t->id = t->last.size_bytes && !t->last.failed ? reply->id : 0;
-    t->n_failures = 0;
-    atomic_fetch_add(&t->received_bytes, bytes);
+/* ---- The state */
+
+/* A source of version 0.7 sends everything, and so does one with another history. */
+static replog_status begin_reply(struct seed_target *t, const struct seed_reply *reply,
+                                 replog_error *err) {
+    struct copy_writer *w = &t->writer;
+    if (!reply->applied_seq && w->prefixes.n)
+        log_event(t->options.log, LOG_WARN, "history_not_kept",
+                  log_text("error", "the source has an older version, or another history"));
+    replog_status status = reply->applied_seq ? REPLOG_OK : copy_writer_clear(w, err);
+    t->continuity.omitted = &w->prefixes;
+    copy_writer_expect(w, reply);
+    t->has_begun = status == REPLOG_OK;
+    return status;
 }
 
-static replog_status decode(struct seed_target *t, struct slice message, struct seed_reply *reply,
-                            struct seed_sum *sum, replog_error *err) {
-    if (!seed_decode_reply(message.data, message.size_bytes, reply))
-        return error_set(err, REPLOG_DATA_LOSS, "a message of the transfer is malformed");
-    atomic_store(&t->total_bytes, reply->total_bytes);
-    struct store_op op = {.type = STORE_CLEAR};
-    bool has_op = !t->is_cleared;
-    t->n_ops = 0;
-    while (has_op || seed_next_entry(&reply->entries, &op, sum)) {
-        if (!ARRAY_GROW(t->ops, t->n_ops, t->capacity)) return error_no_memory(err, "the store");
-        t->ops[t->n_ops++] = op;
-        has_op = false;
-        replog_status status = continuity_add(&t->continuity, sum->n_entries, &op, err);
+/* Passes an entry to the writer, unless this member has that block. */
+static replog_status take_entry(struct seed_target *t, const struct store_op *op, uint64_t number,
+                                replog_error *err) {
+    struct copy_writer *w = &t->writer;
+    struct log_state log;
+    int kind = op->type == STORE_LOG_PUT && op->key.size_bytes ? op->key.data[0] : 0;
+    replog_status status = continuity_add(&t->continuity, number, op, err);
+    if (status != REPLOG_OK) return status;
+    if (kind == HISTORY_CATALOG && w->prefixes.n &&
+        history_decode_log(op, &log, NULL) == REPLOG_OK) {
+        struct log_prefix prefix = prefixes_of(&w->prefixes, &log);
+        runs_copy_trim(&w->trims, &prefix, log_state_local_seq(&log));
+    }
+    if (kind != HISTORY_BLOCKS ||
+        history_key_number(op->key, 1) >=
+            prefixes_next_seq(&w->prefixes, history_key_number(op->key, 0)))
+        copy_writer_add(w, op);
+    return REPLOG_OK;
+}
+
+/* The state is complete, and not older than the history. So the logs that it lacks were deleted. */
+static void drop_deleted(struct seed_target *t) {
+    struct copy_writer *w = &t->writer;
+    for (size_t i = 0; i < w->prefixes.n; i++) {
+        struct log_prefix prefix = w->prefixes.items[i];
+        if (!continuity_knows(&t->continuity, prefix.id))
+            runs_copy_trim(&w->trims, &prefix, UINT64_MAX);
+    }
+}
+
+/* Sets *last to the last entry, if there is one. */
+static replog_status decode(struct seed_target *t, struct seed_reply *reply, struct seed_sum *sum,
+                            struct store_op *last, replog_error *err) {
+    copy_writer_begin(&t->writer);
+    while (seed_next_entry(&reply->entries, last, sum)) {
+        replog_status status = take_entry(t, last, sum->n_entries, err);
         if (status != REPLOG_OK) return status;
     }
     if (reply->entries.size_bytes > 0)
         return error_set(err, REPLOG_DATA_LOSS, "an entry of the transfer is malformed");
     bool is_last = reply->pos.seq > 0;
-    if (is_last && (reply->sum.n_entries != sum->n_entries || reply->sum.hash != sum->hash))
+    if ((is_last || reply->applied_seq) &&
+        (reply->sum.n_entries != sum->n_entries || reply->sum.hash != sum->hash))
         return error_set(err, REPLOG_DATA_LOSS,
                          "the store arrived with another hash than it was sent with");
+    if (is_last) drop_deleted(t);
     return is_last ? continuity_end(&t->continuity, err) : REPLOG_OK;
+}
+
+/* Remembers where a later call can continue. */
+static void note_progress(struct seed_target *t, const struct seed_reply *reply,
+                          struct store_op last) {
+    struct seed_sum ignored = {0};
+    last.value = (struct slice){0};
+    buffer_free(&t->last);
+    if (last.type != STORE_CLEAR) seed_add_entry(&t->last, &last, &ignored);
+    t->id = t->last.size_bytes && !t->last.failed && !t->uses_relay ? reply->id : 0;
+    t->n_failures = 0;
 }
 
 static enum seed_state write_piece(struct seed_target *t, struct slice message, replog_error *err) {
     struct seed_reply reply;
     struct seed_sum sum = t->sum;
-    replog_status status = decode(t, message, &reply, &sum, err);
+    struct store_op last = {.type = STORE_CLEAR};
+    replog_status status = REPLOG_OK;
+    if (!seed_decode_reply(message.data, message.size_bytes, &reply))
+        status = error_set(err, REPLOG_DATA_LOSS, "a message of the transfer is malformed");
     if (status == REPLOG_OK && t->id && reply.id != t->id)
         status = error_set(err, REPLOG_ABORTED, "the source has begun another transfer");
-    if (status == REPLOG_OK) status = t->store->ops->write(t->store, t->ops, t->n_ops, 0, err);
-    if (status == REPLOG_RESOURCE_EXHAUSTED) {
-        if (!t->full_ms) t->full_ms = clock_mono_ms();
-        if (clock_mono_ms() - t->full_ms < FULL_WAIT_MS) return SEED_FULL;
-    }
-    if (status != REPLOG_OK) return end(t, SEED_FAILED);
+    if (status == REPLOG_OK && !t->has_begun) status = begin_reply(t, &reply, err);
+    if (status == REPLOG_OK) status = decode(t, &reply, &sum, &last, err);
+    if (status == REPLOG_OK)
+        status = copy_writer_write(&t->writer, reply.applied_seq, message.size_bytes, err);
+    if (status != REPLOG_OK) return fail(t, status, err);
     t->full_ms = 0;
-    t->is_cleared = true;
     t->sum = sum;
     t->pos = reply.pos;
     t->is_received = reply.pos.seq > 0;
-    note_progress(t, &reply, message.size_bytes);
-    intake_drop(t->intake);
+    note_progress(t, &reply, last);
+    if (t->uses_relay)
+        seed_relay_drop(&t->relay);
+    else
+        intake_drop(t->intake);
     return SEED_AGAIN;
 }
 
 static enum seed_state wait_until(struct seed_target *t, uint64_t since_ms, replog_error *err) {
     if (clock_mono_ms() - since_ms < SEAL_WAIT_MS) return SEED_WAITS;
     error_set(err, REPLOG_ABORTED, "the log does not get the store's last record");
-    return end(t, SEED_FAILED);
+    return end(t, SEED_FAILED, err);
 }
 
 /* Waits until the log is long enough. */
@@ -182,36 +291,52 @@ static enum seed_state await_log(struct seed_target *t, uint64_t seq, replog_err
 /* Sets the applied seq once the log contains that position. */
 static enum seed_state seal(struct seed_target *t, replog_error *err) {
     struct wal_pos here;
-    uint64_t durable_seq = wal_durable(t->wal).seq;
+    uint64_t durable_seq = wal_durable(t->options.wal).seq;
     if (durable_seq < t->pos.seq) return await_log(t, durable_seq, err);
-    replog_status status = wal_pos_at(t->wal, t->pos.seq, &here, err);
+    replog_status status = wal_pos_at(t->options.wal, t->pos.seq, &here, err);
     bool is_same = status == REPLOG_OK && here.seq == t->pos.seq && here.chain == t->pos.chain;
     /* the log begins later, or is damaged there */
-    if (status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS) return end(t, SEED_FAILED);
+    if (status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS)
+        return end(t, SEED_FAILED, err);
     if (!is_same && t->differs_ms == 0) t->differs_ms = clock_mono_ms();
     /* the leader will truncate this part of the log */
     if (!is_same) return wait_until(t, t->differs_ms, err);
-    status = t->store->ops->write(t->store, NULL, 0, t->pos.seq, err);
+    struct store *store = t->options.store;
+    runs_end_copy(store);
+    status = store->ops->write(store, NULL, 0, t->pos.seq, err);
     if (status == REPLOG_RESOURCE_EXHAUSTED) return SEED_FULL;
-    return end(t, status == REPLOG_OK ? SEED_DONE : SEED_FAILED);
+    return end(t, status == REPLOG_OK ? SEED_DONE : SEED_FAILED, err);
 }
 
-enum seed_state seed_target_step(struct seed_target *t, replog_error *err) {
+static enum seed_state fetch_state(struct seed_target *t, replog_error *err) {
     struct slice message;
-    enum intake_state state = intake_peek(t->intake, &message, err);
-    if (state == INTAKE_IDLE) return SEED_NONE;
-    if (t->is_received) return seal(t, err);
+    enum intake_state state = t->uses_relay ? seed_relay_peek(&t->relay, &message, err)
+                                            : intake_peek(t->intake, &message, err);
     if (state == INTAKE_MESSAGE) return write_piece(t, message, err);
     if (state != INTAKE_ENDED) return SEED_WAITS;
     bool is_broken = err->status == REPLOG_UNAVAILABLE || err->status == REPLOG_CANCELLED;
-    return is_broken ? end_call(t, SEED_FAILED) : end(t, SEED_FAILED);
+    t->uses_relay = !t->uses_relay && err->status == REPLOG_DATA_LOSS;
+    return is_broken ? end_call(t, SEED_FAILED, err) : end(t, SEED_FAILED, err);
+}
+
+enum seed_state seed_target_step(struct seed_target *t, replog_error *err) {
+    mutex_lock(&t->lock);
+    bool is_active = t->is_active;
+    mutex_unlock(&t->lock);
+    if (!is_active) return SEED_NONE;
+    if (t->outcome != SEED_NONE) return finish(t, err);
+    if (t->is_received) return seal(t, err);
+    if (t->phase == PREPARES) return prepare(t, err);
+    if (pace_wait_ms(t->options.pace)) return SEED_WAITS;
+    return t->phase == FETCHES_HISTORY ? fetch_history(t, err) : fetch_state(t, err);
 }
 
 void seed_target_free(struct seed_target *t) {
     if (!t) return;
     intake_free(t->intake);
     continuity_clear(&t->continuity);
-    free(t->ops);
+    copy_writer_free(&t->writer);
+    seed_relay_free(&t->relay);
     buffer_free(&t->last);
     mutex_destroy(&t->lock);
     free(t);

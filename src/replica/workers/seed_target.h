@@ -1,24 +1,38 @@
 /* seed_target.h: fills this member's store with that of another member (Peer.Seed). A new
  * member needs this, and one whose store was lost and cannot be built again from the log.
  *
- * The store is written in many steps, with an applied seq of 0. Only the last step sets the applied
- * seq, so an interrupted transfer leaves a store that is recognised as incomplete. After a broken
- * connection the transfer continues, if the source still has its snapshot. After a restart it
- * begins again. The last step waits until this member's log contains the position as of
- * which the store was sent: from there on, the log continues the store. */
+ * The member keeps the history that it has (runs/copy.h). It fetches most of the rest in rounds
+ * (history_target.h). The leader then sends the state, and the last blocks, as of one position in
+ * the log. If the leader's store is damaged, several members send that in turn (seed_relay.h).
+ *
+ * The store is written with an applied seq of 0, so an interrupted transfer leaves a store that is
+ * recognised as incomplete. After a broken connection the state's transfer continues, if the source
+ * still has its snapshot. After a restart only the history stays. The last step sets the applied
+ * seq. It waits until this member's log contains that position, and so continues the store. */
 #ifndef REPLICA_WORKERS_SEED_TARGET_H
 #define REPLICA_WORKERS_SEED_TARGET_H
 
 #include "replica/workers/io.h"
-#include "rpc/rpc.h"
+#include "replica/workers/sources.h"
+#include "replica/workers/stats.h"
 #include "wal/wal.h"
 
 struct seed_target;
 
-/* Borrows all pointers. Calls wake(user) when there is something to do. Returns NULL if out of
- * memory. */
-struct seed_target *seed_target_new(struct wal *wal, struct store *store, void (*wake)(void *user),
-                                    void *user);
+struct seed_target_options {
+    struct wal *wal;     /* borrowed, as all pointers here */
+    struct store *store; /* of runs_open */
+    struct logger *log;
+    struct replica_stats *stats;
+    struct pace *pace;
+    uint64_t round_bytes; /* see replica_options */
+    void (*list_sources)(void *user, struct sources *out);
+    void (*wake)(void *user); /* called when there is something to do */
+    void *user;
+};
+
+/* Returns NULL if out of memory. */
+struct seed_target *seed_target_new(const struct seed_target_options *options);
 /* Requests the store of the member at `channel`, as of min_seq or later. Any thread. */
 void seed_target_start(struct seed_target *t, struct rpc_channel *channel, uint64_t min_seq);
 
@@ -33,8 +47,7 @@ enum seed_state {
 enum { SEED_WAIT_MS = 20 };
 /* Does one step. Used by the thread that writes the store. */
 enum seed_state seed_target_step(struct seed_target *t, replog_error *err);
-/* Returns the bytes that were received in the current transfer. Sets *total_bytes to the estimate
- * of the source; 0: unknown. Any thread. */
+/* See replica_seeded_bytes. Any thread. */
 uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes);
 /* Frees the target. No callback of rpc.h may run during or after the call. */
 void seed_target_free(struct seed_target *t);

@@ -30,6 +30,14 @@ struct replica_stats {
     _Atomic uint64_t store_cost, store_busy_ns;
     _Atomic uint64_t peer_messages_in, peer_messages_out, peer_reconnects;
     _Atomic uint64_t scrubbed_bytes, scrubbed_store_bytes, scrub_errors;
+    /* The present round of the scrub; scrub_total_bytes is 0 between two rounds. */
+    _Atomic uint64_t scrub_done_bytes, scrub_total_bytes;
+    /* clock_mono_ms() when the last complete round ended, or else at the first start; may be
+     * negative. has_scrubbed: there was such a round. */
+    _Atomic int64_t scrubbed_ms;
+    atomic_bool has_scrubbed;
+    _Atomic uint64_t repairs, repaired_bytes; /* of holes in the history */
+    _Atomic uint64_t copied_bytes;            /* received to fill the store */
     _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
     atomic_bool cannot_open_kafka;
     atomic_bool has_invalid_access_file;

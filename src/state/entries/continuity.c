@@ -17,6 +17,7 @@ struct continuity_log {
     uint64_t id; /* must be the first field */
     uint64_t next_seq, next_bytes, last_seq, end_bytes, archived_bytes;
     uint64_t next_offset, end_offset;
+    struct log_prefix omitted; /* last_seq 0: no block is */
     uint64_t n_timers, n_txns; /* entries in the log's state that the scan has not reached yet */
     char name[REPLOG_MAX_NAME_BYTES + 1];
 };
@@ -40,6 +41,7 @@ static replog_status add_log(struct continuity *c, const struct store_op *entry,
                                    .archived_bytes = s.archived.bytes,
                                    .next_offset = s.dropped.records,
                                    .end_offset = s.end.records,
+                                   .omitted = prefixes_of(c->omitted, &s),
                                    .n_timers = s.timers.n,
                                    .n_txns = s.txns.n_open + s.txns.n_aborted};
     memcpy(log->name, s.name, sizeof log->name);
@@ -53,10 +55,31 @@ static struct continuity_log *find_log(struct continuity *c, uint64_t id) {
     return bsearch(&id, c->logs, c->n, sizeof *c->logs, array_compare_u64);
 }
 
+bool continuity_knows(struct continuity *c, uint64_t id) {
+    return find_log(c, id) != NULL;
+}
+
 static void note_gap(struct continuity *c, const struct continuity_log *log, uint64_t end_bytes) {
-    c->gap =
-        (struct continuity_gap){{.id = log->id, .archived.bytes = log->archived_bytes}, end_bytes};
+    c->gap = (struct continuity_gap){.log = {.id = log->id, .archived.bytes = log->archived_bytes},
+                                     .end_bytes = end_bytes};
     memcpy(c->gap.log.name, log->name, sizeof log->name);
+}
+
+/* Reports that blocks or pieces are missing between the log's position and last_seq. */
+static replog_status lacks(struct continuity *c, const struct continuity_log *log,
+                           uint64_t end_bytes, uint64_t last_seq, replog_error *err) {
+    note_gap(c, log, end_bytes);
+    if (log->next_bytes >= log->archived_bytes) c->gap.block_seq = max_u64(log->next_seq, 1);
+    return history_gap(log->name, log->next_seq, last_seq, err);
+}
+
+/* Moves the log's position past its omitted blocks, once it has passed the pieces. */
+static void pass_omitted(struct continuity_log *log) {
+    const struct log_prefix *p = &log->omitted;
+    if (log->next_bytes < log->archived_bytes || p->end.bytes <= log->next_bytes) return;
+    log->next_seq = p->last_seq + 1;
+    log->next_bytes = p->end.bytes;
+    log->next_offset = p->end.records;
 }
 
 bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *store) {
@@ -72,10 +95,7 @@ bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *stor
 static replog_status advance(struct continuity *c, struct continuity_log *log,
                              struct log_mark before, struct log_mark part, uint64_t first_seq,
                              uint64_t last_seq, replog_error *err) {
-    if (before.bytes > log->next_bytes) {
-        note_gap(c, log, before.bytes);
-        return history_gap(log->name, log->next_seq, first_seq - 1, err);
-    }
+    if (before.bytes > log->next_bytes) return lacks(c, log, before.bytes, first_seq - 1, err);
     if (log->id && before.bytes == log->next_bytes && before.records != log->next_offset) {
         note_gap(c, log, before.bytes + part.bytes);
         return history_miscount(log->name, first_seq, err);
@@ -100,8 +120,13 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
                                replog_error *err) {
     struct history_block b = {0};
     replog_status status = history_decode_block(entry, &b, err);
-    if (status != REPLOG_OK) return status;
+    if (status != REPLOG_OK) {
+        c->gap = (struct continuity_gap){.log.id = history_key_number(entry->key, 0),
+                                         .block_seq = history_key_number(entry->key, 1)};
+        return status;
+    }
     struct continuity_log *log = find_log(c, b.log_id);
+    if (log) pass_omitted(log);
     /* A copy may have no state of the log, or a state that is older than the log's blocks. */
     if (!log || (b.header.first_seq >= log->next_seq &&
                  (b.before.bytes < log->next_bytes || b.before.bytes >= log->end_bytes))) {
@@ -115,7 +140,7 @@ static replog_status add_block(struct continuity *c, const struct store_op *entr
 
 static void count_entry(struct continuity *c, const struct store_op *entry) {
     if (entry->key.size_bytes < HISTORY_PREFIX_BYTES) return;
-    struct continuity_log *log = find_log(c, __builtin_bswap64(get_u64(entry->key.data + 1)));
+    struct continuity_log *log = find_log(c, history_key_number(entry->key, 0));
     if (log) --*(entry->key.data[0] == TIMER_STORE_TIMERS ? &log->n_timers : &log->n_txns);
 }
 
@@ -135,7 +160,8 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
 
 replog_status continuity_end(struct continuity *c, replog_error *err) {
     for (size_t i = 0; i < c->n; i++) {
-        const struct continuity_log *log = &c->logs[i];
+        struct continuity_log *log = &c->logs[i];
+        pass_omitted(log);
         if (log->n_txns != 0) {
             note_gap(c, log, 0);
             return txn_store_miscount(log->name, err);
@@ -149,9 +175,8 @@ replog_status continuity_end(struct continuity *c, replog_error *err) {
             note_gap(c, log, 0);
             return history_miscount(log->name, log->last_seq + 1, err);
         }
-        if (log->next_bytes >= log->end_bytes) continue;
-        note_gap(c, log, log->end_bytes);
-        return history_gap(log->name, log->next_seq, log->last_seq, err);
+        if (log->next_bytes < log->end_bytes)
+            return lacks(c, log, log->end_bytes, log->last_seq, err);
     }
     return REPLOG_OK;
 }
@@ -160,8 +185,11 @@ replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct
                                    struct store_scan *scan, struct store_op *entry,
                                    replog_error *err) {
     replog_status status = store->ops->scan_next(scan, entry, err);
-    if (status == REPLOG_OK) return continuity_add(c, number, entry, err);
-    return status == REPLOG_NOT_FOUND && continuity_end(c, err) ? REPLOG_DATA_LOSS : status;
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
+    replog_status checked = status ? continuity_end(c, err) : continuity_add(c, number, entry, err);
+    if (checked == REPLOG_DATA_LOSS && c->gap.block_seq)
+        return history_lost(store, c->gap.log.id, c->gap.block_seq, err);
+    return checked ? checked : status;
 }
 
 void continuity_clear(struct continuity *c) {
@@ -173,7 +201,7 @@ void continuity_clear(struct continuity *c) {
 
 static replog_status walk_piece(struct continuity_walk *w, struct store *store, replog_error *err) {
     replog_status status = history_pass(store, &w->log, &w->seq, err);
-    if (status == REPLOG_NOT_FOUND) w->seq = UINT64_MAX;
+    if (status == REPLOG_NOT_FOUND) w->seq = w->log.last_seq + 1;
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
@@ -193,24 +221,30 @@ static replog_status walk_log(struct continuity_walk *w, struct store *store, ui
         bool is_visited = !w->visit || w->visit(w->user, &b);
         w->seq = is_visited ? block_last_seq(&b.header) + 1 : b.header.first_seq;
         *bytes += is_visited ? cost_of(&b) : max_bytes;
+        w->read_bytes += is_visited ? b.header.length : 0;
     }
     history_close(&c);
     if (status != REPLOG_NOT_FOUND) return status;
-    w->seq = UINT64_MAX;
+    w->seq = w->log.last_seq + 1;
     return REPLOG_OK;
+}
+
+static replog_status enter_next_log(struct continuity_walk *w, struct store *store,
+                                    replog_error *err) {
+    replog_status status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
+    w->seq = status ? UINT64_MAX : max_u64(w->log.first_seq, 1);
+    if (status != REPLOG_OK) return status;
+    if (w->last_id && w->log.id > w->last_id) w->seq = w->log.last_seq + 1;
+    status = txn_store_check(store, &w->log, err);
+    return status == REPLOG_ABORTED ? REPLOG_OK : status; /* the next walk counts again */
 }
 
 replog_status continuity_walk_on(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
                                  replog_error *err) {
     replog_status status = REPLOG_OK;
     for (uint64_t bytes = 0; !status && bytes < max_bytes; bytes += LOG_COST_BYTES) {
-        if (w->seq == 0 || w->seq > w->log.last_seq) {
-            status = history_next_log(store, w->seq ? w->log.name : NULL, &w->log, err);
-            w->seq = max_u64(w->log.first_seq, 1);
-            if (status == REPLOG_OK) status = txn_store_check(store, &w->log, err);
-            if (status == REPLOG_ABORTED) status = REPLOG_OK; /* the next walk counts again */
-        }
-        if (status != REPLOG_OK) break;
+        if (w->seq == 0 || w->seq > w->log.last_seq) status = enter_next_log(w, store, err);
+        if (status != REPLOG_OK || w->seq > w->log.last_seq) continue;
         status = log_state_is_archived(&w->log, w->seq)
                      ? walk_piece(w, store, err)
                      : walk_log(w, store, max_bytes, &bytes, err);

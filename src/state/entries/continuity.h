@@ -9,17 +9,19 @@
 #ifndef STATE_ENTRIES_CONTINUITY_H
 #define STATE_ENTRIES_CONTINUITY_H
 
-#include "state/entries/history.h"
+#include "state/entries/prefixes.h"
 
 struct continuity_gap {
     struct log_state log; /* only the name, the id and archived.bytes */
     uint64_t end_bytes;   /* of the log, at the end of the gap; 0: the state of the log is wrong */
+    uint64_t block_seq;   /* not 0: only blocks are missing or wrong, from here on */
 };
 /* Returns true if the log was deleted, or if the gap was dropped or archived since. */
 bool continuity_gap_is_gone(const struct continuity_gap *gap, struct store *store);
 
-/* Begins as zeros. Needs about 200 bytes for each log. */
+/* Begins as zeros, except for `omitted`. Needs about 200 bytes for each log. */
 struct continuity {
+    const struct prefixes *omitted; /* blocks that need not come; borrowed; may be NULL */
     struct continuity_log *logs;
     size_t n, capacity;
     bool is_sorted;
@@ -31,10 +33,13 @@ struct continuity {
  * again are ignored, so a transfer may go back. */
 replog_status continuity_add(struct continuity *c, uint64_t number, const struct store_op *entry,
                              replog_error *err);
+/* Returns true if the state of the log with that id has come. Only after the last state. */
+bool continuity_knows(struct continuity *c, uint64_t id);
 /* Checks after the last entry that each log has reached its end. */
 replog_status continuity_end(struct continuity *c, replog_error *err);
 /* Does `scan_next` of store.h with continuity_add and continuity_end. `number` is that of the entry
- * to come. */
+ * to come. Reports missing blocks with history_lost. After CAUSE_RUN_DAMAGED, the next call tries
+ * the same entry again. */
 replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct store *store,
                                    struct store_scan *scan, struct store_op *entry,
                                    replog_error *err);
@@ -45,11 +50,14 @@ void continuity_clear(struct continuity *c);
 struct continuity_walk {
     struct log_state log; /* as the walk has found it; later blocks are left to the next walk */
     uint64_t seq;         /* of the log's next block; 0: the walk has not begun */
+    uint64_t last_id;     /* not 0: logs with higher ids are left to the next walk, too */
+    uint64_t read_bytes;  /* of all blocks so far */
     /* May be NULL. Gets each block, and returns false to get it again in the next call. */
     bool (*visit)(void *user, const struct history_block *block);
     void *user;
 };
-/* Checks about max_bytes of blocks. NOT_FOUND: the walk has passed the last log. */
+/* Checks about max_bytes of blocks. NOT_FOUND: the walk has passed the last log. After another
+ * error, the caller may raise `seq` to go on; it is UINT64_MAX if no further log can be found. */
 replog_status continuity_walk_on(struct continuity_walk *w, struct store *store, uint64_t max_bytes,
                                  replog_error *err);
 

@@ -205,6 +205,20 @@ replog_status history_next_log(struct store *store, const char *name, struct log
     return status;
 }
 
+replog_status history_find_id(struct store *store, uint64_t id, struct log_state *state,
+                              replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op entry;
+    replog_status status = open_catalog(store, NULL, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while ((status = store->ops->scan_next(scan, &entry, err)) == REPLOG_OK) {
+        status = history_decode_log(&entry, state, err);
+        if (status == REPLOG_OK ? state->id == id : status != REPLOG_NOT_FOUND) break;
+    }
+    store->ops->scan_close(scan);
+    return status;
+}
+
 /* Returns NOT_FOUND if the log has no epochs. */
 static replog_status get_epochs(struct store *store, struct named_log *log, replog_error *err) {
     struct buffer key = {0}, value = {0};
@@ -306,6 +320,13 @@ replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq
                         last_seq, log[0] ? "log " : "the default log", log);
 }
 
+replog_status history_lost(struct store *store, uint64_t id, uint64_t seq, replog_error *err) {
+    if (store->ops->suspect) store->ops->suspect(store, id, seq);
+    if (!err) return REPLOG_DATA_LOSS;
+    const replog_error why = *err;
+    return error_caused(err, REPLOG_DATA_LOSS, CAUSE_BLOCKS_LOST, "%s", why.text);
+}
+
 replog_status history_miscount(const char *log, uint64_t seq, replog_error *err) {
     return error_caused(err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP,
                         "the store has a wrong offset at seq %" PRIu64 " of log %s", seq, log);
@@ -315,7 +336,8 @@ static replog_status read_block(struct history_cursor *c, struct history_block *
                                 replog_error *err) {
     struct store_op entry;
     replog_status status = c->store->ops->scan_next(c->scan, &entry, err);
-    return status ? status : history_decode_block(&entry, block, err);
+    if (status != REPLOG_OK || history_decode_block(&entry, block, err) == REPLOG_OK) return status;
+    return history_lost(c->store, c->log.id, history_key_number(entry.key, 1), err);
 }
 
 /* Opens the scan at next_seq, and reads its first block, if it has one. */
@@ -329,6 +351,7 @@ static replog_status begin(struct history_cursor *c, bool may_skip_damage, replo
         history_open_scan(c->store, bounds, range, &c->scan, &c->applied_seq, err);
     if (status == REPLOG_OK) status = read_block(c, &c->first, err);
     c->is_empty = status == REPLOG_NOT_FOUND;
+    c->has_first = status == REPLOG_OK;
     return c->is_empty ? REPLOG_OK : status;
 }
 
@@ -350,7 +373,9 @@ static replog_status check_absent(const struct history_cursor *c, uint64_t last_
 /* Reports missing blocks from next_seq on, or the damage that is the cause. */
 static replog_status missing(const struct history_cursor *c, uint64_t last_seq, replog_error *err) {
     replog_status status = check_absent(c, last_seq, err);
-    return status ? status : history_gap(c->log.name, c->next_seq, last_seq, err);
+    if (status != REPLOG_OK) return status;
+    (void)history_gap(c->log.name, c->next_seq, last_seq, err);
+    return history_lost(c->store, c->log.id, c->next_seq, err);
 }
 
 /* Checks that the scan has skipped no control records from next_seq to last_seq. A mark's data_seq
@@ -446,7 +471,8 @@ static replog_status find_next(struct store *store, const struct log_state *stat
     replog_error why;
     replog_status status = history_open(&c, store, state, seq, &why);
     history_close(&c);
-    if (status != REPLOG_OK && replog_error_cause(&why) != CAUSE_STORE_GAP)
+    bool has_next = c.is_empty || c.has_first;
+    if (status != REPLOG_OK && !(replog_error_cause(&why) == CAUSE_BLOCKS_LOST && has_next))
         return error_copy(err, &why);
     const struct block_header *h = &c.first.header;
     *unit = (struct unit){c.log.end, {.first_seq = UINT64_MAX, .last_us = UINT64_MAX}, false};

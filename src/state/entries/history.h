@@ -56,6 +56,11 @@ static inline struct slice history_number_key(uint8_t out[HISTORY_PREFIX_BYTES +
     put_u64(out + HISTORY_PREFIX_BYTES, __builtin_bswap64(number));
     return (struct slice){out, HISTORY_PREFIX_BYTES + 8};
 }
+/* Returns the id (i is 0) or the number (1) of such a key; 0 if the key is too short. */
+static inline uint64_t history_key_number(struct slice key, size_t i) {
+    bool is_there = key.size_bytes >= HISTORY_PREFIX_BYTES + 8 * i;
+    return is_there ? __builtin_bswap64(get_u64(key.data + 1 + 8 * i)) : 0;
+}
 void history_put_block(struct buffer *out, struct log_mark before, struct slice block);
 /* Appends the key of a log's state, or that of one of its consumers unless `consumer` is NULL. */
 void history_put_name(struct buffer *out, struct slice name, const char *consumer);
@@ -88,6 +93,9 @@ replog_status history_find_log(struct store *store, struct slice name, struct lo
  * log if the store has a state for it. NOT_FOUND: no log is left, without an error text. */
 replog_status history_next_log(struct store *store, const char *name, struct log_state *state,
                                replog_error *err);
+/* Finds a log by its id, with a scan of all logs. NOT_FOUND: it does not exist, without a text. */
+replog_status history_find_id(struct store *store, uint64_t id, struct log_state *state,
+                              replog_error *err);
 /* Decodes an entry of HISTORY_CATALOG. NOT_FOUND: the entry is that of a consumer, without an error
  * text. */
 replog_status history_decode_log(const struct store_op *entry, struct log_state *state,
@@ -103,7 +111,10 @@ replog_status history_key_seq(struct store *store, uint64_t id, struct slice key
 /* Returns DATA_LOSS with CAUSE_STORE_GAP: the store lacks first_seq to last_seq of that log. */
 replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq,
                           replog_error *err);
-/* Returns the same error for a named log whose offset at `seq` does not match its blocks. */
+/* Turns an error about the blocks of a log at `seq` into one with CAUSE_BLOCKS_LOST, and reports
+ * the place to the store. */
+replog_status history_lost(struct store *store, uint64_t id, uint64_t seq, replog_error *err);
+/* Returns the error of history_gap for a named log whose offset at `seq` does not match its blocks. */
 replog_status history_miscount(const char *log, uint64_t seq, replog_error *err);
 
 struct history_block {
@@ -130,11 +141,11 @@ struct history_cursor {
     uint64_t next_offset;          /* the offset that the next block must have */
     /* The block that history_open has read. history_next returns it first, and clears `bytes`. */
     struct history_block first;
-    bool is_empty; /* history_open has found no block */
+    bool has_first, is_empty; /* history_open has found a block, or none; also if it meets a gap */
     bool is_for_client;
 };
 /* Opens a cursor at the first block that ends at `seq` or later. Uses the name and the id of `log`.
- * The cursor fails at a gap, which is a block that the store should have and lacks. Blocks that
+ * The cursor fails with history_lost at a gap: a block that the store should have. Blocks that
  * were trimmed or archived are no gap: the cursor silently begins after them. To detect that, call
  * history_refresh afterwards, and compare `seq` with first_seq and log_state_local_seq. Close the
  * cursor also after an error. NOT_FOUND: the store does not have that log. */

@@ -15,6 +15,14 @@ void seed_encode_request(struct buffer *out, const struct seed_request *request)
     pb_put_varint(out, PB_SEED_REQUEST_N_ENTRIES, request->n_entries);
     if (last->size_bytes)
         pb_put_bytes(out, PB_SEED_REQUEST_LAST_ENTRY, last->data, last->size_bytes);
+    pb_put_fixed64(out, PB_SEED_REQUEST_CLUSTER_ID, request->cluster_id);
+    if (request->prefixes.size_bytes)
+        pb_put_bytes(out, PB_SEED_REQUEST_PREFIXES, request->prefixes.data,
+                     request->prefixes.size_bytes);
+    pb_put_varint(out, PB_SEED_REQUEST_CHECKPOINT_SEQ, request->checkpoint_seq);
+    pb_put_fixed64(out, PB_SEED_REQUEST_HASH, request->hash);
+    pb_put_varint(out, PB_SEED_REQUEST_IS_TRIAL, request->is_trial);
+    pb_put_varint(out, PB_SEED_REQUEST_LEAST_BYTES, request->least_bytes);
 }
 
 bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, struct seed_request *request) {
@@ -27,6 +35,13 @@ bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, struct seed_re
         if (f.number == PB_SEED_REQUEST_ID) ok = pb_get_fixed64(&f, &request->id);
         if (f.number == PB_SEED_REQUEST_N_ENTRIES) ok = pb_get_u64(&f, &request->n_entries);
         if (f.number == PB_SEED_REQUEST_LAST_ENTRY) ok = pb_get_bytes(&f, &request->last_entry);
+        if (f.number == PB_SEED_REQUEST_CLUSTER_ID) ok = pb_get_fixed64(&f, &request->cluster_id);
+        if (f.number == PB_SEED_REQUEST_PREFIXES) ok = pb_get_bytes(&f, &request->prefixes);
+        if (f.number == PB_SEED_REQUEST_CHECKPOINT_SEQ)
+            ok = pb_get_u64(&f, &request->checkpoint_seq);
+        if (f.number == PB_SEED_REQUEST_HASH) ok = pb_get_fixed64(&f, &request->hash);
+        if (f.number == PB_SEED_REQUEST_IS_TRIAL) ok = pb_get_bool(&f, &request->is_trial);
+        if (f.number == PB_SEED_REQUEST_LEAST_BYTES) ok = pb_get_u64(&f, &request->least_bytes);
     }
     return ok && !r.failed;
 }
@@ -82,6 +97,8 @@ void seed_encode_reply(struct buffer *out, const struct seed_reply *reply) {
     pb_put_fixed64(out, PB_SEED_REPLY_HASH, reply->sum.hash);
     pb_put_varint(out, PB_SEED_REPLY_TOTAL_BYTES, reply->total_bytes);
     pb_put_fixed64(out, PB_SEED_REPLY_ID, reply->id);
+    pb_put_varint(out, PB_SEED_REPLY_APPLIED_SEQ, reply->applied_seq);
+    pb_put_varint(out, PB_SEED_REPLY_HAD_BYTES, reply->had_bytes);
 }
 
 static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
@@ -102,6 +119,10 @@ static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
         return pb_get_u64(f, &reply->total_bytes);
     case PB_SEED_REPLY_ID:
         return pb_get_fixed64(f, &reply->id);
+    case PB_SEED_REPLY_APPLIED_SEQ:
+        return pb_get_u64(f, &reply->applied_seq);
+    case PB_SEED_REPLY_HAD_BYTES:
+        return pb_get_u64(f, &reply->had_bytes);
     default:
         return true;
     }

@@ -1,4 +1,4 @@
-/* seed.h: the messages of Peer.Seed, which fills the store of a member with that of another one
+/* seed.h: the messages of Peer.Seed and Peer.History, which fill the store of a member
  * (proto/peer.proto).
  *
  * Decoders accept any bytes and return false if the message is malformed. Slices point into the
@@ -13,6 +13,9 @@
 struct seed_request {
     uint64_t min_seq, id, n_entries;
     struct slice last_entry;
+    uint64_t cluster_id, checkpoint_seq, hash, least_bytes;
+    struct slice prefixes;
+    bool is_trial;
 };
 void seed_encode_request(struct buffer *out, const struct seed_request *request);
 bool seed_decode_request(const uint8_t *bytes, size_t size_bytes, struct seed_request *request);
@@ -32,9 +35,9 @@ struct seed_reply {
     struct slice entries;
     uint64_t total_bytes; /* estimated size of the entries of all messages; 0: unknown */
     uint64_t id;          /* of the transfer; 0: it cannot be continued */
-    /* in the last message only; pos.seq is 0 otherwise */
-    struct wal_pos pos;
-    struct seed_sum sum;
+    struct wal_pos pos;   /* in the last message only; pos.seq is 0 otherwise */
+    struct seed_sum sum;  /* an older source sends it only with `pos` */
+    uint64_t applied_seq, had_bytes; /* not 0: the source omits the prefixes */
 };
 void seed_encode_reply(struct buffer *out, const struct seed_reply *reply);
 bool seed_decode_reply(const uint8_t *bytes, size_t size_bytes, struct seed_reply *reply);

@@ -1,0 +1,176 @@
+#include "replica/mender.h"
+
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/logger.h"
+#include "replica/replica_impl.h"
+#include "wire/peers/repair.h"
+
+enum {
+    LOOK_MS = 100,
+    REST_MS = 10,      /* after a failure, because thousands of holes may fail */
+    SILENCE_MS = 3000, /* a silent member must not keep the others from being asked */
+    MOST_SILENCES = 10 /* a slow link gets more time after each failure, up to this multiple */
+};
+
+struct mender {
+    struct replica *replica;
+    struct source_call call;
+    struct run_place place;
+    unsigned n_failures; /* of that place */
+    bool has_hole;
+    struct hole hole;
+    struct log_state log; /* of the last hole; the search for a name reads all logs */
+    bool has_log;
+    struct sources sources;
+    unsigned source, n_in_vain; /* a member is asked again while it makes progress */
+    uint64_t asked_seq, due_ms;
+    bool has_silent_source, has_old_source;
+    replog_error err;
+};
+
+struct mender *mender_new(struct replica *r, void (*wake)(void *user), void *user) {
+    struct mender *m = calloc(1, sizeof *m);
+    if (!m) return NULL;
+    m->replica = r;
+    m->call.intake = intake_new(wake, user);
+    if (m->call.intake) return m;
+    free(m);
+    return NULL;
+}
+
+void mender_free(struct mender *m) {
+    if (!m) return;
+    intake_free(m->call.intake);
+    buffer_free(&m->hole.items);
+    free(m);
+}
+
+static uint64_t end_hole(struct mender *m, uint64_t rest_ms) {
+    buffer_free(&m->hole.items);
+    m->has_hole = false;
+    m->due_ms = clock_mono_ms() + rest_ms;
+    return rest_ms;
+}
+
+static uint64_t give_up(struct mender *m, enum hole_verdict verdict) {
+    struct replica *r = m->replica;
+    struct unrepaired range;
+    m->source++;
+    if (holes_note_failure(&r->holes, m->place, m->has_hole ? &m->hole : NULL, verdict,
+                           clock_mono_ms(), &range))
+        log_problem(r->io->log, verdict == HOLE_IS_LOST ? LOG_ERROR : LOG_WARN,
+                    range.verdict == HOLE_IS_LOST ? "records_lost" : "records_not_repaired",
+                    log_object(log_text("log", range.log)),
+                    log_u64("first_offset", range.first_offset),
+                    log_u64("end_offset", range.end_offset), log_u64("last_seq", range.last_seq),
+                    log_text("error", m->err.text));
+    else if (!m->has_hole)
+        log_problem(r->io->log, LOG_WARN, "repair_failed", log_object(log_u64("seq", m->place.seq)),
+                    log_text("error", m->err.text));
+    return end_hole(m, REST_MS);
+}
+
+/* The place stays on the list, so that it is read again. */
+static uint64_t fill(struct mender *m) {
+    struct replica *r = m->replica;
+    const struct hole *h = &m->hole;
+    bool is_in_place;
+    replog_status status = hole_fill(r->store, h, &is_in_place, &m->err);
+    if (status == REPLOG_ABORTED) return end_hole(m, REST_MS);
+    if (status != REPLOG_OK) return give_up(m, HOLE_WAITS);
+    stats_add(&r->stats.repairs, 1);
+    stats_add(&r->stats.repaired_bytes, h->items.size_bytes);
+    log_event(r->io->log, LOG_INFO, h->is_run ? "run_repaired" : "gap_filled",
+              log_text("log", h->log.name), log_u64("last_seq", h->next_seq - 1),
+              log_u64("bytes", h->items.size_bytes),
+              log_text("place", is_in_place || !h->is_run ? "file" : "index"));
+    return end_hole(m, 0);
+}
+
+static uint64_t ask(struct mender *m) {
+    const struct hole *h = &m->hole;
+    struct buffer request = {0};
+    if (hole_is_ready(h)) return fill(m);
+    if (m->n_in_vain >= m->sources.n) {
+        if (!h->is_run && h->items.size_bytes) return fill(m);
+        bool may_come = m->has_silent_source || m->sources.n_absent;
+        return give_up(m, m->has_old_source ? HOLE_NEEDS_PROOF
+                          : may_come        ? HOLE_WAITS
+                                            : HOLE_IS_LOST);
+    }
+    uint64_t wait_ms = pace_wait_ms(&m->replica->pace);
+    if (wait_ms) return min_u64(wait_ms, LOOK_MS);
+    blocks_encode_request(&request, &(struct blocks_request){m->sources.cluster_id, h->log.id,
+                                                             h->next_seq, h->to_seq});
+    source_call_start(&m->call, m->sources.items[m->source % m->sources.n].channel,
+                      "/replog.v1.Peer/Blocks", &request);
+    m->asked_seq = h->next_seq;
+    return LOOK_MS;
+}
+
+static uint64_t receive(struct mender *m) {
+    struct slice message, items;
+    uint64_t silence_ms = SILENCE_MS * min_u64(m->n_failures + 1, MOST_SILENCES);
+    enum intake_state state = source_call_next(&m->call, silence_ms, &message);
+    if (state == INTAKE_WAITS) return LOOK_MS;
+    if (state == INTAKE_MESSAGE) {
+        pace_count(&m->replica->pace, message.size_bytes);
+        replog_status status = log_decode_reply(message.data, message.size_bytes, &items)
+                                   ? hole_take(&m->hole, items, &m->err)
+                                   : error_set(&m->err, REPLOG_DATA_LOSS, "a reply is malformed");
+        if (status != REPLOG_OK) source_call_fail(&m->call, &m->err);
+        intake_drop(m->call.intake);
+        return 0;
+    }
+    replog_status status = m->call.end.status;
+    if (status != REPLOG_OK) m->err = m->call.end;
+    m->has_old_source |= status == REPLOG_UNIMPLEMENTED;
+    m->has_silent_source |= status && status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS;
+    bool is_in_vain = m->hole.next_seq == m->asked_seq;
+    m->n_in_vain = is_in_vain ? m->n_in_vain + 1 : 0;
+    m->source += is_in_vain;
+    return ask(m);
+}
+
+static uint64_t examine(struct mender *m, struct store *store) {
+    struct replica *r = m->replica;
+    replog_status status = REPLOG_OK;
+    if (!m->has_log || m->log.id != m->place.id)
+        status = history_find_id(store, m->place.id, &m->log, &m->err);
+    m->has_log = status == REPLOG_OK;
+    if (m->has_log) status = hole_find(store, &m->log, m->place.seq, &m->hole, &m->err);
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS)
+        return give_up(m, HOLE_WAITS);
+    if (status == REPLOG_DATA_LOSS) replica_report_store_damage(r, &m->err); /* of the index */
+    /* Readers report one hole at different places. */
+    if (status == REPLOG_OK) (void)holes_add(&r->holes, m->place.id, m->hole.to_seq, 0);
+    if (status != REPLOG_OK || m->place.seq != m->hole.to_seq) {
+        holes_remove(&r->holes, m->place);
+        return 0;
+    }
+    m->has_hole = true;
+    m->n_in_vain = 0;
+    m->has_silent_source = m->has_old_source = false;
+    replica_sources(r, &m->sources);
+    (void)error_set(&m->err, REPLOG_UNAVAILABLE, "no other member is connected");
+    return ask(m);
+}
+
+uint64_t mender_step(struct mender *m) {
+    struct replica *r = m->replica;
+    if (m->call.is_open) return receive(m);
+    struct store *store = replica_store(r);
+    if (!store || !holes_exist(&r->holes)) {
+        if (m->has_hole) (void)end_hole(m, 0);
+        return WORKER_SLEEPS;
+    }
+    if (m->has_hole) return ask(m);
+    uint64_t now_ms = clock_mono_ms();
+    if (now_ms < m->due_ms) return m->due_ms - now_ms;
+    bool sweeps = holes_sweep(&r->holes, store);
+    uint64_t wait_ms = holes_next(&r->holes, now_ms, &m->place, &m->n_failures);
+    return wait_ms == 0 ? examine(m, store) : sweeps ? 0 : wait_ms;
+}

@@ -1,0 +1,132 @@
+#include "replica/workers/seed_relay.h"
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "wire/admin/verify.h"
+
+/* The first turn of each source must come while its unclaimed snapshot exists. */
+enum { FIRST_SILENCE_MS = 4000, SILENCE_MS = 20000 };
+
+void seed_relay_start(struct seed_relay *r, const struct sources *sources,
+                      const struct seed_request *request) {
+    seed_relay_free(r);
+    *r = (struct seed_relay){
+        .call.intake = r->call.intake, .sources = *sources, .request = *request};
+    r->request.id = random_u64() | 1;
+    (void)error_set(&r->error, REPLOG_UNAVAILABLE, "no other member is connected");
+    if (!request->checkpoint_seq)
+        source_call_start(&r->call, sources->leader, "/replog.v1.Peer/Mark", &(struct buffer){0});
+}
+
+void seed_relay_free(struct seed_relay *r) {
+    buffer_free(&r->last);
+}
+
+/* Returns false if the leader has refused. */
+static bool await_mark(struct seed_relay *r) {
+    struct slice message;
+    enum intake_state state = source_call_next(&r->call, FIRST_SILENCE_MS, &message);
+    if (state == INTAKE_MESSAGE) {
+        (void)hash_decode_request(message.data, message.size_bytes, &r->request.checkpoint_seq);
+        intake_drop(r->call.intake);
+        state = source_call_next(&r->call, FIRST_SILENCE_MS, &message);
+    }
+    if (state != INTAKE_ENDED || r->request.checkpoint_seq) return true;
+    r->has_old_source = r->call.end.status == REPLOG_UNIMPLEMENTED;
+    (void)error_set(&r->error, REPLOG_UNAVAILABLE, "the leader appends no checkpoint: %.300s",
+                    r->call.end.text);
+    return false;
+}
+
+static unsigned turn_of(const struct seed_relay *r) {
+    return (r->n_turns - 1) % r->sources.n;
+}
+
+static bool has_majority(const struct seed_relay *r) {
+    unsigned n = 0;
+    for (unsigned i = 0; i < r->sources.n; i++)
+        n += r->sources.items[i].votes && r->answered >> i & 1;
+    return r->sources.n_voters < 3 || 2 * n > r->sources.n_voters;
+}
+
+/* Starts the next turn. Returns false if the read is over; r->error is then its outcome. */
+static bool begin_turn(struct seed_relay *r) {
+    struct buffer request = {0};
+    do {
+        if (r->is_whole && r->n_turns >= r->sources.n) {
+            (void)error_set(&r->error, has_majority(r) ? REPLOG_OK : REPLOG_UNAVAILABLE,
+                            "the other stores would be no majority");
+            return false;
+        }
+        if (r->n_in_vain++ >= r->sources.n) return false;
+        r->n_turns++;
+    } while (r->excluded >> turn_of(r) & 1);
+    r->request.last_entry = (struct slice){r->last.data, r->last.size_bytes};
+    seed_encode_request(&request, &r->request);
+    request.failed |= r->last.failed;
+    source_call_start(&r->call, r->sources.items[turn_of(r)].channel, "/replog.v1.Peer/Seed",
+                      &request);
+    return true;
+}
+
+/* Returns false if a trial has lost a source on which it relies. */
+static bool end_turn(struct seed_relay *r) {
+    replog_status status = r->call.end.status;
+    uint32_t bit = 1u << turn_of(r);
+    bool is_old = status == REPLOG_NOT_FOUND; /* it has a store, but does not know the id */
+    bool stays = status == REPLOG_OK || status == REPLOG_DATA_LOSS;
+    if (status != REPLOG_OK) r->error = r->call.end;
+    if (!stays && r->request.is_trial && r->answered & bit) return false;
+    r->has_old_source |= is_old;
+    if (stays || is_old) r->answered |= bit;
+    if (!stays) r->excluded |= bit;
+    return true;
+}
+
+/* Moves the place of the next turn past a message. */
+static bool check(struct seed_relay *r, struct slice message) {
+    struct seed_reply reply;
+    struct seed_sum sum = {r->request.n_entries, r->request.hash};
+    struct store_op last;
+    if (!seed_decode_reply(message.data, message.size_bytes, &reply) ||
+        reply.applied_seq != r->request.checkpoint_seq)
+        return false;
+    while (seed_next_entry(&reply.entries, &last, &sum)) continue;
+    if (reply.entries.size_bytes || reply.sum.hash != sum.hash) return false;
+    r->is_whole |= reply.pos.seq > 0;
+    if (sum.n_entries == r->request.n_entries) return true;
+    r->request.n_entries = sum.n_entries;
+    r->request.hash = sum.hash;
+    r->n_in_vain = 0;
+    last.value = (struct slice){0};
+    buffer_clear(&r->last);
+    seed_add_entry(&r->last, &last, &sum);
+    return true;
+}
+
+enum intake_state seed_relay_peek(struct seed_relay *r, struct slice *message, replog_error *end) {
+    bool goes_on = r->n_turns || !r->call.is_open || await_mark(r);
+    if (goes_on && !r->n_turns && r->call.is_open) return INTAKE_WAITS;
+    while (goes_on && (r->call.is_open || begin_turn(r))) {
+        uint64_t silence_ms = r->n_turns <= r->sources.n ? FIRST_SILENCE_MS : SILENCE_MS;
+        enum intake_state state = source_call_next(&r->call, silence_ms, message);
+        if (state == INTAKE_WAITS) return state;
+        if (state == INTAKE_ENDED) {
+            goes_on = end_turn(r);
+        } else if (r->is_checked || check(r, *message)) {
+            r->is_checked = true;
+            return state;
+        } else {
+            (void)error_set(end, REPLOG_UNAVAILABLE,
+                            "a member has sent another history, or a wrong hash");
+            source_call_fail(&r->call, end);
+        }
+    }
+    *end = r->error;
+    return INTAKE_ENDED;
+}
+
+void seed_relay_drop(struct seed_relay *r) {
+    r->is_checked = false;
+    intake_drop(r->call.intake);
+}

@@ -1,0 +1,58 @@
+/* mend.h: finds holes in the history of a log, and fills them with blocks from other members. A
+ * hole is a damaged run, or a gap between two runs. README.md has the design.
+ *
+ * All functions take the store of runs_open. Those with a `struct hole` belong to one thread. */
+#ifndef RUNS_MEND_H
+#define RUNS_MEND_H
+
+#include "runs/format.h"
+#include "state/entries/history.h"
+
+struct hole {
+    struct log_state log;
+    uint64_t from_seq, to_seq; /* it needs the blocks that end in this range */
+    bool is_run;               /* they replace `run`, whose entry is at to_seq */
+    struct run run;
+    /* The marks around it. One is unknown if that neighbour is damaged, too. */
+    bool has_before, has_after;
+    struct log_mark before, after;
+
+    struct buffer items; /* the blocks that were taken, as in a run; the caller frees it */
+    uint64_t next_seq;   /* where the next block may end */
+    struct log_mark end; /* after the last one */
+};
+
+/* Looks for a hole at a place that runs_options.suspect has reported. Uses the name and the id of
+ * `log`. Reports damaged neighbours in the same way. NOT_FOUND: there is no hole. */
+replog_status hole_find(struct store *store, const struct log_state *log, uint64_t seq,
+                        struct hole *h, replog_error *err);
+/* Checks the blocks of runs_give_blocks, and takes them as far as they fit. */
+replog_status hole_take(struct hole *h, struct slice items, replog_error *err);
+/* Returns true if a hole needs no further block before hole_fill. A large gap is filled in parts. */
+bool hole_is_ready(const struct hole *h);
+/* Stores the blocks durably. A gap may lack some of them. *is_in_place: the run has its old bytes
+ * again. ABORTED: the log has changed, so call hole_find again. */
+replog_status hole_fill(struct store *store, const struct hole *h, bool *is_in_place,
+                        replog_error *err);
+
+/* Appends the blocks of a log that end from from_seq to to_seq, as in a run, until `items` has
+ * enough_bytes. Those before an error are valid. Also works while the store is being filled. */
+replog_status runs_give_blocks(struct store *store, uint64_t id, uint64_t from_seq, uint64_t to_seq,
+                               size_t enough_bytes, struct buffer *items, replog_error *err);
+
+/* Returns the seq at which a reader can go on after it has failed at `seq`; 0: there is none. */
+uint64_t runs_pass_hole(struct store *store, uint64_t id, uint64_t seq);
+
+/* A search for the other runs of lost files. Begins as zeros. */
+enum { RUN_SWEEP_FILES = 16 };
+struct run_sweep {
+    uint64_t files[RUN_SWEEP_FILES];
+    size_t n_files; /* above RUN_SWEEP_FILES: it reads the runs of all files */
+    struct run_place at;
+};
+/* Passes some entries of the index, and reads the runs in these files. Reports up to
+ * RUN_SWEEP_REPORTS damaged ones. NOT_FOUND: it has passed the last entry. */
+enum { RUN_SWEEP_REPORTS = 64 };
+replog_status runs_sweep(struct store *store, struct run_sweep *sweep, replog_error *err);
+
+#endif

@@ -1,0 +1,219 @@
+#include "runs/salvage.h"
+
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "runs/files.h"
+
+enum { BATCH_BYTES = 1 << 20 };
+#define HAS_ORPHANS (UINT32_C(1) << 31)
+
+struct salvage {
+    struct store *old;
+    const struct runs_options *to;
+    struct run_dir dir;
+    struct runs_header header;
+    uint32_t *counts; /* of the runs in each file, by its number; and HAS_ORPHANS */
+    struct store_batch batch;
+    bool has_lost;
+};
+
+static void ignore(const char *name, void *user) {
+    (void)name;
+    (void)user;
+}
+
+bool runs_have_dir(const struct disk *disk, const char *dir) {
+    return disk->list(disk->ctx, run_dir_of(disk, dir).path, ignore, NULL, NULL) == REPLOG_OK;
+}
+
+static replog_status open_range(struct store *index, struct run_key from, struct run_key to,
+                                struct store_scan **scan, replog_error *err) {
+    const struct store_range range = {
+        .from = run_key_slice(&from), .to = run_key_slice(&to), .is_of_logs = true};
+    return index->ops->scan_open(index, &range, scan, &(uint64_t){0}, err);
+}
+
+static replog_status write_batch(struct salvage *s, size_t least_bytes, replog_error *err) {
+    if (s->batch.bytes.size_bytes < least_bytes && !s->batch.bytes.failed) return REPLOG_OK;
+    replog_status status = store_batch_write(&s->batch, s->to->index, 0, err);
+    store_batch_clear(&s->batch);
+    return status;
+}
+
+/* ---- Passing damage. RocksDB does not name the keys of a damaged block, so seeks probe for its
+ * end. A place counts as one number here. */
+
+__extension__ typedef unsigned __int128 wide;
+
+static struct run_place place_of(wide number) {
+    return (struct run_place){(uint64_t)(number >> 64), (uint64_t)number};
+}
+
+static bool can_read(const struct salvage *s, wide number) {
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    replog_status status = open_range(s->old, run_block_key(place_of(number)),
+                                      run_block_key(RUN_PLACE_END), &scan, NULL);
+    if (status != REPLOG_OK) return false;
+    status = s->old->ops->scan_next(scan, &op, NULL);
+    s->old->ops->scan_close(scan);
+    return status == REPLOG_OK || status == REPLOG_NOT_FOUND;
+}
+
+/* Returns the first readable place after `at`, or RUN_PLACE_END. */
+static struct run_place pass_damage(const struct salvage *s, struct run_place at) {
+    wide bad = (wide)at.id << 64 | at.seq, step = 1;
+    for (; step < ~bad && !can_read(s, bad + step); step *= 2) bad += step;
+    if (step >= ~bad) return RUN_PLACE_END;
+    while (step /= 2)
+        if (!can_read(s, bad + step)) bad += step;
+    return place_of(bad + 1);
+}
+
+/* ---- Copying */
+
+/* Copies entries from *at on, and moves *at past them. Skips malformed ones. */
+static replog_status copy_blocks(struct salvage *s, struct run_place *at, replog_error *err) {
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    bool follows_loss = s->has_lost;
+    replog_status status =
+        open_range(s->old, run_block_key(*at), run_block_key(RUN_PLACE_END), &scan, err);
+    while (!status && !(status = s->old->ops->scan_next(scan, &op, err))) {
+        struct run run = {0};
+        const struct run_place last = run_place_of(op.type, op.key);
+        *at = (struct run_place){last.id, last.seq + 1};
+        bool is_valid = op.seq != RUN_ENTRY_SEQ ||
+                        (!run_decode(&op, &run, NULL) && run.file <= s->header.last_file);
+        if (follows_loss && s->to->suspect)
+            s->to->suspect(s->to->suspect_user, last.id, last.seq, 0);
+        follows_loss = !is_valid;
+        s->has_lost |= !is_valid;
+        if (!is_valid) continue;
+        if (run.file) s->counts[run.file]++;
+        s->header.raw_bytes += run.raw_bytes;
+        store_batch_add(&s->batch, op.type, op.seq, op.key, op.value);
+        status = write_batch(s, BATCH_BYTES, err);
+    }
+    if (scan) s->old->ops->scan_close(scan);
+    return status;
+}
+
+/* A source's catalog raises the floors that cannot be read. */
+static void copy_floors(struct salvage *s) {
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    if (open_range(s->old, index_meta_key(INDEX_META_FLOOR, 0),
+                   index_meta_key(INDEX_META_FLOOR + 1, 0), &scan, NULL))
+        return;
+    while (s->old->ops->scan_next(scan, &op, NULL) == REPLOG_OK)
+        store_batch_add(&s->batch, op.type, op.seq, op.key, op.value);
+    s->old->ops->scan_close(scan);
+}
+
+static uint64_t old_meta(const struct salvage *s, enum index_meta kind, uint64_t number) {
+    struct run_key key = index_meta_key((int)kind, number);
+    uint64_t seq = 0;
+    return s->old->ops->get_log(s->old, run_key_slice(&key), NULL, &seq, NULL) ? 0 : seq;
+}
+
+static replog_status copy_all(struct salvage *s, replog_error *err) {
+    struct run_place at = {1, 0};
+    replog_status status;
+    store_batch_add(&s->batch, STORE_CLEAR, 0, (struct slice){0}, (struct slice){0});
+    while ((status = copy_blocks(s, &at, err)) == REPLOG_DATA_LOSS) {
+        s->has_lost = true;
+        at = pass_damage(s, at);
+        if (at.id == UINT64_MAX) break;
+    }
+    if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS) return status;
+    copy_floors(s);
+    index_meta_set(&s->batch, INDEX_META_COPY, 0,
+                   max_u64(s->old->ops->applied(s->old), old_meta(s, INDEX_META_COPY, 0)));
+    for (uint64_t file = 1; file <= s->header.last_file; file++)
+        if (s->counts[file]) index_meta_set(&s->batch, INDEX_META_FILE, file, s->counts[file]);
+    return write_batch(s, 0, err);
+}
+
+/* ---- Freeing the runs that no entry names, which no erasure would reach */
+
+struct spans {
+    struct run_span *items;
+    size_t n, capacity;
+};
+
+static int by_place(const void *left, const void *right) {
+    const struct run_span *a = left, *b = right;
+    if (a->file != b->file) return a->file < b->file ? -1 : 1;
+    return (a->offset > b->offset) - (a->offset < b->offset);
+}
+
+static replog_status list_named(const struct salvage *s, struct spans *named, replog_error *err) {
+    struct store *index = s->to->index;
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    struct run run;
+    replog_status status = open_range(index, run_block_key((struct run_place){1, 0}),
+                                      run_block_key(RUN_PLACE_END), &scan, err);
+    while (!status && !(status = index->ops->scan_next(scan, &op, err))) {
+        if (run_decode(&op, &run, NULL) || !(s->counts[run.file] & HAS_ORPHANS)) continue;
+        if (ARRAY_GROW(named->items, named->n, named->capacity))
+            named->items[named->n++] =
+                (struct run_span){run.file, run.offset, run_padded(run.stored_bytes)};
+        else
+            status = error_no_memory(err, "a list of runs");
+    }
+    if (scan) index->ops->scan_close(scan);
+    if (named->n) qsort(named->items, named->n, sizeof *named->items, by_place);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status free_orphans(struct salvage *s, replog_error *err) {
+    struct buffer files = {0};
+    struct spans named = {0};
+    replog_status status = run_dir_list(&s->dir, &files, err);
+    for (size_t at = 0; at < files.size_bytes; at += 8) {
+        uint64_t file = get_u64(files.data + at);
+        if (file && file <= s->header.last_file &&
+            (!s->counts[file] || s->counts[file] != old_meta(s, INDEX_META_FILE, file)))
+            s->counts[file] |= HAS_ORPHANS;
+    }
+    if (status == REPLOG_OK) status = list_named(s, &named, err);
+    for (uint64_t file = 1, i = 0; status == REPLOG_OK && file <= s->header.last_file; file++) {
+        if (!(s->counts[file] & HAS_ORPHANS)) continue;
+        size_t n = s->counts[file] & ~HAS_ORPHANS;
+        status = run_free_others(&s->dir, file, n ? named.items + i : NULL, n, err);
+        i += n;
+    }
+    buffer_free(&files);
+    free(named.items);
+    return status;
+}
+
+replog_status runs_salvage(struct store *old, const char *old_dir,
+                           const struct runs_options *new_store, uint64_t *kept_bytes,
+                           replog_error *err) {
+    struct salvage s = {.old = old, .to = new_store, .dir = run_dir_of(new_store->disk, old_dir)};
+    const struct run_dir new_dir = run_dir_of(new_store->disk, new_store->dir);
+    replog_status status = runs_header_get(old, &s.header, err);
+    if (status != REPLOG_OK) return status;
+    if (s.header.plain_seq == UINT64_MAX)
+        return error_set(err, REPLOG_NOT_FOUND, "the store has no runs");
+    s.header.whole_seq = UINT64_MAX;
+    s.header.raw_bytes = 0;
+    s.counts = calloc(s.header.last_file + 1, sizeof *s.counts);
+    if (!s.counts) return error_no_memory(err, "the files of runs");
+    status = copy_all(&s, err);
+    if (status == REPLOG_OK && s.has_lost) status = free_orphans(&s, err);
+    runs_header_put(&s.batch, &s.header);
+    if (status == REPLOG_OK) status = write_batch(&s, 0, err);
+    if (status == REPLOG_OK)
+        status = new_store->index->ops->flush(new_store->index, &(uint64_t){0}, err);
+    if (status == REPLOG_OK) status = run_dir_delete_after(&new_dir, 0, err);
+    *kept_bytes = s.header.raw_bytes;
+    store_batch_free(&s.batch);
+    free(s.counts);
+    return status;
+}
