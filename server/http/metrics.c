@@ -329,6 +329,8 @@ static void put_log(struct buffer *out, struct server *s) {
             stats_get(&t->scrubbed_bytes));
     counter(out, "scrubbed_store_bytes_total", "Bytes of the store checked in the background.",
             stats_get(&t->scrubbed_store_bytes));
+    counter(out, "copied_bytes_total", "Bytes received to fill the store.",
+            stats_get(&t->copied_bytes));
     counter(out, "scrub_errors_total", "Damage and other errors found by the background check.",
             stats_get(&t->scrub_errors));
     gauge(out, "damaged", "1 if damage was found in the log or the store.",

@@ -90,23 +90,27 @@ static uint64_t fill(struct mender *m) {
     return end_hole(m, 0);
 }
 
+static const struct source *source_of(const struct mender *m) {
+    return &m->sources.items[m->source % m->sources.n];
+}
+
 static uint64_t ask(struct mender *m) {
     const struct hole *h = &m->hole;
     struct buffer request = {0};
     if (hole_is_ready(h)) return fill(m);
+    for (; m->n_in_vain < m->sources.n && !source_of(m)->is_heard; m->n_in_vain++, m->source++)
+        m->has_silent_source = true;
     if (m->n_in_vain >= m->sources.n) {
         if (!h->is_run && h->items.size_bytes) return fill(m);
-        bool may_come = m->has_silent_source || m->sources.n_absent;
-        return give_up(m, m->has_old_source ? HOLE_NEEDS_PROOF
-                          : may_come        ? HOLE_WAITS
-                                            : HOLE_IS_LOST);
+        return give_up(m, m->has_old_source      ? HOLE_NEEDS_PROOF
+                          : m->has_silent_source ? HOLE_WAITS
+                                                 : HOLE_IS_LOST);
     }
     uint64_t wait_ms = pace_wait_ms(&m->replica->pace);
     if (wait_ms) return min_u64(wait_ms, LOOK_MS);
     blocks_encode_request(&request, &(struct blocks_request){m->sources.cluster_id, h->log.id,
                                                              h->next_seq, h->to_seq});
-    source_call_start(&m->call, m->sources.items[m->source % m->sources.n].channel,
-                      "/replog.v1.Peer/Blocks", &request);
+    source_call_start(&m->call, source_of(m)->channel, "/replog.v1.Peer/Blocks", &request);
     m->asked_seq = h->next_seq;
     return LOOK_MS;
 }

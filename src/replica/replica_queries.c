@@ -277,10 +277,8 @@ void replica_sources(void *replica, struct sources *out) {
             out->n_voters += config_votes(m);
             if (m->incarnation == own) continue;
             struct rpc_channel *channel = replica_channel(r, m->incarnation);
-            if (channel && !v.has_diverged && streams_hears(r->streams, m->incarnation))
-                out->items[out->n++] = (struct source){channel, config_votes(m)};
-            else
-                out->n_absent++;
+            bool is_heard = !v.has_diverged && streams_hears(r->streams, m->incarnation);
+            if (channel) out->items[out->n++] = (struct source){channel, config_votes(m), is_heard};
         }
     if (!out->leads) out->leader = replica_channel(r, v.leader_incarnation);
 }

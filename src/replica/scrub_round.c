@@ -225,8 +225,9 @@ static bool run_history_slice(struct scrub_round *s, struct store *store) {
     replog_status status = continuity_walk_on(w, store, SLICE_BYTES, &err);
     note_store(s, w->read_bytes, status, &err);
     if (status == REPLOG_OK || w->seq == UINT64_MAX) return status == REPLOG_OK;
-    uint64_t seq =
-        cause_is_hole(replog_error_cause(&err)) ? runs_pass_hole(store, w->log.id, w->seq) : 0;
+    uint64_t seq = cause_is_hole(replog_error_cause(&err))
+                       ? store->ops->pass_hole(store, w->log.id, w->seq)
+                       : 0;
     w->seq = seq ? seq : w->log.last_seq + 1;
     return true;
 }

@@ -161,8 +161,9 @@ static uint64_t begin_trial(struct store_damage *d) {
     struct sources sources;
     unsigned n_voters = 0;
     replica_sources(r, &sources);
-    for (unsigned i = 0; i < sources.n; i++) n_voters += sources.items[i].votes;
-    bool has_majority = sources.n_voters < 3 ? sources.n > 0 : 2 * n_voters > sources.n_voters;
+    for (unsigned i = 0; i < sources.n; i++)
+        n_voters += sources.items[i].votes && sources.items[i].is_heard;
+    bool has_majority = sources.n > 0 && (sources.n_voters < 3 || 2 * n_voters > sources.n_voters);
     d->began_ms = clock_mono_ms();
     if (!has_majority || !(sources.leads || sources.leader) || !set_gate(&r->trials, true)) {
         d->due_ms = d->began_ms + QUIET_MS / 8 + random_u64() % (QUIET_MS / 4);

@@ -40,9 +40,6 @@ replog_status hole_fill(struct store *store, const struct hole *h, bool *is_in_p
 replog_status runs_give_blocks(struct store *store, uint64_t id, uint64_t from_seq, uint64_t to_seq,
                                size_t enough_bytes, struct buffer *items, replog_error *err);
 
-/* Returns the seq at which a reader can go on after it has failed at `seq`; 0: there is none. */
-uint64_t runs_pass_hole(struct store *store, uint64_t id, uint64_t seq);
-
 /* A search for the other runs of lost files. Begins as zeros. */
 enum { RUN_SWEEP_FILES = 16 };
 struct run_sweep {

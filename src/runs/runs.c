@@ -136,6 +136,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .reclaim = index->reclaim ? reclaim : NULL,
                               .check = index->check ? check : NULL,
                               .suspect = suspect,
+                              .pass_hole = runs_pass_hole,
                               .close = close_runs};
 }
 

@@ -180,6 +180,7 @@ replog_status runs_clear_state(struct runs *r, replog_error *err);
 
 /* ---- mend.c */
 
+uint64_t runs_pass_hole(struct store *store, uint64_t id, uint64_t seq);
 /* Reads an entry of runs_find_entry, and checks its blocks. Sets *first and *end to the marks
  * around them, and *hash to that of the last one. DATA_LOSS: it is damaged. */
 replog_status runs_check_entry(const struct runs *r, struct run_entry *entry,

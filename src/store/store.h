@@ -145,6 +145,9 @@ struct store_ops {
                            replog_error *err);
     /* Takes a reader's report that a log lacks blocks at `seq`, or has wrong ones. May be NULL. */
     void (*suspect)(struct store *s, uint64_t log_id, uint64_t seq);
+    /* Returns the seq from which a log can be read again after a read has failed at `seq`; 0: there
+     * is none. NULL if `suspect` is. */
+    uint64_t (*pass_hole)(struct store *s, uint64_t log_id, uint64_t seq);
     void (*close)(struct store *s);
 };
 

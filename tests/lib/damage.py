@@ -2,8 +2,9 @@
 
 import ctypes
 import os
+import pathlib
 
-from harness import Failure, needs
+from harness import Failure, check, needs
 
 
 def hash64(data):
@@ -40,3 +41,30 @@ def flip_a_record(node, files, value):
             flip(path, at)
             return file
     raise Failure(f"no record like {value[:8]}... in {files}")
+
+
+def run_files(node):
+    return sorted(pathlib.Path(node.dir, "store", "runs").glob("*.run"))
+
+
+def flip_bit(path, offset):
+    with open(path, "r+b") as f:
+        f.seek(offset)
+        byte = f.read(1)[0]
+        f.seek(offset)
+        f.write(bytes([byte ^ 1]))
+
+
+def flip_runs(node, shares):
+    """Flips a bit at each share of the size of a member's runs. The first byte of a page is never
+    padding."""
+    pages = [(path, at) for path in run_files(node) for at in range(0, path.stat().st_size, 4096)]
+    check(pages, f"member {node.id} has runs")
+    for page in {pages[int(len(pages) * share)] for share in shares}:
+        flip_bit(*page)
+
+
+def flip_table(node, share):
+    """Flips a bit in a member's largest table, whose first 90 % are entries."""
+    path = max(pathlib.Path(node.dir, "store").glob("*.sst"), key=lambda p: p.stat().st_size)
+    flip_bit(path, int(path.stat().st_size * share))

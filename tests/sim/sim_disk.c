@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "wal/group.h"
 #include "wal/segment.h"
 #include "runs/format.h"
@@ -26,6 +27,7 @@
 enum {
     SECTOR = 512,
     MAX_FILES = 256,
+    ROTTEN_SHARES = 32,
     VOTE_COPY_BYTES = 4096,
     VOTE_USED_BYTES = 48 /* of each copy; the rest are zeros */
 };
@@ -116,6 +118,7 @@ struct skipping_scan {
     const struct store_ops *ops;
     struct store_scan *inner;
     uint64_t n_before, n_skips; /* the entries before the hole, and in it */
+    const struct sim_disk *rotten; /* NULL unless it is a scan of everything */
 };
 
 static replog_status store_scan_open(struct store *s, const struct store_range *range,
@@ -127,6 +130,7 @@ static replog_status store_scan_open(struct store *s, const struct store_range *
     struct skipping_scan *k = malloc(sizeof *k);
     CHECK(k);
     *k = (struct skipping_scan){.sim = disk->sim, .ops = inner(s)->ops, .inner = *scan};
+    if (!range) k->rotten = disk;
     *scan = (struct store_scan *)(void *)k;
     unsigned percent = range && range->may_skip_damage && !k->sim->quiet ? k->sim->skip_percent : 0;
     if (percent && rng_between(&disk->rng, 1, 100) <= percent) {
@@ -145,6 +149,9 @@ static replog_status store_scan_next(struct store_scan *scan, struct store_op *e
         status = k->ops->scan_next(k->inner, entry, err);
     }
     if (k->n_before > 0) k->n_before--;
+    if (status == REPLOG_OK && k->rotten && k->rotten->rotten_share &&
+        hash64(entry->key.data, entry->key.size_bytes) % ROTTEN_SHARES == k->rotten->rotten_share)
+        return error_set(err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
     return status;
 }
 static replog_status store_scan_rewind(struct store_scan *scan, const struct store_op *last,
@@ -214,6 +221,7 @@ static struct store *full_store_new(struct sim_disk *disk) {
     s->inner = store_mem_new();
     s->disk = disk;
     disk->is_store_rotten = disk->is_discarded = false;
+    disk->rotten_share = 0;
     CHECK(s->inner);
     return &s->base;
 }

@@ -17,6 +17,7 @@ enum sim_feature {
     SIM_KAFKA,
     SIM_COMPACTION,
     SIM_TXNS,
+    SIM_STORE_ROT,
     SIM_N_FEATURES
 };
 
@@ -31,6 +32,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_ARCHIVE] = seed % 4 == 2;
     has[SIM_KAFKA] = has[SIM_TXNS] || (has[SIM_LOGS] && seed % 13 < 3);
     has[SIM_COMPRESSION] = has[SIM_LOGS] && seed % 19 < (has[SIM_KAFKA] ? 9 : 3);
+    has[SIM_STORE_ROT] = has[SIM_LOGS] && seed % 29 % 3 == 1;
     has[SIM_COMPACTION] = has[SIM_KAFKA] && seed % 13 > 0;
 }
 

@@ -83,6 +83,8 @@ struct sim {
     bool has_kafka;        /* another client uses the same logs with Kafka's protocol */
     bool has_compaction;   /* only that client creates the last log, as a compacted topic */
     bool has_txns;         /* that client also uses transactions */
+    bool has_store_rot;    /* runs and tables are damaged, also on all members at once */
+    struct sim_rot_state *rot; /* sim_store_rot.h; may be NULL */
     uint64_t keep_ms;      /* of the archive; 0: the members have none */
 };
 

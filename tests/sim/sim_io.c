@@ -9,6 +9,7 @@
 #include "base/error.h"
 #include "replica/damage.h"
 #include "sim_aside.h"
+#include "sim_store_rot.h"
 #include "sim_node.h"
 #include "sim_objects.h"
 #include "sim_watch.h"
@@ -203,6 +204,7 @@ static void drop_aside(void *ctx, const char *path, bool all) {
 static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
     struct sim_member *m = ctx;
     if (strcmp(path, SIM_LOG_DIR) != 0) {
+        sim_store_rot_check_aside(m);
         sim_aside_store(&m->disk);
         return REPLOG_OK;
     }

@@ -10,6 +10,7 @@
 #include <sys/time.h>
 #include <sys/wait.h>
 #include <time.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/check.h"
@@ -20,6 +21,7 @@
 #include "sim_node.h"
 #include "sim_objects.h"
 #include "sim_priority.h"
+#include "sim_store_rot.h"
 #include "sim_watch.h"
 #include "sim_witness.h"
 
@@ -82,6 +84,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
         sim->core_options.election_ms, sim->segment_bytes, sim_faults_n(sim), sim->quiet_us / 1000);
     sim_faults_start(sim);
     sim_operator_start(sim);
+    sim_store_rot_start(sim);
     sim_clients_start(sim);
     run_until(sim, sim->quiet_us);
     sim_faults_quiet(sim);
@@ -89,6 +92,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     run_until(sim, sim->quiet_us + SCRUB_AFTER_US);
     sim_watch_find_damage(sim);
     run_until(sim, sim->healed_us);
+    sim_store_rot_check_repaired(sim);
     sim_watch_healed(sim);
     sim_priority_watch(sim);
     while (sim->now_us < sim->end_us) run_until(sim, sim->end_us); /* it may be put off */
@@ -112,6 +116,7 @@ static void run_one(const struct sim_options *options, struct result *result) {
     sim_objects_free(sim->objects);
     sim_watch_free(sim->watch);
     sim_witness_free(sim->witness);
+    sim_store_rot_free(sim);
     sim_faults_free(sim->faults);
     sim_free(sim);
 }
@@ -170,12 +175,24 @@ static void print_result(const struct result *r) {
 
 enum { HANG_S = 120 };
 
+/* A deadlock takes no time of the processor. A busy machine still gives some. */
+static void end_if_idle(int number) {
+    static uint64_t before_ms;
+    struct timespec used;
+    (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &used);
+    uint64_t used_ms = (uint64_t)used.tv_sec * 1000 + (uint64_t)used.tv_nsec / 1000000;
+    if (used_ms < before_ms + 10) (void)signal(number, SIG_DFL);
+    alarm(used_ms < before_ms + 10 ? 1 : 5 * HANG_S);
+    before_ms = used_ms;
+}
+
 /* Ends this process with a signal if a seed hangs. Counts the time of the processor, because the
- * machine may be busy; a deadlock takes none, and ends after ten times as long. */
+ * machine may be busy. */
 static void limit_time(void) {
     const struct itimerval limit = {.it_value = {.tv_sec = HANG_S}};
     CHECK(setitimer(ITIMER_PROF, &limit, NULL) == 0);
-    alarm(10 * HANG_S);
+    (void)signal(SIGALRM, end_if_idle);
+    alarm(5 * HANG_S);
 }
 
 struct child {

@@ -98,6 +98,7 @@ static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
     sim->has_kafka = has[SIM_KAFKA];
     sim->has_compaction = has[SIM_COMPACTION];
     sim->has_txns = has[SIM_TXNS];
+    sim->has_store_rot = has[SIM_STORE_ROT];
 }
 
 /* Gives few open jobs to most runs with shared consumers. */

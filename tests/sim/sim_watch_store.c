@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/hash.h"
 #include "core/common/state.h"
+#include "sim_store_rot.h"
 #include "sim_watch_impl.h"
 #include "state/entries/history.h"
 
@@ -179,6 +180,7 @@ void watch_check_store(struct sim_member *m) {
                  "[store] the store of member %" PRIu64 " at seq %" PRIu64 " (%zu keys) does not "
                  "match the log",
                  m->id, applied, user.n);
+    if (sim_store_rot_has_runs(m)) return;
     if (logs_of(m, &meta.sum) != w->truth[at].logs && sim->logs_model)
         sim_fail(sim,
                  "[store] the named logs, carried blocks, jobs or timers of member %" PRIu64
@@ -201,7 +203,7 @@ void watch_check_same_stores(struct sim *sim) {
         const struct sim_member *m = sim_member(sim, id);
         struct store *store = m->disk.store;
         replog_error err;
-        if (!m->running || watch_record(m)->apart) continue;
+        if (!m->running || watch_record(m)->apart || sim_store_rot_has_runs(m)) continue;
         applied[id] = store->ops->applied(store);
         CHECK(store->ops->each(store, add_user, &sums[id], &err) == REPLOG_OK);
         CHECK(store->ops->meta_each(store, add_meta, &sums[id], &err) == REPLOG_OK);

@@ -10,9 +10,11 @@
 #include "replica_world.h"
 #include "sim_io.h"
 #include "sim_rpc.h"
+#include "base/error.h"
 #include "replica/inside.h"
 #include "runs/files.h"
 #include "state/entries/history.h"
+#include "state/entries/timer_store.h"
 #include "wire/read.h"
 #include "wire/request.h"
 
@@ -496,13 +498,52 @@ static unsigned repair_gaps(void) {
     return n;
 }
 
+static void each_member_fills_its_gap_from_the_others(void **state) {
+    (void)state;
+    (void)fill_with_gap(1, 0);
+    (void)lose_block(2, 2);
+    (void)lose_block(3, 4);
+    for (uint64_t id = 1; id <= 3; id++)
+        assert_int_equal(read_locally(id, "log"), REPLOG_DATA_LOSS);
+    assert_int_equal(repair_gaps(), 0);
+    for (uint64_t id = 1; id <= 3; id++) {
+        assert_false(replica_is_damaged(member(id)->replica));
+        assert_int_equal(read_locally(id, "log"), REPLOG_OK);
+        assert_int_equal(answer.n_records, 5);
+    }
+}
+
+/* ---- Gaps in the state, which cost the whole store */
+
+static void fill_log(void) {
+    create("log", 0);
+    append("log", 5, 100);
+    assert_true(world_settle(w, 5000));
+}
+
+/* Gives a member's store a timer that the state of "log" does not count, and has it notice that. */
+static void miscount(uint64_t id) {
+    struct store *store = member(id)->disk.store;
+    uint8_t key[HISTORY_PREFIX_BYTES + 16] = {0};
+    replog_error err;
+    (void)history_number_key(key, TIMER_STORE_TIMERS, stored("log").id, 1);
+    const struct store_op op = {STORE_LOG_PUT, 1, {key, sizeof key}, {key, 1}};
+    assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
+    sim_member_damaged(member(id), SIM_DISK_DAMAGED);
+    struct sim_scope scope = sim_member_enter(member(id));
+    (void)error_caused(&err, REPLOG_DATA_LOSS, CAUSE_STORE_GAP, "a wrong number of timers");
+    replica_report_store_damage(member(id)->replica, &err);
+    sim_member_leave(scope);
+}
+
 static void the_only_whole_store_replaces_the_others(void **state) {
     (void)state;
-    (void)fill_with_gap(follower, 1);
-    (void)lose_block(leader, 3);
-    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    fill_log();
+    miscount(follower);
+    miscount(leader);
     assert_int_equal(repair_gaps(), 2);
     for (uint64_t id = 1; id <= 3; id++) {
+        assert_false(replica_is_damaged(member(id)->replica));
         assert_int_equal(read_locally(id, "log"), REPLOG_OK);
         assert_int_equal(answer.n_records, 5);
     }
@@ -510,21 +551,21 @@ static void the_only_whole_store_replaces_the_others(void **state) {
 
 static void a_store_with_a_gap_stays_while_the_majority_needs_it(void **state) {
     (void)state;
-    (void)fill_with_gap(follower, 1);
+    fill_log();
     world_crash(w, 6 - leader - follower);
     world_run(w, 3000);
     uint64_t life = member(follower)->life;
-    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    miscount(follower);
     world_run(w, 10000);
     assert_true(member(follower)->running && member(follower)->life == life);
     (void)repair_gaps();
-    assert_int_equal(read_locally(follower, "log"), REPLOG_OK);
+    assert_false(replica_is_damaged(member(follower)->replica));
 }
 
 static void a_store_that_lacks_a_whole_log_replaces_none(void **state) {
     (void)state;
     create("lost", 0);
-    (void)fill_with_gap(follower, 1);
+    fill_log();
     for (uint64_t id = 1; id <= 3; id++) {
         struct store *store = member(id)->disk.store;
         struct buffer key = {0};
@@ -536,19 +577,18 @@ static void a_store_that_lacks_a_whole_log_replaces_none(void **state) {
         world_start(w, id);
     }
     assert_true(world_leader(w, 10000) && world_settle(w, 5000));
-    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    miscount(follower);
     assert_int_equal(repair_gaps(), 0);
 }
 
-static void stores_with_different_gaps_stay_until_these_are_dropped(void **state) {
+static void stores_with_gaps_stay_until_their_log_is_deleted(void **state) {
     (void)state;
-    (void)fill_with_gap(1, 1);
-    (void)lose_block(2, 2);
-    const struct log_record record = {.change = LOG_TRUNCATE, .seq = lose_block(3, 3)};
-    assert_int_equal(read_locally(follower, "log"), REPLOG_DATA_LOSS);
+    fill_log();
+    for (uint64_t id = 1; id <= 3; id++) miscount(id);
     assert_int_equal(repair_gaps(), 0);
     assert_int_equal(world_leader(w, 1), leader);
     for (uint64_t id = 1; id <= 3; id++) assert_true(replica_is_damaged(member(id)->replica));
+    const struct log_record record = {.change = LOG_DELETE};
     succeeds(world_post(
         w, leader,
         (struct core_event){.type = CORE_EV_LOG, .log = {.name = "log", .record = &record}}));
@@ -580,7 +620,8 @@ int main(void) {
         TEST(the_only_whole_store_replaces_the_others),
         TEST(a_store_with_a_gap_stays_while_the_majority_needs_it),
         TEST(a_store_that_lacks_a_whole_log_replaces_none),
-        TEST(stores_with_different_gaps_stay_until_these_are_dropped),
+        TEST(each_member_fills_its_gap_from_the_others),
+        TEST(stores_with_gaps_stay_until_their_log_is_deleted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

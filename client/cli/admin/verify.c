@@ -21,7 +21,7 @@ const char help_verify[] =
     "  members[].chain    the hash of its log, in hexadecimal\n"
     "  members[].store    the hash of its store; all 0 if only logs were compared\n"
     "  members[].error    the reason if it was not compared; otherwise empty\n"
-    "  members[].differs  true if it differs from the majority\n";
+    "  members[].differs  true if it differs from most of those that were compared\n";
 
 enum { TIMEOUT_MS = 3600 * 1000 };
 
@@ -29,18 +29,19 @@ static uint64_t value_of(const replog_member_hash *m, bool of_store) {
     return of_store ? m->store : m->chain;
 }
 
-/* Returns true if more members have another value than have this one. */
+static uint32_t count_compared(const replog_verify_result *r) {
+    uint32_t n = 0;
+    for (uint32_t i = 0; i < r->n_members; i++) n += !r->members[i].error[0];
+    return n;
+}
+
+/* Returns true unless most of the compared members have the value of this one. */
 static bool is_odd(const replog_verify_result *r, const replog_member_hash *m, bool of_store) {
-    uint32_t most = 0, same = 0;
-    for (uint32_t i = 0; i < r->n_members; i++) {
-        uint32_t n = 0;
-        for (uint32_t k = 0; k < r->n_members; k++)
-            n += !r->members[k].error[0] &&
-                 value_of(&r->members[k], of_store) == value_of(&r->members[i], of_store);
-        if (n > most) most = n;
-        if (&r->members[i] == m) same = n;
-    }
-    return same < most || (same == most && 2 * most <= r->n_members && r->n_members > 1);
+    uint32_t same = 0;
+    for (uint32_t i = 0; i < r->n_members; i++)
+        same +=
+            !r->members[i].error[0] && value_of(&r->members[i], of_store) == value_of(m, of_store);
+    return 2 * same <= count_compared(r);
 }
 
 static const char *describe(const replog_verify_result *r, const replog_member_hash *m) {
@@ -76,7 +77,10 @@ static void print_text(const replog_verify_result *r, uint32_t n_equal) {
         const char *text = describe(r, &r->members[i]);
         printf("seq %" PRIu64 ": member %" PRIu64 " %s%s\n", r->seq, r->members[i].id,
                r->members[i].error[0] ? "was not compared: " : "",
-               text[0] ? text : "agrees with the majority");
+               text[0]                      ? text
+               : count_compared(r) == 1     ? "is the only one that could be read"
+               : 2 * n_equal > r->n_members ? "agrees with the majority"
+                                            : "agrees with the others that were compared");
     }
 }
 

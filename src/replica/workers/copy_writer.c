@@ -37,7 +37,7 @@ void copy_writer_expect(struct copy_writer *w, const struct seed_reply *reply) {
 
 void copy_writer_begin(struct copy_writer *w) {
     w->n_ops = 0;
-    store_batch_free(&w->trims);
+    store_batch_clear(&w->trims);
 }
 
 void copy_writer_add(struct copy_writer *w, const struct store_op *op) {

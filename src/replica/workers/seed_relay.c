@@ -13,6 +13,8 @@ void seed_relay_start(struct seed_relay *r, const struct sources *sources,
     *r = (struct seed_relay){
         .call.intake = r->call.intake, .sources = *sources, .request = *request};
     r->request.id = random_u64() | 1;
+    for (unsigned i = 0; i < sources->n; i++)
+        r->excluded |= (uint32_t)!sources->items[i].is_heard << i;
     (void)error_set(&r->error, REPLOG_UNAVAILABLE, "no other member is connected");
     if (!request->checkpoint_seq)
         source_call_start(&r->call, sources->leader, "/replog.v1.Peer/Mark", &(struct buffer){0});

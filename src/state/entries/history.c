@@ -461,7 +461,23 @@ struct unit {
     bool is_gap;
 };
 
-/* Finds the first block or piece that ends at `seq` or later, even after a gap. If no unit is left,
+/* Opens and closes a cursor for its first block, which may follow a hole. */
+static replog_status find_first(struct history_cursor *c, struct store *store,
+                                const struct log_state *state, uint64_t seq, replog_error *err) {
+    enum { MOST_RUNS = 256 }; /* a longer hole ends the search */
+    for (unsigned n = 0;; n++) {
+        replog_status status = history_open(c, store, state, seq, err);
+        history_close(c);
+        if (status == REPLOG_OK || !cause_is_hole(replog_error_cause(err))) return status;
+        if (c->is_empty || c->has_first) return REPLOG_OK;
+        seq = store->ops->pass_hole && n < MOST_RUNS
+                  ? store->ops->pass_hole(store, state->id, c->next_seq)
+                  : 0;
+        if (seq == 0) return status;
+    }
+}
+
+/* Finds the first block or piece that ends at `seq` or later, even after a hole. If no unit is left,
  * sets *unit to the end of the log. The pieces are read last, because blocks may move to the
  * archive at any time. */
 static replog_status find_next(struct store *store, const struct log_state *state, uint64_t seq,
@@ -469,11 +485,8 @@ static replog_status find_next(struct store *store, const struct log_state *stat
     struct history_cursor c;
     struct archived_piece p;
     replog_error why;
-    replog_status status = history_open(&c, store, state, seq, &why);
-    history_close(&c);
-    bool has_next = c.is_empty || c.has_first;
-    if (status != REPLOG_OK && !(replog_error_cause(&why) == CAUSE_BLOCKS_LOST && has_next))
-        return error_copy(err, &why);
+    replog_status status = find_first(&c, store, state, seq, &why);
+    if (status != REPLOG_OK) return error_copy(err, &why);
     const struct block_header *h = &c.first.header;
     *unit = (struct unit){c.log.end, {.first_seq = UINT64_MAX, .last_us = UINT64_MAX}, false};
     if (!c.is_empty)

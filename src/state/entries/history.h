@@ -172,7 +172,7 @@ enum history_measure {
 };
 /* Finds the first block of a log whose measure is above `limit`. Searches only up to the end of the
  * log in `state`, and returns that end if no block is above the limit. A piece in the archive
- * counts as one block, and so does a gap. */
+ * counts as one block, and so does a gap or a damaged run. */
 replog_status history_find(struct store *store, const struct log_state *state,
                            enum history_measure by, uint64_t limit, struct history_place *place,
                            replog_error *err);
