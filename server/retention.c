@@ -38,7 +38,7 @@ replog_status retention_load(struct server *s, replog_error *err) {
     bool has_ages, renamed;
     replog_status status = find_file(s, MARKER, &s->has_old_retention, err);
     if (status != REPLOG_OK || s->has_old_retention) return status;
-    /* Since 0.3, every start writes this file (replica/workers/age_file.h). */
+    /* Since 0.3, every start writes this file (replica/saved/age_file.h). */
     status = find_file(s, AGES_FILE, &has_ages, err);
     if (status != REPLOG_OK || has_ages || !may_have_old_log(s)) return status;
     s->has_old_retention = true;

@@ -7,7 +7,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/logger.h"
-#include "replica/workers/age_file.h"
+#include "replica/saved/age_file.h"
 #include "replica/cold/cold_cache.h"
 #include "replica/damage.h"
 #include "replica/job_figures.h"

@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/logger.h"
 #include "kafka/batches/packed.h"
-#include "replica/workers/age_file.h"
+#include "replica/saved/age_file.h"
 #include "replica/damage.h"
 #include "replica/gap_check.h"
 #include "replica/repair.h"

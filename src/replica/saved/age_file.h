@@ -1,8 +1,8 @@
 /* age_file.h: keeps the ages of the records (ages.h) in a file of the member's directory, so that a
  * restart does not make them younger. Without the file, nothing is lost: records are dropped later,
  * or according to their timestamps. */
-#ifndef REPLICA_WORKERS_AGE_FILE_H
-#define REPLICA_WORKERS_AGE_FILE_H
+#ifndef REPLICA_SAVED_AGE_FILE_H
+#define REPLICA_SAVED_AGE_FILE_H
 
 #include "base/logger.h"
 #include "state/tables/ages.h"

@@ -1,4 +1,4 @@
-#include "replica/workers/age_file.h"
+#include "replica/saved/age_file.h"
 
 #include <stdio.h>
 #include <stdlib.h>
