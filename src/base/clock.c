@@ -12,8 +12,9 @@ static uint64_t read_ns(clockid_t clock) {
     return (uint64_t)now.tv_sec * 1000000000u + (uint64_t)now.tv_nsec;
 }
 
+/* Unlike CLOCK_MONOTONIC, it runs while the machine is suspended. The cluster's time needs that. */
 uint64_t clock_mono_ns(void) {
-    return read_ns(CLOCK_MONOTONIC);
+    return read_ns(CLOCK_BOOTTIME);
 }
 
 uint64_t clock_mono_ms(void) {

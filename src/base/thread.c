@@ -6,6 +6,8 @@
 #include <time.h>
 
 #include "base/check.h"
+#include "base/clock.h"
+#include "base/deadline.h"
 #include "base/error.h"
 
 static struct timespec timespec_of_ms(uint64_t ms) {
@@ -31,7 +33,8 @@ bool cond_wait_until(struct cond *cond, struct mutex *mutex, uint64_t deadline_m
         cond_wait(cond, mutex);
         return true;
     }
-    struct timespec at = timespec_of_ms(deadline_ms);
+    uint64_t now_ms = clock_mono_ms();
+    struct timespec at = deadline_after(deadline_ms > now_ms ? deadline_ms - now_ms : 0);
     return pthread_cond_clockwait(&cond->os, &mutex->os, CLOCK_MONOTONIC, &at) != ETIMEDOUT;
 }
 

@@ -203,7 +203,7 @@ static struct slot *take_slot(struct run *r) {
 static void sleep_until(uint64_t at_ns) {
     struct timespec t = {.tv_sec = (time_t)(at_ns / 1000000000u),
                          .tv_nsec = (long)(at_ns % 1000000000u)};
-    while (clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &t, NULL)) continue;
+    while (clock_nanosleep(CLOCK_BOOTTIME, TIMER_ABSTIME, &t, NULL)) continue;
 }
 
 static uint64_t due_at(const struct run *r, uint64_t n) {

@@ -9,7 +9,7 @@
 #include <time.h>
 
 #include "base/check.h"
-#include "base/clock.h"
+#include "base/deadline.h"
 #include "base/error.h"
 #include "base/thread.h"
 #include "replica/workers/io.h"
@@ -31,9 +31,7 @@ static void wait_for_bell(struct worker *worker, uint64_t timeout_ms) {
         while (rc != 0 && errno == EINTR);
         return;
     }
-    uint64_t until_ms = clock_mono_ms() + timeout_ms;
-    struct timespec until = {.tv_sec = (time_t)(until_ms / 1000),
-                             .tv_nsec = (long)(until_ms % 1000) * 1000000L};
+    struct timespec until = deadline_after(timeout_ms);
     do rc = sem_clockwait(&worker->bell, CLOCK_MONOTONIC, &until);
     while (rc != 0 && errno == EINTR);
 }
