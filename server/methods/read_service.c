@@ -546,7 +546,7 @@ static enum run_result send_more(struct read *r, size_t share_bytes) {
             st = gather(r, readable, &pass, &is_end, &err);
         if (pass.is_full) return RUN_PARK;
         bool at_end = (is_end && !r->repeats_search) || o->next_seq > o->to_seq;
-        if (at_end && r->may_lack_time) warn_of_truncation(r, clock_wall_us());
+        if (at_end && r->may_lack_time) warn_of_truncation(r, replica_time_us(r->s->replica));
         /* If the chunk has no records for the client, it is sent only at the end of the log. Its
          * next_seq lets a client whose stream breaks continue after the skipped control records. */
         bool is_due = r->chunk.size_bytes > 0 || (at_end && o->sent_seq != o->next_seq);

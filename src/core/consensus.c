@@ -154,7 +154,7 @@ static void carry_out(struct core *c, const struct raft_effect *e, const struct 
         change_role(c, e, fx);
         break;
     case RAFT_FX_LEAD:
-        times_compare_clocks(c);
+        times_begin_leading(c);
         local_log_append_term(c, upgrade_first_level(c, &c->members.current.config), fx);
         break;
     case RAFT_FX_START_STREAM:

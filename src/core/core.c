@@ -32,6 +32,7 @@
 #include "core/log/replication.h"
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
+#include "core/requests/align_time.h"
 #include "core/requests/archive.h"
 #include "core/requests/producers.h"
 #include "core/requests/conditions.h"
@@ -67,6 +68,7 @@ static void set_defaults(struct core_options *o) {
     o->max_timers = (uint32_t)or_default(o->max_timers, REPLOG_MAX_TIMERS);
     o->max_producers = (uint32_t)or_default(o->max_producers, PRODUCER_SLOTS);
     o->producer_use_ms = (uint32_t)or_default(o->producer_use_ms, 300000);
+    o->time_step_ms = (uint32_t)or_default(o->time_step_ms, 600000);
     o->priority = (uint32_t)or_default(o->priority, 50 + 1);
     o->peer_window_bytes = or_default(o->peer_window_bytes, 8u << 20);
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
@@ -118,6 +120,7 @@ replog_status core_open(const struct core_options *options, struct wal *wal,
     set_defaults(&c->options);
     c->wal = wal;
     c->now_ms = now_ms;
+    c->wall_us = options->wall_us;
     c->rng = options->seed;
     c->process = rng_next(&c->rng);
     replog_status status = load(c, applier, err);
@@ -169,6 +172,7 @@ static void tick(struct core *c, const struct core_event *event, struct core_eff
     work_tick(c, fx);
     timers_tick(c, fx);
     producers_advance(c, fx);
+    align_time_tick(c);
     reads_tick(c, fx);
     holds_tick(c);
     archiving_tick(c);
@@ -367,6 +371,9 @@ void core_step(struct core *c, const struct core_event *event, struct core_effec
     case CORE_EV_UPGRADE:
         upgrade_request(c, event, fx);
         break;
+    case CORE_EV_ALIGN_TIME:
+        align_time_request(c, event, fx);
+        break;
     case CORE_EV_MOVE_LEADER:
         leadership_move(c, event, fx);
         break;
@@ -446,6 +453,7 @@ static void view_peers(const struct core *c, struct replica_view *out) {
         const struct config_member *m = &out->config.members[i];
         v->id = m->id;
         v->incarnation = m->incarnation;
+        v->clock = times_offset_of(c, m->incarnation);
         if (v->incarnation == c->bootstrap.incarnation) {
             out->is_settled = m->role == MEMBER_VOTER || m->role == MEMBER_LEARNER;
             v->online = true;
@@ -581,7 +589,7 @@ bool core_find_producers(const struct core *c, const struct producer_table **tab
 }
 
 uint64_t core_time_us(const struct core *c) {
-    return times_read_us(c);
+    return times_now_us(c);
 }
 
 void core_archive_view(const struct core *c, struct archive_view *out) {
@@ -615,7 +623,8 @@ void core_view(const struct core *c, struct replica_view *out) {
     }
     out->applied_seq = c->replay.applied_seq;
     out->store_lag_ms = c->replay.lag_ms;
-    out->time_us = times_read_us(c);
+    out->time_us = times_now_us(c);
+    out->time = times_figures(c);
     out->now_ms = c->now_ms;
     out->checkpoint_seq = c->checkpoints.durable_seq;
     out->safe_seq = l->committed.safe_seq;

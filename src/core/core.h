@@ -55,7 +55,8 @@ struct replica_member {
     enum wholeness wholeness; /* from its last message; unknown for this member itself */
     uint32_t read_offer;      /* as in struct peer_msg; 0 while it is not connected */
     uint64_t lag_bytes;
-    uint64_t stream; /* the number of its stream to this member; 0: no stream */
+    uint64_t stream;           /* the number of its stream to this member; 0: no stream */
+    struct clock_offset clock; /* only known on a leader, and while the member is online */
 };
 
 /* The part of the view that each request to the Kafka port needs. */
@@ -114,6 +115,7 @@ struct replica_view {
     uint64_t pending_bytes, tail_bytes, sessions, appends, bytes_appended, elections;
     uint64_t n_address_changes; /* rises when core_client_addresses changes */
     unsigned n_holding;         /* number of consumers for which truncation waits (core_holding) */
+    struct time_figures time;
     struct reseed_view reseed;
     struct topics_view topics;
     bool space_low;      /* this member lacks disk space */
@@ -139,6 +141,8 @@ bool core_find_producers(const struct core *c, const struct producer_table **tab
 void core_archive_view(const struct core *c, struct archive_view *out);
 /* Returns the cluster's time, in microseconds since 1970. */
 uint64_t core_time_us(const struct core *c);
+/* Returns what the next process needs to continue that time. */
+struct saved_time core_saved_time(const struct core *c);
 /* Returns the ages of the records, valid until the next event. */
 const struct ages *core_ages(const struct core *core);
 

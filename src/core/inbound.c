@@ -14,6 +14,7 @@
 #include "core/cluster/upgrade.h"
 #include "core/common/members.h"
 #include "core/common/queries.h"
+#include "core/common/clocks.h"
 #include "core/common/times.h"
 #include "core/common/upcalls.h"
 #include "core/consensus.h"
@@ -187,7 +188,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         return;
     }
     report->heard_ms = c->now_ms;
-    times_received(c, p, msg);
+    clocks_received(c, p, msg);
     report->space_low = msg->space_low;
     if (msg->wall_ms) report->priority = msg->priority;
     if (msg->wall_ms) report->seeks_lead = msg->seeks_lead;
@@ -206,6 +207,7 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         refuse(c, p, &violation, fx);
         return;
     }
+    if (msg->wall_ms && c->leader == p->incarnation) times_follow(c, msg);
     if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND_REPLY)
         replication_answered(c, p, &msg->raft);
     if (msg->kind == PEER_RAFT && msg->raft.type == RAFT_APPEND && c->leader == p->incarnation)
@@ -244,7 +246,7 @@ static void take_hello(struct core *c, const struct core_event *event, struct co
     if (has_restarted && p->report.full_ms) p->report.full_ms = c->now_ms;
     p->report.room = (struct peer_room){0};
     p->report.heard_ms = c->now_ms;
-    times_received(c, p, msg);
+    clocks_received(c, p, msg);
     pledging_learn(c, fx);
     bootstrap_advance(c, fx);
 }

@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "replica/read_source.h"
 #include "state/entries/job_store.h"
@@ -284,7 +283,7 @@ replog_status replica_count_jobs(struct replica *r, const struct log_state *log,
                                  replog_error *err) {
     struct store *store;
     struct job_tally tally = {0};
-    uint64_t now_us = clock_wall_us();
+    uint64_t now_us = replica_time_us(r);
     *counts = (replog_job_counts){0};
     replog_status status = replica_find_store(r, &store, err);
     if (status == REPLOG_OK)

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/saved/age_file.h"
+#include "replica/saved/time_file.h"
 #include "replica/cold/cold_cache.h"
 #include "replica/damage.h"
 #include "replica/job_figures.h"
@@ -72,6 +73,7 @@ static void publish(void *user) {
 static void idle(void *user) {
     struct replica *r = user;
     age_file_set(r->ages, core_ages(r->core));
+    if (time_file_set(r->time_file, core_saved_time(r->core))) scrub_worker_wake(r->scrub);
     mutex_lock(&r->view_lock);
     core_consumer_lags(r->core, &r->lags);
     mutex_unlock(&r->view_lock);
@@ -394,6 +396,9 @@ static replog_status open_core(struct replica *r, replog_error *err) {
         age_file_new(r->io->disk, r->io->log, r->options.dir, wal_identity(r->wal).incarnation);
     if (!r->ages) return error_no_memory(err, "the ages of the records");
     if (age_file_load(r->ages, &ages, clock_mono_ms())) options.ages = &ages;
+    time_file_free(r->time_file);
+    r->time_file = time_file_open(r->io->disk, r->io->log, r->options.dir, &options.saved_time);
+    if (!r->time_file) return error_no_memory(err, "the cluster's time");
     options.wall_us = clock_wall_us();
     replog_status status = core_open(&options, r->wal, r->applier, clock_mono_ms(), &r->core, err);
     if (status != REPLOG_OK) return status;
@@ -517,6 +522,7 @@ static bool make_workers(struct replica *r) {
                                                         .replica = r,
                                                         .writer = r->writer,
                                                         .ages = r->ages,
+                                                        .time_file = r->time_file,
                                                         .inbox = &r->inbox,
                                                         .saves_commit = o->sync != REPLOG_SYNC_NONE,
                                                         .first_round_ms = o->scrub_start_ms});
@@ -629,7 +635,11 @@ bool replica_stop(struct replica *r, uint64_t timeout_ms, uint64_t flush_ms) {
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "loop"),
                   log_text("effect", "the store is not closed"));
     if (r->scrub && !scrub_worker_stop(r->scrub, timeout_ms)) all = false;
-    if (all) (void)age_file_save(r->ages, true);
+    if (all) {
+        (void)age_file_save(r->ages, true);
+        (void)time_file_set(r->time_file, core_saved_time(r->core));
+        time_file_save(r->time_file, true);
+    }
     if (r->fill && !fill_worker_stop(r->fill, timeout_ms)) all = false;
     if (!write_worker_stop(r->writer, timeout_ms)) {
         log_event(r->io->log, LOG_WARN, "stop_timed_out", log_text("part", "log writer"),
@@ -661,6 +671,7 @@ void replica_free(struct replica *r) {
     watchdog_free(r->watchdog);
     scrub_worker_free(r->scrub);
     age_file_free(r->ages);
+    time_file_free(r->time_file);
     write_worker_free(r->writer);
     fill_worker_free(r->fill);
     store_worker_free(r->applying);

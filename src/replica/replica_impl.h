@@ -43,6 +43,7 @@ struct replica {
     struct seed_shelf *seeds;
     struct scrub_worker *scrub;
     struct age_file *ages;
+    struct time_file *time_file;
     struct streams *streams;
     struct run_loop *loop;
     struct watchdog *watchdog;

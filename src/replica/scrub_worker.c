@@ -7,6 +7,7 @@
 #include "base/logger.h"
 #include "kafka/batches/packed.h"
 #include "replica/saved/age_file.h"
+#include "replica/saved/time_file.h"
 #include "replica/damage.h"
 #include "replica/gap_check.h"
 #include "replica/repair.h"
@@ -218,6 +219,7 @@ static uint64_t step(void *user) {
     if (!atomic_load(&s->is_clean) &&
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
+    time_file_save(s->options.time_file, false);
     save_successor(s);
     uint64_t gaps_ms = gap_check_step(&s->gaps);
     room_maker_step(&s->room);

@@ -26,9 +26,10 @@ struct scrub_worker_options {
     uint64_t first_round_ms; /* delay of the first round after the start */
     struct replica *replica;
     struct write_worker *writer;
-    struct age_file *ages; /* saved from time to time */
-    struct inbox *inbox;   /* for a fatal error */
-    bool saves_commit;     /* false: a power cut may take committed records from a majority */
+    struct age_file *ages;       /* saved from time to time */
+    struct time_file *time_file; /* likewise */
+    struct inbox *inbox;         /* for a fatal error */
+    bool saves_commit;           /* false: a power cut may take committed records from a majority */
 };
 
 /* Returns NULL if out of memory. */

@@ -1,15 +1,12 @@
 """Tests that the id of a job stays with its record, and is not reused after a restore."""
 
-import shlex
-from pathlib import Path
-
 import pytest
 from archives import archiving, await_backup, await_moves, place, restore, restored
+from clocks import set_clock
 from harness import Cluster, Node, Test, check, equal, sound
 from jobs import Jobs
 from named_logs import Logs
 from node_client import program
-from npm import CLIENTS
 from python_client import PYTHON
 
 THREADS = """import sys, replog
@@ -52,16 +49,6 @@ def add_and_work(c: Cluster) -> dict[str, str]:
     return work(c)
 
 
-def replogd_in_the_past(t: Test) -> str:
-    script = Path(t.dir, "past")
-    t.run("cc", "-shared", "-fPIC", CLIENTS / "past_clock.c", "-o", f"{script}.so").ok()
-    script.write_text(f"#!/bin/sh\ncd {shlex.quote(t.dir)}\n"
-                      'export ASAN_OPTIONS="$ASAN_OPTIONS:verify_asan_link_order=0"\n'
-                      f'LD_PRELOAD=./past.so exec {shlex.quote(t.replogd)} "$@"\n')
-    script.chmod(0o755)
-    return str(script)
-
-
 def test_all_clients_have_the_same_id(t: Test) -> None:
     c = t.cluster(1)
     wanted = take_id(queue(c))
@@ -92,7 +79,6 @@ def test_an_id_outlasts_attempts_failovers_and_moves(t: Test) -> None:
 def test_only_restored_jobs_have_known_ids(t: Test, way: str, clock: str) -> None:
     c = archiving(t, place(t)) if way == "archive" else t.cluster(1)
     queue(c)
-    replogd = replogd_in_the_past(t) if clock == "behind" else None
     last_seq, file = c.status()["commit_seq"], f"{t.dir}/backup"
     names = ["once", "twice"]
     c.cli("backup", file).ok()
@@ -115,7 +101,8 @@ def test_only_restored_jobs_have_known_ids(t: Test, way: str, clock: str) -> Non
             node.dir = copies[name]
             result = t.run(t.replog, "recover", node.dir)
         result.ok()
-        node.program = replogd
+        if clock == "behind":
+            set_clock(node, -86400)
         return node
 
     kept = next(iter(histories[0].values()))
@@ -131,4 +118,6 @@ def test_only_restored_jobs_have_known_ids(t: Test, way: str, clock: str) -> Non
         new.append("b", "v")
         times = [record["time_us"] for record in new.read("--markers")]
         sound(times == sorted(times), "timestamps never decrease")
-        equal(times[-1] == times[-3], clock == "behind", "whether the timestamps stand still")
+        sound(times[-1] > times[-3], "the time runs")
+        equal(new.status()["clocks_offset_ms"] < -80_000_000, clock == "behind",
+              "whether the time is ahead of the clock")

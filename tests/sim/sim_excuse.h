@@ -45,6 +45,7 @@
     X(BARRED, "preferred member barred") \
     X(ARCHIVE_FAULT, "object damaged or expired") \
     X(BASE_AHEAD, "base ahead of the archived WAL") \
+    X(TIME_FORGOTTEN, "a new leader estimates the time") \
     X(FORWARDED, "backup forwarded")
 // clang-format on
 

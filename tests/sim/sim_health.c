@@ -77,7 +77,9 @@ static void note(struct server *s, void *user, const struct status_reply *reply,
                  const struct survey *survey) {
     (void)s;
     (void)user;
-    if (strcmp(reply->cluster.health.state, "healthy") != 0) return;
+    /* Most runs have wrong clocks, and the health names them only if all else is well. */
+    const char *state = reply->cluster.health.state;
+    if (strcmp(state, "healthy") != 0 && strcmp(state, "clock") != 0) return;
     for (unsigned i = 0; i < survey->config->n_members; i++)
         healthy_ids |= 1u << survey->config->members[i].id;
 }

@@ -52,13 +52,19 @@ struct sim {
     bool wants_expiries;   /* or of LEVEL_EXPIRIES */
     uint64_t peak_time_us; /* the highest time of the cluster that any member has had */
     uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */
-    int64_t highest_epoch;              /* that a client of Kafka has seen */
-    bool wants_topics;                  /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
-    bool wants_txns;                    /* or of LEVEL_TXNS */
-    bool no_init;                       /* nobody runs `replog init` when members start */
-    bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
+    /* The last time of the recent leaders, by their terms, and the true time then. */
+    struct sim_leader_time {
+        uint64_t term, time_us, true_us;
+    } leader_times[64];
+    /* Returns true if a committed timer up to `seq` waits; NULL: the run has no such oracle. */
+    bool (*has_timer)(struct sim *sim, uint64_t seq);
+    int64_t highest_epoch; /* that a client of Kafka has seen */
+    bool wants_topics;     /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
+    bool wants_txns;       /* or of LEVEL_TXNS */
+    bool no_init;          /* nobody runs `replog init` when members start */
+    bool unchecked;        /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
-    char refused[240]; /* the text of the last refused stream */
+    char refused[240];     /* the text of the last refused stream */
     void (*on_new_leader)(struct sim *sim, uint64_t id); /* may be NULL */
     /* Called for answers to sim_node_post that are not the watcher's; may be NULL. */
     void (*on_reply)(struct sim *sim, uint64_t id, const struct replica_reply *reply);

@@ -69,6 +69,12 @@ static void remember(const struct core *c, struct core_before *b) {
     b->ordered_seq = c->replay.ordered_seq;
     b->dropped_seq = consumer_table_dropped_seq(core_default_consumers(c));
     b->timestamp_us = c->times.last_us;
+    b->now_ms = c->now_ms;
+    b->time_us = core_time_us(c);
+    b->time_term = c->times.term;
+    b->last_term = tail_end(&c->log.tail).term;
+    b->n_time_steps = c->times.n_steps;
+    b->was_time_slow = c->times.is_slow;
     b->cluster_id = c->bootstrap.cluster_id;
     b->committed = c->log.committed;
     b->allowed.sessions = max_u64(sessions->limits.sessions, count_unnamed(sessions));
@@ -110,6 +116,7 @@ static void check(const struct core *c, const struct core_event *event,
     if (!c->raft) return;
     invariants_raft(c->raft, &p->before);
     invariants_log(c, &p->before);
+    invariants_time(p->member, c, &p->before, event);
     invariants_session_limits(c, &p->before);
     invariants_requests(c, p->open.n_requests);
     if (!event) invariants_pumped(c);

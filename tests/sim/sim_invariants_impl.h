@@ -37,11 +37,12 @@ struct core_before {
     uint64_t base_seq, commit_seq, persisted_seq, last_seq, write_next;
     uint64_t checkpoint_seq, applied_seq, ordered_seq, dropped_seq;
     uint64_t timestamp_us, cluster_id;
+    uint64_t now_ms, time_us, time_term, last_term, n_time_steps;
     struct checkpoint_record committed;
     struct session_limits allowed; /* each limit, or the use if that is higher */
     uint32_t stored_level, config_level;
     enum raft_role role;
-    bool was_seeding;
+    bool was_seeding, was_time_slow;
 };
 
 static inline size_t count_unnamed(const struct session_table *t) {
@@ -59,6 +60,10 @@ struct outstanding {
 void invariants_raft(const struct raft *r, const struct core_before *before);
 void invariants_log(const struct core *c, const struct core_before *before);
 void invariants_session_limits(const struct core *c, const struct core_before *before);
+struct sim_member;
+/* Checks the pace of a leader's time. `event` is NULL for core_pump. */
+void invariants_time(struct sim_member *m, const struct core *c, const struct core_before *before,
+                     const struct core_event *event);
 /* Checks that core_pump has left no work undone. */
 void invariants_pumped(const struct core *c);
 void invariants_requests(const struct core *c, uint64_t n_unanswered);

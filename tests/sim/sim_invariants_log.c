@@ -36,7 +36,9 @@ static void check_end(const struct core *c, const struct core_before *before) {
         ALWAYS("each unfinished write is timed", l->write_since_ms);
     ORDERED("the last PUT or DELETE lies in the log", l->last_data_seq, end.seq);
     ORDERED("a future record does not count as old", l->ends.old_seq, end.seq);
-    ORDERED("timestamps never fall", before->timestamp_us, c->times.last_us);
+    if (r->role == RAFT_LEADER || (r->epoch == before->epoch && end.seq == before->last_seq))
+        ORDERED("timestamps fall only with another leader's blocks", before->timestamp_us,
+                c->times.last_us);
 }
 
 static void check_store(const struct core *c, const struct core_before *before) {

@@ -55,7 +55,7 @@ struct sim_member {
 
     /* clocks: their readings at the true time `clock_at_us`, and their speed */
     uint64_t clock_at_us, mono_us, wall_us;
-    uint64_t rate_ppm, gained_us;
+    uint64_t rate_ppm, gained_us, lost_us;
     struct retention_settings retention; /* that its process has read */
 };
 
@@ -75,6 +75,8 @@ void sim_member_start_after(struct sim_member *m, uint64_t delay_us);
 void sim_member_end(struct sim_member *m, enum sim_death how, enum disk_mem_loss loss);
 void sim_member_pause(struct sim_member *m);
 void sim_member_resume(struct sim_member *m);
+/* Returns the sum of all that its monotonic clock has gained or lost on the true time. */
+uint64_t sim_member_drift_us(const struct sim_member *m);
 /* Changes the clocks: monotonic time jumps ahead (as after a suspend), wall time changes by any
  * amount, and both run at `rate_ppm` of true time from now on. */
 void sim_member_clock(struct sim_member *m, uint64_t mono_ahead_us, int64_t wall_us,

@@ -18,6 +18,7 @@ static void draw_options(struct sim *sim, uint64_t *rng) {
     sim->sync = mode <= 64 ? SIM_SYNC_ALWAYS : mode <= 90 ? SIM_SYNC_BATCH : SIM_SYNC_NONE;
     bool small = rng_between(rng, 0, 1);
     sim_priority_plan(sim);
+    o->time_step_ms = 2 * election_ms; /* so that the time also steps within a run */
     o->heartbeat_ms = heartbeat_ms;
     o->election_ms = election_ms;
     o->stall_ms = (uint32_t)rng_between(rng, 500, 3000);

@@ -3,7 +3,6 @@
 #include <inttypes.h>
 
 #include "base/check.h"
-#include "core/common/state.h"
 #include "replog/logs.h"
 #include "replog/timers.h"
 #include "sim_logs.h"
@@ -141,16 +140,15 @@ static void shake_clocks(struct sim_tenant *t) {
         if (!sim_tenant_one_in(t, 3)) move_clock(t->sim, id, 1000 * by_ms);
 }
 
-/* Sets all wall clocks to the latest time that anybody has, so that the timestamps advance. */
+/* Sets all wall clocks a little ahead of the cluster's time, which may then step. */
 static void align_clocks(struct sim *sim) {
-    uint64_t time_us = sim_oracle_time_us(sim);
-    for (uint64_t id = 1; id <= sim->n_nodes; id++) {
-        const struct sim_member *m = sim_member(sim, id);
-        time_us = max_u64(time_us, sim_node_wall_us(sim, id));
-        if (m->running) time_us = max_u64(time_us, m->node->times.last_us);
-    }
+    uint64_t time_us = sim->leader_time_us + UINT64_C(1000) * SIM_NEAR_MS;
     for (uint64_t id = 1; id <= sim->n_nodes; id++)
         move_clock(sim, id, (int64_t)(time_us - sim_node_wall_us(sim, id)));
+}
+
+static bool has_timer(struct sim *sim, uint64_t seq) {
+    return sim_oracle_due_timer(sim, seq, UINT64_MAX) != 0;
 }
 
 /* ---- After the faults */
@@ -160,13 +158,11 @@ static void wait_a_little(struct sim *sim) {
     sim_thread_sleep(LOOK_US);
 }
 
-/* Waits for the end of the timers that are due by the last timestamp, or by all clocks. */
+/* Waits for the end of the timers that are due by the last timestamp, or by the leader's time.
+ * sim_invariants_time.c checks that this time runs. */
 static void verify_progress(struct sim *sim) {
     uint64_t floor = sim_oracle_log_end(sim), until_us = sim->now_us + FIRES_US;
-    uint64_t time_us = UINT64_MAX, seq;
-    for (uint64_t id = 1; id <= sim->n_nodes; id++)
-        time_us = min_u64(time_us, sim_node_wall_us(sim, id));
-    time_us = max_u64(time_us, sim_oracle_time_us(sim));
+    uint64_t time_us = max_u64(sim->leader_time_us, sim_oracle_time_us(sim)), seq;
     while (sim_logs_must_settle(sim) && (seq = sim_oracle_due_timer(sim, floor, time_us))) {
         if (sim->now_us > until_us)
             sim_fail(sim, "[timer-late] the faults have ended, but timer %" PRIu64 " stays due",
@@ -176,7 +172,7 @@ static void verify_progress(struct sim *sim) {
 }
 
 static bool has_near_timer(struct sim *sim) {
-    uint64_t near_us = sim_node_wall_us(sim, 1) + UINT64_C(1000) * SIM_NEAR_MS;
+    uint64_t near_us = sim->leader_time_us + UINT64_C(1000) * SIM_NEAR_MS;
     return sim_logs_must_settle(sim) && sim_oracle_due_timer(sim, UINT64_MAX, near_us);
 }
 
@@ -184,6 +180,7 @@ void sim_timers_main(void *arg) {
     struct sim_client *c = arg;
     struct sim *sim = c->sim;
     c->doing = "using timers";
+    sim->has_timer = has_timer;
     sim_tenant_start(c, call_service, 300000);
     sim_tenant_start(c, use_library, 800000);
     sim_tenant_start(c, shake_clocks, 6000000);

@@ -24,6 +24,7 @@ static int start(void **state) {
     const struct log_record create = {.change = LOG_CREATE};
     w = world_new(3, 1);
     w->options->max_timers = MAX_TIMERS;
+    w->options->time_step_ms = 5000;
     world_start_all(w);
     leader = world_leader(w, 10000);
     return (int)ask(
@@ -97,6 +98,19 @@ static void late_messages_do_not_shorten_a_delay(void **state) {
     assert_int_equal(n_entered(), 0);
     world_run(w, 300);
     assert_int_equal(n_entered(), 1);
+}
+
+static void the_time_steps_only_after_the_last_timer(void **state) {
+    (void)state;
+    assert_int_equal(append(20000), REPLOG_OK);
+    for (uint64_t id = 1; id <= 3; id++)
+        sim_member_clock(sim_member(w->sim, id), 0, INT64_C(1000) * HOUR_MS, 1000000);
+    world_run(w, 19900);
+    assert_int_equal(n_entered(), 0);
+    assert_true(world_snapshot(w, leader).time.median.ms > HOUR_MS - 100);
+    world_run(w, 1000);
+    assert_int_equal(n_entered(), 1);
+    assert_false(time_differs(world_snapshot(w, leader).time.median.ms));
 }
 
 static void a_timer_beyond_the_search_fires_in_time(void **state) {
@@ -185,6 +199,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(a_log_with_too_many_timers_takes_only_plain_records),
         TEST(late_messages_do_not_shorten_a_delay),
+        TEST(the_time_steps_only_after_the_last_timer),
         TEST(a_timer_beyond_the_search_fires_in_time),
         TEST(scans_need_not_pass_old_cancelled_timers),
         TEST(a_timer_that_fires_early_leaves_the_earlier_ones),

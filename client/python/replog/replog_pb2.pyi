@@ -44,6 +44,32 @@ TIMER_EXPIRY: TimerKind
 TIMER_OUTDATED: TimerKind
 TIMER_RECORDS: TimerKind
 
+class AlignTimeReply(_message.Message):
+    __slots__ = ["has_producers", "is_slow", "jobs", "offset_ms", "timers", "transactions"]
+    HAS_PRODUCERS_FIELD_NUMBER: _ClassVar[int]
+    IS_SLOW_FIELD_NUMBER: _ClassVar[int]
+    JOBS_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
+    TIMERS_FIELD_NUMBER: _ClassVar[int]
+    TRANSACTIONS_FIELD_NUMBER: _ClassVar[int]
+    has_producers: bool
+    is_slow: bool
+    jobs: int
+    offset_ms: int
+    timers: int
+    transactions: int
+    def __init__(self, offset_ms: _Optional[int] = ..., is_slow: bool = ..., timers: _Optional[int] = ..., jobs: _Optional[int] = ..., transactions: _Optional[int] = ..., has_producers: bool = ...) -> None: ...
+
+class AlignTimeRequest(_message.Message):
+    __slots__ = ["dry_run", "offset_ms", "stop"]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
+    STOP_FIELD_NUMBER: _ClassVar[int]
+    dry_run: bool
+    offset_ms: int
+    stop: bool
+    def __init__(self, dry_run: bool = ..., offset_ms: _Optional[int] = ..., stop: bool = ...) -> None: ...
+
 class AppendReply(_message.Message):
     __slots__ = ["actual_seq", "bundle_bytes", "durable_on", "failed_condition", "first_seq", "further_seqs", "last_seq", "no_kv", "no_lease", "no_log", "sequence", "term"]
     ACTUAL_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -817,15 +843,17 @@ class MemberHash(_message.Message):
     def __init__(self, id: _Optional[int] = ..., chain: _Optional[int] = ..., store: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemberStatus(_message.Message):
-    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "commit_seq", "figures", "first_seq", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state"]
+    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "clock_offset_ms", "commit_seq", "figures", "first_seq", "has_clock", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
     CHAIN_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_SEQ_FIELD_NUMBER: _ClassVar[int]
+    CLOCK_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     FIGURES_FIELD_NUMBER: _ClassVar[int]
     FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    HAS_CLOCK_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     INCARNATION_FIELD_NUMBER: _ClassVar[int]
     LAG_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -846,9 +874,11 @@ class MemberStatus(_message.Message):
     chain: int
     chain_seq: int
     checkpoint_seq: int
+    clock_offset_ms: int
     commit_seq: int
     figures: MemberFigures
     first_seq: int
+    has_clock: bool
     id: int
     incarnation: int
     lag_bytes: int
@@ -864,7 +894,7 @@ class MemberStatus(_message.Message):
     seeding_bytes: int
     spreads_reads: bool
     state: str
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ...) -> None: ...
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ...) -> None: ...
 
 class MoveLeaderReply(_message.Message):
     __slots__ = []
@@ -1189,8 +1219,10 @@ class SkipJobRequest(_message.Message):
     def __init__(self, consumer: _Optional[str] = ..., seq: _Optional[int] = ..., parked: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class StatusReply(_message.Message):
-    __slots__ = ["answered_by", "cluster_id", "commit_seq", "config_seq", "drop_upto", "feature_level", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "packs", "safe_seq", "term", "waiting"]
+    __slots__ = ["answered_by", "clocks_agree", "clocks_offset_ms", "cluster_id", "commit_seq", "config_seq", "drop_upto", "feature_level", "first_seq", "health", "held_by", "last_seq", "latency_bounds_us", "leader", "members", "packs", "safe_seq", "term", "time_is_slow", "waiting"]
     ANSWERED_BY_FIELD_NUMBER: _ClassVar[int]
+    CLOCKS_AGREE_FIELD_NUMBER: _ClassVar[int]
+    CLOCKS_OFFSET_MS_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     COMMIT_SEQ_FIELD_NUMBER: _ClassVar[int]
     CONFIG_SEQ_FIELD_NUMBER: _ClassVar[int]
@@ -1206,8 +1238,11 @@ class StatusReply(_message.Message):
     PACKS_FIELD_NUMBER: _ClassVar[int]
     SAFE_SEQ_FIELD_NUMBER: _ClassVar[int]
     TERM_FIELD_NUMBER: _ClassVar[int]
+    TIME_IS_SLOW_FIELD_NUMBER: _ClassVar[int]
     WAITING_FIELD_NUMBER: _ClassVar[int]
     answered_by: int
+    clocks_agree: bool
+    clocks_offset_ms: int
     cluster_id: int
     commit_seq: int
     config_seq: int
@@ -1223,8 +1258,9 @@ class StatusReply(_message.Message):
     packs: bool
     safe_seq: int
     term: int
+    time_is_slow: bool
     waiting: _containers.RepeatedCompositeFieldContainer[Member]
-    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., packs: bool = ...) -> None: ...
+    def __init__(self, leader: _Optional[int] = ..., term: _Optional[int] = ..., first_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberStatus, _Mapping]]] = ..., safe_seq: _Optional[int] = ..., drop_upto: _Optional[int] = ..., held_by: _Optional[_Iterable[_Union[Holder, _Mapping]]] = ..., answered_by: _Optional[int] = ..., cluster_id: _Optional[int] = ..., config_seq: _Optional[int] = ..., waiting: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., health: _Optional[_Union[ClusterHealth, _Mapping]] = ..., latency_bounds_us: _Optional[_Iterable[int]] = ..., feature_level: _Optional[int] = ..., packs: bool = ..., clocks_agree: bool = ..., clocks_offset_ms: _Optional[int] = ..., time_is_slow: bool = ...) -> None: ...
 
 class StatusRequest(_message.Message):
     __slots__ = []

@@ -16,6 +16,7 @@
 #include "state/entries/producer_table.h"
 #include "state/searches/timer_search.h"
 #include "wal/wal.h"
+#include "wire/admin/align_time.h"
 #include "wire/peers/peer.h"
 #include "wire/work.h"
 #include "state/searches/settling.h"
@@ -78,6 +79,7 @@ enum core_event_type {
     CORE_EV_CHANGE_MEMBER,  /* add, replace, remove, promote or release a member */
     CORE_EV_MOVE_LEADER,    /* let the member `transfer.id` lead, without a failed append */
     CORE_EV_UPGRADE,        /* raise the feature level without a use of its features */
+    CORE_EV_ALIGN_TIME,     /* bring the cluster's time to the clocks */
     CORE_EV_CHECKPOINT_NOW, /* append a CHECKPOINT record at once, without a flush */
     CORE_EV_HOLD,           /* keep this member's log, because somebody reads it */
 
@@ -367,6 +369,7 @@ struct core_event {
         } transfer;
         struct core_change change_member;
         struct core_upgrade upgrade;
+        struct align_time_request align_time;
         struct {
             bool wants_packs;    /* it also fails while packed blocks are being permitted */
             uint32_t level;      /* that it needs beyond LEVEL_TOPICS; 0: none */
@@ -502,6 +505,7 @@ struct replica_reply {
             uint32_t previous_level;
             bool begins_packing;
         } upgrade;
+        struct align_time_reply align_time;
         bool packs; /* PREPARE_BATCHES: blocks may be packed */
         struct {
             struct wal_pos base; /* the log begins after this position */

@@ -9,6 +9,12 @@
 #include "state/tables/ages.h"
 #include "wal/lineage.h"
 
+/* What a member keeps of the cluster's time while its process is down. */
+struct saved_time {
+    int64_t distance_us; /* the cluster's time minus this member's wall clock */
+    uint64_t time_us;    /* the cluster's time then; 0: unknown */
+};
+
 /* For numbers with a default, 0 means that default. */
 struct core_options {
     uint64_t self; /* number of this member */
@@ -36,6 +42,9 @@ struct core_options {
     /* Limit of the producers, and the time after a batch in which a producer is not evicted.
      * Defaults: PRODUCER_SLOTS and 300000. */
     uint32_t max_producers, producer_use_ms;
+    /* The cluster's time steps to clocks that have been ahead this long, if that shortens nothing.
+     * Default: 600000. */
+    uint32_t time_step_ms;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;
@@ -67,6 +76,7 @@ struct core_options {
      * records follow from this clock and the timestamps in the log, of which the last may be in the
      * future. 0: unknown. */
     uint64_t wall_us;
+    struct saved_time saved_time; /* from the last process; zeros: none */
     struct lineage lineage; /* of the cluster, when the process starts; replica_load sets it */
     bool acks_are_durable;  /* false with --sync none: replies have no durable_on */
     /* The highest feature level that this member supports (record/levels.h). It takes part in a

@@ -411,26 +411,48 @@ struct presence {
     uint64_t lost_ms;        /* since then no leader is known, and this was logged; 0: it was not */
 };
 
-/* ---- times.c */
+/* ---- clocks.c. A *clock* in these parts is a time minus this member's monotonic clock. */
 
-struct peer_clock {
-    bool is_known;     /* offset_us is known */
-    int64_t offset_us; /* its wall clock minus this member's monotonic clock */
-    /* Since low_ms, all messages have shown a lower offset, at most low_us. low_ms 0: the last
+/* A clock that is known from messages, of which some are late. */
+struct heard_clock {
+    bool is_known;
+    int64_t clock_us;
+    /* Since low_ms, all messages have shown a lower clock, at most low_us. low_ms 0: the last
      * message has not. */
     uint64_t low_ms;
     int64_t low_us;
-    uint64_t sent_ms; /* time of the last message with this member's clock */
 };
 
+struct peer_clock {
+    struct heard_clock wall;
+    int64_t estimate_us;    /* the clock of the cluster's time, as the peer would continue it */
+    uint64_t estimate_term; /* as in struct peer_msg */
+};
+
+/* ---- times.c */
+
 struct times {
-    int64_t clock_us; /* median of the voters' wall clocks, minus this member's monotonic clock */
-    int64_t leader_clock_us; /* the same, according to the last leader */
-    bool has_leader_clock;
-    uint64_t last_us; /* highest timestamp in the log */
+    /* The clock of the cluster's time at looked_ms. A follower has it from the last message. */
+    int64_t clock_us;
+    int64_t correction_us; /* a leader adds this to clock_us, gradually from looked_ms on */
+    bool is_slow;          /* the time runs at half speed until the clocks reach it */
+    /* The term of the leader from which this process has the time; 0: it only has an estimate. */
+    uint64_t term;
+    struct heard_clock heard; /* that leader's time, unless this member was that leader */
+    struct saved_time saved;  /* the base of the estimate */
+    /* On a leader: most voters have agreed on about steady_us since agreed_ms; 0: they do not. */
+    uint64_t agreed_ms;
+    int64_t median_us, steady_us;
+    bool is_off;      /* the difference from median_us was logged */
+    uint64_t n_steps; /* how often this process has stepped the time */
+    uint64_t last_us; /* timestamp of the last block, or a later one that this leader has used */
     struct ages ages;
     unsigned next_age;            /* number of the next age that a leader sends */
     uint64_t looked_ms, noted_ms; /* when clock_us and the ages were updated */
+};
+
+struct peer_times {
+    uint64_t sent_ms; /* time of the last message with this member's clock */
 };
 
 /* ---- seeding.c */
@@ -459,6 +481,7 @@ struct core_peer {
     uint64_t barred_until_ms; /* its claim for leadership is ignored until then */
     uint64_t admitted_ms;     /* time of the last ADMIT that was sent to it */
     struct peer_clock clock;
+    struct peer_times times;
     struct peer_link link;
     struct peer_report report;
     struct replication replication;

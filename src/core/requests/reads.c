@@ -244,7 +244,7 @@ void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct
             continue;
         }
         r->position = is_refusal(r) ? final_seq(&r->refusal) : seq;
-        r->time_us = times_read_us(c);
+        r->time_us = times_now_us(c);
         enqueue(c, READS_COMMITTING, r);
     }
 }

@@ -10,7 +10,9 @@
 
 #include "base/logger.h"
 #include "core/common/members.h"
+#include "core/common/clocks.h"
 #include "core/common/queries.h"
+#include "core/common/times.h"
 #include "core/checkpoint/checkpoint.h"
 
 enum {
@@ -101,7 +103,7 @@ void archiving_view(const struct core *c, struct archive_view *out) {
                                  .commit_seq = c->raft ? raft_commit(c->raft) : 0,
                                  .state = *log_table_archive(table),
                                  .term = core_can_serve(c) ? raft_term(c->raft) : 0,
-                                 .clock_us = c->times.clock_us,
+                                 .clock_us = clocks_of(c, times_now_us(c)),
                                  .object_bytes =
                                      (size_t)min_u64(OBJECT_BYTES, c->options.local_bytes / 2)};
     if (!out->term || !out->state.cluster_id) return;

@@ -110,6 +110,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
     archive_link_status(replica_archive(r), &archive);
     report->archive = archive.figures;
     if (v.role != RAFT_LEADER) return;
+    report->time = v.time;
     for (unsigned i = 0; i < v.n_peers; i++) {
         const struct replica_member *p = &v.peers[i];
         report->views[report->n_views++] =
@@ -120,7 +121,8 @@ void inspect_self(struct replica *r, struct member_report *report) {
                                  p->lag_bytes,
                                  p->incarnation,
                                  p->silence_ms == UINT64_MAX ? 0 : p->silence_ms,
-                                 !p->online};
+                                 !p->online,
+                                 p->clock};
     }
     for (unsigned i = 0; i < v.n_held_by; i++)
         report->held_by[report->n_held_by++] = v.held_by[i].id;

@@ -37,6 +37,14 @@
 #define PUT_LIST(name, n) (to->name = (uint64_t *)from->name, to->n_##name = from->n)
 #define TAKE_LIST(name, n)                                                                         \
     (to->n = take_numbers(to->name, from->name, MESSAGE_FIT(to->name, from->n_##name)))
+/* The same for a clock and for the cluster's time, which two messages have each. */
+#define PUT_CLOCK(m, clock) ((m)->has_clock = (clock).is_known, (m)->clock_offset_ms = (clock).ms)
+#define CLOCK_OF(m)         ((struct clock_offset){(m)->has_clock, (m)->clock_offset_ms})
+#define PUT_TIME(m, time)                                                                          \
+    ((m)->clocks_agree = (time).median.is_known, (m)->clocks_offset_ms = (time).median.ms,         \
+     (m)->time_is_slow = (time).is_slow)
+#define TIME_OF(m)                                                                                 \
+    ((struct time_figures){{(m)->clocks_agree, (m)->clocks_offset_ms}, (m)->time_is_slow})
 
 enum {
     MAX_MEMBERS = STATUS_MAX_MEMBERS,
@@ -108,6 +116,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         to->priority = reply->places[i].priority;
         to->rack = (char *)reply->places[i].site.rack;
         to->spreads_reads = reply->places[i].site.spreads_reads;
+        PUT_CLOCK(to, reply->places[i].clock);
     }
     for (uint32_t i = 0; i < c->n_waiting; i++) {
         const replog_waiting *from = &c->waiting[i];
@@ -121,6 +130,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
     m.held_by = holders_to_messages(&holders, c->held_by, c->n_held_by);
     m.feature_level = reply->feature_level;
     m.packs = reply->packs;
+    PUT_TIME(&m, reply->time);
     put_cluster(&m, c);
     message_pack(out, &m.base);
 }
@@ -142,6 +152,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
     reply->answered_by = from->answered_by;
     reply->feature_level = from->feature_level;
     reply->packs = from->packs;
+    reply->time = TIME_OF(from);
     TAKE(CLUSTER);
     to->n_latency_bounds =
         take_numbers(to->latency_bounds_us, from->latency_bounds_us,
@@ -151,7 +162,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
         const Replog__V1__MemberStatus *m = from->members[i];
         take_member(&to->members[i], m);
         reply->places[i] = (struct member_place){
-            m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}};
+            m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}, CLOCK_OF(m)};
         MESSAGE_TEXT(reply->places[i].site.rack, m->rack);
     }
     to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
@@ -188,6 +199,7 @@ static void put_report(Replog__V1__InspectReply *to, const struct member_report 
     PUT_LIST(held_by, n_held_by);
     PUT_LIST(reached, n_reached);
     PUT_LIST(round_trips_us, n_reached);
+    PUT_TIME(to, from->time);
     to->seeding = from->is_seeding;
     to->lagging = from->is_lagging;
     to->n_members = from->n_views;
@@ -205,6 +217,7 @@ void inspect_encode_reply(struct buffer *out, const struct member_report *report
         replog__v1__member_view__init(to);
         PUT(VIEW);
         to->offline = from->is_offline;
+        PUT_CLOCK(to, from->clock);
     }
     for (uint32_t i = 0; i < report->n_waiting; i++) {
         const replog_waiting *from = &report->waiting[i];
@@ -234,6 +247,7 @@ void inspect_encode_reply(struct buffer *out, const struct member_report *report
 static void take_view(struct member_view *to, const Replog__V1__MemberView *from) {
     TAKE(VIEW);
     to->is_offline = from->offline;
+    to->clock = CLOCK_OF(from);
 }
 
 static void take_directory(replog_waiting *to, const Replog__V1__WaitingDirectory *from) {
@@ -253,6 +267,7 @@ bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member
     TAKE(REPORT);
 #define TAKE_ARCHIVE(name) to->archive.name = from->archive_##name;
     ARCHIVE(TAKE_ARCHIVE)
+    to->time = TIME_OF(from);
     TAKE_LIST(held_by, n_held_by);
     TAKE_LIST(round_trips_us, n_reached);
     TAKE_LIST(reached, n_reached);

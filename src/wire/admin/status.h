@@ -12,6 +12,7 @@
 #include "record/archive_record.h"
 #include "record/site.h"
 #include "replog/client.h"
+#include "wire/admin/align_time.h"
 #include "wire/admin/archive.h"
 
 /* ---- StatusReply */
@@ -26,6 +27,7 @@ struct member_place {
     uint64_t round_trip_us; /* from the leader; 0: unknown, or it leads */
     uint32_t priority;      /* leader_priority plus 1; 0: unknown */
     struct site site;
+    struct clock_offset clock;
 };
 
 struct status_reply {
@@ -34,6 +36,7 @@ struct status_reply {
     uint64_t answered_by;                           /* id of the member that composed the reply */
     uint32_t feature_level;                         /* 0: unknown */
     bool packs;                                     /* as in the committed CONFIG */
+    struct time_figures time;
 };
 void status_encode_reply(struct buffer *out, const struct status_reply *reply);
 bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_reply *reply);
@@ -56,6 +59,7 @@ struct member_view {
     uint64_t incarnation; /* 0: from an older version */
     uint64_t silence_ms;  /* 0: unknown */
     bool is_offline;
+    struct clock_offset clock;
 };
 /* The report of a member about itself and, if it leads, about all members. */
 struct member_report {
@@ -84,7 +88,8 @@ struct member_report {
     struct archive_figures archive;
     uint64_t archive_marker; /* that of the request, if it was read */
     char archive_error[400]; /* otherwise the reason; empty: from an older version */
-    uint64_t adopted_seq;    /* see wal_adopted_seq */
+    struct time_figures time;
+    uint64_t adopted_seq; /* see wal_adopted_seq */
     bool cannot_open_kafka;
 };
 void inspect_encode_reply(struct buffer *out, const struct member_report *report);

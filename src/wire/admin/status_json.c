@@ -36,6 +36,11 @@ static void put_list(struct buffer *b, const char *name, const uint64_t *values,
         buffer_printf(b, "%" PRIu64 "%c", values[i], i + 1 < n ? ',' : ']');
 }
 
+static void put_offset(struct buffer *b, const char *name, struct clock_offset offset) {
+    put_literal(b, name, offset.is_known ? "" : "null");
+    if (offset.is_known) buffer_printf(b, "%" PRId64, offset.ms);
+}
+
 static void begin_element(struct buffer *b, unsigned index) {
     buffer_printf(b, "%s{", index ? "," : "");
 }
@@ -140,6 +145,8 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
     put_hex(b, "cluster_id", c->cluster_id || !details, c->cluster_id);
     json_optional_member(b, "feature_level", reply->feature_level, reply->feature_level);
     put_literal(b, "packs", reply->packs ? "true" : "false");
+    put_offset(b, "clocks_offset_ms", reply->time.median);
+    put_flag(b, "time_is_slow", true, reply->time.is_slow);
     status_health_json(b, &c->health);
     put_literal(b, "members", "[");
     for (uint32_t i = 0; i < c->n_members; i++) {
@@ -150,6 +157,7 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
         json_optional_member(b, "leader_priority", place.priority, place.priority - 1);
         json_text_member(b, "rack", place.site.rack);
         put_literal(b, "kafka_spread_reads", place.site.spreads_reads ? "true" : "false");
+        put_offset(b, "clock_offset_ms", place.clock);
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');

@@ -103,6 +103,9 @@ void peer_encode(struct buffer *out, const struct peer_msg *msg) {
     if (msg->wall_ms) {
         pb_put_varint(out, PB_PEER_MESSAGE_WALL_MS, msg->wall_ms);
         pb_put_varint(out, PB_PEER_MESSAGE_TIME_US, msg->time_us);
+        pb_put_varint(out, PB_PEER_MESSAGE_ESTIMATE_US, msg->estimate_us);
+        pb_put_varint(out, PB_PEER_MESSAGE_ESTIMATE_TERM, msg->estimate_term);
+        pb_put_varint(out, PB_PEER_MESSAGE_TIME_IS_SLOW, msg->time_is_slow);
         pb_put_varint(out, PB_PEER_MESSAGE_OLD_SEQ, msg->old_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_WANTED_SEQ, msg->wanted_seq);
         pb_put_varint(out, PB_PEER_MESSAGE_AGE_MS, msg->age_ms);
@@ -264,6 +267,12 @@ static bool take_field(const struct pb_field *f, struct peer_msg *msg, struct de
         return pb_get_u64(f, &msg->wall_ms);
     case PB_PEER_MESSAGE_TIME_US:
         return pb_get_u64(f, &msg->time_us);
+    case PB_PEER_MESSAGE_ESTIMATE_US:
+        return pb_get_u64(f, &msg->estimate_us);
+    case PB_PEER_MESSAGE_ESTIMATE_TERM:
+        return pb_get_u64(f, &msg->estimate_term);
+    case PB_PEER_MESSAGE_TIME_IS_SLOW:
+        return pb_get_bool(f, &msg->time_is_slow);
     case PB_PEER_MESSAGE_OLD_SEQ:
         return pb_get_u64(f, &msg->old_seq);
     case PB_PEER_MESSAGE_AGE_MS:

@@ -96,10 +96,12 @@ struct peer_msg {
     uint32_t priority;    /* as in struct core_limits */
     uint32_t n_online;    /* from the leader, with wall_ms: voters that answer it */
     uint32_t read_offer;  /* see peer.proto */
-    uint64_t store_lag_ms;    /* of the sender's store */
-    uint64_t sent_ms;         /* the monotonic clock of the leader; 0: not in this message */
-    uint64_t wall_ms;         /* the sender's wall clock; 0: not in this message */
-    uint64_t time_us;         /* from the leader, with wall_ms: the cluster's time; 0: none */
+    uint64_t store_lag_ms; /* of the sender's store */
+    uint64_t sent_ms;      /* the monotonic clock of the leader; 0: not in this message */
+    uint64_t wall_ms;      /* the sender's wall clock; 0: not in this message */
+    uint64_t time_us;      /* from the leader, with wall_ms: the cluster's time; 0: none */
+    uint64_t estimate_us, estimate_term; /* with wall_ms: see proto/peer.proto; 0: none */
+    bool time_is_slow;                   /* with time_us: it runs at half speed */
     uint64_t old_seq, age_ms; /* from the leader: all records up to old_seq are that old; 0: not in
                                  this message */
     uint64_t context;         /* PEER_READ_ASK, and repeated in its PEER_READ_ANSWER */
