@@ -753,6 +753,25 @@ tests:
               summary: Records for later, or expiries of keys, are more than 5 seconds late.
               runbook: docs/operate/runbooks.md#timers-are-late
 
+  - name: a clock differs from the cluster's time; a brief or small difference does not count
+    interval: 1m
+    input_series:
+      - series: replog_member_clock_offset_seconds{cluster="a",instance="a1",member="1"}
+        values: 0.9x30
+      - series: replog_member_clock_offset_seconds{cluster="a",instance="a1",member="2"}
+        values: -3600x30
+      - series: replog_member_clock_offset_seconds{cluster="a",instance="a1",member="3"}
+        values: 3600x10 0x20
+    alert_rule_test:
+      - {alertname: ReplogClockDiffers, eval_time: 14m, exp_alerts: []}
+      - alertname: ReplogClockDiffers
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, member: "2", severity: warning}
+            exp_annotations:
+              summary: The clock of member 2 differs from the cluster's time.
+              runbook: docs/operate/runbooks.md#a-clock-is-wrong
+
   - name: a topic lacks a partition; one that is being deleted does not count
     interval: 1m
     input_series:

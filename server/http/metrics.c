@@ -129,6 +129,21 @@ static void put_peers(struct buffer *out, const struct replica_view *v) {
     }
 }
 
+static void put_clocks(struct buffer *out, const struct replica_view *v) {
+    gauge(out, "time_slow", "On the leader: 1 while the cluster's time runs at half speed.",
+          v->time.is_slow);
+    head(out, "clocks_offset_seconds", "gauge",
+         "On the leader: median of the voters' clocks minus the cluster's time, if most agree.");
+    if (v->time.median.is_known)
+        buffer_printf(out, "replog_clocks_offset_seconds %.3f\n", (double)v->time.median.ms / 1000);
+    head(out, "member_clock_offset_seconds", "gauge",
+         "On the leader: clock of the member minus the cluster's time.");
+    for (unsigned i = 0; i < v->n_peers; i++)
+        if (v->peers[i].clock.is_known && represents_id(v, i))
+            buffer_printf(out, "replog_member_clock_offset_seconds{member=\"%" PRIu64 "\"} %.3f\n",
+                          v->peers[i].id, (double)v->peers[i].clock.ms / 1000);
+}
+
 static void put_round_trips(struct buffer *out, struct replica *r, const struct replica_view *v) {
     head(out, "round_trip_seconds", "gauge", "Round trip of the connection to the member.");
     for (unsigned i = 0; i < v->n_peers; i++) {
@@ -526,6 +541,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_identity(out, &view);
     put_node(out, s->replica, &view);
     if (view.role == RAFT_LEADER) put_peers(out, &view);
+    if (view.role == RAFT_LEADER) put_clocks(out, &view);
     put_round_trips(out, s->replica, &view);
     put_holders(out, s, &view);
     put_consumers(out, s);

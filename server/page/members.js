@@ -25,6 +25,7 @@ const FINDINGS = {
     seeding : [ "info", "Seeding" ],
     lagging : [ "info", "Catching up" ],
     expires : [ "warning", "Renew certificate" ],
+    clock_wrong : [ "warning", "Clock differs" ],
     archive_beginning : [ "info", "Backup begins" ],
 };
 
@@ -68,6 +69,12 @@ function certificate(m, nowMs) {
   return leftMs > 0 ? `expires in ${duration(leftMs)}` : `expired ${duration(-leftMs)} ago`;
 }
 
+function clockOffset(ms) {
+  if (typeof ms !== "number") return "";
+  if (Math.abs(ms) <= 1000) return "agrees with the cluster's time";
+  return `${duration(Math.abs(ms))} ${ms > 0 ? "ahead of" : "behind"} the cluster's time`;
+}
+
 function details(m) {
   return el("details", {}, el("summary", { "aria-label": `Details of member ${m.id}` }, "Details"),
     facts(
@@ -79,6 +86,7 @@ function details(m) {
       ["Checkpoint at", count(m.checkpoint_seq)],
       ["Log size", bytes(m.log_bytes)],
       ["Certificate until", m.certificate_expires_s && date(m.certificate_expires_s * 1000)],
+      ["Clock", clockOffset(m.clock_offset_ms)],
       ["Version", m.version],
       ["Incarnation", m.incarnation && el("code", {}, m.incarnation)]));
 }

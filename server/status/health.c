@@ -48,6 +48,7 @@ enum finding {
     LAGGING,
     EXPIRES,
     ARCHIVE_BEGINNING,
+    CLOCK_WRONG,
     N_FINDINGS
 };
 
@@ -132,6 +133,10 @@ static const struct {
         {"archive_beginning", "archive", "info", "is beginning the backup in the archive",
          "are beginning the backup in the archive",
          "A restore may lack the newest records. 'replog archive status' shows the progress."},
+    [CLOCK_WRONG] =
+        {"clock_wrong", "clock", "warning", "has a clock that differs from the cluster's time",
+         "have clocks that differ from the cluster's time",
+         "TTLs and delays keep their length. Correct the clocks: 'replog status' shows each offset."},
 };
 static const enum finding of_archive[ARCHIVE_CONDITIONS] = {[ARCHIVE_BEGINS] = ARCHIVE_BEGINNING,
                                                             [ARCHIVE_LAGS] = ARCHIVE_LAGGING,
@@ -188,6 +193,16 @@ static bool has_diverged(const struct member_report *r, const struct member_repo
             r->chain != leader->chain);
 }
 
+static bool is_time_off(const struct member_report *leader) {
+    return leader->time.median.is_known && time_differs(leader->time.median.ms);
+}
+
+/* A clock that agrees with most others is not blamed for a difference from the cluster's time. */
+static bool has_wrong_clock(const struct member_report *leader, const struct config_member *m) {
+    const struct member_view *view = survey_view(leader, m->id, m->incarnation);
+    return view && view->clock.is_known && time_differs(view->clock.ms) && !is_time_off(leader);
+}
+
 static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     const struct member_report *r = s->reports[index];
     const struct config_member *m = &s->config->members[index];
@@ -223,6 +238,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     if (!strcmp(r->state, "damaged")) with[DAMAGED] |= bit;
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
+    if (has_wrong_clock(leader, m)) with[CLOCK_WRONG] |= bit;
     if (r->archive.condition > ARCHIVE_IS_OK && r->archive.condition < ARCHIVE_CONDITIONS)
         with[of_archive[r->archive.condition]] |= bit;
     if (health_expires_soon(expires_s, now_s)) with[expires_s <= now_s ? EXPIRED : EXPIRES] |= bit;
@@ -382,6 +398,24 @@ static void advise_place(const struct survey *s, const struct member_report *lea
                    nearest_us / 1000, leader->id);
 }
 
+static void judge_time(const struct time_figures *time, replog_cluster_health *h) {
+    bool is_behind = time->median.ms > 0;
+    if (time->is_slow && !is_behind)
+        set_state(
+            h, "clock", "info",
+            "It runs at half speed until the clocks reach it. TTLs and delays last up to twice as long.");
+    else if (is_behind)
+        set_state(
+            h, "clock", "warning",
+            "Correct the clocks if they are wrong. Otherwise 'replog align-time' steps the time forward, which shortens running TTLs, delays and leases.");
+    else
+        set_state(
+            h, "clock", "warning",
+            "Correct the clocks if they are wrong. Otherwise 'replog align-time' slows the time until they reach it.");
+    add(h, "The cluster's time is %s %s its clocks", time_offset_text(time->median.ms).text,
+        is_behind ? "behind" : "ahead of");
+}
+
 static void judge_with_leader(const struct survey *s, const struct sets *sets,
                               const struct member_report *leader, replog_cluster_health *h) {
     uint64_t ids[CONFIG_MAX_MEMBERS];
@@ -391,7 +425,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
     h->can_lose = is_settled && spare > 0 ? (uint32_t)spare : 0;
     h->available = list_ids(s->config, sets->available, ids);
     enum finding worst = worst_of(sets);
-    if (worst < N_FINDINGS) {
+    if (worst < CLOCK_WRONG) {
         set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
         if (worst == AWAY && spare >= 0)
             (void)snprintf(h->advice, sizeof h->advice, "A majority still works. %s",
@@ -433,6 +467,11 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             h, MANY_LOGS, "warning",
             "At the limit, nobody can create a log. Find unused ones with 'replog log list', and delete them.");
         add(h, "%" PRIu64 " of at most %u named logs exist", s->n_logs, REPLOG_MAX_LOGS);
+    } else if (is_time_off(leader)) {
+        judge_time(&leader->time, h);
+    } else if (worst == CLOCK_WRONG) {
+        set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
+        add_finding(h, s, sets, worst);
     } else {
         set_state(h, "healthy", "ok", s->is_upgrade_due ? UPGRADE_ADVICE : "");
         add(h, "Healthy");

@@ -202,13 +202,14 @@ static void compose(const struct status_op *op, const struct survey *survey,
         c->members[i].online = op->answered[i];
         if (op->answered[i]) fill_waiting(c, r);
         fill_addresses(&c->members[i], member, r, op->s->replica);
-        fill_member(&c->members[i], member, r,
-                    survey_view(leader, member->id, member->incarnation));
+        const struct member_view *view = survey_view(leader, member->id, member->incarnation);
+        fill_member(&c->members[i], member, r, view);
         if (op->answered[i])
             reply->places[i] = (struct member_place){
                 .round_trip_us = survey_round_trip_us(leader, member->incarnation),
                 .priority = r->priority};
         reply->places[i].site = replica_site(op->s->replica, member->incarnation);
+        if (view) reply->places[i].clock = view->clock;
     }
     c->n_members = op->members.n_members;
     c->leader = leader ? leader->id : 0;
@@ -226,6 +227,7 @@ static void compose(const struct status_op *op, const struct survey *survey,
     c->config_seq = op->view.config_seq;
     if (op->view.bootstrap == WAL_BOOTSTRAPPED && op->view.config.n_members)
         reply->feature_level = op->view.config.level ? op->view.config.level : 1;
+    if (leader) reply->time = leader->time;
     reply->packs = op->view.topics.packs;
     health_judge(survey, &c->health);
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);

@@ -13,6 +13,7 @@ import time
 
 from archives import await_backup, check_is_sound, place
 from certificates import Certificates
+from clocks import set_clock
 from damage import flip_a_record
 from documents import text_of
 from harness import SLOW, Failure, check, checkpoint_of, equal, needs, spawn, wait
@@ -168,6 +169,15 @@ def shorten_a_certificate(t, c, alerts):
     yield from alerts.fires("ReplogCertificateExpiresSoon")
 
 
+def move_a_clock(t, c, alerts):
+    c[1].kill()
+    set_clock(c[1], 0)
+    c[1].start()
+    c.ready()
+    set_clock(c[1], 60)
+    yield from alerts.fires("ReplogClockDiffers", member=1)
+
+
 def lose_the_archive(t, c, alerts):
     c[1].kill()
     c[1].extra += (where := place(t))
@@ -207,7 +217,7 @@ def stall_a_kafka_group(t, c, alerts):
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
              stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
-             stall_a_kafka_group: 1}
+             stall_a_kafka_group: 1, move_a_clock: 1}
 
 
 def new_cluster(t, keys, name, size):

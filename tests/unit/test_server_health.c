@@ -81,6 +81,24 @@ static void timers_and_transactions_warn_unless_a_member_has_a_finding(void **st
     expect("member_away", "Member 3 is away: 2 of 3 members, can lose 0");
 }
 
+static void clocks_warn_unless_anything_else_does(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[0].views[1].clock = (struct clock_offset){true, -1000};
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    reports[0].views[1].clock.ms--;
+    expect("clock",
+           "Member 2 has a clock that differs from the cluster's time: 3 of 3 members, can lose 1");
+    assert_string_equal(health_finding(&survey, 1), "clock_wrong");
+    reports[0].time.median = (struct clock_offset){true, -2500};
+    expect("clock", "The cluster's time is 2.5 s ahead of its clocks: 3 of 3 members, can lose 1");
+    assert_string_equal(health_finding(&survey, 1), "");
+    reports[0].time.median.ms = 3600000;
+    expect("clock", "The cluster's time is 60 min behind its clocks: 3 of 3 members, can lose 1");
+    survey.timer_late_ms = 60000;
+    expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
+}
+
 static void a_change_counts_the_weaker_set(void **state) {
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
@@ -240,6 +258,7 @@ int main(void) {
         cmocka_unit_test(only_voters_add_tolerance),
         cmocka_unit_test(many_logs_hide_no_finding_about_members),
         cmocka_unit_test(timers_and_transactions_warn_unless_a_member_has_a_finding),
+        cmocka_unit_test(clocks_warn_unless_anything_else_does),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),

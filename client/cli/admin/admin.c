@@ -18,7 +18,8 @@ const char help_checkpoint[] =
     "  seq       the CHECKPOINT record\n"
     "  safe_seq  the stores of all members hold the log up to here\n";
 
-const char help_status[] =
+/* Longer than the 4,095 characters that ISO C guarantees. */
+__extension__ const char help_status[] =
     "usage: replog status\n"
     "\n"
     "Shows the health, the leader, the log, all members, and what holds truncation back.\n"
@@ -35,6 +36,8 @@ const char help_status[] =
     "  cluster_id                           16 hexadecimal digits; all 0 before 'replog init'\n"
     "  feature_level                        see 'replog upgrade'; null: unknown\n"
     "  packs                                true once the cluster stores compressed batches\n"
+    "  clocks_offset_ms                     most clocks minus the cluster's time, or null\n"
+    "  time_is_slow                         true while that time runs at half speed\n"
     "  leader, term                         the leader (0: none is known) and its term\n"
     "  first_seq, last_seq                  the first and the last record\n"
     "  commit_seq                           the last committed record\n"
@@ -59,6 +62,7 @@ const char help_status[] =
     "  members[].leader_priority            its setting; null: unknown\n"
     "  members[].rack                       its setting; empty: none, or unknown\n"
     "  members[].kafka_spread_reads         true if that setting is known to be on\n"
+    "  members[].clock_offset_ms            its clock minus the cluster's time, or null\n"
     "  members[].version                    its version. This and the next seven may be null\n"
     "  members[].disk                       ok, low or full\n"
     "  members[].disk_free_bytes            the free space of its disk\n"
@@ -113,6 +117,18 @@ static void places_text(struct buffer *b, const struct status_reply *reply) {
         has_any = true;
     }
     if (has_any) buffer_u8(b, '\n');
+}
+
+/* Adds the clocks that differ from the cluster's time. */
+static void clocks_text(struct buffer *b, const struct status_reply *reply) {
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        struct clock_offset clock = reply->places[i].clock;
+        if (!clock.is_known || !time_differs(clock.ms)) continue;
+        buffer_printf(b, "the clock of member %" PRIu64 " is %s %s the cluster's time\n",
+                      reply->cluster.members[i].id, time_offset_text(clock.ms).text,
+                      clock.ms > 0 ? "ahead of" : "behind");
+    }
+    if (reply->time.is_slow) buffer_printf(b, "the cluster's time runs at half speed\n");
 }
 
 static void sites_text(struct buffer *b, const struct status_reply *reply) {
@@ -178,6 +194,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
     if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
     places_text(b, reply);
     sites_text(b, reply);
+    clocks_text(b, reply);
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);
     for (uint32_t i = 0; i < s->n_held_by; i++) {

@@ -232,6 +232,14 @@ groups:
           summary: "Records for later, or expiries of keys, are more than 5 seconds late."
           runbook: docs/operate/runbooks.md#timers-are-late
 
+      - alert: ReplogClockDiffers
+        expr: max by (cluster, member) (abs(replog_member_clock_offset_seconds)) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of member {{ $labels.member }} differs from the cluster's time."
+          runbook: docs/operate/runbooks.md#a-clock-is-wrong
+
       - alert: ReplogTopicIncomplete
         expr: >-
           max by (cluster) (replog_topics_incomplete
