@@ -48,6 +48,7 @@ static const char usage[] =
     "  tls         creates and renews certificates, and creates tokens\n"
     "  member      lists, adds, replaces and removes members\n"
     "  upgrade     raises the feature level, after all members have a new version\n"
+    "  align-time  brings the cluster's time to the clocks, after their correction\n"
     "  moved       accepts the directory of a member that was moved to another disk\n"
     "\n"
     "Watching and checking a cluster:\n"
@@ -123,6 +124,7 @@ static const struct command commands[] = {
     {"init", cmd_init, help_init, WHOLE_CLUSTER},
     {"member", cmd_member, help_member, WHOLE_CLUSTER},
     {"upgrade", cmd_upgrade, help_upgrade, WHOLE_CLUSTER},
+    {"align-time", cmd_align_time, help_align_time, WHOLE_CLUSTER},
     {"bench", cmd_bench, help_bench, ONE_LOG},
     {"moved", cmd_moved, help_moved, WHOLE_CLUSTER},
     {"backup", cmd_backup, help_backup, WHOLE_CLUSTER},

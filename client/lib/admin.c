@@ -173,6 +173,20 @@ replog_status client_upgrade(replog_client *client, struct upgrade_request reque
     return finish_large(&reply, "Upgrade", valid, err);
 }
 
+replog_status client_align_time(replog_client *client, struct align_time_request request,
+                                uint32_t timeout_ms, struct align_time_reply *result,
+                                replog_error *err) {
+    struct buffer bytes = {0};
+    struct client_reply reply;
+    align_time_encode_request(&bytes, request);
+    replog_status status =
+        client_unary(client, "Admin/AlignTime", &bytes, timeout_ms, false, &reply, err);
+    buffer_free(&bytes);
+    if (status) return status;
+    bool valid = align_time_decode_reply(reply.message->data, reply.message->size_bytes, result);
+    return finish_large(&reply, "AlignTime", valid, err);
+}
+
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result,
                              replog_error *err) {

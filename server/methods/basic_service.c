@@ -224,3 +224,23 @@ static void move_leader_message(struct rpc_call *call, const uint8_t *bytes, siz
 }
 
 const struct rpc_handlers move_leader_handlers = {.message = move_leader_message};
+
+static void align_time_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    align_time_encode_reply(&out, &reply->align_time);
+    unary_answer(u, &out);
+}
+
+static void align_time_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct core_event event = {.type = CORE_EV_ALIGN_TIME};
+    if (!align_time_decode_request(bytes, size_bytes, &event.align_time)) {
+        server_refuse_request(call, "malformed request");
+        return;
+    }
+    struct unary *u = unary_new(call, (struct slice){0}, align_time_done);
+    if (u) unary_ask(u, &event);
+}
+
+const struct rpc_handlers align_time_handlers = {.message = align_time_message};

@@ -48,7 +48,8 @@ struct pace_flow;
 bool appends_park(struct server *s, struct pace_flow *flow, struct pace_entry *entry);
 extern const struct rpc_handlers append_handlers, append_stream_handlers;
 extern const struct rpc_handlers open_session_handlers, get_handlers, checkpoint_handlers,
-    truncate_handlers, init_cluster_handlers, change_member_handlers, move_leader_handlers;
+    truncate_handlers, init_cluster_handlers, change_member_handlers, move_leader_handlers,
+    align_time_handlers;
 
 /* ---- upgrade_service.c */
 

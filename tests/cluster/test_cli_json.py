@@ -74,6 +74,7 @@ def records(c, run):
     run("consumer", "delete", "c")
     run("log-level", "info")
     run("upgrade", "--dry-run")
+    run("align-time", "--dry-run")
     for line in ("create a", "set a --retain-ms 1d", "list", "delete a"):
         run("log", *line.split())
     run("log copy", "b", "--from", c.endpoints, "--from-default-log")

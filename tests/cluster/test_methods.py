@@ -110,6 +110,8 @@ def administer(t, c, call, seq):
     check(call.stream("Backup"), "Backup has replies")
     call("SetLogLevel", level="info")
     equal(call("Upgrade").level, call("Upgrade", dry_run=True).previous_level, "the level")
+    wait(lambda: call("Status").clocks_agree, T, "the leader has compared the clocks")
+    check(not call("AlignTime", dry_run=True).is_slow, "the time has its full speed")
     equal(call("Archive").condition, 0, "the archive is off")
     equal(call("Kafka", api_key=16).body, bytes(6), "ListGroups has no error, and no group")
     call("MoveLeader", id=call("Status").leader)

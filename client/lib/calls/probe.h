@@ -20,6 +20,10 @@ replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
 /* Calls Admin.Upgrade. */
 replog_status client_upgrade(replog_client *client, struct upgrade_request request,
                              uint32_t timeout_ms, struct upgrade_reply *result, replog_error *err);
+/* Calls Admin.AlignTime. */
+replog_status client_align_time(replog_client *client, struct align_time_request request,
+                                uint32_t timeout_ms, struct align_time_reply *result,
+                                replog_error *err);
 /* Calls Admin.Archive. */
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result, replog_error *err);
