@@ -4,7 +4,8 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "replica/workers/age_file.h"
+#include "replica/saved/age_file.h"
+#include "replica/saved/time_file.h"
 #include "replica/damage.h"
 #include "replica/gap_check.h"
 #include "replica/mender.h"
@@ -61,6 +62,7 @@ static uint64_t step(void *user) {
     if (!atomic_load(&s->is_clean) &&
         damage_clean(s->options.replica, s->options.io, s->options.dir))
         atomic_store(&s->is_clean, true);
+    time_file_save(s->options.time_file, false);
     save_successor(s);
     uint64_t wait_ms = gap_check_step(&s->gaps, store_damage_wants_proof(s->store_damage));
     room_maker_step(&s->room);
