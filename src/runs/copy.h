@@ -7,6 +7,7 @@
 #ifndef RUNS_COPY_H
 #define RUNS_COPY_H
 
+#include "runs/format.h"
 #include "state/entries/prefixes.h"
 
 /* Clears all but the history, and lists that in *prefixes. Drops damaged runs at the end of a log.
@@ -23,5 +24,8 @@ void runs_end_copy(struct store *store);
 
 /* Makes a scan of everything omit blocks. Borrows the prefixes. For the thread of the scan. */
 void runs_scan_omit(struct store_scan *scan, const struct prefixes *omitted);
+/* Returns the end of the omitted blocks that the last call for the scan has passed, also if it has
+ * failed; the id is 0 if there are none. A scan with the same prefixes can be rewound to there. */
+struct run_place runs_scan_passed(struct store_scan *scan);
 
 #endif

@@ -22,6 +22,7 @@ struct runs_scan {
     struct run_place *floors;
     size_t n_floors;
     const struct prefixes *omitted; /* may be NULL */
+    struct run_place passed;        /* see runs_scan_passed; id 0: none */
 
     struct run_place at;   /* the next block has this place or a later one */
     struct store_op ahead; /* the next entry of the index, if has_ahead */
@@ -160,6 +161,10 @@ void runs_scan_omit(struct store_scan *scan, const struct prefixes *omitted) {
     scan_of(scan)->omitted = omitted;
 }
 
+struct run_place runs_scan_passed(struct store_scan *scan) {
+    return scan_of(scan)->passed;
+}
+
 void runs_scan_close(struct store_scan *scan) {
     struct runs_scan *s = scan_of(scan);
     if (!s) return;
@@ -217,12 +222,24 @@ static bool next_buffered(struct runs_scan *s, struct run_place *before, struct 
     return is_found;
 }
 
+/* Makes the scan of the index continue after a key, which need not exist. */
+static replog_status seek_past(struct runs_scan *s, struct run_key key, replog_error *err) {
+    const struct store_op last = {.type = STORE_LOG_PUT, .key = run_key_slice(&key)};
+    replog_status status = s->runs->index->ops->scan_rewind(s->index, &last, err);
+    s->has_ahead = false;
+    return status == REPLOG_INVALID_ARGUMENT ? REPLOG_OK : status;
+}
+
+/* A copy reads as little of the index as it can, because damage there would end it. */
 static replog_status look_ahead(struct runs_scan *s, replog_error *err) {
     while (!s->has_ahead && !s->has_index_ended) {
         replog_status status = s->runs->index->ops->scan_next(s->index, &s->ahead, err);
         if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
         s->has_index_ended = status == REPLOG_NOT_FOUND;
         s->has_ahead = status == REPLOG_OK && !index_meta_is_entry(&s->ahead);
+        if (status == REPLOG_OK && !s->has_ahead && s->omitted)
+            status = seek_past(s, index_meta_key(UINT8_MAX, 0), err);
+        if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) return status;
     }
     return REPLOG_OK;
 }
@@ -248,14 +265,16 @@ static bool take_mended(struct runs_scan *s, struct run_place last, struct run *
     return has_all;
 }
 
-/* Moves the scan of the index past the omitted blocks of a log, with one seek. */
+static bool is_omitted(const struct runs_scan *s, struct run_place place) {
+    return s->omitted && run_place_is_named(place) &&
+           place.seq < prefixes_next_seq(s->omitted, place.id);
+}
+
+/* Moves the scan past the omitted blocks of a log, or of all logs, with one seek. */
 static replog_status pass_omitted(struct runs_scan *s, uint64_t id, replog_error *err) {
-    s->at = wanted_of(s, id);
-    s->has_ahead = false;
-    struct run_key key = run_block_key((struct run_place){id, s->at.seq - 1});
-    replog_status status = s->runs->index->ops->scan_rewind(
-        s->index, &(struct store_op){.type = STORE_LOG_PUT, .key = run_key_slice(&key)}, err);
-    return status == REPLOG_INVALID_ARGUMENT ? REPLOG_OK : status;
+    s->at = wanted_of(s, s->omitted->is_all ? UINT64_MAX - 1 : id);
+    s->passed = (struct run_place){s->at.id, prefixes_next_seq(s->omitted, id) - 1};
+    return seek_past(s, run_block_key(s->passed), err);
 }
 
 /* Reads the run whose entry is in s->ahead, unless all its blocks lie below the floor or were
@@ -292,6 +311,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
     struct runs_scan *s = scan_of(scan);
     struct run_item item = {0};
     if (!s->is_pinned) return s->runs->index->ops->scan_next(s->index, entry, err);
+    s->passed.id = 0;
     for (;;) {
         while (run_item_take(&s->rest, &item))
             if (item.key_seq >= s->at.seq) return give(s, s->at.id, &item, entry);
@@ -302,9 +322,8 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
             s->has_ahead ? run_place_of(s->ahead.type, s->ahead.key) : RUN_PLACE_END;
         if (next_buffered(s, &place, &item)) return give(s, place.id, &item, entry);
         if (!s->has_ahead) return REPLOG_NOT_FOUND;
-        bool is_omitted = s->omitted && run_place_is_named(place) &&
-                          place.seq < prefixes_next_seq(s->omitted, place.id);
-        if (!is_omitted && (!run_place_is_named(place) || s->ahead.seq != RUN_ENTRY_SEQ)) {
+        if (!is_omitted(s, place) &&
+            (!run_place_is_named(place) || s->ahead.seq != RUN_ENTRY_SEQ)) {
             s->has_ahead = false;
             s->at = place;
             *entry = s->ahead;
@@ -312,7 +331,7 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
                 (void)run_ends_get(s->ends, entry->key, &entry->seq, &entry->value);
             return REPLOG_OK;
         }
-        status = is_omitted ? pass_omitted(s, place.id, err) : enter_run(s, place, err);
+        status = is_omitted(s, place) ? pass_omitted(s, place.id, err) : enter_run(s, place, err);
         if (status != REPLOG_OK) return status;
     }
 }
@@ -324,7 +343,9 @@ replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *l
     const struct run_place place = s->at = run_place_of(last->type, last->key);
     s->has_ahead = s->has_index_ended = false;
     s->rest = (struct slice){0};
+    s->passed.id = 0;
     if (!run_place_is_named(place)) return ops->scan_rewind(s->index, last, err);
+    if (is_omitted(s, place)) return pass_omitted(s, place.id, err);
     struct run_key key = run_block_key(place);
     struct run_key before = run_block_key((struct run_place){place.id, place.seq - 1});
     struct store_op entry = {.type = STORE_LOG_PUT, .key = run_key_slice(&before)};

@@ -139,6 +139,14 @@ static replog_status store_scan_open(struct store *s, const struct store_range *
     }
     return REPLOG_OK;
 }
+/* The entries about runs differ among the members, so those of one log have the same share. */
+static uint64_t share_of(const struct store_op *entry) {
+    uint64_t id = run_place_of(entry->type, entry->key).id;
+    if (index_meta_is_entry(entry)) return 1;
+    if (id && id != UINT64_MAX) return 1 + id % 8;
+    return 1 + hash64(entry->key.data, entry->key.size_bytes) % ROTTEN_SHARES;
+}
+
 static replog_status store_scan_next(struct store_scan *scan, struct store_op *entry,
                                      replog_error *err) {
     struct skipping_scan *k = (void *)scan;
@@ -149,8 +157,7 @@ static replog_status store_scan_next(struct store_scan *scan, struct store_op *e
         status = k->ops->scan_next(k->inner, entry, err);
     }
     if (k->n_before > 0) k->n_before--;
-    if (status == REPLOG_OK && k->rotten && k->rotten->rotten_share &&
-        hash64(entry->key.data, entry->key.size_bytes) % ROTTEN_SHARES == k->rotten->rotten_share)
+    if (status == REPLOG_OK && k->rotten && share_of(entry) == k->rotten->rotten_share)
         return error_set(err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
     return status;
 }

@@ -27,7 +27,7 @@ struct sim_disk {
     uint64_t no_room_until_us; /* until then, the store needs more room than the disk has */
     unsigned n_reclaims;       /* calls of store_ops.reclaim */
     bool is_store_rotten;      /* store_ops.check finds damage */
-    unsigned rotten_share;     /* not 0: scans of everything fail at the keys with this remainder */
+    unsigned rotten_share;     /* not 0: scans of everything fail at this share of the keys */
     struct sim *sim;
     /* Random behaviour of the store: */
     unsigned flushes_itself; /* percentage of the writes after which the store flushes by itself, as

@@ -21,6 +21,7 @@ struct sending {
     struct buffer after; /* the last entry of a receiver that continues, until the first message */
     uint64_t checkpoint_seq; /* not 0: this call sends one share of a relay (seed_relay.h) */
     unsigned n_left;         /* of its messages */
+    struct run_key passed;
     bool knows_loss;         /* the receiver can tell DATA_LOSS from other errors */
     bool has_failed;
     uint64_t waits_since_ms; /* for the repair of a run */
@@ -72,7 +73,7 @@ static replog_status rewind_scan(struct sending *s, replog_error *err) {
     replog_status status = seed_next_entry(&bytes, &last, &ignored)
                                ? s->store->ops->scan_rewind(s->seed->scan, &last, err)
                                : error_set(err, REPLOG_INVALID_ARGUMENT, "malformed request");
-    buffer_free(&s->after);
+    if (status == REPLOG_OK) buffer_free(&s->after);
     return status;
 }
 
@@ -94,13 +95,16 @@ static replog_status gather(struct sending *s, replog_error *err) {
     return s->entries.failed ? error_no_memory(err, "the store's entries") : status;
 }
 
-/* Returns true if the call can go on after damage: with the entries before it, or after a wait. */
-static bool outlasts_damage(struct sending *s, const replog_error *err) {
+/* Returns true if the call can go on after damage: with what precedes it, or after a wait. */
+static bool outlasts_damage(struct sending *s, bool has_begun, const replog_error *err) {
     if (s->entries.size_bytes) s->waits_since_ms = 0;
     bool waits = replica_awaits_repair(s->replica, err, &s->waits_since_ms);
-    if (!s->checkpoint_seq) return waits;
+    if (!s->checkpoint_seq) return waits && !s->after.size_bytes;
+    const struct run_place passed =
+        has_begun ? runs_scan_passed(s->seed->scan) : (struct run_place){0};
+    if (passed.id) s->passed = run_block_key(passed);
     s->n_left = 1;
-    return s->entries.size_bytes > 0;
+    return s->entries.size_bytes || passed.id;
 }
 
 static enum transfer_state next(void *user, struct buffer *message, replog_error *err) {
@@ -110,12 +114,11 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
     replog_status status = seed->scan ? REPLOG_OK : open_scan(s, err);
     if (status == REPLOG_ABORTED && !seed->scan) return TRANSFER_WAITS;
     if (status == REPLOG_OK && s->knows_loss && !seed->is_compared) status = omit_history(s, err);
-    bool rewinds = status == REPLOG_OK && s->after.size_bytes;
-    if (rewinds) status = rewind_scan(s, err);
-    rewinds &= status != REPLOG_OK;
-    if (status == REPLOG_OK) status = gather(s, err);
-    if (status == REPLOG_DATA_LOSS && outlasts_damage(s, err) && !rewinds) {
-        if (s->entries.size_bytes == 0) return TRANSFER_WAITS;
+    if (status == REPLOG_OK && s->after.size_bytes) status = rewind_scan(s, err);
+    bool has_begun = status == REPLOG_OK;
+    if (has_begun) status = gather(s, err);
+    if (status == REPLOG_DATA_LOSS && outlasts_damage(s, has_begun, err)) {
+        if (!s->entries.size_bytes && !s->passed.size_bytes) return TRANSFER_WAITS;
         status = REPLOG_OK;
     }
     if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) {
@@ -130,7 +133,8 @@ static enum transfer_state next(void *user, struct buffer *message, replog_error
                                .id = seed->id,
                                .sum = seed->sum,
                                .applied_seq = seed->omits ? seed->pos.seq : 0,
-                               .had_bytes = seed->had_bytes};
+                               .had_bytes = seed->had_bytes,
+                               .passed_key = run_key_slice(&s->passed)};
     if (status == REPLOG_NOT_FOUND) reply.pos = seed->pos;
     seed_encode_reply(message, &reply);
     bool ends_share = s->checkpoint_seq && --s->n_left == 0;

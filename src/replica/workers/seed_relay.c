@@ -96,7 +96,10 @@ static bool check(struct seed_relay *r, struct slice message) {
     while (seed_next_entry(&reply.entries, &last, &sum)) continue;
     if (reply.entries.size_bytes || reply.sum.hash != sum.hash) return false;
     r->is_whole |= reply.pos.seq > 0;
-    if (sum.n_entries == r->request.n_entries) return true;
+    if (reply.passed_key.size_bytes)
+        last = (struct store_op){.type = STORE_LOG_PUT, .key = reply.passed_key};
+    else if (sum.n_entries == r->request.n_entries)
+        return true;
     r->request.n_entries = sum.n_entries;
     r->request.hash = sum.hash;
     r->n_in_vain = 0;

@@ -99,6 +99,9 @@ void seed_encode_reply(struct buffer *out, const struct seed_reply *reply) {
     pb_put_fixed64(out, PB_SEED_REPLY_ID, reply->id);
     pb_put_varint(out, PB_SEED_REPLY_APPLIED_SEQ, reply->applied_seq);
     pb_put_varint(out, PB_SEED_REPLY_HAD_BYTES, reply->had_bytes);
+    if (reply->passed_key.size_bytes)
+        pb_put_bytes(out, PB_SEED_REPLY_PASSED_KEY, reply->passed_key.data,
+                     reply->passed_key.size_bytes);
 }
 
 static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
@@ -123,6 +126,8 @@ static bool take_field(const struct pb_field *f, struct seed_reply *reply) {
         return pb_get_u64(f, &reply->applied_seq);
     case PB_SEED_REPLY_HAD_BYTES:
         return pb_get_u64(f, &reply->had_bytes);
+    case PB_SEED_REPLY_PASSED_KEY:
+        return pb_get_bytes(f, &reply->passed_key);
     default:
         return true;
     }

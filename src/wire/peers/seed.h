@@ -38,6 +38,7 @@ struct seed_reply {
     struct wal_pos pos;   /* in the last message only; pos.seq is 0 otherwise */
     struct seed_sum sum;  /* an older source sends it only with `pos` */
     uint64_t applied_seq, had_bytes; /* not 0: the source omits the prefixes */
+    struct slice passed_key;
 };
 void seed_encode_reply(struct buffer *out, const struct seed_reply *reply);
 bool seed_decode_reply(const uint8_t *bytes, size_t size_bytes, struct seed_reply *reply);
