@@ -711,6 +711,61 @@ tests:
               summary: The log of a1 is damaged, and has not been repaired.
               runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
 
+  - name: a reader has found damage, which was repaired
+    interval: 1m
+    input_series:
+      - series: replog_scrub_errors_total{cluster="a",instance="a1"}
+        values: 0x30
+      - series: replog_repairs_total{cluster="a",instance="a1"}
+        values: 0 0 1x30
+    alert_rule_test:
+      - {alertname: ReplogDamageFound, eval_time: 1m, exp_alerts: []}
+      - alertname: ReplogDamageFound
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: The disk of a1 has returned wrong data.
+              runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
+
+  - name: lost records give one alert for the cluster; a brief loss does not count
+    interval: 1m
+    input_series:
+      - series: replog_lost_ranges{cluster="a",instance="a1"}
+        values: 1x30
+      - series: replog_lost_ranges{cluster="a",instance="a2"}
+        values: 2x30
+      - series: replog_lost_ranges{cluster="b",instance="b1"}
+        values: 1 0x30
+    alert_rule_test:
+      - {alertname: ReplogRecordsLost, eval_time: 0m, exp_alerts: []}
+      - alertname: ReplogRecordsLost
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: critical}
+            exp_annotations:
+              summary: No member can read some records. 'replog status' names them.
+              runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
+
+  - name: a scrub is 49 hours old; 47 hours do not count, nor does one that ends in time
+    interval: 1m
+    input_series:
+      - series: replog_scrub_age_seconds{cluster="a",instance="a1"}
+        values: 176400+60x30
+      - series: replog_scrub_age_seconds{cluster="a",instance="a2"}
+        values: 169200+60x30
+      - series: replog_scrub_age_seconds{cluster="a",instance="a3"}
+        values: 176400+60x10 0+60x20
+    alert_rule_test:
+      - {alertname: ReplogScrubOverdue, eval_time: 14m, exp_alerts: []}
+      - alertname: ReplogScrubOverdue
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: a1 has not finished a scrub for 48 hours.
+              runbook: docs/operate/runbooks.md#the-scrub-is-overdue
+
   - name: 13 days are left, and not 15
     interval: 1m
     input_series:

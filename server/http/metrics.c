@@ -8,6 +8,7 @@
 #include "replica/job_figures.h"
 #include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
+#include "replica/upkeep.h"
 #include "server/http/http.h"
 #include "server/kafka/port.h"
 #include "server/methods/services.h"
@@ -344,12 +345,36 @@ static void put_log(struct buffer *out, struct server *s) {
             stats_get(&t->scrubbed_bytes));
     counter(out, "scrubbed_store_bytes_total", "Bytes of the store checked in the background.",
             stats_get(&t->scrubbed_store_bytes));
-    counter(out, "copied_bytes_total", "Bytes received to fill the store.",
-            stats_get(&t->copied_bytes));
     counter(out, "scrub_errors_total", "Damage and other errors found by the background check.",
             stats_get(&t->scrub_errors));
     gauge(out, "damaged", "1 if damage was found in the log or the store.",
           replica_is_damaged(s->replica));
+}
+
+static void put_upkeep(struct buffer *out, struct replica *r) {
+    const struct replica_stats *t = replica_stats(r);
+    struct upkeep u;
+    upkeep_collect(r, &u);
+    head(
+        out, "scrub_age_seconds", "gauge",
+        "Time since the last complete scrub, or since the first start. Absent if the scrub is off.");
+    if (u.scrubs)
+        buffer_printf(out, "replog_scrub_age_seconds %" PRIu64 "\n", u.scrub_age_ms / 1000);
+    gauge(out, "scrub_done_bytes", "Bytes that the present scrub has checked.", u.scrub_done_bytes);
+    gauge(out, "scrub_planned_bytes", "Size of the present scrub; 0 between two.",
+          u.scrub_total_bytes);
+    counter(out, "repairs_total", "Runs and gaps of the history that were repaired.",
+            stats_get(&t->repairs));
+    counter(out, "repaired_bytes_total", "Bytes of these repairs.", stats_get(&t->repaired_bytes));
+    gauge(out, "unrepaired_ranges", "Ranges of records whose repair has failed.", u.n_unrepaired);
+    gauge(out, "lost_ranges", "Unrepaired ranges that no member has.", u.n_lost);
+    gauge(out, "table_damaged", "1 while a damaged table of RocksDB is in use.",
+          u.has_damaged_table);
+    counter(out, "seed_received_bytes_total", "Bytes received to fill the store.",
+            stats_get(&t->copied_bytes));
+    gauge(out, "seed_left_seconds",
+          "Estimated time until the store is filled; 0: unknown, or it is complete.",
+          (u.seeding_left_ms + 999) / 1000);
 }
 
 static void put_disk(struct buffer *out, const struct replica_stats *t) {
@@ -545,6 +570,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     if (view.role == RAFT_LEADER) put_peers(out, &view);
     if (view.role == RAFT_LEADER) put_clocks(out, &view);
     put_round_trips(out, s->replica, &view);
+    put_upkeep(out, s->replica);
     put_holders(out, s, &view);
     put_consumers(out, s);
     put_named_logs(out, s);

@@ -26,9 +26,10 @@ static void hide_consumers(replog_cluster_status *c, const struct survey *survey
     if (c->n_held_by) health_name_holder(&c->health, &c->held_by[0]);
 }
 
-/* Adds to the advice the names of those logs that the caller may list. */
+/* Adds to the advice the names of those logs that the caller may list, and hides all others. */
 static void name_logs(struct server *s, const struct rpc_call *call, const struct survey *survey,
-                      replog_cluster_health *health) {
+                      struct status_reply *reply) {
+    replog_cluster_health *health = &reply->cluster.health;
     char grants[GRANTS_BYTES], any[sizeof survey->group.prefix + 1];
     access_find_grants(s, call, grants);
     /* No grant for a single log, or for a longer prefix, applies to this name. */
@@ -37,6 +38,10 @@ static void name_logs(struct server *s, const struct rpc_call *call, const struc
         health_name_group(health, &survey->group);
     if (grants_level(grants, slice_of_text(survey->topic_faults.log.text)) != ROLE_NONE)
         health_name_partition(health, &survey->topic_faults);
+    for (struct upkeep *u = reply->upkeeps; u < reply->upkeeps + reply->cluster.n_members; u++)
+        for (struct upkeep_range *range = u->ranges; range < u->ranges + u->n_ranges; range++)
+            if (grants_level(grants, slice_of_text(range->log)) == ROLE_NONE)
+                upkeep_hide_name(range);
 }
 
 static void answer(struct server *s, void *user, const struct status_reply *reply,
@@ -45,7 +50,7 @@ static void answer(struct server *s, void *user, const struct status_reply *repl
     struct status_reply shown = *reply;
     struct buffer out = {0};
     if (role_of(s, call) < ROLE_READ) hide_consumers(&shown.cluster, survey);
-    name_logs(s, call, survey, &shown.cluster.health);
+    name_logs(s, call, survey, &shown);
     status_encode_reply(&out, &shown);
     server_answer(call, &out);
     rpc_call_unref(call);

@@ -6,7 +6,7 @@ import { icon } from "./icons.js";
 const FINDINGS = {
     diverged : [ "critical", "Log diverged" ],
     disk_full : [ "critical", "Disk full" ],
-    damaged : [ "critical", "Log damaged" ],
+    damaged : [ "critical", "Data damaged" ],
     disk_stalled : [ "critical", "Disk stalled" ],
     superseded : [ "critical", "Cluster replaced" ],
     archive_damaged : [ "critical", "Archive damaged" ],
@@ -26,6 +26,7 @@ const FINDINGS = {
     lagging : [ "info", "Catching up" ],
     expires : [ "warning", "Renew certificate" ],
     clock_wrong : [ "warning", "Clock differs" ],
+    scrub_overdue : [ "warning", "Scrub overdue" ],
     archive_beginning : [ "info", "Backup begins" ],
 };
 
@@ -56,8 +57,10 @@ function disk(m) {
 
 function replication(m, status) {
   if (m.online && m.seeding_bytes) {
-    return bar("Copied", `${bytes(m.seeded_bytes)} of ${bytes(m.seeding_bytes)}`,
-      m.seeded_bytes / m.seeding_bytes, "info");
+    return [
+      bar("Copied", `${bytes(m.seeded_bytes)} of ${bytes(m.seeding_bytes)}`,
+        m.seeded_bytes / m.seeding_bytes, "info"),
+      facts(["Time left", m.seeding_left_ms && `about ${duration(m.seeding_left_ms)}`])];
   }
   if (!status.leader || m.lag_bytes === null) return facts(["Lag", "unknown"]);
   return facts(["Lag", m.lag_bytes ? `${bytes(m.lag_bytes)} behind` : "none"]);
@@ -75,6 +78,33 @@ function clockOffset(ms) {
   return `${duration(Math.abs(ms))} ${ms > 0 ? "ahead of" : "behind"} the cluster's time`;
 }
 
+function lastScrub(m) {
+  if (typeof m.has_scrubbed !== "boolean") return "";
+  if (m.scrub_age_ms === null) return "off";
+  const age = duration(m.scrub_age_ms);
+  return m.has_scrubbed ? `${age} ago` : `none in ${age}`;
+}
+
+function scrubProgress({ scrub_done_bytes: done, scrub_total_bytes: total }) {
+  return total && `${bytes(done)} of ${bytes(total)}`;
+}
+
+function unrepaired(range) {
+  const log = range.log === "" ? "the default log" : `log ${range.log ?? "(name hidden)"}`;
+  const records = range.end_offset > range.first_offset
+    ? `offsets ${range.first_offset} to ${range.end_offset - 1}`
+    : `seq ${range.first_seq} to ${range.last_seq}`;
+  return `Lacks ${records} of ${log}: ${range.lost ? "no member has them" : "the repair waits"}`;
+}
+
+function damage(m) {
+  const ranges = m.unrepaired ?? [];
+  const notes = ranges.map(unrepaired);
+  if (m.unrepaired_count > ranges.length) notes.push(`Lacks ${m.unrepaired_count} ranges in all`);
+  if (m.has_damaged_table) notes.push("A table is damaged");
+  return notes.map((text) => el("p", { class: "note" }, text));
+}
+
 function details(m) {
   return el("details", {}, el("summary", { "aria-label": `Details of member ${m.id}` }, "Details"),
     facts(
@@ -85,6 +115,7 @@ function details(m) {
       ["Applied up to", count(m.applied_seq)],
       ["Checkpoint at", count(m.checkpoint_seq)],
       ["Log size", bytes(m.log_bytes)],
+      ["Running scrub", scrubProgress(m)],
       ["Certificate until", m.certificate_expires_s && date(m.certificate_expires_s * 1000)],
       ["Clock", clockOffset(m.clock_offset_ms)],
       ["Version", m.version],
@@ -107,8 +138,9 @@ function memberCard(m, status, isStale) {
     replication(m, status),
     facts(["Rack", m.rack], ["Round trip", micros(m.round_trip_us)]),
     disk(m) || facts(["Disk", "unknown"]),
-    facts(["Certificate", certificate(m, status.time_ms)]),
+    facts(["Certificate", certificate(m, status.time_ms)], ["Last scrub", lastScrub(m)]),
     m.problem && el("p", { class: "note" }, prose(capitalized(m.problem))),
+    damage(m),
     details(m));
 }
 

@@ -11,9 +11,10 @@
 
 enum {
     FAR_US = 10000,
-    FAR_FACTOR = 4,         /* see advise_place */
-    OLD_TXN_MS = 900000,    /* Kafka's usual limit for the timeout of a transaction */
-    VERY_LATE_MS = 60000,   /* of timers; an election or a burst of timers causes less */
+    FAR_FACTOR = 4,                  /* see advise_place */
+    OLD_TXN_MS = 900000,             /* Kafka's usual limit for the timeout of a transaction */
+    VERY_LATE_MS = 60000,            /* of timers; an election or a burst of timers causes less */
+    OLD_SCRUB_MS = 48 * 3600 * 1000, /* as in the alert in deploy/prometheus */
     SLOW_MESSAGE_MS = 15000 /* on a slow link, a member is silent while a large message arrives */
 };
 
@@ -22,6 +23,13 @@ enum {
 #define UPGRADE_ADVICE                                                                             \
     "Kafka's batches are stored and sent without their compression. When all backups run "         \
     "version 0.7 or later, run 'replog upgrade'."
+#define LOSS_ADVICE                                                                                \
+    "No member can read some records: 'replog status' lists them. Keep all directories, and "      \
+    "follow \"A log has a gap\" in recovery.md."
+#define TABLE_ADVICE                                                                               \
+    "A table is damaged, so the member may get slower and erase no keys. It needs the state "      \
+    "of the others: start the absent ones, and keep its directory. The log line "                  \
+    "state_not_repaired has the reason for a delay."
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -49,6 +57,7 @@ enum finding {
     EXPIRES,
     ARCHIVE_BEGINNING,
     CLOCK_WRONG,
+    SCRUB_OVERDUE,
     N_FINDINGS
 };
 
@@ -73,7 +82,7 @@ static const struct {
     [DAMAGED] =
         {"damaged", "damaged", "critical", "has a damaged log or store",
          "have damaged logs or stores",
-         "Check the disk. If the automatic repair fails, use 'replog member replace'. Without a whole member, restore a backup."},
+         "The repair is automatic, and needs the other members: start the absent ones. Keep the damaged directory, which may have the last copy of other data. Check the disk."},
     [STALLED] = {"disk_stalled", "disk_stalled", "critical", "has a stalled disk",
                  "have stalled disks",
                  "Work takes longer than stall_ms. Check the disk and the log of the kernel."},
@@ -137,6 +146,10 @@ static const struct {
         {"clock_wrong", "clock", "warning", "has a clock that differs from the cluster's time",
          "have clocks that differ from the cluster's time",
          "TTLs and delays keep their length. Correct the clocks: 'replog status' shows each offset."},
+    [SCRUB_OVERDUE] =
+        {"scrub_overdue", "scrub_overdue", "warning", "has not finished a scrub for 48 hours",
+         "have not finished a scrub for 48 hours",
+         "Damage may go unnoticed. 'replog status' shows the progress. Check the disk, and search the log for scrub_failed."},
 };
 static const enum finding of_archive[ARCHIVE_CONDITIONS] = {[ARCHIVE_BEGINS] = ARCHIVE_BEGINNING,
                                                             [ARCHIVE_LAGS] = ARCHIVE_LAGGING,
@@ -239,6 +252,7 @@ static void examine(const struct survey *s, unsigned index, struct sets *sets) {
     if (r->is_seeding || is_new) with[SEEDING] |= bit;
     if (r->is_lagging) with[LAGGING] |= bit;
     if (has_wrong_clock(leader, m)) with[CLOCK_WRONG] |= bit;
+    if (r->upkeep.scrubs && r->upkeep.scrub_age_ms > OLD_SCRUB_MS) with[SCRUB_OVERDUE] |= bit;
     if (r->archive.condition > ARCHIVE_IS_OK && r->archive.condition < ARCHIVE_CONDITIONS)
         with[of_archive[r->archive.condition]] |= bit;
     if (health_expires_soon(expires_s, now_s)) with[expires_s <= now_s ? EXPIRED : EXPIRES] |= bit;
@@ -353,6 +367,17 @@ static void add_progress(replog_cluster_health *h, const struct survey *s, uint3
     if (done > 0 && done < total) add(h, " (%u%%)", (unsigned)(100 * done / total));
 }
 
+/* Replaces the advice about damage if a member reports its kind. */
+static void advise_repair(const struct survey *s, replog_cluster_health *h) {
+    bool has_loss = false, has_table = false;
+    for (unsigned i = 0; i < s->config->n_members; i++) {
+        has_loss |= s->reports[i] && s->reports[i]->upkeep.n_lost;
+        has_table |= s->reports[i] && s->reports[i]->upkeep.has_damaged_table;
+    }
+    if (has_loss || has_table)
+        (void)snprintf(h->advice, sizeof h->advice, "%s", has_loss ? LOSS_ADVICE : TABLE_ADVICE);
+}
+
 static void judge_without_leader(const struct survey *s, const struct sets *sets,
                                  replog_cluster_health *h) {
     uint64_t ids[CONFIG_MAX_MEMBERS];
@@ -431,6 +456,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             (void)snprintf(h->advice, sizeof h->advice, "A majority still works. %s",
                            texts[AWAY].advice);
         add_finding(h, s, sets, worst);
+        if (worst == DAMAGED) advise_repair(s, h);
         if (worst == SEEDING) add_progress(h, s, sets->with[SEEDING]);
         if (worst < AWAY) add_finding(h, s, sets, AWAY);
         if (worst == AWAY && spare < 0 && sets->with[LAGGING]) {
@@ -469,7 +495,7 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
         add(h, "%" PRIu64 " of at most %u named logs exist", s->n_logs, REPLOG_MAX_LOGS);
     } else if (is_time_off(leader)) {
         judge_time(&leader->time, h);
-    } else if (worst == CLOCK_WRONG) {
+    } else if (worst < N_FINDINGS) {
         set_state(h, texts[worst].state, texts[worst].level, texts[worst].advice);
         add_finding(h, s, sets, worst);
     } else {

@@ -210,6 +210,7 @@ static void compose(const struct status_op *op, const struct survey *survey,
                 .priority = r->priority};
         reply->places[i].site = replica_site(op->s->replica, member->incarnation);
         if (view) reply->places[i].clock = view->clock;
+        reply->upkeeps[i] = r->upkeep;
     }
     c->n_members = op->members.n_members;
     c->leader = leader ? leader->id : 0;

@@ -72,9 +72,13 @@ static void gathered(struct server *s, void *user, const struct status_reply *re
                      const struct survey *survey) {
     struct buffer document = {0};
     struct status_reply shown = *reply;
-    if (s->options.http_log_names) health_name_group(&shown.cluster.health, &survey->group);
-    if (s->options.http_log_names)
+    if (s->options.http_log_names) {
+        health_name_group(&shown.cluster.health, &survey->group);
         health_name_partition(&shown.cluster.health, &survey->topic_faults);
+    } else {
+        for (struct upkeep *u = shown.upkeeps; u < shown.upkeeps + shown.cluster.n_members; u++)
+            for (uint32_t i = 0; i < u->n_ranges; i++) upkeep_hide_name(&u->ranges[i]);
+    }
     status_json(&document, s, &shown, survey);
     end_round(user, document);
 }

@@ -35,12 +35,23 @@ static void remove_field(char *text, const char *prefix) {
     memmove(field, rest, strlen(rest) + 1);
 }
 
+/* Returns true for an event without the field `log`, whose error may name a log nevertheless. */
+static bool reports_store_error(const char *text) {
+    static const char *const events[] = {
+        "damaged_store_set_aside ", "repair_failed ", "scrub_failed ",  "scrub_found_damage ",
+        "state_not_repaired ",      "store_damaged ", "store_has_gap ", "store_not_filled "};
+    for (size_t i = 0; i < sizeof events / sizeof events[0]; i++)
+        if (strncmp(text, events[i], strlen(events[i])) == 0) return true;
+    return false;
+}
+
 /* Removes the names of named logs and their consumers from the text of an event. Its error, which
  * is the last field, may contain them, too. A transactional id is also the last field. */
 static void hide_names(char *text) {
     char *id = strstr(text, " transactional_id=");
     if (id) *id = '\0';
     char *error = strstr(text, " error=");
+    if (error && reports_store_error(text)) *error = '\0';
     if (strstr(text, " log=") && !strstr(text, " log=\"\"")) {
         if (error) *error = '\0';
         remove_field(text, " consumer=");

@@ -74,6 +74,7 @@ static void idle(void *user) {
     mutex_lock(&r->view_lock);
     core_consumer_lags(r->core, &r->lags);
     mutex_unlock(&r->view_lock);
+    upkeep_measure(r);
     cold_cache_sweep(r->cold);
     log_meter_update(r->meter, core_logs(r->core), &r->view, clock_mono_ms());
     job_meter_update(r->job_meter, core_logs(r->core), &r->view, clock_mono_ms());

@@ -6,6 +6,7 @@
 #include "replica/replica.h"
 #include "replica/run_loop.h"
 #include "replica/store_damage.h"
+#include "replica/upkeep.h"
 #include "replica/workers/store_space.h"
 #include "replica/workers/run_workers.h"
 #include "replica/compressed_logs.h"
@@ -56,6 +57,7 @@ struct replica {
     unsigned n_waiting;
     struct replica_holding holding[REPLICA_MAX_HOLDING]; /* under the same lock */
     unsigned n_holding;
+    struct copy_meter copy_meter;                                   /* under the same lock */
     struct replica_lags lags;                                       /* under the same lock */
     struct replica_client_address client_addresses[CORE_MAX_PEERS]; /* under the same lock */
     /* Copies of members of the view, which can be read without its lock. */

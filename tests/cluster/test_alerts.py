@@ -22,11 +22,13 @@ from kafka_clusters import add_port, connect
 from kafka_groups import Group
 from kafka_transactions import Producer
 from kafka_wire import batch, numbered
-from named_logs import Logs
+from named_logs import SMALL_WAL, Logs
 from operations import stopped_store
 from prometheus import PENDING_S, Prometheus, alert_rules, instance
 from small_disks import SMALL, fill, small_disk
 from stock_grpc import tls_channel
+from test_logs_operations import damage_store
+from test_repair_status import LATE, SOON, add_rare_record, age_scrub
 
 RESERVE_MIB = 40
 
@@ -152,6 +154,32 @@ def damage_the_log(t, c, alerts):
     yield from alerts.fires("ReplogDamageNotRepaired")
 
 
+def lose_records(t, c, alerts):
+    c[1].kill()
+    c[1].extra += [*SMALL_WAL, *SOON]
+    c[1].start()
+    c.ready()
+    keys = Certificates(t, f"keys-{alerts.cluster}")
+    place = add_rare_record(c, Logs(t, channel=tls_channel(keys, c[1], "client")))
+    c[1].stop()
+    damage_store(c[1], place)
+    c[1].start()
+    yield from alerts.fires("ReplogRecordsLost")
+
+
+def postpone_the_scrub(t, c, alerts):
+    c[1].kill()
+    c[1].extra += SOON
+    c[1].start()
+    while not pathlib.Path(c[1].dir, "SCRUB").exists():
+        yield "the first scrub"
+    c[1].kill()
+    age_scrub(c[1], 49)
+    c[1].extra[-2:] = LATE
+    c[1].start()
+    yield from alerts.fires("ReplogScrubOverdue")
+
+
 def crash_repeatedly(t, c, alerts):
     for _ in range(6):
         c[1].kill()
@@ -217,7 +245,7 @@ def stall_a_kafka_group(t, c, alerts):
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
              stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
-             stall_a_kafka_group: 1, move_a_clock: 1}
+             stall_a_kafka_group: 1, move_a_clock: 1, lose_records: 1, postpone_the_scrub: 1}
 
 
 def new_cluster(t, keys, name, size):

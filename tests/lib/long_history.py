@@ -74,4 +74,4 @@ def run_bytes(node: Node) -> int:
 
 def copied_bytes(node: Node) -> float:
     """Returns what the present process of a member has fetched to fill its store."""
-    return float(metric(node, "copied_bytes_total"))
+    return float(metric(node, "seed_received_bytes_total"))

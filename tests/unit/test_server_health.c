@@ -99,6 +99,19 @@ static void clocks_warn_unless_anything_else_does(void **state) {
     expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
 }
 
+static void an_old_scrub_warns_unless_it_is_off(void **state) {
+    (void)state;
+    begin("vvv");
+    reports[1].upkeep = (struct upkeep){.scrubs = true, .scrub_age_ms = 48 * 3600 * 1000};
+    reports[2].upkeep.scrub_age_ms = UINT64_MAX;
+    expect("healthy", "Healthy: 3 of 3 members, can lose 1");
+    reports[1].upkeep.scrub_age_ms++;
+    expect("scrub_overdue",
+           "Member 2 has not finished a scrub for 48 hours: 3 of 3 members, can lose 1");
+    survey.timer_late_ms = 60000;
+    expect("timers_late", "Timers are 1 min late: 3 of 3 members, can lose 1");
+}
+
 static void a_change_counts_the_weaker_set(void **state) {
     (void)state;
     for (unsigned i = 0; i < 2; i++) {
@@ -259,6 +272,7 @@ int main(void) {
         cmocka_unit_test(many_logs_hide_no_finding_about_members),
         cmocka_unit_test(timers_and_transactions_warn_unless_a_member_has_a_finding),
         cmocka_unit_test(clocks_warn_unless_anything_else_does),
+        cmocka_unit_test(an_old_scrub_warns_unless_it_is_off),
         cmocka_unit_test(a_change_counts_the_weaker_set),
         cmocka_unit_test(logs_that_have_diverged_are_critical),
         cmocka_unit_test(a_member_whose_store_lags_still_counts),

@@ -7,6 +7,23 @@
 #include "wire/admin/status.h"
 #include "wire_reference.h"
 
+static struct upkeep example_upkeep(void) {
+    return (struct upkeep){
+        true, true, true, 1, 2, 3,
+        4,    true, 9,    5, 2, {{"orders", false, true, 6, 7, 8, 10}, {.is_hidden = true}}};
+}
+
+static void assert_is_example(const struct upkeep *u) {
+    const struct upkeep_range *r = u->ranges;
+    assert_true(u->is_known && u->scrubs && u->has_scrubbed && u->has_damaged_table);
+    assert_true(u->scrub_age_ms == 1 && u->scrub_done_bytes == 2 && u->scrub_total_bytes == 3);
+    assert_true(u->seeding_left_ms == 4 && u->n_unrepaired == 9 && u->n_lost == 5);
+    assert_true(u->n_ranges == 2 && r[0].is_lost && !r[0].is_hidden && r[1].is_hidden);
+    assert_true(r->first_seq == 6 && r->last_seq == 7 && r->first_offset == 8 &&
+                r->end_offset == 10);
+    assert_string_equal(r->log, "orders");
+}
+
 static struct status_reply example_status(void) {
     struct status_reply r = {.answered_by = 3,
                              .cluster = {.leader = 1,
@@ -37,6 +54,7 @@ static struct status_reply example_status(void) {
                                                   .seeded_bytes = 18,
                                                   .seeding_bytes = 19,
                                                   .problem = "no leader"};
+    r.upkeeps[0] = example_upkeep();
     r.cluster.config_seq = 20;
     r.cluster.n_waiting = 1;
     r.cluster.waiting[0] = (replog_waiting){.id = 3, .incarnation = 21, .address = "c:3"};
@@ -71,6 +89,8 @@ static void status_makes_the_round_trip(void **state) {
     assert_string_equal(got.cluster.members[0].address, "a:1");
     assert_string_equal(got.cluster.members[1].state, "unreachable");
     struct buffer again = {0};
+    assert_is_example(&got.upkeeps[0]);
+    assert_false(got.upkeeps[1].is_known);
     status_encode_reply(&again, &got);
     assert_same_bytes(&again, &b);
 }
@@ -101,6 +121,7 @@ static struct member_report example_report(void) {
                                   .events = {{8, LOG_WARN, "member_away peer=3"}},
                                   .n_events = 1,
                                   .seeding_bytes = 9,
+                                  .upkeep = example_upkeep(),
                                   .held_by = {1, 300}};
 }
 
@@ -122,6 +143,7 @@ static void reports_make_the_round_trip(void **state) {
     assert_true(v->applied_seq == 4 && v->lag_bytes == 5);
     replog__v1__inspect_reply__free_unpacked(p, NULL);
     assert_true(inspect_decode_reply(b.data, b.size_bytes, &got));
+    assert_is_example(&got.upkeep);
     inspect_encode_reply(&again, &got);
     assert_same_bytes(&again, &b);
 }

@@ -58,6 +58,19 @@ __extension__ const char help_status[] =
     "  members[].incarnation                identifies its directory, in hexadecimal\n"
     "  members[].seeded_bytes               the size that it has received while it is seeded\n"
     "  members[].seeding_bytes              the size that it will receive; 0: complete\n"
+    "  members[].seeding_left_ms            the estimated time until then, or null\n"
+    "  members[].has_scrubbed               true once it has checked all its data; null: unknown\n"
+    "  members[].scrub_age_ms               since then, or its first start; null: off, or unknown\n"
+    "  members[].scrub_done_bytes           the progress of a running scrub, or null\n"
+    "  members[].scrub_total_bytes          its size, or null\n"
+    "  members[].has_damaged_table          true while it awaits a new state; null: unknown\n"
+    "  members[].unrepaired_count           the ranges that it has failed to repair, or null\n"
+    "  members[].unrepaired[].log           up to 8 of them. Empty: the default log; null: hidden\n"
+    "  members[].unrepaired[].lost          true if no member has these records\n"
+    "  members[].unrepaired[].first_seq     the start of the range\n"
+    "  members[].unrepaired[].last_seq      its end\n"
+    "  members[].unrepaired[].first_offset  its first offset; null in the default log\n"
+    "  members[].unrepaired[].end_offset    the next readable offset, or null\n"
     "  members[].round_trip_us              from the leader to it; null: unknown, or it leads\n"
     "  members[].leader_priority            its setting; null: unknown\n"
     "  members[].rack                       its setting; empty: none, or unknown\n"
@@ -142,6 +155,68 @@ static void sites_text(struct buffer *b, const struct status_reply *reply) {
     }
 }
 
+static struct offset_text time_text(uint64_t ms) {
+    return time_offset_text((int64_t)min_u64(ms, INT64_MAX));
+}
+
+static void scrubs_text(struct buffer *b, const struct status_reply *reply) {
+    bool has_any = false;
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        const struct upkeep *u = &reply->upkeeps[i];
+        if (!u->is_known) continue;
+        buffer_printf(b, "%s member %" PRIu64 " ",
+                      has_any ? "," : "last scrub:", reply->cluster.members[i].id);
+        has_any = true;
+        if (u->scrubs)
+            buffer_printf(b, u->has_scrubbed ? "%s ago" : "none in %s",
+                          time_text(u->scrub_age_ms).text);
+        else
+            buffer_printf(b, "off");
+        if (u->scrub_total_bytes)
+            buffer_printf(b, " (next at %.0f%%)",
+                          100 * (double)u->scrub_done_bytes / (double)u->scrub_total_bytes);
+    }
+    if (has_any) buffer_u8(b, '\n');
+}
+
+static void copy_text(struct buffer *b, const replog_member_status *m, uint64_t left_ms) {
+    char done[QUANTITY_BYTES], total[QUANTITY_BYTES];
+    buffer_printf(b, "member %" PRIu64 " has copied %s of %s", m->id,
+                  cli_format_size("", m->seeded_bytes, done),
+                  cli_format_size("", m->seeding_bytes, total));
+    if (left_ms) buffer_printf(b, ", about %s left", time_text(left_ms).text);
+    buffer_u8(b, '\n');
+}
+
+static void range_text(struct buffer *b, uint64_t id, const struct upkeep_range *range) {
+    buffer_printf(b, "member %" PRIu64 " lacks ", id);
+    if (upkeep_has_offsets(range) && range->end_offset > range->first_offset)
+        buffer_printf(b, "offsets %" PRIu64 " to %" PRIu64 ", ", range->first_offset,
+                      range->end_offset - 1);
+    buffer_printf(b, "seq %" PRIu64 " to %" PRIu64 " of %s%s: %s\n", range->first_seq,
+                  range->last_seq,
+                  range->is_hidden ? "a log for which you have no grant"
+                  : range->log[0]  ? "log "
+                                   : "the default log",
+                  range->log, range->is_lost ? "no member has them" : "the repair waits");
+}
+
+/* Adds the copies that run, and the damage that is not repaired. */
+static void repairs_text(struct buffer *b, const struct status_reply *reply) {
+    for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
+        const replog_member_status *m = &reply->cluster.members[i];
+        const struct upkeep *u = &reply->upkeeps[i];
+        if (m->seeding_bytes) copy_text(b, m, u->seeding_left_ms);
+        if (u->has_damaged_table)
+            buffer_printf(b, "member %" PRIu64 " has a damaged table\n", m->id);
+        for (uint32_t k = 0; k < u->n_ranges; k++) range_text(b, m->id, &u->ranges[k]);
+        if (u->n_unrepaired > u->n_ranges)
+            buffer_printf(
+                b, "member %" PRIu64 " lacks %" PRIu32 " ranges in all: its log events name them\n",
+                m->id, u->n_unrepaired);
+    }
+}
+
 /* Adds the list of members. On a terminal, prints the earlier text and the list instead. */
 static void members_text(struct buffer *b, const replog_cluster_status *s) {
     bool is_table = table_begin(
@@ -195,6 +270,8 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
     places_text(b, reply);
     sites_text(b, reply);
     clocks_text(b, reply);
+    scrubs_text(b, reply);
+    repairs_text(b, reply);
     buffer_printf(b, "truncation: possible up to %" PRIu64 ", requested up to %" PRIu64,
                   s->safe_seq, s->drop_upto);
     for (uint32_t i = 0; i < s->n_held_by; i++) {

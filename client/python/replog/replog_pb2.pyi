@@ -843,7 +843,7 @@ class MemberHash(_message.Message):
     def __init__(self, id: _Optional[int] = ..., chain: _Optional[int] = ..., store: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemberStatus(_message.Message):
-    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "clock_offset_ms", "commit_seq", "figures", "first_seq", "has_clock", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state"]
+    __slots__ = ["address", "applied_seq", "chain", "chain_seq", "checkpoint_seq", "clock_offset_ms", "commit_seq", "figures", "first_seq", "has_clock", "id", "incarnation", "lag_bytes", "match_seq", "member_address", "online", "priority", "problem", "rack", "role", "round_trip_us", "seeded_bytes", "seeding_bytes", "spreads_reads", "state", "upkeep"]
     ADDRESS_FIELD_NUMBER: _ClassVar[int]
     APPLIED_SEQ_FIELD_NUMBER: _ClassVar[int]
     CHAIN_FIELD_NUMBER: _ClassVar[int]
@@ -869,6 +869,7 @@ class MemberStatus(_message.Message):
     SEEDING_BYTES_FIELD_NUMBER: _ClassVar[int]
     SPREADS_READS_FIELD_NUMBER: _ClassVar[int]
     STATE_FIELD_NUMBER: _ClassVar[int]
+    UPKEEP_FIELD_NUMBER: _ClassVar[int]
     address: str
     applied_seq: int
     chain: int
@@ -894,7 +895,32 @@ class MemberStatus(_message.Message):
     seeding_bytes: int
     spreads_reads: bool
     state: str
-    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ...) -> None: ...
+    upkeep: MemberUpkeep
+    def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ..., upkeep: _Optional[_Union[MemberUpkeep, _Mapping]] = ...) -> None: ...
+
+class MemberUpkeep(_message.Message):
+    __slots__ = ["has_damaged_table", "has_scrubbed", "lost_count", "ranges", "scrub_age_ms", "scrub_done_bytes", "scrub_total_bytes", "scrubs", "seeding_left_ms", "unrepaired_count"]
+    HAS_DAMAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
+    HAS_SCRUBBED_FIELD_NUMBER: _ClassVar[int]
+    LOST_COUNT_FIELD_NUMBER: _ClassVar[int]
+    RANGES_FIELD_NUMBER: _ClassVar[int]
+    SCRUBS_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_AGE_MS_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_DONE_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SCRUB_TOTAL_BYTES_FIELD_NUMBER: _ClassVar[int]
+    SEEDING_LEFT_MS_FIELD_NUMBER: _ClassVar[int]
+    UNREPAIRED_COUNT_FIELD_NUMBER: _ClassVar[int]
+    has_damaged_table: bool
+    has_scrubbed: bool
+    lost_count: int
+    ranges: _containers.RepeatedCompositeFieldContainer[UnrepairedRange]
+    scrub_age_ms: int
+    scrub_done_bytes: int
+    scrub_total_bytes: int
+    scrubs: bool
+    seeding_left_ms: int
+    unrepaired_count: int
+    def __init__(self, scrubs: bool = ..., has_scrubbed: bool = ..., scrub_age_ms: _Optional[int] = ..., scrub_done_bytes: _Optional[int] = ..., scrub_total_bytes: _Optional[int] = ..., seeding_left_ms: _Optional[int] = ..., has_damaged_table: bool = ..., unrepaired_count: _Optional[int] = ..., lost_count: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[UnrepairedRange, _Mapping]]] = ...) -> None: ...
 
 class MoveLeaderReply(_message.Message):
     __slots__ = []
@@ -1301,6 +1327,24 @@ class TruncateRequest(_message.Message):
     log: str
     upto: int
     def __init__(self, upto: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
+
+class UnrepairedRange(_message.Message):
+    __slots__ = ["end_offset", "first_offset", "first_seq", "is_hidden", "is_lost", "last_seq", "log"]
+    END_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
+    FIRST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    IS_HIDDEN_FIELD_NUMBER: _ClassVar[int]
+    IS_LOST_FIELD_NUMBER: _ClassVar[int]
+    LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
+    LOG_FIELD_NUMBER: _ClassVar[int]
+    end_offset: int
+    first_offset: int
+    first_seq: int
+    is_hidden: bool
+    is_lost: bool
+    last_seq: int
+    log: str
+    def __init__(self, log: _Optional[str] = ..., is_hidden: bool = ..., is_lost: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., first_offset: _Optional[int] = ..., end_offset: _Optional[int] = ...) -> None: ...
 
 class UpgradeReply(_message.Message):
     __slots__ = ["backup_version", "begins_packing", "features", "level", "member_version", "previous_level"]

@@ -6,6 +6,7 @@
 
 #include "archive/trial.h"
 #include "replica/cold/archive_link.h"
+#include "replica/upkeep.h"
 
 /* ---- This member's report */
 
@@ -106,6 +107,7 @@ void inspect_self(struct replica *r, struct member_report *report) {
     (void)replica_client_address(r, v.self, report->client_address, sizeof report->client_address);
     fill_figures(r, &v, &report->figures);
     fill_place(r, &v, report);
+    upkeep_collect(r, &report->upkeep);
     struct archive_status archive;
     archive_link_status(replica_archive(r), &archive);
     report->archive = archive.figures;

@@ -23,6 +23,10 @@
     N(drop_upto) N(cluster_id) N(incarnation) N(seeded_bytes) N(seeding_bytes) N(config_seq) \
     N(priority) N(default_first_seq) T(state) T(problem) T(client_address) N(archive_marker) \
     T(archive_error) N(adopted_seq) N(cannot_open_kafka)
+#define UPKEEP(N, T) N(scrubs) N(has_scrubbed) N(scrub_age_ms) N(scrub_done_bytes) \
+    N(scrub_total_bytes) N(seeding_left_ms) N(has_damaged_table)
+#define RANGE(N, T) T(log) N(is_hidden) N(is_lost) N(first_seq) N(last_seq) N(first_offset) \
+    N(end_offset)
 #define ARCHIVE(X) X(condition) X(lag_ms) X(first_time_us) X(archived_bytes) X(local_bytes)
 /* clang-format on */
 
@@ -89,6 +93,44 @@ static void take_health(replog_cluster_health *to, const Replog__V1__ClusterHeal
     TAKE(HEALTH);
 }
 
+/* ---- MemberUpkeep */
+
+struct upkeep_message {
+    Replog__V1__MemberUpkeep upkeep;
+    Replog__V1__UnrepairedRange ranges[UPKEEP_MAX_RANGES], *list[UPKEEP_MAX_RANGES];
+};
+
+static Replog__V1__UnrepairedRange *put_range(Replog__V1__UnrepairedRange *to,
+                                              const struct upkeep_range *from) {
+    replog__v1__unrepaired_range__init(to);
+    PUT(RANGE);
+    return to;
+}
+
+static void take_range(struct upkeep_range *to, const Replog__V1__UnrepairedRange *from) {
+    TAKE(RANGE);
+}
+
+static Replog__V1__MemberUpkeep *put_upkeep(struct upkeep_message *m, const struct upkeep *from) {
+    Replog__V1__MemberUpkeep *to = &m->upkeep;
+    *to = MESSAGE(member_upkeep, .unrepaired_count = from->n_unrepaired, .lost_count = from->n_lost,
+                  .ranges = m->list, .n_ranges = from->n_ranges);
+    PUT(UPKEEP);
+    for (uint32_t i = 0; i < from->n_ranges; i++)
+        m->list[i] = put_range(&m->ranges[i], &from->ranges[i]);
+    return from->is_known ? to : NULL;
+}
+
+static void take_upkeep(struct upkeep *to, const Replog__V1__MemberUpkeep *from) {
+    if (!from) return;
+    TAKE(UPKEEP);
+    to->is_known = true;
+    to->n_unrepaired = from->unrepaired_count;
+    to->n_lost = from->lost_count;
+    to->n_ranges = MESSAGE_FIT(to->ranges, from->n_ranges);
+    for (uint32_t i = 0; i < to->n_ranges; i++) take_range(&to->ranges[i], from->ranges[i]);
+}
+
 /* ---- StatusReply */
 
 static void put_cluster(Replog__V1__StatusReply *to, const replog_cluster_status *from) {
@@ -103,6 +145,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
     const replog_cluster_status *c = &reply->cluster;
     Replog__V1__MemberStatus members[MAX_MEMBERS], *member_list[MAX_MEMBERS];
     Replog__V1__MemberFigures figures[MAX_MEMBERS];
+    struct upkeep_message upkeeps[MAX_MEMBERS];
     Replog__V1__Member waiting[MAX_WAITING], *waiting_list[MAX_WAITING];
     Replog__V1__ClusterHealth health;
     struct holder_list holders;
@@ -117,6 +160,7 @@ void status_encode_reply(struct buffer *out, const struct status_reply *reply) {
         to->rack = (char *)reply->places[i].site.rack;
         to->spreads_reads = reply->places[i].site.spreads_reads;
         PUT_CLOCK(to, reply->places[i].clock);
+        to->upkeep = put_upkeep(&upkeeps[i], &reply->upkeeps[i]);
     }
     for (uint32_t i = 0; i < c->n_waiting; i++) {
         const replog_waiting *from = &c->waiting[i];
@@ -164,6 +208,7 @@ bool status_decode_reply(const uint8_t *bytes, size_t size_bytes, struct status_
         reply->places[i] = (struct member_place){
             m->round_trip_us, m->priority, {.spreads_reads = m->spreads_reads}, CLOCK_OF(m)};
         MESSAGE_TEXT(reply->places[i].site.rack, m->rack);
+        take_upkeep(&reply->upkeeps[i], m->upkeep);
     }
     to->n_waiting = MESSAGE_FIT(to->waiting, from->n_waiting);
     for (uint32_t i = 0; i < to->n_waiting; i++) take_waiting(&to->waiting[i], from->waiting[i]);
@@ -233,15 +278,19 @@ void inspect_encode_reply(struct buffer *out, const struct member_report *report
         to->level = from->level;
     }
     Replog__V1__MemberFigures figures;
-    struct buffer packed = {0}; /* peer.proto does not know the type of the figures */
+    struct upkeep_message upkeep;
+    struct buffer packed = {0}, packed_upkeep = {0}; /* peer.proto does not know their types */
     if (put_figures(&figures, &report->figures)) message_pack(&packed, &figures.base);
+    if (put_upkeep(&upkeep, &report->upkeep)) message_pack(&packed_upkeep, &upkeep.upkeep.base);
     Replog__V1__InspectReply m =
         MESSAGE(inspect_reply, .members = view_list, .waiting = waiting_list, .events = event_list,
-                .figures = {packed.size_bytes, packed.data});
+                .figures = {packed.size_bytes, packed.data},
+                .upkeep = {packed_upkeep.size_bytes, packed_upkeep.data});
     put_report(&m, report);
     message_pack(out, &m.base);
-    if (packed.failed) out->failed = true;
+    if (packed.failed || packed_upkeep.failed) out->failed = true;
     buffer_free(&packed);
+    buffer_free(&packed_upkeep);
 }
 
 static void take_view(struct member_view *to, const Replog__V1__MemberView *from) {
@@ -260,7 +309,7 @@ static void take_event(struct log_recent *to, const Replog__V1__RecentEvent *fro
 }
 
 bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member_report *report) {
-    struct unpacked u = {0}, figures = {0};
+    struct unpacked u = {0}, inner = {0};
     const Replog__V1__InspectReply *from = MESSAGE_UNPACK(&u, inspect_reply, bytes, size_bytes);
     struct member_report *to = report;
     *to = (struct member_report){.is_seeding = from->seeding, .is_lagging = from->lagging};
@@ -278,7 +327,13 @@ bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member
     to->n_events = MESSAGE_FIT(to->events, from->n_events);
     for (uint32_t i = 0; i < to->n_events; i++) take_event(&to->events[i], from->events[i]);
     take_figures(&to->figures,
-                 MESSAGE_UNPACK(&figures, member_figures, from->figures.data, from->figures.len));
-    bool has_valid_figures = message_finish(&figures);
-    return message_finish(&u) && has_valid_figures;
+                 MESSAGE_UNPACK(&inner, member_figures, from->figures.data, from->figures.len));
+    bool is_valid = message_finish(&inner);
+    if (is_valid && from->upkeep.len) {
+        inner = (struct unpacked){0};
+        take_upkeep(&to->upkeep,
+                    MESSAGE_UNPACK(&inner, member_upkeep, from->upkeep.data, from->upkeep.len));
+        is_valid = message_finish(&inner);
+    }
+    return message_finish(&u) && is_valid;
 }

@@ -14,6 +14,7 @@
 #include "replog/client.h"
 #include "wire/admin/align_time.h"
 #include "wire/admin/archive.h"
+#include "wire/admin/upkeep.h"
 
 /* ---- StatusReply */
 
@@ -33,6 +34,7 @@ struct member_place {
 struct status_reply {
     replog_cluster_status cluster;
     struct member_place places[STATUS_MAX_MEMBERS]; /* as in cluster.members */
+    struct upkeep upkeeps[STATUS_MAX_MEMBERS];      /* likewise */
     uint64_t answered_by;                           /* id of the member that composed the reply */
     uint32_t feature_level;                         /* 0: unknown */
     bool packs;                                     /* as in the committed CONFIG */
@@ -91,6 +93,7 @@ struct member_report {
     struct time_figures time;
     uint64_t adopted_seq; /* see wal_adopted_seq */
     bool cannot_open_kafka;
+    struct upkeep upkeep;
 };
 void inspect_encode_reply(struct buffer *out, const struct member_report *report);
 bool inspect_decode_reply(const uint8_t *bytes, size_t size_bytes, struct member_report *report);

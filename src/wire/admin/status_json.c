@@ -94,6 +94,35 @@ static void put_member(struct buffer *b, const replog_member_status *m,
     put_figures(b, &m->figures);
 }
 
+static void put_range(struct buffer *b, const struct upkeep_range *range) {
+    if (range->is_hidden)
+        put_literal(b, "log", "null");
+    else
+        json_text_member(b, "log", range->log);
+    put_flag(b, "lost", true, range->is_lost);
+    json_number_member(b, "first_seq", range->first_seq);
+    json_number_member(b, "last_seq", range->last_seq);
+    json_optional_member(b, "first_offset", upkeep_has_offsets(range), range->first_offset);
+    json_optional_member(b, "end_offset", upkeep_has_offsets(range), range->end_offset);
+}
+
+static void put_upkeep(struct buffer *b, const struct upkeep *u) {
+    json_optional_member(b, "seeding_left_ms", u->seeding_left_ms, u->seeding_left_ms);
+    json_optional_member(b, "scrub_age_ms", u->scrubs, u->scrub_age_ms);
+    put_flag(b, "has_scrubbed", u->is_known, u->has_scrubbed);
+    json_optional_member(b, "scrub_done_bytes", u->scrub_total_bytes, u->scrub_done_bytes);
+    json_optional_member(b, "scrub_total_bytes", u->scrub_total_bytes, u->scrub_total_bytes);
+    put_flag(b, "has_damaged_table", u->is_known, u->has_damaged_table);
+    json_optional_member(b, "unrepaired_count", u->is_known, u->n_unrepaired);
+    put_literal(b, "unrepaired", "[");
+    for (uint32_t i = 0; i < u->n_ranges; i++) {
+        begin_element(b, i);
+        put_range(b, &u->ranges[i]);
+        buffer_u8(b, '}');
+    }
+    buffer_u8(b, ']');
+}
+
 static const char *reason_of(const replog_cluster_status *c, const replog_holder *holder) {
     if (holder->consumer[0]) return "has not read these records yet";
     for (uint32_t i = 0; i < c->n_members; i++) {
@@ -158,6 +187,7 @@ void status_json_fields(struct buffer *b, const struct status_reply *reply,
         json_text_member(b, "rack", place.site.rack);
         put_literal(b, "kafka_spread_reads", place.site.spreads_reads ? "true" : "false");
         put_offset(b, "clock_offset_ms", place.clock);
+        put_upkeep(b, &reply->upkeeps[i]);
         buffer_u8(b, '}');
     }
     buffer_u8(b, ']');

@@ -313,7 +313,7 @@ groups:
           runbook: docs/operate/runbooks.md#the-archive-is-damaged
 
       - alert: ReplogDamageFound
-        expr: increase(replog_scrub_errors_total[6h]) > 0
+        expr: increase(replog_scrub_errors_total[6h]) > 0 or increase(replog_repairs_total[6h]) > 0
         labels: {severity: warning}
         annotations:
           summary: "The disk of {{ $labels.instance }} has returned wrong data."
@@ -326,6 +326,22 @@ groups:
         annotations:
           summary: "The log of {{ $labels.instance }} is damaged, and has not been repaired."
           runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
+
+      - alert: ReplogRecordsLost
+        expr: max by (cluster) (replog_lost_ranges) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No member can read some records. 'replog status' names them."
+          runbook: docs/operate/runbooks.md#a-disk-returns-wrong-data
+
+      - alert: ReplogScrubOverdue
+        expr: replog_scrub_age_seconds > 48 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not finished a scrub for 48 hours."
+          runbook: docs/operate/runbooks.md#the-scrub-is-overdue
 
       - alert: ReplogCertificateExpiresSoon
         expr: replog_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
