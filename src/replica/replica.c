@@ -24,7 +24,7 @@
 #include "wal/repair.h"
 #include "replica/workers/seed_shelf.h"
 
-enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, PATH_BYTES = 4096 };
+enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, MARK_MS = 3000, PATH_BYTES = 4096 };
 
 /* ---- Publishing */
 
@@ -383,7 +383,7 @@ static bool make_workers(struct replica *r) {
     r->seed = seed_target_new(&(struct seed_target_options){.wal = r->wal,
                                                             .store = r->store,
                                                             .log = r->io->log,
-                                                            .stats = &r->stats,
+                                                            .copied_bytes = &r->stats.copied_bytes,
                                                             .pace = &r->pace,
                                                             .round_bytes = o->round_bytes,
                                                             .list_sources = replica_sources,
@@ -647,6 +647,30 @@ replog_status replica_ask(struct replica *r, struct replica_request *request,
     }
     stats_add(&r->stats.requests, 1);
     return REPLOG_OK;
+}
+
+struct mark {
+    struct replica_request request; /* must be the first field */
+    void (*done)(void *user, uint64_t seq);
+    void *user;
+};
+
+static void marked(struct replica_request *request, const struct replica_reply *reply) {
+    struct mark *m = (struct mark *)(void *)request;
+    m->done(m->user, reply && reply->status == REPLOG_OK ? reply->checkpoint.seq : 0);
+    free(m);
+}
+
+void replica_mark(struct replica *r, void (*done)(void *user, uint64_t seq), void *user) {
+    struct mark *m = malloc(sizeof *m);
+    if (!m) {
+        done(user, 0);
+        return;
+    }
+    *m = (struct mark){.request.done = marked, .done = done, .user = user};
+    if (replica_ask(r, &m->request, &(struct core_event){.type = CORE_EV_CHECKPOINT_NOW},
+                    clock_mono_ms() + MARK_MS, NULL) != REPLOG_OK)
+        marked(&m->request, NULL);
 }
 
 void replica_transfer(struct replica *r, uint64_t to) {

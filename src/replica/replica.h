@@ -129,6 +129,9 @@ replog_status replica_ask(struct replica *r, struct replica_request *request,
  * so that the function can be used as rpc_server_options.delivered. The caller must not hold a lock
  * that `done` or the owner's callbacks take. */
 void replica_help(void *replica);
+/* Has this leader append a CHECKPOINT, at which all members take a snapshot of their stores. Calls
+ * done(user, seq) once, on any thread. `seq` is that of the committed record, or 0. */
+void replica_mark(struct replica *r, void (*done)(void *user, uint64_t seq), void *user);
 /* Transfers leadership to a member; 0: to the most suitable one. */
 void replica_transfer(struct replica *r, uint64_t to);
 

@@ -7,7 +7,6 @@
 #include "base/logger.h"
 #include "record/levels.h"
 #include "replica/damage.h"
-#include "replica/peer/mark.h"
 #include "replica/replica_impl.h"
 #include "replica/scrub_worker.h"
 #include "replica/workers/seed_relay.h"
@@ -170,7 +169,7 @@ static uint64_t begin_trial(struct store_damage *d) {
     } else if (sources.leads) {
         d->phase = AWAITS_MARK;
         atomic_store(&r->trials.mark_seq, UINT64_MAX);
-        mark_ask(r, marked, r);
+        replica_mark(r, marked, r);
     } else {
         start_relay(d, &sources, 0);
     }

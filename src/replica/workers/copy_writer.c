@@ -60,7 +60,7 @@ replog_status copy_writer_write(struct copy_writer *w, uint64_t applied_seq, siz
     if (status != REPLOG_OK) return status;
     if (!w->is_prepared) w->needed_seq = max_u64(w->needed_seq, applied_seq);
     w->done_bytes += message_bytes;
-    stats_add(&w->stats->copied_bytes, message_bytes);
+    *w->copied_bytes += message_bytes;
     pace_count(w->pace, message_bytes);
     return REPLOG_OK;
 }

@@ -4,14 +4,13 @@
 #define REPLICA_WORKERS_COPY_WRITER_H
 
 #include "replica/workers/sources.h"
-#include "replica/workers/stats.h"
 #include "state/entries/prefixes.h"
 #include "wire/peers/seed.h"
 
 /* Begins as zeros, except for the first three fields. */
 struct copy_writer {
     struct store *store;
-    struct replica_stats *stats;
+    _Atomic uint64_t *copied_bytes; /* counts all messages */
     struct pace *pace;
     bool is_prepared;         /* nothing was written since copy_writer_prepare */
     struct prefixes prefixes; /* as of then */

@@ -58,7 +58,7 @@ struct seed_target *seed_target_new(const struct seed_target_options *options) {
     t->options = *options;
     t->intake = intake_new(options->wake, options->user);
     t->writer = (struct copy_writer){
-        .store = options->store, .stats = options->stats, .pace = options->pace};
+        .store = options->store, .copied_bytes = options->copied_bytes, .pace = options->pace};
     t->history = (struct history_target){.writer = &t->writer,
                                          .call.intake = t->intake,
                                          .round_bytes = options->round_bytes ? options->round_bytes

@@ -12,9 +12,9 @@
 #ifndef REPLICA_WORKERS_SEED_TARGET_H
 #define REPLICA_WORKERS_SEED_TARGET_H
 
-#include "replica/workers/io.h"
+#include "base/logger.h"
 #include "replica/workers/sources.h"
-#include "replica/workers/stats.h"
+#include "store/store.h"
 #include "wal/wal.h"
 
 struct seed_target;
@@ -23,7 +23,7 @@ struct seed_target_options {
     struct wal *wal;     /* borrowed, as all pointers here */
     struct store *store; /* of runs_open */
     struct logger *log;
-    struct replica_stats *stats;
+    _Atomic uint64_t *copied_bytes;
     struct pace *pace;
     uint64_t round_bytes; /* see replica_options */
     void (*list_sources)(void *user, struct sources *out);
