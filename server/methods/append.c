@@ -15,7 +15,7 @@
 #include "server/methods/services.h"
 #include "wire/append.h"
 #include "kafka/batches/packed.h"
-#include "replica/compressed_logs.h"
+#include "replica/view/compressed_logs.h"
 
 enum {
     STREAM_MAX_INFLIGHT = 4096,

@@ -8,7 +8,7 @@
 #include "backup/format.h"
 #include "base/clock.h"
 #include "base/error.h"
-#include "replica/backup_source.h"
+#include "replica/archive/backup_source.h"
 #include "replica/peer/transfer.h"
 #include "rpc/call_cause.h"
 #include "server/call/calls.h"

@@ -19,10 +19,10 @@ struct read_outlet {
     uint64_t to_seq;    /* the last one; UINT64_MAX: no end */
     uint64_t known_seq; /* this seq is committed, even if the replica has not published it yet */
     uint64_t sent_seq;  /* next_seq in the last message to the client; 0: it knows no position */
-    _Atomic uint64_t sent_ms;       /* time of the last message; read by all threads */
-    bool has_told_cluster;          /* the first reply has the ids of cluster and log */
+    _Atomic uint64_t sent_ms;        /* time of the last message; read by all threads */
+    bool has_told_cluster;           /* the first reply has the ids of cluster and log */
     struct read_kept_note kept_note; /* for that reply */
-    bool has_extras;                /* the records for the next read_outlet_send may have some */
+    bool has_extras;                 /* the records for the next read_outlet_send may have some */
     /* The handler `writable` counts its calls. The send queue is full until the number reaches
      * needs_writable. */
     _Atomic uint64_t n_writable;

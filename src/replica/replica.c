@@ -16,13 +16,13 @@
 #include "replica/replica_impl.h"
 #include "runs/runs.h"
 #include "replica/scrub_worker.h"
-#include "replica/snapshot.h"
+#include "replica/fetch/snapshot.h"
 #include "replica/watchdog.h"
 #include "replica/workers/store_space.h"
 #include "wal/offline/adopt.h"
 #include "record/levels.h"
 #include "wal/repair.h"
-#include "replica/workers/seed_shelf.h"
+#include "replica/fetch/seed_shelf.h"
 
 enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, MARK_MS = 3000, PATH_BYTES = 4096 };
 

@@ -9,13 +9,13 @@
 #ifndef REPLICA_REPLICA_H
 #define REPLICA_REPLICA_H
 
-#include "replica/fitness.h"
-#include "replica/holes.h"
-#include "replica/streams.h"
+#include "replica/view/fitness.h"
+#include "replica/fetch/holes.h"
+#include "replica/workers/streams.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/io.h"
 #include "replica/workers/read_workers.h"
-#include "replica/workers/sources.h"
+#include "replica/fetch/sources.h"
 #include "replica/workers/stats.h"
 #include "replog/wal.h"
 #include "rpc/rpc.h"

@@ -9,7 +9,7 @@
 #include "replica/upkeep.h"
 #include "replica/workers/store_space.h"
 #include "replica/workers/run_workers.h"
-#include "replica/compressed_logs.h"
+#include "replica/view/compressed_logs.h"
 
 struct replica {
     struct replica_options options;

@@ -14,7 +14,7 @@
 #include "replica/workers/lookup_worker.h"
 #include "replica/replica.h"
 #include "replica/workers/store_worker.h"
-#include "replica/streams.h"
+#include "replica/workers/streams.h"
 #include "replica/workers/write_worker.h"
 
 struct run_loop;

@@ -9,7 +9,7 @@
 #include "replica/damage.h"
 #include "replica/replica_impl.h"
 #include "replica/scrub_worker.h"
-#include "replica/workers/seed_relay.h"
+#include "replica/fetch/seed_relay.h"
 #include "state/entries/continuity.h"
 
 enum {

@@ -3,7 +3,7 @@
 #ifndef REPLICA_WATCHDOG_H
 #define REPLICA_WATCHDOG_H
 
-#include "replica/fitness.h"
+#include "replica/view/fitness.h"
 #include "replica/run_loop.h"
 
 struct watchdog;

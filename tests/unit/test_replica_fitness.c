@@ -5,7 +5,7 @@
 #include <stddef.h>
 #include <cmocka.h>
 
-#include "replica/fitness.h"
+#include "replica/view/fitness.h"
 #include "replica_liar.h"
 #include "wal/lineage.h"
 

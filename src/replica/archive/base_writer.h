@@ -3,7 +3,7 @@
 #define REPLICA_ARCHIVE_BASE_WRITER_H
 
 #include "replica/archive/duty.h"
-#include "replica/backup_source.h"
+#include "replica/archive/backup_source.h"
 
 /* A zeroed one has not begun. */
 struct base_writer {

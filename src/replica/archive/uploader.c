@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "replica/archive/backup_end.h"
-#include "replica/backup_source.h"
+#include "replica/archive/backup_source.h"
 
 enum {
     LOOK_MS = 20,        /* while blocks are waiting */

@@ -5,7 +5,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "replica/snapshot.h"
+#include "replica/fetch/snapshot.h"
 
 enum { WAIT_MS = 60000 }; /* limit of the time until the store reaches the requested seq */
 

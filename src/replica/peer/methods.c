@@ -8,7 +8,7 @@
 #include "replica/peer/log_source.h"
 #include "replica/peer/mark.h"
 #include "replica/peer/seed_source.h"
-#include "replica/streams.h"
+#include "replica/workers/streams.h"
 
 void replica_peer_methods(struct replica *r, struct rpc_method methods[REPLICA_PEER_METHODS]) {
     methods[0] = (struct rpc_method){.name = "Exchange",

@@ -4,10 +4,10 @@
 
 #include "base/error.h"
 #include "replica/peer/block_source.h"
-#include "replica/snapshot.h"
+#include "replica/fetch/snapshot.h"
 #include "replica/store_damage.h"
 #include "runs/copy.h"
-#include "replica/workers/seed_shelf.h"
+#include "replica/fetch/seed_shelf.h"
 #include "replica/peer/transfer.h"
 
 enum { CHUNK_BYTES = 256 << 10, SHARE_MESSAGES = 16 };

@@ -5,7 +5,7 @@
 
 #include "state/apply.h"
 #include "replica/workers/inbox.h"
-#include "replica/workers/seed_target.h"
+#include "replica/fetch/seed_target.h"
 #include "replica/workers/stats.h"
 #include "replica/workers/store_space.h"
 

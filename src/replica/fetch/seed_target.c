@@ -1,4 +1,4 @@
-#include "replica/workers/seed_target.h"
+#include "replica/fetch/seed_target.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -6,8 +6,8 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "replica/workers/history_target.h"
-#include "replica/workers/seed_relay.h"
+#include "replica/fetch/history_target.h"
+#include "replica/fetch/seed_relay.h"
 #include "runs/copy.h"
 #include "state/entries/continuity.h"
 

@@ -1,4 +1,4 @@
-#include "replica/workers/sources.h"
+#include "replica/fetch/sources.h"
 
 #include <inttypes.h>
 

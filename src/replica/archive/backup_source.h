@@ -2,8 +2,8 @@
  * log up to a seq S, the store as of S, and the log after S. The caller holds the log
  * (CORE_EV_HOLD). Used by one thread at a time. The functions wait for the disk, and report damage
  * to the replica. */
-#ifndef REPLICA_BACKUP_SOURCE_H
-#define REPLICA_BACKUP_SOURCE_H
+#ifndef REPLICA_ARCHIVE_BACKUP_SOURCE_H
+#define REPLICA_ARCHIVE_BACKUP_SOURCE_H
 
 #include "replica/replica.h"
 #include "state/entries/continuity.h"

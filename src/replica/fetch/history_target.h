@@ -3,10 +3,10 @@
  * A round goes once through all logs. Any member can continue where another one has stopped, and
  * none holds a snapshot. The rounds end when little is left, or when they stop getting shorter. For
  * the thread that writes the store. */
-#ifndef REPLICA_WORKERS_HISTORY_TARGET_H
-#define REPLICA_WORKERS_HISTORY_TARGET_H
+#ifndef REPLICA_FETCH_HISTORY_TARGET_H
+#define REPLICA_FETCH_HISTORY_TARGET_H
 
-#include "replica/workers/copy_writer.h"
+#include "replica/fetch/copy_writer.h"
 
 /* Begins as zeros, except for `writer`, round_bytes and the intake. */
 struct history_target {

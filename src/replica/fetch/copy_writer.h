@@ -1,9 +1,9 @@
 /* copy_writer.h: writes the messages of a copy to a store that keeps its history (runs/copy.h), and
  * counts the progress. For the thread that writes the store. */
-#ifndef REPLICA_WORKERS_COPY_WRITER_H
-#define REPLICA_WORKERS_COPY_WRITER_H
+#ifndef REPLICA_FETCH_COPY_WRITER_H
+#define REPLICA_FETCH_COPY_WRITER_H
 
-#include "replica/workers/sources.h"
+#include "replica/fetch/sources.h"
 #include "state/entries/prefixes.h"
 #include "wire/peers/seed.h"
 

@@ -1,4 +1,4 @@
-#include "replica/holes.h"
+#include "replica/fetch/holes.h"
 
 #include <stdlib.h>
 

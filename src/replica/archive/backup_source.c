@@ -1,4 +1,4 @@
-#include "replica/backup_source.h"
+#include "replica/archive/backup_source.h"
 
 #include "backup/format.h"
 #include "base/clock.h"

@@ -9,11 +9,11 @@
  * recognised as incomplete. After a broken connection the state's transfer continues, if the source
  * still has its snapshot. After a restart only the history stays. The last step sets the applied
  * seq. It waits until this member's log contains that position, and so continues the store. */
-#ifndef REPLICA_WORKERS_SEED_TARGET_H
-#define REPLICA_WORKERS_SEED_TARGET_H
+#ifndef REPLICA_FETCH_SEED_TARGET_H
+#define REPLICA_FETCH_SEED_TARGET_H
 
 #include "base/logger.h"
-#include "replica/workers/sources.h"
+#include "replica/fetch/sources.h"
 #include "store/store.h"
 #include "wal/wal.h"
 

@@ -1,7 +1,7 @@
 /* sources.h: the members from which this one can fetch for its store, a call to one of them, and
  * the limit of the rate. */
-#ifndef REPLICA_WORKERS_SOURCES_H
-#define REPLICA_WORKERS_SOURCES_H
+#ifndef REPLICA_FETCH_SOURCES_H
+#define REPLICA_FETCH_SOURCES_H
 
 #include <stdatomic.h>
 

@@ -1,4 +1,4 @@
-#include "replica/workers/seed_shelf.h"
+#include "replica/fetch/seed_shelf.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,7 @@
 /* seed_shelf.h: keeps the scans of Peer.Seed for some time after their calls have ended, so that
  * the receivers can continue. Thread-safe. */
-#ifndef REPLICA_WORKERS_SEED_SHELF_H
-#define REPLICA_WORKERS_SEED_SHELF_H
+#ifndef REPLICA_FETCH_SEED_SHELF_H
+#define REPLICA_FETCH_SEED_SHELF_H
 
 #include "rpc/rpc.h"
 #include "state/entries/continuity.h"

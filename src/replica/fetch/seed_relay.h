@@ -3,10 +3,10 @@
  * The members send their snapshots in turn, each from the last entry that has arrived. So the read
  * succeeds if any of them can read each entry. The turns also keep their snapshots open. One thread
  * at a time. */
-#ifndef REPLICA_WORKERS_SEED_RELAY_H
-#define REPLICA_WORKERS_SEED_RELAY_H
+#ifndef REPLICA_FETCH_SEED_RELAY_H
+#define REPLICA_FETCH_SEED_RELAY_H
 
-#include "replica/workers/sources.h"
+#include "replica/fetch/sources.h"
 #include "wire/peers/seed.h"
 
 /* Begins as zeros, except for the intake. */

@@ -1,7 +1,7 @@
 /* compressed_logs.h: the logs whose appends the leader compresses, for the threads of connections.
  * The list may lag, so the core decides whether a packed block enters its log. */
-#ifndef REPLICA_COMPRESSED_LOGS_H
-#define REPLICA_COMPRESSED_LOGS_H
+#ifndef REPLICA_VIEW_COMPRESSED_LOGS_H
+#define REPLICA_VIEW_COMPRESSED_LOGS_H
 
 #include <stdatomic.h>
 

@@ -1,4 +1,4 @@
-#include "replica/workers/seed_relay.h"
+#include "replica/fetch/seed_relay.h"
 
 #include "base/clock.h"
 #include "base/error.h"

@@ -1,4 +1,4 @@
-#include "replica/snapshot.h"
+#include "replica/fetch/snapshot.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>

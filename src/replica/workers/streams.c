@@ -1,4 +1,4 @@
-#include "replica/streams.h"
+#include "replica/workers/streams.h"
 
 #include <stdlib.h>
 

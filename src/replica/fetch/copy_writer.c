@@ -1,4 +1,4 @@
-#include "replica/workers/copy_writer.h"
+#include "replica/fetch/copy_writer.h"
 
 #include <stdlib.h>
 

@@ -3,8 +3,8 @@
  *
  * A member has a set of ailments. Each one defeats some needs. Most ailments follow from the view
  * of the core; watchdog.h finds those that the run loop cannot report. */
-#ifndef REPLICA_FITNESS_H
-#define REPLICA_FITNESS_H
+#ifndef REPLICA_VIEW_FITNESS_H
+#define REPLICA_VIEW_FITNESS_H
 
 #include "core/core.h"
 

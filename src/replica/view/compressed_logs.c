@@ -1,4 +1,4 @@
-#include "replica/compressed_logs.h"
+#include "replica/view/compressed_logs.h"
 
 #include <stdlib.h>
 

@@ -3,8 +3,8 @@
  *
  * This module reconnects with back-off, implements flow control, and assigns inbound streams to
  * members. The protocol core decides which streams are accepted (WELCOME, REFUSE). */
-#ifndef REPLICA_STREAMS_H
-#define REPLICA_STREAMS_H
+#ifndef REPLICA_WORKERS_STREAMS_H
+#define REPLICA_WORKERS_STREAMS_H
 
 #include "replica/workers/inbox.h"
 #include "replica/workers/stats.h"

@@ -1,4 +1,4 @@
-#include "replica/fitness.h"
+#include "replica/view/fitness.h"
 
 #include <stdio.h>
 #include <string.h>

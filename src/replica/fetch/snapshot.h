@@ -1,7 +1,7 @@
 /* snapshot.h: keeps a snapshot of the store for some seconds after each CHECKPOINT, in case that
  * somebody asks for its hash or its entries. */
-#ifndef REPLICA_SNAPSHOT_H
-#define REPLICA_SNAPSHOT_H
+#ifndef REPLICA_FETCH_SNAPSHOT_H
+#define REPLICA_FETCH_SNAPSHOT_H
 
 #include "base/bytes.h"
 #include "store/store.h"

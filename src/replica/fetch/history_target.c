@@ -1,4 +1,4 @@
-#include "replica/workers/history_target.h"
+#include "replica/fetch/history_target.h"
 
 #include "base/error.h"
 #include "runs/copy.h"
