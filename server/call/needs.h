@@ -1,5 +1,5 @@
-/* needs.h: refuses the calls that this member cannot serve (replica/view/fitness.h), and ends those that
- * it cannot continue, so that their clients go on at another member. Thread-safe. */
+/* needs.h: refuses the calls that this member cannot serve (replica/view/fitness.h), and ends those
+ * that it cannot continue, so that their clients go on at another member. Thread-safe. */
 #ifndef SERVER_CALL_NEEDS_H
 #define SERVER_CALL_NEEDS_H
 

@@ -65,11 +65,11 @@ struct replica {
     _Atomic uint32_t ailments; /* see fitness.h; without AILMENT_DAMAGED */
     uint32_t view_ailments;    /* those that the last view has shown; only used within a turn */
     atomic_bool is_seeding, draining, damaged;
-    struct mutex damage_lock;         /* held while the store is set aside */
-    atomic_bool must_restart;         /* the store was set aside, or has to be opened again */
-    atomic_bool can_repair;           /* other members may have copies of damaged data */
-    atomic_bool has_damaged_store;    /* a table is damaged, and the store is still in use */
-    atomic_bool has_gap;              /* its state lacks entries (gap_check.h) */
+    struct mutex damage_lock;      /* held while the store is set aside */
+    atomic_bool must_restart;      /* the store was set aside, or has to be opened again */
+    atomic_bool can_repair;        /* other members may have copies of damaged data */
+    atomic_bool has_damaged_store; /* a table is damaged, and the store is still in use */
+    atomic_bool has_gap;           /* its state lacks entries (gap_check.h) */
     struct holes holes;
     struct trial_gate trials;
     struct pace pace; /* of all that is fetched for the store */

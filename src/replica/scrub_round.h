@@ -1,9 +1,9 @@
 /* scrub_round.h: reads the WAL, the tables and the history of a member, at a low rate, so that
  * damage is found before the data are needed.
  *
- * Each round ends. It leaves data that arrive meanwhile to the next one, passes damage, reads faster
- * if the store is large, and continues after a restart. The file SCRUB in the member's directory has
- * its place; without that file, a new round begins. For the scrub worker. */
+ * Each round ends. It leaves data that arrive meanwhile to the next one, passes damage, reads
+ * faster if the store is large, and continues after a restart. The file SCRUB in the member's
+ * directory has its place; without that file, a new round begins. For the scrub worker. */
 #ifndef REPLICA_SCRUB_ROUND_H
 #define REPLICA_SCRUB_ROUND_H
 
@@ -20,7 +20,7 @@ struct scrub_round {
     uint64_t done_bytes, total_bytes;
     bool has_missed;   /* an error other than damage has kept it from reading something */
     bool is_continued; /* it began before this start */
-    bool checks_rest;  /* reads the WAL once although the scrub is off: damage rarely comes alone */
+    bool checks_rest;  /* it reads the WAL once although it is off: damage rarely comes alone */
 
     uint64_t seq; /* in the WAL; 0: its beginning */
     struct wal_reader *reader;
@@ -33,7 +33,8 @@ struct scrub_round {
 void scrub_round_init(struct scrub_round *s, const struct scrub_worker_options *options);
 /* Reads the next slice if it is due. Returns the time until the next one, or WORKER_SLEEPS. */
 uint64_t scrub_round_step(struct scrub_round *s);
-/* Reads the WAL from a place that was repaired. A round in the store then continues at its place. */
+/* Reads the WAL from a place that was repaired. A round in the store then continues at its
+ * place. */
 void scrub_round_go_on(struct scrub_round *s, uint64_t seq);
 /* Writes the file, if a round runs. An error only costs progress. */
 void scrub_round_save(struct scrub_round *s);

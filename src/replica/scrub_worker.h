@@ -1,5 +1,5 @@
-/* scrub_worker.h: the worker that looks for damage (scrub_round.h), and repairs what it or any other
- * reader has found. Small files that no append may wait for are saved here: the ages of the
+/* scrub_worker.h: the worker that looks for damage (scrub_round.h), and repairs what it or any
+ * other reader has found. Small files that no append may wait for are saved here: the ages of the
  * records, the lineage, and the evidence of the log's end. */
 #ifndef REPLICA_SCRUB_WORKER_H
 #define REPLICA_SCRUB_WORKER_H

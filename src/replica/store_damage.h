@@ -5,8 +5,9 @@
  * - With a damaged table, the member keeps its history, and replaces its state. Before that, it
  *   reads a whole state from the others, as a trial (seed_relay.h). During its own trial, it serves
  *   no other one, so two members never rely on each other.
- * - Otherwise it replaces the whole store, once the leader has proven its own (gap_check.h). That is
- *   for a state that lacks entries, and for damage that only members of version 0.7 could repair.
+ * - Otherwise it replaces the whole store, once the leader has proven its own (gap_check.h). That
+ *   is for a state that lacks entries, and for damage that only members of version 0.7 could
+ *   repair.
  *
  * The object is for the scrub worker. */
 #ifndef REPLICA_STORE_DAMAGE_H

@@ -28,7 +28,8 @@ replog_status hole_find(struct store *store, const struct log_state *log, uint64
                         struct hole *h, replog_error *err);
 /* Checks the blocks of runs_give_blocks, and takes them as far as they fit. */
 replog_status hole_take(struct hole *h, struct slice items, replog_error *err);
-/* Returns true if a hole needs no further block before hole_fill. A large gap is filled in parts. */
+/* Returns true if a hole needs no further block before hole_fill. A large gap is filled in
+ * parts. */
 bool hole_is_ready(const struct hole *h);
 /* Stores the blocks durably. A gap may lack some of them. *is_in_place: the run has its old bytes
  * again. ABORTED: the log has changed, so call hole_find again. */

@@ -80,18 +80,18 @@ struct sim {
     size_t max_sessions;    /* few: sessions are evicted; 0: as in replogd */
     bool fills_ahead;  /* true: a worker fills spare segments, as in replogd; false: the writer */
     uint64_t scrub_ms; /* when the log is scrubbed first; 0: never */
-    unsigned skip_percent; /* of the scans with may_skip_damage that omit entries */
-    bool has_versions;     /* members may have an older or a newer program */
-    bool has_logs;         /* a client uses named logs */
-    bool has_jobs;         /* another one uses shared consumers */
-    bool has_bulk;         /* both also use bundles, a producer, batches of jobs, and GetMany */
-    bool has_extras;       /* both also use extras, parts, timers and first offsets */
-    bool has_kafka;        /* another client uses the same logs with Kafka's protocol */
-    bool has_compaction;   /* only that client creates the last log, as a compacted topic */
-    bool has_txns;         /* that client also uses transactions */
-    bool has_store_rot;    /* runs and tables are damaged, also on all members at once */
+    unsigned skip_percent;     /* of the scans with may_skip_damage that omit entries */
+    bool has_versions;         /* members may have an older or a newer program */
+    bool has_logs;             /* a client uses named logs */
+    bool has_jobs;             /* another one uses shared consumers */
+    bool has_bulk;             /* both also use bundles, a producer, batches of jobs, and GetMany */
+    bool has_extras;           /* both also use extras, parts, timers and first offsets */
+    bool has_kafka;            /* another client uses the same logs with Kafka's protocol */
+    bool has_compaction;       /* only that client creates the last log, as a compacted topic */
+    bool has_txns;             /* that client also uses transactions */
+    bool has_store_rot;        /* runs and tables are damaged, also on all members at once */
     struct sim_rot_state *rot; /* sim_store_rot.h; may be NULL */
-    uint64_t keep_ms;      /* of the archive; 0: the members have none */
+    uint64_t keep_ms;          /* of the archive; 0: the members have none */
 };
 
 /* Returns true if members drop records without a request. */

@@ -8,7 +8,7 @@
 
 /* Does nothing unless the run has that feature. Puts off the phases after the faults. */
 void sim_store_rot_start(struct sim *sim);
-/* Call it at healed_us. */
+/* Checks at healed_us that no damage is left. */
 void sim_store_rot_check_repaired(struct sim *sim);
 void sim_store_rot_free(struct sim *sim);
 

@@ -32,7 +32,7 @@ replog_status copy_writer_clear(struct copy_writer *w, replog_error *err);
 /* Takes the sizes from the first reply of a transfer. */
 void copy_writer_expect(struct copy_writer *w, const struct seed_reply *reply);
 
-/* These three write one message atomically. applied_seq is that of its reply. */
+/* Write one message atomically, in three steps. applied_seq is that of its reply. */
 void copy_writer_begin(struct copy_writer *w);
 void copy_writer_add(struct copy_writer *w, const struct store_op *op);
 replog_status copy_writer_write(struct copy_writer *w, uint64_t applied_seq, size_t message_bytes,

@@ -1,4 +1,5 @@
-/* seed_relay.h: reads the store as of one CHECKPOINT from several members, which may all be damaged.
+/* seed_relay.h: reads the store as of one CHECKPOINT from several members, which may all be
+ * damaged.
  *
  * The members send their snapshots in turn, each from the last entry that has arrived. So the read
  * succeeds if any of them can read each entry. The turns also keep their snapshots open. One thread

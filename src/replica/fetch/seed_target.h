@@ -47,7 +47,7 @@ enum seed_state {
 enum { SEED_WAIT_MS = 20 };
 /* Does one step. Used by the thread that writes the store. */
 enum seed_state seed_target_step(struct seed_target *t, replog_error *err);
-/* See replica_seeded_bytes. Any thread. */
+/* Implements replica_seeded_bytes. Any thread. */
 uint64_t seed_target_bytes(struct seed_target *t, uint64_t *total_bytes);
 /* Frees the target. No callback of rpc.h may run during or after the call. */
 void seed_target_free(struct seed_target *t);

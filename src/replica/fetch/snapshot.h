@@ -20,8 +20,8 @@ void snapshots_free(struct snapshots *s);
 
 /* Returns the snapshot as of `seq`, with a reference, or NULL. */
 struct snapshot *snapshots_find(struct snapshots *s, uint64_t seq);
-/* Takes the scan of the snapshot as of `seq`, which the caller then closes. Returns NULL if there is
- * none, or if its hash was requested. */
+/* Takes the scan of the snapshot as of `seq`, which the caller then closes. Returns NULL if there
+ * is none, or if its hash was requested. */
 struct store_scan *snapshots_claim(struct snapshots *s, uint64_t seq);
 void snapshot_unref(struct snapshot *snapshot); /* NULL is ignored */
 /* Hashes the next entries, with `entries` as scratch space. Returns NOT_FOUND after the last.

@@ -14,7 +14,7 @@ struct snapshot_hash {
     uint64_t seq, until_ms;
     struct snapshot *snapshot; /* NULL: the store has not reached `seq` yet */
     struct buffer entries;
-    struct wal_pos pos; /* of `seq`; zero: not known yet */
+    struct wal_pos pos;      /* of `seq`; zero: not known yet */
     uint64_t waits_since_ms; /* for a repair */
 };
 

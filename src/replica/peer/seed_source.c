@@ -22,7 +22,7 @@ struct sending {
     uint64_t checkpoint_seq; /* not 0: this call sends one share of a relay (seed_relay.h) */
     unsigned n_left;         /* of its messages */
     struct run_key passed;
-    bool knows_loss;         /* the receiver can tell DATA_LOSS from other errors */
+    bool knows_loss; /* the receiver can tell DATA_LOSS from other errors */
     bool has_failed;
     uint64_t waits_since_ms; /* for the repair of a run */
 };
@@ -77,8 +77,8 @@ static replog_status rewind_scan(struct sending *s, replog_error *err) {
     return status;
 }
 
-/* Fills s->entries with the next entries. Returns NOT_FOUND after the last one. In a relay, only the
- * receiver sees all entries, and can check their continuity. */
+/* Fills s->entries with the next entries. Returns NOT_FOUND after the last one. In a relay, only
+ * the receiver sees all entries, and can check their continuity. */
 static replog_status gather(struct sending *s, replog_error *err) {
     struct seed *seed = s->seed;
     replog_status status = REPLOG_OK;

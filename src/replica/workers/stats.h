@@ -38,7 +38,7 @@ struct replica_stats {
     atomic_bool has_scrubbed;
     _Atomic uint64_t repairs, repaired_bytes; /* of holes in the history */
     _Atomic uint64_t copied_bytes;            /* received to fill the store */
-    _Atomic uint64_t certificate_expires_s; /* since 1970; 0: no TLS */
+    _Atomic uint64_t certificate_expires_s;   /* since 1970; 0: no TLS */
     atomic_bool cannot_open_kafka;
     atomic_bool has_invalid_access_file;
     atomic_bool has_undecodable_batch; /* see invalid_batches.h */

@@ -477,8 +477,8 @@ static replog_status find_first(struct history_cursor *c, struct store *store,
     }
 }
 
-/* Finds the first block or piece that ends at `seq` or later, even after a hole. If no unit is left,
- * sets *unit to the end of the log. The pieces are read last, because blocks may move to the
+/* Finds the first block or piece that ends at `seq` or later, even after a hole. If no unit is
+ * left, sets *unit to the end of the log. The pieces are read last, because blocks may move to the
  * archive at any time. */
 static replog_status find_next(struct store *store, const struct log_state *state, uint64_t seq,
                                struct unit *unit, replog_error *err) {

@@ -114,7 +114,8 @@ replog_status history_gap(const char *log, uint64_t first_seq, uint64_t last_seq
 /* Turns an error about the blocks of a log at `seq` into one with CAUSE_BLOCKS_LOST, and reports
  * the place to the store. */
 replog_status history_lost(struct store *store, uint64_t id, uint64_t seq, replog_error *err);
-/* Returns the error of history_gap for a named log whose offset at `seq` does not match its blocks. */
+/* Returns the error of history_gap for a named log whose offset at `seq` does not match its
+ * blocks. */
 replog_status history_miscount(const char *log, uint64_t seq, replog_error *err);
 
 struct history_block {

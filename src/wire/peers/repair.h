@@ -17,7 +17,7 @@ struct blocks_request {
 void blocks_encode_request(struct buffer *out, const struct blocks_request *request);
 bool blocks_decode_request(const uint8_t *bytes, size_t size_bytes, struct blocks_request *request);
 
-/* The reply of both methods. */
+/* Encodes the reply of both methods. */
 void log_encode_reply(struct buffer *out, struct slice blocks);
 bool log_decode_reply(const uint8_t *bytes, size_t size_bytes, struct slice *blocks);
 

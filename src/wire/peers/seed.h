@@ -33,10 +33,10 @@ bool seed_next_entry(struct slice *entries, struct store_op *entry, struct seed_
 
 struct seed_reply {
     struct slice entries;
-    uint64_t total_bytes; /* estimated size of the entries of all messages; 0: unknown */
-    uint64_t id;          /* of the transfer; 0: it cannot be continued */
-    struct wal_pos pos;   /* in the last message only; pos.seq is 0 otherwise */
-    struct seed_sum sum;  /* an older source sends it only with `pos` */
+    uint64_t total_bytes;            /* estimated size of the entries of all messages; 0: unknown */
+    uint64_t id;                     /* of the transfer; 0: it cannot be continued */
+    struct wal_pos pos;              /* in the last message only; pos.seq is 0 otherwise */
+    struct seed_sum sum;             /* an older source sends it only with `pos` */
     uint64_t applied_seq, had_bytes; /* not 0: the source omits the prefixes */
     struct slice passed_key;
 };
