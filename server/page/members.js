@@ -92,7 +92,7 @@ function scrubProgress({ scrub_done_bytes: done, scrub_total_bytes: total }) {
 function unrepaired(range) {
   const log = range.log === "" ? "the default log" : `log ${range.log ?? "(name hidden)"}`;
   const records = range.end_offset > range.first_offset
-    ? `offsets ${range.first_offset} to ${range.end_offset - 1}`
+    ? `offsets ${range.first_offset} to ${BigInt(range.end_offset) - 1n}`
     : `seq ${range.first_seq} to ${range.last_seq}`;
   return `Lacks ${records} of ${log}: ${range.lost ? "no member has them" : "the repair waits"}`;
 }

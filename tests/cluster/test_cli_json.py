@@ -13,6 +13,7 @@ from kafka_groups import Group
 from kafka_transactions import Producer
 from operations import join, waits_at
 from stock_grpc import T, Stub
+from test_repair_status import lose_a_range
 
 # Objects whose fields the help describes in a sentence.
 OPAQUE = {"consumer", "members[].seeding"}
@@ -170,6 +171,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     run("archive", "check")
     run("archive", "list", *place(t))
     run("archive", "logs", at=with_old_records(t).endpoints)
+    run("status", at=lose_a_range(t, [])[0].endpoints)
     run("backup", backup, at=c[1])
     run("backup", "verify", backup)
     run("restore", backup, "--dir", f"{t.dir}/restored", "--id", "1")

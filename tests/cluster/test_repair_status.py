@@ -8,7 +8,7 @@ from typing import Any
 
 from browser import browser
 from damage import hash64
-from harness import Cluster, Node, Test, check, checkpoint_of, equal, wait
+from harness import Cluster, Node, Test, check, checkpoint_of, equal, free_port, wait
 from http_port import fetch, metric, scrape
 from many_logs import carry
 from named_logs import SMALL_WAL, Logs
@@ -117,8 +117,7 @@ def test_a_range_is_shown_until_an_absent_member_repairs_it(t: Test) -> None:
 
 
 def lose_a_range(t: Test, options: list[str]) -> tuple[Cluster, dict[str, Any]]:
-    healthy_disk(t)
-    c = t.cluster(1, [*SMALL_WAL, *SOON, *options], http=True)
+    c = t.cluster(1, [*SMALL_WAL, *SOON, *options], http=True, name="lost")
     place = add_rare_record(c, Logs(t, c[1]))
     c.stop()
     damage_store(c[1], place)
@@ -127,6 +126,7 @@ def lose_a_range(t: Test, options: list[str]) -> tuple[Cluster, dict[str, Any]]:
 
 
 def test_a_lost_range_is_named_until_it_is_truncated(t: Test) -> None:
+    healthy_disk(t)
     c, lost = lose_a_range(t, [])
     equal((lost["log"], lost["end_offset"]), (LOG, 51), "the log and the end")
     check(lost["first_offset"] <= 50, f"the range has the damaged record: {lost}")
@@ -195,7 +195,8 @@ def test_a_copy_shows_its_remaining_time(t: Test) -> None:
     logs, rate = Logs(t, c[1]), 1 << 20
     logs.create("busy")
     carry(logs, c[1], max(logs.put("busy", b"", random.randbytes(200000)) for _ in range(80)))
-    new = t.node(2, http=True)
+    new = t.node(2)
+    new.http_port = free_port()
     new.members, new.extra = f"2={new.address}", ["--join", c.endpoints, "--copy-rate", str(rate)]
     new.start()
     c.nodes.append(new)
