@@ -37,7 +37,7 @@ const char help_member[] =
     "  remove   removes a member. A leader transfers leadership first\n"
     "  promote  makes a learner a voter\n"
     "  release  gives up on an absent or full member: old records can go without it. When it\n"
-    "           returns and lacks some of them, it receives everything again\n"
+    "           returns and lacks some of them, it receives a new copy\n"
     "  lead     makes a voter the leader, for example before the present one is stopped\n"
     "\n"
     "A directory waits if replogd runs there with --id ID, an empty --dir, and --join or\n"
