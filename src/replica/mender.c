@@ -155,6 +155,9 @@ static uint64_t examine(struct mender *m, struct store *store) {
         holes_remove(&r->holes, m->place);
         return 0;
     }
+    if (m->n_failures == 0)
+        log_problem(r->io->log, LOG_ERROR, m->hole.is_run ? "store_damaged" : "store_has_gap",
+                    log_object(log_text("log", m->log.name)), log_u64("last_seq", m->hole.to_seq));
     m->has_hole = true;
     m->n_in_vain = 0;
     m->has_silent_source = m->has_old_source = false;

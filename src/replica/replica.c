@@ -255,7 +255,8 @@ static replog_status try_store(struct replica *r, const char *path, replog_error
                                       .suspect = suspect,
                                       .suspect_user = r};
     if (status == REPLOG_OK) status = damage_salvage(r->io, &runs, err);
-    r->has_damaged_store = status == REPLOG_OK && damage_has_mark(r->io, path, STORE_DAMAGED);
+    r->skips_compactions = status == REPLOG_OK && damage_has_mark(r->io, path, STORE_DAMAGED);
+    r->has_damaged_store = r->skips_compactions;
     if (status == REPLOG_OK) status = runs_open(&runs, &r->store, err);
     if (status == REPLOG_OK) store_space_worked(&r->store_space);
     if (status == REPLOG_OK)

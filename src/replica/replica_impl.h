@@ -70,6 +70,7 @@ struct replica {
     atomic_bool can_repair;        /* other members may have copies of damaged data */
     atomic_bool has_damaged_store; /* a table is damaged, and the store is still in use */
     atomic_bool has_gap;           /* its state lacks entries (gap_check.h) */
+    bool skips_compactions;        /* the store was opened with the mark STORE_DAMAGED */
     struct holes holes;
     struct trial_gate trials;
     struct pace pace; /* of all that is fetched for the store */

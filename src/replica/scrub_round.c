@@ -17,11 +17,12 @@ enum {
     MOST_ROUND_MS = 20 * 3600 * 1000, /* without the time of the reads themselves */
     SLICE_BYTES = 1 << 20,
     SMALL_FILE_BYTES = 16 << 10,
+    SAVED_HOLES = 256, /* a repair finds their neighbours */
     READER_SLICES = 16 /* then the reader is closed, to release its segment */
 };
 
-/* ---- The file has these numbers, the name of the walk's log, the position in the tables, and a
- * hash of all that. */
+/* ---- The file has these numbers, the name of the walk's log, the places of holes, the position in
+ * the tables, and a hash of all that. */
 
 #define SCRUB_FILE "SCRUB"
 enum {
@@ -37,12 +38,17 @@ enum {
     LOG_ID,
     LOG_LAST_SEQ,
     WALK_SEQ,
+    N_HOLES,
     NUMBERS
 };
 
 static void write_file(struct scrub_round *s) {
     const struct scrub_worker_options *o = s->options;
     struct buffer b = {0};
+    struct run_place holes[SAVED_HOLES];
+    size_t n_holes = holes_list(replica_holes(o->replica), holes, SAVED_HOLES);
+    s->has_file = true;
+    s->has_saved_holes = n_holes > 0;
     s->saved_ms = clock_mono_ms();
     uint64_t age_ms = s->saved_ms - (uint64_t)o->stats->scrubbed_ms;
     const uint64_t numbers[NUMBERS] = {[INCARNATION] = wal_identity(o->wal).incarnation,
@@ -56,9 +62,14 @@ static void write_file(struct scrub_round *s) {
                                        [WAL_SEQ] = s->seq,
                                        [LOG_ID] = s->walk.log.id,
                                        [LOG_LAST_SEQ] = s->walk.log.last_seq,
-                                       [WALK_SEQ] = s->walk.seq};
+                                       [WALK_SEQ] = s->walk.seq,
+                                       [N_HOLES] = n_holes};
     for (size_t i = 0; i < NUMBERS; i++) buffer_u64(&b, numbers[i]);
     buffer_append(&b, s->walk.log.name, sizeof s->walk.log.name);
+    for (size_t i = 0; i < n_holes; i++) {
+        buffer_u64(&b, holes[i].id);
+        buffer_u64(&b, holes[i].seq);
+    }
     /* A shortened key is an earlier position. */
     buffer_append(&b, s->table_position.data,
                   min_u64(s->table_position.size_bytes, SMALL_FILE_BYTES / 2));
@@ -68,13 +79,15 @@ static void write_file(struct scrub_round *s) {
 }
 
 void scrub_round_save(struct scrub_round *s) {
-    if (s->options->reads && s->phase != SCRUB_RESTS) write_file(s);
+    bool has_news = s->options->reads && (s->phase != SCRUB_RESTS || !s->has_file);
+    if (has_news || s->has_saved_holes || holes_exist(replica_holes(s->options->replica)))
+        write_file(s);
 }
 
 static void read_file(struct scrub_round *s) {
     const struct scrub_worker_options *o = s->options;
     const struct disk *disk = o->io->disk;
-    const size_t key_at = NUMBERS * sizeof(uint64_t) + sizeof s->walk.log.name;
+    const size_t holes_at = NUMBERS * sizeof(uint64_t) + sizeof s->walk.log.name;
     struct wal_path path;
     struct disk_file *file = NULL;
     uint8_t bytes[SMALL_FILE_BYTES];
@@ -84,9 +97,15 @@ static void read_file(struct scrub_round *s) {
     if (disk->open(disk->ctx, path.text, DISK_READ, &file, NULL) != REPLOG_OK) return;
     replog_status status = disk->read(file, bytes, sizeof bytes, 0, &got, NULL);
     disk->close(file);
-    if (status || got < key_at + 8 || get_u64(bytes + got - 8) != hash64(bytes, got - 8)) return;
+    if (status || got < holes_at + 8 || get_u64(bytes + got - 8) != hash64(bytes, got - 8)) return;
     for (size_t i = 0; i < NUMBERS; i++) n[i] = get_u64(bytes + 8 * i);
     if (n[INCARNATION] != wal_identity(o->wal).incarnation || n[PHASE] > SCRUB_HISTORY) return;
+    const size_t key_at = holes_at + 16 * min_u64(n[N_HOLES], SAVED_HOLES);
+    if (got < key_at + 8) return;
+    for (size_t at = holes_at; at < key_at; at += 16)
+        (void)holes_add(replica_holes(o->replica), get_u64(bytes + at), get_u64(bytes + at + 8), 0);
+    s->has_file = true;
+    s->has_saved_holes = n[N_HOLES] > 0;
     uint64_t wall_ms = clock_wall_us() / 1000;
     o->stats->scrubbed_ms -= (int64_t)(wall_ms - min_u64(wall_ms, n[SCRUBBED_WALL_MS]));
     o->stats->has_scrubbed = n[HAS_SCRUBBED];
@@ -244,7 +263,6 @@ static void begin_round(struct scrub_round *s) {
         1 + wal_size_bytes(o->wal) + (ops->content_bytes ? ops->content_bytes(o->store) : 0);
     s->done_bytes = 0;
     s->has_missed = s->is_continued = false;
-    s->saved_ms = 0;
 }
 
 /* Returns the time until the next round. Each start is followed by a whole one. */
@@ -289,11 +307,11 @@ static uint64_t run_slice(struct scrub_round *s) {
 
 uint64_t scrub_round_step(struct scrub_round *s) {
     uint64_t now_ms = clock_mono_ms();
+    if (now_ms >= s->saved_ms + SAVE_MS) scrub_round_save(s);
     if (!s->options->reads && !s->checks_rest) return WORKER_SLEEPS;
     if (now_ms < s->due_ms) return s->due_ms - now_ms;
     if (s->phase == SCRUB_RESTS) begin_round(s);
     s->due_ms = now_ms + run_slice(s);
-    if (!s->saved_ms || now_ms >= s->saved_ms + SAVE_MS) scrub_round_save(s);
     s->options->stats->scrub_done_bytes = min_u64(s->done_bytes, s->total_bytes);
     s->options->stats->scrub_total_bytes = s->total_bytes;
     return s->due_ms - min_u64(s->due_ms, clock_mono_ms());

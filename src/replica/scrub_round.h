@@ -3,7 +3,8 @@
  *
  * Each round ends. It leaves data that arrive meanwhile to the next one, passes damage, reads
  * faster if the store is large, and continues after a restart. The file SCRUB in the member's
- * directory has its place; without that file, a new round begins. For the scrub worker. */
+ * directory has its place, and the holes that are not repaired. Without that file, a new round
+ * begins. For the scrub worker. */
 #ifndef REPLICA_SCRUB_ROUND_H
 #define REPLICA_SCRUB_ROUND_H
 
@@ -16,6 +17,7 @@ struct scrub_round {
     const struct scrub_worker_options *options;
     enum scrub_phase phase;
     uint64_t due_ms, saved_ms;
+    bool has_file, has_saved_holes;
     uint64_t end_seq; /* of the log, when the round began */
     uint64_t done_bytes, total_bytes;
     bool has_missed;   /* an error other than damage has kept it from reading something */
@@ -36,7 +38,7 @@ uint64_t scrub_round_step(struct scrub_round *s);
 /* Reads the WAL from a place that was repaired. A round in the store then continues at its
  * place. */
 void scrub_round_go_on(struct scrub_round *s, uint64_t seq);
-/* Writes the file, if a round runs. An error only costs progress. */
+/* Writes the file, if it has anything new. An error only costs progress. */
 void scrub_round_save(struct scrub_round *s);
 void scrub_round_free(struct scrub_round *s);
 

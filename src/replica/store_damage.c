@@ -28,7 +28,7 @@ struct store_damage {
     struct seed_relay relay;
     struct continuity continuity;
     replog_error error; /* not OK: the trial has failed, and its call is being ended */
-    bool has_old_source;
+    bool has_old_source, has_mark;
 };
 
 /* ---- Replacing */
@@ -113,7 +113,7 @@ void store_damage_stops_writes(void *replica, const char *text) {
     const char *dir = r->store_space.dir.text;
     if (!store_damage_can_fill(r)) {
         replica_fail(r, text);
-    } else if (!is_dispensable(r) && !damage_has_mark(r->io, dir, STORE_DAMAGED) &&
+    } else if (!is_dispensable(r) && !r->skips_compactions &&
                damage_put_mark(r->io, dir, STORE_DAMAGED) == REPLOG_OK) {
         atomic_store(&r->must_restart, true);
         replica_fail(r, text);
@@ -267,6 +267,9 @@ uint64_t store_damage_step(struct store_damage *d, bool has_gap) {
     bool wants_proof = has_gap || store_damage_wants_proof(d);
     if (!(has_damaged_table || wants_proof) || atomic_load(&r->draining)) return WORKER_SLEEPS;
     replica_view(r, &v);
+    /* The mark keeps the member damaged through a restart. */
+    if (has_damaged_table && !d->has_mark && store_damage_can_fill(r))
+        d->has_mark = damage_put_mark(r->io, r->store_space.dir.text, STORE_DAMAGED) == REPLOG_OK;
     if (has_damaged_table && is_dispensable(r)) {
         replace_store(r, "damage was found in the store earlier", true);
     } else if (wants_proof && damage_leader_is_whole(&v)) {

@@ -118,12 +118,12 @@ def install_store(t, c, node, backup):
 
 
 def await_repair(t, node, wanted):
-    wait(lambda: "store_filled" in node.log().partition("damaged_store_set_aside")[2], 20,
-         f"member {node.id} replaces its store")
+    wait(lambda: "gap_filled" in node.log(), 20, f"member {node.id} fills its gap")
     check_content(t, node, wanted)
+    check("set_aside" not in node.log(), "it has kept its store")
 
 
-def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
+def test_readers_pass_a_member_with_a_gap_until_that_is_filled(t):
     c, whole, seqs = three_members(t)
     wanted = content(Logs(t, c[1]))
     install_store(t, c, c[3], without(whole, b"record 1 of orders."))
@@ -132,29 +132,42 @@ def test_readers_pass_a_member_with_a_gap_until_its_store_is_replaced(t):
     c.cli("--log", "orders", "read", "--node", at=c[3])  # it may have forwarded the first read
     await_repair(t, c[3], wanted)
     c.cli("verify").ok()
+
+
+def test_members_with_gaps_fill_them_from_each_other(t):
+    c, whole, _ = three_members(t)
+    wanted = content(Logs(t, c[1]))
+    install_store(t, c, c[2], without(whole, b"record 1 of ."))
+    install_store(t, c, c[3], without(whole, b"record 2 of orders."))
+    change(c, "lead", "2")
+    c[1].stop()
+    c.cli("--log", "orders", "read", "--node", at=c[3]).fails("lacks seq")
+    c.cli("read", "--node", at=c[2]).fails("lacks seq")
+    for node in (c[2], c[3]):
+        await_repair(t, node, wanted)
+    c[1].start()
+    c.wait_equal()
+    c.cli("verify").ok()
+
+
+def test_a_store_whose_state_lacks_an_entry_is_replaced_and_kept_aside(t):
+    c, whole, _ = three_members(t)
+    c.cli("--log", "orders", "append", "k", "for later", "--delay", "1h").ok()
+    carry(Logs(t, c[1]), c[1], c.status()["last_seq"])
+    c.cli("backup", whole).ok()
+    c.wait_equal()
+    wanted = content(Logs(t, c[1]))
+    install_store(t, c, c[3], without(whole, b"for later"))
+    check(b"wrong number of timers" in c.cli("verify").fails().out, "verify names the gap")
+    wait(lambda: "store_filled" in c[3].log().partition("damaged_store_set_aside")[2], 20,
+         "the member replaces its store")
+    check_content(t, c[3], wanted)
     c[3].stop()
     other = pathlib.Path(c[3].dir, "store.damaged.2")
     other.mkdir()
     c[3].start()
     wait(lambda: not other.exists(), 20, "the member deletes damaged stores")
     check(pathlib.Path(c[3].dir, "store.damaged/CURRENT").exists(), "the one with a gap stays")
-
-
-def test_a_leader_with_a_gap_waits_for_a_whole_store(t):
-    c, whole, _ = three_members(t)
-    wanted = content(Logs(t, c[1]))
-    install_store(t, c, c[2], without(whole, b"record 1 of ."))
-    install_store(t, c, c[3], without(whole, b"record 1 of orders."))
-    change(c, "lead", "2")
-    c[1].stop()
-    c.cli("--log", "orders", "read", "--node", at=c[3]).fails("lacks seq")
-    wait(lambda: "store_has_gap" in c[2].log(), 10, "the leader finds its own gap")
-    c.ready()
-    check("set_aside" not in c[2].log() + c[3].log(), "both keep their stores")
-    c[1].start()
-    for node in (c[2], c[3]):
-        await_repair(t, node, wanted)
-    c.cli("verify").ok()
 
 
 def test_the_scrub_finds_a_missing_piece_of_the_archive_and_reads_fail(t):

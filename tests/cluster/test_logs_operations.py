@@ -166,7 +166,7 @@ def test_a_damaged_segment_and_a_damaged_store_are_repaired(t: Test) -> None:
     damage_store(node, place)
     node.extra += ["--scrub", "off"]
     node.start()
-    wait(lambda: c.cli("verify", call_ms=5000) and "damaged_store_set_aside" in node.log(), 20,
+    wait(lambda: c.cli("verify", call_ms=5000) and "run_repaired" in node.log(), 20,
          "verify finds the damage")
     check_content(t, node, wanted)
     c.cli("verify").ok()
@@ -189,7 +189,7 @@ def test_the_last_complete_store_is_kept_although_it_is_damaged(t: Test) -> None
     equal(Logs(t, c[1])("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "another log")
     equal(glob.glob(os.path.join(c[1].dir, "*.damaged")), [], "directories that were set aside")
     c[3].start()
-    wait(lambda: "damaged_store_set_aside" in c[1].log(), 20, "member 1 replaces its store")
+    wait(lambda: "run_repaired" in c[1].log(), 20, "member 1 repairs its store")
     for node in c.nodes:
         check_content(t, node, wanted)
 
@@ -210,19 +210,23 @@ def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> Non
         damage_store(node, pairs[1][1][20000:20016], "*.sst")
         node.start()
 
+    def at(log: str, event: str) -> str:
+        return next(line for line in log.splitlines() if f" {event} " in line).split()[0]
+
     def having(event: str) -> list[Node]:
         return [node for node in damaged if event in node.log()]
 
     wait(lambda: c.cli("verify", call_ms=2000) and all(
         node in having(" store_damaged") + having("damaged_store_set_aside") for node in damaged),
          20, "both members find their damage")
-    (gone,) = wait(lambda: having("damaged_store_set_aside"), 20, "one member replaces its store")
-    (kept,) = [node for node in damaged if node is not gone]
-    wait(lambda: c.member(gone.id)["state"] == "seeding", 20, "that member waits for a copy")
-    equal(Logs(t, kept)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "the other one")
-    equal(having("damaged_store_set_aside"), [gone], "the members that have replaced their store")
+    for node in damaged:
+        equal(Logs(t, node)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "another key")
+    c.ready()
+    equal(having("damaged_store_set_aside"), [], "the members that have replaced their store")
     c[3].start()
-    wait(lambda: kept in having("damaged_store_set_aside"), 20, "the other member follows")
+    wait(lambda: having("store_filled") == damaged, 20, "both replace their stores")
+    first, second = sorted((node.log() for node in damaged), key=lambda log: at(log, "store_filled"))
+    check(at(first, "store_filled") <= at(second, "damaged_store_set_aside"), "one after the other")
     for node in c.nodes:
         check_content(t, node, wanted)
 
@@ -240,16 +244,14 @@ def test_each_log_stays_readable_while_all_members_have_another_damaged_run(t: T
         del node.extra[-2:]  # the slow elections
         damage_store(node, value[100:116])
         node.start()
-    wait(lambda: c.cli("verify", call_ms=2000) and all(
-        c.member(node.id)["state"] == "damaged" for node in c.nodes), 20, "all find their damage")
+    c.ready()
     for log in values:
         equal(len(c.cli("--log", log, "read").ok().json), 1, f"the records of {log}")
+    wait(lambda: c.cli("verify", call_ms=2000).rc == 0, 20, "all members repair their runs")
     equal([node.id for node in c.nodes if "set_aside" in node.log()], [], "replaced stores")
-    c.cli("log", "delete", "a").ok()
-    wait(lambda: c.cli("verify", call_ms=2000).rc == 0, 90, "member 1 fills the others")
     for node in c.nodes:
-        sound([r.value for log in "bc" for r in Logs(t, node).read(log, local=True)]
-              == [values["b"], values["c"]], f"the records of member {node.id}")
+        sound([r.value for log in values for r in Logs(t, node).read(log, local=True)]
+              == [*values.values()], f"the records of member {node.id}")
 
 
 def test_recover_refuses_a_store_that_is_being_deleted(t: Test) -> None:

@@ -50,7 +50,8 @@ def test_followers_send_a_large_history(t: Test) -> None:
     replace(h, node)
     wait(lambda: "store_filled" in node.log(), 40, "the copy ends")
     by_leader, by_follower = read_bytes(leader) - before[0], read_bytes(follower) - before[1]
-    check(by_leader < 20 * MIB and by_follower > 80 * MIB, f"they have read {by_leader} and {by_follower}")
+    check(by_leader < 20 * MIB and by_follower > 60 * MIB,
+          f"the leader has read {by_leader} bytes, and the follower {by_follower}")
     h.await_whole()
 
 

@@ -17,16 +17,27 @@ void history_target_begin(struct history_target *h) {
 bool history_target_ask(struct history_target *h, const struct sources *sources,
                         struct rpc_channel *leader) {
     bool probes = h->phase == HISTORY_PROBES;
-    if (h->phase == HISTORY_IS_OVER || (!probes && h->n_in_vain >= sources->n)) return false;
+    if (h->phase == HISTORY_IS_OVER || (!probes && h->n_in_vain >= max_u64(sources->n, 1)))
+        return false;
     struct seed_request asked = copy_writer_request(h->writer, sources->cluster_id, 0);
     struct buffer request = {0};
+    h->lacks_followers = !probes && sources->n < 2;
     asked.least_bytes = probes ? UINT64_MAX : h->round_bytes;
     seed_encode_request(&request, &asked);
-    source_call_start(&h->call, probes ? leader : sources->items[h->source % sources->n].channel,
+    source_call_start(&h->call,
+                      probes || h->lacks_followers ? leader
+                                                   : sources->items[h->source % sources->n].channel,
                       "/replog.v1.Peer/History", &request);
     h->bytes = h->lacked_bytes = 0;
     h->at = (struct history_place_in_copy){0};
     return true;
+}
+
+void history_target_review(struct history_target *h, const struct sources *sources) {
+    replog_error err;
+    if (sources->n < 2) return;
+    (void)error_set(&err, REPLOG_ABORTED, "a follower can send the rest");
+    source_call_fail(&h->call, &err);
 }
 
 static replog_status take_state(struct copy_writer *w, struct history_place_in_copy *at,
@@ -84,7 +95,7 @@ static void end_call(struct history_target *h) {
             h->phase = HISTORY_IS_OVER;
         h->last_round_bytes = h->bytes;
     } else {
-        h->source++;
+        h->source += !h->lacks_followers;
         h->n_in_vain = h->bytes ? 0 : h->n_in_vain + 1;
     }
 }

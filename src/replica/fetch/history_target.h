@@ -15,6 +15,7 @@ struct history_target {
     struct source_call call;
     enum { HISTORY_PROBES, HISTORY_FETCHES, HISTORY_IS_OVER } phase;
     unsigned source, n_in_vain;
+    bool lacks_followers; /* the leader sends this round, because no other member was known */
     uint64_t last_round_bytes;
     /* Of the present call. */
     uint64_t bytes, lacked_bytes;
@@ -29,6 +30,8 @@ void history_target_begin(struct history_target *h);
 /* Starts the next call, after copy_writer_prepare. Returns false if the rounds are over. */
 bool history_target_ask(struct history_target *h, const struct sources *sources,
                         struct rpc_channel *leader);
+/* Ends a round with the leader, if other members have become known. */
+void history_target_review(struct history_target *h, const struct sources *sources);
 /* Writes the next message, if there is one. After INTAKE_ENDED, ask again. Returns only the errors
  * of this member's store; the same step can then be repeated. */
 replog_status history_target_step(struct history_target *h, enum intake_state *state,

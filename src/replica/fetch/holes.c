@@ -74,6 +74,14 @@ size_t holes_count(struct holes *h, enum hole_verdict verdict) {
     return n;
 }
 
+size_t holes_list(struct holes *h, struct run_place *places, size_t capacity) {
+    mutex_lock(&h->lock);
+    size_t n = min_u64(h->n, capacity);
+    for (size_t i = 0; i < n; i++) places[i] = h->items[i].place;
+    mutex_unlock(&h->lock);
+    return n;
+}
+
 /* ---- Ranges */
 
 static bool joins_next_locked(const struct holes *h, size_t i) {

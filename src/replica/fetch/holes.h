@@ -44,6 +44,8 @@ static inline bool holes_exist(const struct holes *h) {
 }
 /* Counts the holes with this verdict. */
 size_t holes_count(struct holes *h, enum hole_verdict verdict);
+/* Sets up to `capacity` places, and returns their number. */
+size_t holes_list(struct holes *h, struct run_place *places, size_t capacity);
 /* Sets up to `capacity` ranges, and returns the number of all. */
 size_t holes_unrepaired(struct holes *h, struct unrepaired *ranges, size_t capacity);
 

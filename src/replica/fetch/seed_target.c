@@ -166,6 +166,11 @@ static enum seed_state prepare(struct seed_target *t, replog_error *err) {
 
 static enum seed_state fetch_history(struct seed_target *t, replog_error *err) {
     enum intake_state state;
+    struct sources sources;
+    if (t->history.lacks_followers) {
+        t->options.list_sources(t->options.user, &sources);
+        history_target_review(&t->history, &sources);
+    }
     replog_status status = history_target_step(&t->history, &state, err);
     if (status != REPLOG_OK) return fail(t, status, err);
     t->full_ms = 0;
