@@ -220,12 +220,12 @@ def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> Non
         node in having(" store_damaged") + having("damaged_store_set_aside") for node in damaged),
          20, "both members find their damage")
     for node in damaged:
-        equal(Logs(t, node)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "another key")
+        equal(Logs(t, node)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "a key")
     c.ready()
     equal(having("damaged_store_set_aside"), [], "the members that have replaced their store")
     c[3].start()
     wait(lambda: having("store_filled") == damaged, 20, "both replace their stores")
-    first, second = sorted((node.log() for node in damaged), key=lambda log: at(log, "store_filled"))
+    first, second = sorted(map(Node.log, damaged), key=lambda log: at(log, "store_filled"))
     check(at(first, "store_filled") <= at(second, "damaged_store_set_aside"), "one after the other")
     for node in c.nodes:
         check_content(t, node, wanted)

@@ -43,7 +43,8 @@ def test_members_with_different_damaged_runs_repair_each_other_in_place(t: Test)
     h.await_whole()
     check(all(map(has_kept, h.c.nodes, before)), "the files are as before")
     equal((h.count("run_repaired"), h.count("damaged_store_set_aside")), (15, 0), "the repairs")
-    sizes = [int(n) for node in h.c.nodes for n in re.findall(r"run_repaired.* bytes=(\d+)", node.log())]
+    sizes = [int(n) for node in h.c.nodes
+             for n in re.findall(r"run_repaired.* bytes=(\d+)", node.log())]
     check(max(sizes) <= 128 << 10, f"each repair has fetched one run: {sizes}")
 
 
@@ -149,7 +150,8 @@ def test_members_keep_tables_that_all_have_lost_the_same_key_of(t: Test) -> None
     h = stopped(t, 4, has_keys=True)
     lost = h.values["a"][100][:40]
     for node in h.c.nodes:
-        path = next(p for p in pathlib.Path(node.dir, "store").glob("*.sst") if lost in p.read_bytes())
+        path = next(p for p in pathlib.Path(node.dir, "store").glob("*.sst")
+                    if lost in p.read_bytes())
         flip_bit(path, path.read_bytes().index(lost))
     h.start(*SCRUB)
     wait(lambda: all(re.search("state_not_repaired.*Corruption", node.log()) for node in h.c.nodes),
@@ -188,7 +190,7 @@ def test_the_scrub_continues_after_a_restart(t: Test) -> None:
     node = h.c[1]
     h.c.stop()
     h.start(*SCRUB)
-    wait(lambda: metric(node, "scrubbed_store_bytes_total") > 24 * MIB, 20, "the scrub is under way")
+    wait(lambda: metric(node, "scrubbed_store_bytes_total") > 24 * MIB, 20, "the scrub has begun")
     node.stop()
     check("scrub_finished" not in node.log(), "the round has not ended")
     flip_runs(node, [0.05, 0.9])

@@ -3,9 +3,11 @@ its `cross`. Steps that differ among the rows belong in cells.py."""
 
 import os
 import random
+import shutil
 
 import archives
 import cells
+from damage import flip_runs, flip_table
 from harness import equal, free_port, wait
 from http_port import metric
 from named_logs import SMALL_WAL
@@ -197,6 +199,30 @@ def replace_member(x):
         waits_at(x.stage.c, node.start().id)
         change(x.stage.c, "replace", node.id, "--wait")
         x.stage.lead(node)
+    x.cross()
+
+
+def repair_damage(x):
+    """One member loses its runs, and another one a part of a table. Then both repair the third."""
+    def are_whole():
+        return c.cli("verify").rc == 0
+
+    c = x.stage.c
+    x.begin()
+    x.stage.turn_over_wal()
+    c.stop()
+    shutil.rmtree(os.path.join(c[1].dir, "store", "runs"))
+    flip_table(c[2], 0.3)
+    x.stage.configure(*SMALL_WAL, "--scrub-start-ms", "100")
+    x.stage.start()
+    with x.traffic():
+        wait(lambda: "run_repaired" in c[1].log() and "store_filled" in c[2].log() and are_whole(),
+             40, "both members are repaired", 0.3)
+        flip_runs(c[3], [k / 50 for k in range(50)])
+        wait(are_whole, 40, "the third member is repaired", 0.3)
+    for node in c.nodes:
+        x.stage.lead(node)
+        x.go_on()
     x.cross()
 
 

@@ -129,6 +129,10 @@ TABLE = {
         "default keyed compressed keyless topic packed compacted queue timers groups "
         "committed aborted open": cells.all_clients_go_on,
     },
+    columns.repair_damage: {
+        "default keyed compressed keyless topic packed compacted queue timers groups "
+        "committed aborted open": cells.all_clients_go_on,
+    },
     columns.read_at_followers: {
         "default keyed compressed keyless topic packed compacted queue timers groups "
         "committed aborted open": cells.all_clients_go_on,

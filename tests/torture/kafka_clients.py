@@ -3,6 +3,8 @@ consume through the port for Kafka. Each acknowledged record must be in its part
 order of its producer, and at the reported offset. No failed record may be there. Each consumer must
 get the same records as `replog read`, without an error. Needs root.
 
+In `flipped_bits`, the runs of all members are damaged, too.
+
 In `three_groups`, the consumers are groups, whose members are also killed and paused. No group may
 miss a record, and no member may begin below a commit that was acknowledged before its assignment.
 `three_new_groups` does the same with the protocol of KIP-848.
@@ -20,6 +22,7 @@ import clients
 import kill_loop
 import networks
 from common import Loss, Torture, check, check_said, equal, sound, timed, verify, wait
+from damage import flip_runs, run_files
 from flows import Program
 from harness import paused
 
@@ -332,6 +335,34 @@ class KafkaLoop(kill_loop.KillLoop):
               f"although the timeouts outlast each fault: {self.needless_failures[:1]}")
 
 
+class RotLoop(KafkaLoop):
+    EVENTS = (*KafkaLoop.EVENTS, ("flip_bits", 12))
+    OPENINGS = ("flip_bits", "flip_bits", "flip_bits")
+
+    def are_whole(self) -> bool:
+        return self.cluster.cli("verify").rc == 0
+
+    def flip_bits(self) -> None:
+        """Spares another member each time, so that each record has a copy. One member is killed
+        before the repair, and the records are read meanwhile."""
+        spared = self.cluster.nodes[self.totals["flips"] % 3]
+        wait(lambda: self.cluster.cli("checkpoint").rc == 0 and self.are_whole(), PATIENCE_S,
+             "all members have their runs")
+        for node in filter(run_files, self.cluster.others(spared)):
+            flip_runs(node, [self.rng.random() for _ in range(20)])
+        self.totals["flips"] += 1
+        self.kill(*self.some(1))
+        keys = [r["key"] for r in self.cluster.read("--log", TOPIC)]
+        sound(keys[:len(self.logs[0])] == [key for key, _ in self.logs[0]], "the records so far")
+        wait(self.are_whole, 2 * PATIENCE_S, "the members have repaired each other", 0.2)
+
+    def end(self) -> None:
+        for node in self.cluster.nodes:
+            check("run_repaired" in node.log(), f"member {node.id} has repaired a run")
+            check("set_aside" not in node.log(), f"member {node.id} has kept its store")
+        super().end()
+
+
 class GroupLoop(KafkaLoop):
     EVENTS = (*KafkaLoop.EVENTS, ("kill_consumers", 8), ("pause_consumers", 8))
     OPENINGS = ("kill_consumers_and_leader", "expel_consumers", "lose_replies")
@@ -412,5 +443,6 @@ class NewGroupLoop(GroupLoop):
 
 
 TESTS = {"three_clients": timed(lambda t: KafkaLoop(t).run(), short_s=110, share=12),
+         "flipped_bits": timed(lambda t: RotLoop(t).run(), short_s=70, share=6),
          "three_groups": timed(lambda t: GroupLoop(t).run(), short_s=120, share=12),
          "three_new_groups": timed(lambda t: NewGroupLoop(t).run(), short_s=240, share=12)}
