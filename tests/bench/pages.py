@@ -10,6 +10,7 @@ import brokers
 import costs
 import kafka_port
 import loads
+import repairs
 import trial
 from figures import MEASURED, Table, replace_files
 from machine import say
@@ -112,6 +113,8 @@ TABLES = (
              "empty jobs of 16 workers that take 64 in a call"),
             ("extras", "1,000,000 timers that are due at once, against batches of 100",
              "per second", "timers, of a million that are due at once"))]),
+    Published("large-stores", ["repairs"], [
+        Row("", repairs.TABLE, row, [*repairs.SIZES]) for row in repairs.ROWS], rounds=1),
     THREADS)
 
 

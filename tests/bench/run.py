@@ -26,6 +26,7 @@ import loads
 import logs
 import pages
 import queues
+import repairs
 import status_page
 import trial
 import upkeep
@@ -40,7 +41,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial)
+                   costs, status_page, trial, repairs)
     for group in module.GROUPS}
 
 

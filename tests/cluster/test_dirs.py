@@ -216,7 +216,7 @@ def test_missing_files_are_refused(t):
     c, _, _ = stopped_single(t)
     pristine = t.copy(c[1], "pristine")
     # what a member makes again without loss
-    spare = re.compile(r"(?i)^store|\.pid$|lock|RESERVE|^ages$|/END$")
+    spare = re.compile(r"(?i)^store|\.pid$|lock|RESERVE|^ages$|^SCRUB$|/END$")
     for file in sorted(t.files(c[1])):
         if spare.search(file):
             continue

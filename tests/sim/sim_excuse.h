@@ -9,7 +9,7 @@
     X(LOST, "unsynced data lost")                    /* most rules: see sim_has_lost */ \
     X(SYNC_NONE, "sync none")                        /* durable quorums, witnesses */ \
     X(ROT, "disk damaged")                           /* DATA_LOSS, answers about unseen seqs */ \
-    X(MEMBER_OUT, "a member stays damaged or ailing") /* its progress, truncation, retention */ \
+    X(MEMBER_OUT, "a member ails, or has no copy")   /* its progress, truncation, retention */ \
     X(NO_MAJORITY, "no majority is whole")           /* all progress */ \
     X(ARCHIVE_GAP, "the archive may have a gap")     /* restores of earlier states */
 

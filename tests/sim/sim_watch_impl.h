@@ -160,5 +160,8 @@ void watch_check_end_is_current(struct sim_member *m);
 
 /* Checks that the damage in all logs was repaired, if another member has the records. */
 void watch_check_repaired(struct sim *sim);
+/* Checks that each member with a damaged disk becomes whole, if another one has a copy. Nothing
+ * excuses it after that. */
+void watch_await_recovery(struct sim *sim);
 
 #endif

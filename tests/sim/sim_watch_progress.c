@@ -62,7 +62,6 @@ bool sim_watch_reply(struct sim *sim, const struct replica_reply *reply) {
 }
 
 static void still_there(struct sim *sim, const char *when) {
-    (void)sim_excuse(sim, EXCUSE_MEMBER_OUT, sim->must_go_on || sim_n_destroyed(sim) > 0);
     (void)sim_excuse(sim, EXCUSE_NO_MAJORITY, !sim_must_progress(sim));
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *m = sim_member(sim, id);
@@ -196,7 +195,9 @@ static void check_agree(struct sim *sim) {
 
 void sim_watch_finish(struct sim *sim) {
     struct sim_watch *w = sim->watch;
+    if (is_majority_whole(sim)) watch_await_recovery(sim);
     still_there(sim, "at the end");
+    (void)sim_excuse(sim, EXCUSE_MEMBER_OUT, sim->must_go_on || sim_n_destroyed(sim) > 0);
     check_leaders_disk(sim);
     if (!is_majority_whole(sim)) return;
     if (!w->probe_seq)

@@ -59,3 +59,33 @@ void watch_check_repaired(struct sim *sim) {
                  id, seq);
     }
 }
+
+/* Returns true if nothing but damage excuses the member, and another one has all that it needs. */
+static bool must_recover(const struct sim_member *m) {
+    return m->excused && m->damage & SIM_DISK_DAMAGED && !m->lost && !m->leaving &&
+           !(m->damage & SIM_OLD_COPY) && sim_is_spare(m->sim, m);
+}
+
+static bool has_recovered(const struct sim_member *m, uint64_t seq) {
+    struct replica_view view;
+    if (!m->running || replica_is_damaged(m->replica)) return false;
+    core_view(m->node, &view);
+    return view.bootstrap == WAL_BOOTSTRAPPED && view.applied_seq >= seq;
+}
+
+void watch_await_recovery(struct sim *sim) {
+    enum { RECOVERY_US = 20000000, LOOK_US = 100000 }; /* a read may have just met the damage */
+    const struct sim_watch *w = sim->watch;
+    uint64_t seq = w->n_truth ? w->truth[w->n_truth - 1].end.seq : 0;
+    uint64_t until_us = sim->now_us + RECOVERY_US;
+    for (uint64_t id = 1; id <= sim->n_nodes && !w->lost; id++) {
+        struct sim_member *m = sim_member(sim, id);
+        while (must_recover(m) && !has_recovered(m, seq)) {
+            if (sim->now_us > until_us)
+                sim_fail(sim, "[repair] member %" PRIu64 " stays damaged, but others are whole",
+                         id);
+            sim_run_until(sim, sim->now_us + LOOK_US);
+        }
+        if (must_recover(m)) m->excused = false;
+    }
+}
