@@ -141,11 +141,13 @@ replog_status damage_salvage(const struct replica_io *io, const struct runs_opti
         /* Version 0.7 may have filled the new store meanwhile. */
         struct store *index = new_store->index;
         bool is_due = index->ops->applied(index) == 0 && runs_have_dir(io->disk, aside.text);
-        if (is_due && salvage_from(io, aside.text, new_store, &why) != REPLOG_OK) {
+        replog_status status = is_due ? salvage_from(io, aside.text, new_store, &why) : REPLOG_OK;
+        /* The history may be the last copy, so the next start tries again. */
+        if (status == REPLOG_RESOURCE_EXHAUSTED) return error_set(err, status, "%s", why.text);
+        if (status != REPLOG_OK) {
             log_event(io->log, LOG_WARN, "history_not_kept", log_text("error", why.text));
             /* The index may name files that have not moved. They would count as damaged runs. */
-            replog_status status =
-                index->ops->write(index, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
+            status = index->ops->write(index, &(struct store_op){.type = STORE_CLEAR}, 1, 0, err);
             if (status == REPLOG_OK) status = index->ops->flush(index, &(uint64_t){0}, err);
             if (status != REPLOG_OK) return status;
         }

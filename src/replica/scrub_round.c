@@ -307,7 +307,8 @@ static uint64_t run_slice(struct scrub_round *s) {
 
 uint64_t scrub_round_step(struct scrub_round *s) {
     uint64_t now_ms = clock_mono_ms();
-    if (now_ms >= s->saved_ms + SAVE_MS) scrub_round_save(s);
+    bool has_first_holes = !s->has_saved_holes && holes_exist(replica_holes(s->options->replica));
+    if (has_first_holes || now_ms >= s->saved_ms + SAVE_MS) scrub_round_save(s);
     if (!s->options->reads && !s->checks_rest) return WORKER_SLEEPS;
     if (now_ms < s->due_ms) return s->due_ms - now_ms;
     if (s->phase == SCRUB_RESTS) begin_round(s);

@@ -28,7 +28,8 @@ struct store_damage {
     struct seed_relay relay;
     struct continuity continuity;
     replog_error error; /* not OK: the trial has failed, and its call is being ended */
-    bool has_old_source, has_mark;
+    bool needs_proof;   /* a trial omits the history, which a copy would not keep */
+    bool has_mark;
 };
 
 /* ---- Replacing */
@@ -182,7 +183,7 @@ static uint64_t end_trial(struct store_damage *d) {
     uint64_t now_ms = clock_mono_ms();
     if (!intake_end(d->relay.call.intake)) return LOOK_MS;
     log_problem(r->io->log, LOG_WARN, "state_not_repaired", log_text("error", d->error.text));
-    d->has_old_source = d->relay.has_old_source;
+    d->needs_proof = d->relay.has_old_source || !runs_are_in_use(r->store);
     d->retry_ms = min_u64(d->retry_ms + d->retry_ms / 2 + QUIET_MS / 4, MOST_RETRY_MS);
     d->due_ms = now_ms + d->retry_ms / 2 + random_u64() % d->retry_ms;
     if (d->error.status == REPLOG_DATA_LOSS) d->due_ms += REST_TIMES * (now_ms - d->began_ms);
@@ -222,6 +223,9 @@ static uint64_t try_state(struct store_damage *d) {
         seed_relay_drop(&d->relay);
     } else if (end.status != REPLOG_OK) {
         d->error = end;
+    } else if (d->relay.has_old_source || !runs_are_in_use(r->store)) {
+        (void)error_set(&d->error, REPLOG_UNIMPLEMENTED,
+                        "a copy would replace the history, too: waiting for a whole leader");
     } else if (continuity_end(&d->continuity, &d->error) == REPLOG_OK) {
         d->phase = HANDS_OVER;
         d->due_ms = clock_mono_ms() + HAND_OVER_MS;
@@ -257,7 +261,7 @@ static void follow_proof(struct store_damage *d, bool has_gap) {
 
 bool store_damage_wants_proof(const struct store_damage *d) {
     struct holes *holes = &d->replica->holes;
-    return d->has_old_source || (holes_exist(holes) && holes_count(holes, HOLE_NEEDS_PROOF) > 0);
+    return d->needs_proof || (holes_exist(holes) && holes_count(holes, HOLE_NEEDS_PROOF) > 0);
 }
 
 uint64_t store_damage_step(struct store_damage *d, bool has_gap) {

@@ -8,6 +8,7 @@
 #include "runs/mend.h"
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "runs/runs_impl.h"
 
 enum { PART_BYTES = 8 << 20, MOST_RUN_BYTES = 32 << 20 };
@@ -305,6 +306,15 @@ static replog_status check_needed(struct runs *r, const struct hole *h, replog_e
     return is_gone ? changed(err) : status;
 }
 
+/* Returns true if the entry proves that the blocks are not those of its run. Another version of LZ4
+ * gives a compressed run another hash. */
+static bool contradicts(const struct run *run, const struct hole *h) {
+    return run->file && h->from_seq == run->first_seq &&
+           (h->items.size_bytes != run->raw_bytes ||
+            (run->stored_bytes == run->raw_bytes &&
+             hash64(h->items.data, h->items.size_bytes) != run->hash));
+}
+
 static replog_status fill_run(struct runs *r, const struct hole *h, bool *is_in_place,
                               replog_error *err) {
     struct run_entry now;
@@ -314,6 +324,8 @@ static replog_status fill_run(struct runs *r, const struct hole *h, bool *is_in_
         return changed(err);
     if (status == REPLOG_OK) status = check_needed(r, h, err);
     if (status != REPLOG_OK) return status;
+    if (contradicts(&now.run, h))
+        return error_set(err, REPLOG_DATA_LOSS, "a member has sent other blocks than the run had");
     if (now.run.file && h->items.size_bytes == now.run.raw_bytes) {
         struct run_entry written = now;
         struct log_mark first, end;

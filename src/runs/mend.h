@@ -32,7 +32,8 @@ replog_status hole_take(struct hole *h, struct slice items, replog_error *err);
  * parts. */
 bool hole_is_ready(const struct hole *h);
 /* Stores the blocks durably. A gap may lack some of them. *is_in_place: the run has its old bytes
- * again. ABORTED: the log has changed, so call hole_find again. */
+ * again. ABORTED: the log has changed, so call hole_find again. DATA_LOSS: the run had other
+ * blocks. */
 replog_status hole_fill(struct store *store, const struct hole *h, bool *is_in_place,
                         replog_error *err);
 

@@ -39,6 +39,8 @@ replog_status runs_open(const struct runs_options *options, struct store **store
  * reports the cause. Returns 0, or the milliseconds of a pause, after which the caller must call
  * again. An earlier call is fine. */
 uint64_t runs_seal(struct store *store);
+/* Returns false if all blocks are entries of the index. Thread-safe. */
+bool runs_are_in_use(struct store *store);
 /* Frees a bounded number of runs whose blocks were trimmed or deleted. Call it about once a second,
  * and at once if it sets *has_more. It may be called again after an error. */
 replog_status runs_clean(struct store *store, bool *has_more, replog_error *err);

@@ -17,6 +17,7 @@ struct salvage {
     uint32_t *counts; /* of the runs in each file, by its number; and HAS_ORPHANS */
     struct store_batch batch;
     bool has_lost;
+    replog_error probe_error; /* not OK: a probe has failed, but not at damage */
 };
 
 static void ignore(const char *name, void *user) {
@@ -51,19 +52,20 @@ static struct run_place place_of(wide number) {
     return (struct run_place){(uint64_t)(number >> 64), (uint64_t)number};
 }
 
-static bool can_read(const struct salvage *s, wide number) {
+static bool can_read(struct salvage *s, wide number) {
     struct store_scan *scan = NULL;
     struct store_op op;
+    replog_error err;
     replog_status status = open_range(s->old, run_block_key(place_of(number)),
-                                      run_block_key(RUN_PLACE_END), &scan, NULL);
-    if (status != REPLOG_OK) return false;
-    status = s->old->ops->scan_next(scan, &op, NULL);
-    s->old->ops->scan_close(scan);
-    return status == REPLOG_OK || status == REPLOG_NOT_FOUND;
+                                      run_block_key(RUN_PLACE_END), &scan, &err);
+    if (status == REPLOG_OK) status = s->old->ops->scan_next(scan, &op, &err);
+    if (scan) s->old->ops->scan_close(scan);
+    if (status && status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS) s->probe_error = err;
+    return status != REPLOG_DATA_LOSS;
 }
 
 /* Returns the first readable place after `at`, or RUN_PLACE_END. */
-static struct run_place pass_damage(const struct salvage *s, struct run_place at) {
+static struct run_place pass_damage(struct salvage *s, struct run_place at) {
     wide bad = (wide)at.id << 64 | at.seq, step = 1;
     for (; step < ~bad && !can_read(s, bad + step); step *= 2) bad += step;
     if (step >= ~bad) return RUN_PLACE_END;
@@ -126,6 +128,8 @@ static replog_status copy_all(struct salvage *s, replog_error *err) {
     while ((status = copy_blocks(s, &at, err)) == REPLOG_DATA_LOSS) {
         s->has_lost = true;
         at = pass_damage(s, at);
+        if (s->probe_error.status)
+            return error_set(err, s->probe_error.status, "%s", s->probe_error.text);
         if (at.id == UINT64_MAX) break;
     }
     if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS) return status;

@@ -277,6 +277,14 @@ static bool copy_needs_flush(struct runs *r) {
     return is_due;
 }
 
+bool runs_are_in_use(struct store *store) {
+    struct runs *r = runs_of(store);
+    mutex_lock(&r->lock);
+    bool are_used = runs_are_used(&r->header);
+    mutex_unlock(&r->lock);
+    return are_used;
+}
+
 uint64_t runs_seal(struct store *store) {
     struct runs *r = runs_of(store);
     replog_error ignored;

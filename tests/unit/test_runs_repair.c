@@ -234,6 +234,19 @@ static void blocks_that_do_not_continue_each_other_are_refused(void **state) {
     }
 }
 
+static void blocks_that_contradict_the_entry_replace_no_run(void **state) {
+    (void)state;
+    const struct run_entry e = damage_first_run();
+    struct hole h;
+    OK(find_hole(e.last, &h));
+    OK(fetch(&h, 0));
+    buffer_append(&h.items, "x", 1);
+    assert_int_equal(fill_hole(&h, &(bool){false}), REPLOG_DATA_LOSS);
+    assert_int_equal(entry_at("a", 0).run.file, e.run.file);
+    scrub();
+    check_equal();
+}
+
 static void a_search_passes_a_damaged_run(void **state) {
     (void)state;
     const struct log_state log = state_of(t.plain, "a");
@@ -358,6 +371,7 @@ int main(int argc, char **argv) {
         WATCHED(a_repair_in_place_lets_an_open_scan_go_on),
         WATCHED(a_run_with_a_floor_moves_into_the_index_under_an_open_scan),
         WATCHED(blocks_that_do_not_continue_each_other_are_refused),
+        WATCHED(blocks_that_contradict_the_entry_replace_no_run),
         WATCHED(a_search_passes_a_damaged_run),
         WATCHED(runs_whose_entries_are_lost_are_erased_and_fetched),
         WATCHED(a_trim_during_a_repair_brings_no_record_back),
