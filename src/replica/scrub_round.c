@@ -284,7 +284,7 @@ static uint64_t end_round(struct scrub_round *s) {
 /* Tables may grow ahead of the round, so it gets faster once it has exceeded its plan. */
 static uint64_t pause_ms(const struct scrub_round *s, uint64_t slice_bytes) {
     uint64_t bytes_per_ms = max_u64(LEAST_BYTES_PER_MS, s->total_bytes / MOST_ROUND_MS);
-    bytes_per_ms *= max_u64(s->done_bytes / max_u64(s->total_bytes, 64 * SLICE_BYTES), 1);
+    bytes_per_ms *= max_u64(s->done_bytes / max_u64(s->total_bytes, 64 * (uint64_t)SLICE_BYTES), 1);
     return max_u64(slice_bytes, SLICE_BYTES) / bytes_per_ms;
 }
 

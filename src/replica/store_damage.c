@@ -238,7 +238,7 @@ static uint64_t try_state(struct store_damage *d) {
 static uint64_t hand_over(struct store_damage *d, const struct replica_view *v) {
     if (v->role == RAFT_LEADER && clock_mono_ms() < d->due_ms) {
         replica_transfer(d->replica, 0);
-        return 5 * LOOK_MS;
+        return 5 * (uint64_t)LOOK_MS;
     }
     replace_store(d->replica, "a table is damaged, and the other members can send the state", true);
     return WORKER_SLEEPS;

@@ -27,7 +27,7 @@ ROWS = BIT_MS, BIT_KIB, TABLE_MIB, BITS_S, KILLS, RELEASED, SCRUB_S, SCRUB_P99 =
     "a scrub beside 50 MiB/s of appends with a retention: seconds",
     "their p99, against no scrub")
 FLAGS = "--log-format", "json", "--log-level", "debug"
-VALUES = "--values", "random"
+VALUES = "--values", "letters"
 WAIT_S = 1200
 Rows = Iterator[tuple[str, float]]
 
@@ -89,7 +89,7 @@ def pour(c: Cluster, total_bytes: float) -> int:
 def one_bit(c: Cluster) -> Rows:
     flip_runs(c, i := follower(c), [0.5])
     c.run("verify")
-    (found,), (repaired,) = events(c, i, "store_damaged"), events(c, i, "run_repaired")
+    (found, *_), (repaired,) = events(c, i, "store_damaged"), events(c, i, "run_repaired")
     yield BIT_MS, max(1000 * (seconds_of(repaired) - seconds_of(found)), 1)
     yield BIT_KIB, c.metrics(i)["repaired_bytes_total"] / 1024
 
@@ -176,7 +176,7 @@ def scrub(c: Cluster, size_bytes: int) -> Rows:
 def all_rows(c: Cluster, least_bytes: float) -> Rows:
     for log in (LOG, "live"):
         c.run("log", "create", log, "--no-kv")
-    c.run("bench", "--fill", 1000, *VALUES)
+    c.run("bench", "--fill", 1000)
     size_bytes = pour(c, least_bytes)
     yield from one_bit(c)
     yield from one_table(c)

@@ -117,7 +117,7 @@ struct skipping_scan {
     struct sim *sim;
     const struct store_ops *ops;
     struct store_scan *inner;
-    uint64_t n_before, n_skips; /* the entries before the hole, and in it */
+    uint64_t n_before, n_skips;    /* the entries before the hole, and in it */
     const struct sim_disk *rotten; /* NULL unless it is a scan of everything */
 };
 

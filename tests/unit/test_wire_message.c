@@ -156,7 +156,8 @@ static void requests_for_copies(void **state) {
     (void)state;
     struct buffer b = {0};
     uint64_t from, to;
-    struct seed_request seed = {5, 6, 7, {(const uint8_t *)"entry", 5}};
+    struct seed_request seed = {
+        .min_seq = 5, .id = 6, .n_entries = 7, .last_entry = {(const uint8_t *)"entry", 5}};
     seed_encode_request(&b, &seed);
     assert_true(seed_decode_request(b.data, b.size_bytes, &seed));
     assert_true(seed.min_seq == 5 && seed.id == 6 && seed.n_entries == 7);
