@@ -26,7 +26,7 @@ ROWS = BIT_MS, BIT_KIB, TABLE_MIB, BITS_S, KILLS, RELEASED, SCRUB_S, SCRUB_P99 =
     "bytes for a released member, against the tenth that it lacks",
     "a scrub beside 50 MiB/s of appends with a retention: seconds",
     "their p99, against no scrub")
-FLAGS = "--log-format", "json", "--log-level", "debug"
+FLAGS = "--log-format", "json", "--log-level", "debug", "--segment-bytes", "16M"
 VALUES = "--values", "letters"
 WAIT_S = 1200
 Rows = Iterator[tuple[str, float]]
@@ -82,7 +82,7 @@ def pour(c: Cluster, total_bytes: float) -> int:
     with c.pouring(LOG, *VALUES, "--rate", max(200, int(min(total_bytes / 32, 200 * MIB)) >> 14)):
         c.wait_for(LOG, total_bytes)
     c.call("--timeout", 60000, "checkpoint")
-    c.rest()
+    time.sleep(3)  # for the truncation of the WAL
     return c.wait_for(LOG, 0)
 
 
@@ -149,6 +149,8 @@ def released(c: Cluster, size_bytes: int) -> Rows:
     c.run("member", "release", i)
     lacked_bytes = pour(c, size_bytes * 10 / 9) - size_bytes
     c.start_node(i)
+    c.group.wait_for("a copy for the released member",
+                     lambda: c.http_get(i, "/metrics") and fetched_bytes(c, i), 30)
     yield RELEASED, await_filled(c, i) / lacked_bytes
 
 
@@ -188,7 +190,8 @@ def all_rows(c: Cluster, least_bytes: float) -> Rows:
 
 
 def repairs(o: argparse.Namespace) -> Figures:
-    """Records have 16 KiB of random letters, and the state has 1 MiB. `verify` finds the damage."""
+    """Records have 16 KiB of random letters, and there are 1,000 keys. `verify` finds the damage.
+    The segments are small, so that the WAL has lost the tenth that the released member lacks."""
     for column, size_bytes in SIZES.items():
         with cluster_of(o, NODES, *FLAGS, "--scrub", "off") as c:
             for row, value in all_rows(c, max(size_bytes * o.scale, GIB)):

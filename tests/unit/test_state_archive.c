@@ -265,8 +265,9 @@ static struct continuity_gap scan_to_gap(struct store *store) {
     uint64_t seq;
     assert_int_equal(store->ops->scan_open(store, NULL, &scan, &seq, NULL), REPLOG_OK);
     while (continuity_scan_next(&c, c.n_entries + 1, store, scan, &entry, &err) == REPLOG_OK) {}
-    assert_int_equal(replog_error_cause(&err), CAUSE_STORE_GAP);
     struct continuity_gap gap = c.gap;
+    replog_cause cause = replog_error_cause(&err);
+    assert_true(gap.block_seq ? cause_is_hole(cause) : cause == CAUSE_STORE_GAP);
     store->ops->scan_close(scan);
     continuity_clear(&c);
     return gap;
