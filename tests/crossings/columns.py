@@ -203,12 +203,16 @@ def replace_member(x):
 
 
 def repair_damage(x):
-    """One member loses its runs, and another one a part of a table. Then both repair the third."""
+    """One member loses its runs, and another one a part of a table. Then both repair the third.
+    The index holds small runs, so a further log provides files."""
     def are_whole():
         return c.cli("verify").rc == 0
 
     c = x.stage.c
     x.begin()
+    c.cli("log", "create", "bulk", "--no-kv").ok()
+    c.cli("--log", "bulk", "append", "--file", "-", "--batch", 2,
+          stdin=b"".join(b"\t%s\n" % os.urandom(8192).hex().encode() for _ in range(256))).ok()
     x.stage.turn_over_wal()
     c.stop()
     shutil.rmtree(os.path.join(c[1].dir, "store", "runs"))
