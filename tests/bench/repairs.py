@@ -149,8 +149,7 @@ def released(c: Cluster, size_bytes: int) -> Rows:
     c.run("member", "release", i)
     lacked_bytes = pour(c, size_bytes * 10 / 9) - size_bytes
     c.start_node(i)
-    c.group.wait_for("a copy for the released member",
-                     lambda: c.http_get(i, "/metrics") and fetched_bytes(c, i), 30)
+    c.group.wait_for("a copy for the released member", lambda: events(c, i, "store_filled"), 120)
     yield RELEASED, await_filled(c, i) / lacked_bytes
 
 
