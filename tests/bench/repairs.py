@@ -24,7 +24,7 @@ ROWS = BIT_MS, BIT_KIB, TABLE_MIB, BITS_S, KILLS, RELEASED, SCRUB_S, SCRUB_P99 =
     "100 flipped bits on each member: seconds for `verify` under load",
     "bytes of a copy with ten kills, against none",
     "bytes for a released member, against the tenth that it lacks",
-    "a scrub beside 50 MiB/s of appends with a retention: seconds",
+    "a scrub during 50 MiB/s of appends with a retention: seconds",
     "their p99, against no scrub")
 FLAGS = "--log-format", "json", "--log-level", "debug", "--segment-bytes", "16M"
 VALUES = "--values", "letters"
