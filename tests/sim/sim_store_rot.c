@@ -39,7 +39,7 @@ static void add(struct runs_list *list, struct rotten_run run) {
     list->items[list->n++] = run;
 }
 
-/* ---- What is damaged */
+/* ---- Damaged entries */
 
 static bool can_read(const struct sim_member *m, struct run run) {
     const struct run_dir dir = run_dir_of(disk_mem_table(m->disk.mem), SIM_DIR "/store");
