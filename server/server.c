@@ -201,6 +201,7 @@ struct core_limits server_limits(const struct server *s) {
                                 .checkpoint_ms = (uint32_t)o->checkpoint_ms,
                                 .tail_bytes = o->tail_bytes,
                                 .pending_bytes = o->pending_bytes,
+                                .compaction_bytes = o->compaction_bytes,
                                 .checkpoint_bytes = o->checkpoint_bytes,
                                 .retain_bytes = o->retain_bytes,
                                 .retain_ms = o->retain_ms,

@@ -146,6 +146,8 @@ static const struct spec specs[] = {
      "recent log kept in memory for followers"},
     {"pending_bytes", KIND_SIZE, AT(pending_bytes), 0, 4 * MIB, 256 * MIB, "SIZE", "16M",
      "limit for appends that are not committed yet"},
+    {"compaction_bytes", KIND_SIZE, AT(compaction_bytes), 0, 64 * KIB, 64 * GIB, "SIZE", "256M",
+     "the leader's memory for the keys of compacted topics without a view"},
     {"reserve_bytes", KIND_SIZE, AT(reserve_bytes), 0, 0, 1024 * GIB, "SIZE", NULL,
      "free disk space below which appends are refused; default: two store write\n"
      "                              buffers and two log files"},
@@ -182,12 +184,13 @@ static const struct spec specs[] = {
      "format of the messages on stderr"},
 };
 /* The options that options_update can change. The owner applies them (server/reload.c). */
-static const char *const live[] = {
-    "insecure",      "checkpoint_bytes",  "checkpoint_ms",      "retain_bytes",
-    "retain_ms",     "absent_limit",      "stall_ms",           "tail_bytes",
-    "pending_bytes", "reserve_bytes",     "max_connections",    "max_calls",
-    "max_readers",   "max_message_bytes", "max_metadata_bytes", "log_level",
-    "retain_beyond", "leader_priority",   "local_bytes",        "copy_rate"};
+static const char *const live[] = {"insecure",      "checkpoint_bytes",  "checkpoint_ms",
+                                   "retain_bytes",  "retain_ms",         "absent_limit",
+                                   "stall_ms",      "tail_bytes",        "pending_bytes",
+                                   "reserve_bytes", "max_connections",   "max_calls",
+                                   "max_readers",   "max_message_bytes", "max_metadata_bytes",
+                                   "log_level",     "retain_beyond",     "leader_priority",
+                                   "local_bytes",   "copy_rate",         "compaction_bytes"};
 /* Below these values, a number without a unit has probably another one in the user's mind. */
 static const struct {
     const char *name;

@@ -52,7 +52,7 @@ struct options {
     enum retain_beyond retain_beyond;
     uint64_t feature_level; /* 0: all levels of this program */
     uint64_t heartbeat_ms, election_ms, stall_ms;
-    uint64_t peer_window_bytes, tail_bytes, pending_bytes;
+    uint64_t peer_window_bytes, tail_bytes, pending_bytes, compaction_bytes;
     uint64_t leader_priority, handshake_ms, transactional_id_ms;
     uint64_t reserve_bytes; /* 0: options_parse computes the default */
     uint64_t store_write_buffer_bytes, store_block_cache_bytes;

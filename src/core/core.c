@@ -74,6 +74,7 @@ static void set_defaults(struct core_options *o) {
     o->tail_bytes = or_default(o->tail_bytes, 8u << 20);
     o->apply_given_bytes = or_default(o->apply_given_bytes, 8u << 20);
     o->pending_bytes = or_default(o->pending_bytes, 16u << 20);
+    o->compaction_bytes = or_default(o->compaction_bytes, 256u << 20);
     o->checkpoint_bytes = or_default(o->checkpoint_bytes, 64u << 20);
     o->checkpoint_ms = or_default(o->checkpoint_ms, 60000);
     o->local_bytes = or_default(o->local_bytes, UINT64_C(16) << 30);
@@ -85,6 +86,7 @@ void core_set_limits(struct core_options *options, const struct core_limits *lim
     options->checkpoint_ms = limits->checkpoint_ms;
     options->tail_bytes = limits->tail_bytes;
     options->pending_bytes = limits->pending_bytes;
+    options->compaction_bytes = limits->compaction_bytes;
     options->checkpoint_bytes = limits->checkpoint_bytes;
     options->retain_bytes = limits->retain_bytes;
     options->retain_ms = limits->retain_ms;

@@ -69,4 +69,5 @@ const struct setting_row setting_rows[SETTINGS] = {
      .takes_any = true},
     {"message.format.version", NULL, "3.0-IV1", AS_STRING, .takes_any = true},
     {"message.timestamp.difference.max.ms", NULL, NEVER, AS_LONG, .caveat = ANY_TIME},
+    {TOPIC_VIEW_SETTING, NULL, "true", .type = AS_BOOLEAN},
 };

@@ -18,8 +18,9 @@ enum setting {
     SETTINGS_OF_LOGS, /* each partition stores the settings above; the rest have no effect */
     SETTING_MIN_COPIES = SETTINGS_OF_LOGS,
     SETTING_REMOTE,
-    SETTINGS_USUAL = 37, /* Kafka 4 has removed the rest, so only a given one is reported */
-    SETTINGS = 40
+    SETTINGS_USUAL = 37, /* Kafka 4 lacks the rest, so only a given one is reported */
+    SETTING_VIEW = 40,   /* replog's own. With the policy "compact", it is the opposite of no_kv */
+    SETTINGS
 };
 /* As in DescribeConfigs. */
 enum setting_type { AS_BOOLEAN = 1, AS_STRING, AS_INT, AS_LONG = 5, AS_DOUBLE, AS_LIST };

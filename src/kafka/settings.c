@@ -100,8 +100,9 @@ static int64_t majority(const struct settings *s) {
     return s->n_voters / 2 + 1;
 }
 
-/* The default of each setting with words is its first word, except for the policy. */
+/* The default of each setting with words is its first word, except for these two. */
 static int64_t usual_value(enum setting i) {
+    if (i == SETTING_VIEW) return true;
     return i == SETTING_POLICY ? DELETES : strtoll(setting_rows[i].usual, NULL, 10);
 }
 
@@ -202,6 +203,10 @@ replog_status settings_check(const struct settings *s, const struct settings *be
                           choices_of(i).text);
     if (s->values[SETTING_MAX_LAG_MS] < s->values[SETTING_MIN_LAG_MS])
         return REFUSE("max.compaction.lag.ms is below min.compaction.lag.ms");
+    if (before && policy == COMPACTS && old == COMPACTS && settings_has(s->own, SETTING_VIEW) &&
+        s->values[SETTING_VIEW] != before->values[SETTING_VIEW])
+        return REFUSE(TOPIC_VIEW_SETTING
+                      " cannot change in a compacted topic: create another topic");
     if (policy == old || (policy & old & DELETES)) return REPLOG_OK;
     if (policy == COMPACTS || old == COMPACTS)
         return REFUSE("cleanup.policy cannot change to or from \"compact\": create another topic");
@@ -244,7 +249,7 @@ static int64_t combine(enum setting i, int64_t earlier, int64_t next) {
 }
 
 void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
-                            const uint64_t topic[TOPIC_SETTINGS]) {
+                            bool no_kv, const uint64_t topic[TOPIC_SETTINGS]) {
     bool deletes = topic[TOPIC_POLICY] != TOPIC_COMPACTS;
     int64_t v[SETTINGS_OF_LOGS] = {[SETTING_POLICY] =
                                        (int64_t)min_u64(topic[TOPIC_POLICY], TOPIC_DOES_BOTH) + 1,
@@ -259,6 +264,7 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
             v[i] = combine(i, v[i], retain_ms ? from_limit(retain_ms) : INT64_MAX);
         s->values[i] = s->n_partitions ? combine(i, s->values[i], v[i]) : v[i];
     }
+    if (no_kv && !deletes) s->values[SETTING_VIEW] = false;
     uint64_t kept_ms = retain_ms ? retain_ms : UINT64_MAX;
     s->shortest_ms = s->n_partitions ? min_u64(s->shortest_ms, kept_ms) : kept_ms;
     s->longest_ms = max_u64(s->longest_ms, kept_ms);
@@ -271,6 +277,7 @@ static bool is_retention(enum setting i) {
 
 /* As in Kafka, retention.* applies only with the policy "delete". */
 static bool has_effect(const struct settings *s, enum setting i) {
+    if (i == SETTING_VIEW) return s->values[SETTING_POLICY] == COMPACTS;
     return is_retention(i) ? s->values[SETTING_POLICY] & DELETES : i < SETTINGS_OF_LOGS;
 }
 
@@ -349,7 +356,8 @@ struct log_record settings_record(const struct settings *s) {
                    "a policy is its set minus 1");
     const int64_t *v = s->values;
     bool compacts = v[SETTING_POLICY] == COMPACTS;
-    struct log_record record = {.flags = LOG_OF_TOPIC | (compacts ? 0u : LOG_NO_KV)};
+    struct log_record record = {.flags =
+                                    LOG_OF_TOPIC | (compacts && v[SETTING_VIEW] ? 0u : LOG_NO_KV)};
     if (v[SETTING_POLICY] & DELETES) {
         record.flags |= (s->changed & BIT(SETTING_RETAIN_MS) ? LOG_SETS_MS : 0u) |
                         (s->changed & BIT(SETTING_RETAIN_BYTES) ? LOG_SETS_BYTES : 0u);

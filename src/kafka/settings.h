@@ -35,7 +35,7 @@ struct settings settings_default(unsigned n_voters);
  * partition fulfils the result: it has the lowest of each limit, the latest compaction, all
  * policies, and a common compression. */
 void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t retain_bytes,
-                            const uint64_t topic[TOPIC_SETTINGS]);
+                            bool no_kv, const uint64_t topic[TOPIC_SETTINGS]);
 /* Adds the given list of partition 0, which may be empty. Follows settings_add_partition. */
 void settings_add_given(struct settings *s, struct slice list);
 /* Returns the compression of a log with TOPIC_AS_SENT, from that list of its topic. */

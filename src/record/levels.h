@@ -58,6 +58,7 @@ enum {
     LEVEL_EPOCHS = 14,   /* leader epochs, given settings, and groups of KIP-848 */
     LEVEL_TXNS = 15,     /* transactions, and PART_VOID */
     LEVEL_0_8 = 16,      /* all formats of version 0.8 */
+    LEVEL_NO_VIEW = 16,  /* compacted logs with no_kv */
     LEVEL_LAST = LEVEL_0_8,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

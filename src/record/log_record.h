@@ -45,7 +45,9 @@ enum log_change {
     LOG_DELETE = 3,   /* the log with `id` */
     LOG_TRUNCATE = 4, /* a user requests that the log be dropped up to `seq` */
     LOG_TRIM = 5,     /* by the leader: the log with `id` begins at `seq`, after `mark` */
-    LOG_KEEP = 6,     /* by the leader: changes the kept records of the log with `id` */
+    /* By the leader: changes the kept records of the log with `id`. mark.records is its new clean
+     * offset, unless that is 0. */
+    LOG_KEEP = 6,
     /* The compacted log with `id` gets the offsets from from_offset up to mark.records, as if it
      * had compacted them already. `kept` has their records, whose seqs are not used. */
     LOG_IMPORT = 7,
@@ -78,6 +80,7 @@ enum topic_setting {
     TOPIC_SETTINGS
 };
 enum { TOPIC_USUAL_TOMBSTONE_MS = 86400000 };
+#define TOPIC_VIEW_SETTING "replog.kv.view" /* false gives a compacted topic LOG_NO_KV */
 /* How the leader stores the batches of a log, also of one that is no partition. The last two are
  * stored as TOPIC_AS_SENT, and follow from the given settings (kafka/settings.h). */
 enum topic_compression {

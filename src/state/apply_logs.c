@@ -76,9 +76,10 @@ static void put_keys(struct store_batch *b, uint64_t id, const struct block_head
 
 static void add_keys(struct log_applier *a, const struct log_state *s, const struct block_header *h,
                      const uint8_t *bytes) {
-    if ((h->flags & BLOCK_TTL) && a->has_expiries && !s->no_kv)
+    if (s->no_kv) return;
+    if ((h->flags & BLOCK_TTL) && a->has_expiries)
         keys_put_expiring(a->batch, s->id, h, bytes);
-    else if ((h->flags & BLOCK_KEYED) && !s->no_kv)
+    else if (h->flags & BLOCK_KEYED)
         put_keys(a->batch, s->id, h, bytes);
     if ((h->flags & BLOCK_EXTRAS) && log_state_compacts(s))
         compaction_note(a->batch, s->id, h, bytes);
@@ -87,7 +88,7 @@ static void add_keys(struct log_applier *a, const struct log_state *s, const str
 /* A batch that cannot be decoded has no keys, on every member. */
 static void add_packed_keys(struct log_applier *a, const struct log_state *s, struct block_header h,
                             const uint8_t *bytes) {
-    if (!(h.flags & BLOCK_KEYED) && !log_state_compacts(s)) return;
+    if (!(h.flags & BLOCK_KEYED) && (s->no_kv || !log_state_compacts(s))) return;
     a->unpacked_bytes += block_packing(bytes).plain_bytes;
     enum kafka_flaw flaw;
     replog_status status = kafka_unpack_judging(&bytes, &h, &a->unpacked, &flaw, NULL);
@@ -184,7 +185,7 @@ static void add_part(struct log_applier *a, struct named_log *log, const struct 
     }
     if (part->txn && !change_txn(a, log, h, part)) a->batch->bytes.failed = true;
     if (!part_enters_log(part)) return;
-    if (part_data_txn(part) || (log->state.no_kv && !log_state_compacts(&log->state))) {
+    if (part_data_txn(part) || log->state.no_kv) {
         add_keyless_part(a, log, h, part);
         return;
     }
@@ -301,8 +302,8 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (!log) log = log_table_find(a->table, name);
     if (r.change == LOG_CREATE) put_epochs(a->batch, log);
     if (r.given.size_bytes) put_given(a->batch, log->state.id, log->given);
-    if (r.change == LOG_KEEP) compaction_apply(a->batch, r.id, seq, r.kept);
-    if (r.change == LOG_IMPORT) compaction_import(a->batch, r.id, seq, r.kept);
+    if (r.change == LOG_KEEP) compaction_apply(a->batch, seq, &r);
+    if (r.change == LOG_IMPORT) compaction_import(a->batch, &log->state, seq, r.kept);
     if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
     if (r.change == LOG_TRIM) time_index_trim(a->batch, &before, r.mark.bytes);
     if (r.change == LOG_TRIM && log_state_forgets(&before, &r)) txn_store_trim(a->batch, &r);

@@ -120,9 +120,13 @@ static int by_key(const void *left, const void *right) {
     return order ? order : (a > b) - (a < b);
 }
 
+static bool is_replaced(const struct store_op *op, const struct store_op *next) {
+    return prefix_of(op->type) == prefix_of(next->type) && slice_compare(op->key, next->key) == 0;
+}
+
 /* Adds the leading operations on single keys in the order of these keys, if they are many. Each
- * search of the write buffer then finds most of its path in the processor's cache. Returns the
- * number of added operations.
+ * search of the write buffer then finds most of its path in the processor's cache, and only the
+ * last operation on a key is needed. Returns the number of these operations.
  *
  * Do not add memtable_insert_with_hint_prefix_extractor: before RocksDB 9.2, keys and deleted
  * ranges share its hints, which corrupts the write buffer. */
@@ -133,7 +137,8 @@ static size_t add_sorted(rocksdb_writebatch_t *batch, const struct store_op *ops
     if (!sorted) return 0;
     for (size_t i = 0; i < n; i++) sorted[i].op = &ops[i];
     qsort(sorted, n, sizeof *sorted, by_key);
-    for (size_t i = 0; i < n; i++) add_op(batch, sorted[i].op);
+    for (size_t i = 0; i < n; i++)
+        if (i + 1 == n || !is_replaced(sorted[i].op, sorted[i + 1].op)) add_op(batch, sorted[i].op);
     free(sorted);
     return n;
 }

@@ -273,6 +273,12 @@ class Compacted(Topic):
         equal(k.set(self.topic, max_compaction_lag_ms=HOUR_MS), 0, "ending the compaction")
 
 
+class Viewless(Compacted):
+    name = "viewless"
+    LOGS = [Log("totals", p, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
+    SETTINGS = {**Compacted.SETTINGS, "replog.kv.view": "false"}
+
+
 class Committed(Compacted):
     """Each transaction changes keys of both partitions."""
 
@@ -432,5 +438,5 @@ class Groups(Topic):
                 0 if lags else 5, "`group list`")  # the leader drops void offsets once a second
 
 
-ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Committed, Aborted, Open,
-        Queue, Timers, Groups]
+ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Committed, Aborted,
+        Open, Queue, Timers, Groups]

@@ -161,7 +161,7 @@ static void try_stored(struct slice value) {
     struct store_batch batch = {0};
     if (log_record_decode(kafka_stage_slice(&keep), &import, NULL) == REPLOG_OK ||
         (kept_decode_message(value, &import) && log_record_is_import(&import)))
-        compaction_import(&batch, 1, 2, import.kept);
+        compaction_import(&batch, &(struct log_state){.id = 1}, 2, import.kept);
     store_batch_free(&batch);
     buffer_free(&keep);
 }
@@ -197,7 +197,7 @@ static void try_settings(struct slice bytes) {
     uint8_t list[GIVEN_MAX_BYTES];
     if (bytes.size_bytes == 0) return;
     if (given_is_valid(bytes)) CHECK(given_merge(&stored, bytes));
-    settings_add_partition(&s, 0, 0, (uint64_t[TOPIC_SETTINGS]){0});
+    settings_add_partition(&s, 0, 0, false, (uint64_t[TOPIC_SETTINGS]){0});
     settings_add_given(&s, given_list(stored));
     (void)settings_edit(&s, slice_of_text(setting_rows[bytes.data[0] / 4 % SETTINGS].name),
                         (enum edit)(bytes.data[0] % 4),

@@ -16,6 +16,7 @@ enum sim_feature {
     SIM_COMPRESSION,
     SIM_KAFKA,
     SIM_COMPACTION,
+    SIM_NO_VIEW,
     SIM_TXNS,
     SIM_STORE_ROT,
     SIM_N_FEATURES
@@ -34,6 +35,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_COMPRESSION] = has[SIM_LOGS] && seed % 19 < (has[SIM_KAFKA] ? 9 : 3);
     has[SIM_STORE_ROT] = has[SIM_LOGS] && seed % 29 % 3 == 1;
     has[SIM_COMPACTION] = has[SIM_KAFKA] && seed % 13 > 0;
+    has[SIM_NO_VIEW] = has[SIM_COMPACTION] && seed % 31 % 2 == 1;
 }
 
 #endif

@@ -49,6 +49,8 @@ size_t invariants_compactor(const struct core *c) {
     ORDERED("the compactor waits for a seq of the log", k->needed_seq, c->raft->log.last_seq);
     ALWAYS("only a backlog of the compaction slows appends down",
            k->has_backlog || !k->growth_bytes);
+    ORDERED("the tables for trims stay within their limit", k->lookaheads.size_bytes,
+            k->lookaheads.max_bytes);
     size_t n = log_table_count(c->catalog.table);
     for (size_t i = 0; i < n; i++) {
         const struct named_log *log = log_table_at(c->catalog.table, i);

@@ -59,17 +59,22 @@ static void create_compacted(struct sim_tenant *t) {
         {slice_of_text("min.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "0")},
         {slice_of_text("max.compaction.lag.ms"), slice_of_text(has_lag ? "1000" : "300")},
         {slice_of_text("delete.retention.ms"),
-         slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")}};
+         slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")},
+        {slice_of_text(TOPIC_VIEW_SETTING), slice_of_text("false")}};
     if (t->sim->has_txns && sim_tenant_one_in(t, 4)) {
         settings[0].value = slice_of_text("compact,delete");
         settings[1] = (struct kafka_config){slice_of_text("retention.ms"), slice_of_text("1000")};
     }
-    struct kafka_creatable_topic topic = {
-        slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), 1, -1, {0}, {settings, 4}};
+    struct kafka_creatable_topic topic = {slice_of_text(sim_log_name(SIM_OTHER_TOPIC)),
+                                          1,
+                                          -1,
+                                          {0},
+                                          {settings, t->sim->has_no_view ? 5 : 4}};
     struct sim_kafka k;
     if (sim_oracle_log(t->sim, SIM_OTHER_TOPIC).id) return;
     sim_oracle_create_asked(t->sim);
     t->sim->wants_topics = true;
+    t->sim->wants_no_view = t->sim->has_no_view;
     sim_kafka_init(&k, t, SIM_ADMIN);
     (void)sim_kafka_call(&k, "CreateTopics",
                          &(struct kafka_create_topics_request){.topics = {&topic, 1}});

@@ -143,10 +143,11 @@ void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct 
     oracle_check_kept(o, log, seq);
 }
 
-/* With a minimum lag, a pass may not know the age of an untrimmed write. It then removes a record
- * only if a later one is kept. Returns true if the writes from index i on permit that delay. */
+/* With a minimum lag, a pass may not know the age of an untrimmed write. Without a view, it does
+ * not know that write. It then removes a record only if a later one is kept. Returns true if the
+ * writes from index i on permit that delay. */
 static bool awaits_trim(const struct oracle_log *log, const struct oracle_key *k, size_t i) {
-    if (!log->min_lag_ms) return false;
+    if (!log->min_lag_ms && !log->no_kv) return false;
     for (; i < k->n && k->writes[i].seq <= log->lost_seq; i++)
         if (is_kept(log, offset_of(log, &k->writes[i]))) return false;
     return i < k->n;

@@ -26,6 +26,7 @@ static void draw_options(struct sim *sim, uint64_t *rng) {
     o->tail_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 2048, 65536) : 8u << 20;
     o->apply_given_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 1024, 65536) : 8u << 20;
     o->pending_bytes = rng_between(rng, 0, 3) ? 16u << 20 : rng_between(rng, 20000, 200000);
+    o->compaction_bytes = UINT64_C(96) << sim->options.seed % 7; /* a lap takes 1 to 96 keys */
     o->checkpoint_bytes = rng_between(rng, 0, 1) ? rng_between(rng, 2000, 200000) : 64u << 20;
     o->checkpoint_ms = rng_between(rng, 0, 1) ? rng_between(rng, 100, 3000) : 60000;
     o->acks_are_durable = sim->sync != SIM_SYNC_NONE;
@@ -98,6 +99,7 @@ static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
     sim->has_compression = has[SIM_COMPRESSION];
     sim->has_kafka = has[SIM_KAFKA];
     sim->has_compaction = has[SIM_COMPACTION];
+    sim->has_no_view = has[SIM_NO_VIEW];
     sim->has_txns = has[SIM_TXNS];
     sim->has_store_rot = has[SIM_STORE_ROT];
 }

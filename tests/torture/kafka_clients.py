@@ -153,6 +153,7 @@ class KafkaLoop(kill_loop.KillLoop):
               ("any_network_fault", 5), ("isolate_leader", 4), ("hide_leader", 2),
               ("lose_replies", 4))
     # One of these begins each round, because clients back off during a series of faults.
+    ERRORS = "majority_lost"  # that the members may log
     OPENINGS = ("lose_replies", "pause_followers", "isolate_leader", "kill_alone")
 
     def __init__(self, t: Torture) -> None:
@@ -330,7 +331,7 @@ class KafkaLoop(kill_loop.KillLoop):
         for node in self.cluster.nodes:
             verify(self.t, node.dir)
         print(f"{self.rounds} rounds, {self.events} events: {dict(self.totals)}")
-        check_said(self.cluster.nodes, "majority_lost")
+        check_said(self.cluster.nodes, self.ERRORS)
         check(not self.needless_failures, f"{len(self.needless_failures)} records have failed, "
               f"although the timeouts outlast each fault: {self.needless_failures[:1]}")
 
@@ -338,6 +339,7 @@ class KafkaLoop(kill_loop.KillLoop):
 class RotLoop(KafkaLoop):
     EVENTS = (*KafkaLoop.EVENTS, ("flip_bits", 12))
     OPENINGS = ("flip_bits", "flip_bits", "flip_bits")
+    ERRORS = KafkaLoop.ERRORS + '|store_damaged .*action="the blocks are fetched'
 
     def are_whole(self) -> bool:
         return self.cluster.cli("verify").rc == 0

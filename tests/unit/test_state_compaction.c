@@ -21,10 +21,16 @@ struct history {
     uint8_t n;
     uint64_t n_single_steps;      /* before the cluster permits slabs */
     uint64_t old_seq, new_offset; /* for the next pass */
+    bool no_kv;
+    uint64_t table_bytes;
+    struct lookaheads lookaheads;
 };
 
-static void begin(struct history *h, const char *prefix, unsigned seed) {
-    struct log_record record = {.change = LOG_CREATE};
+/* The log has no view if the seed is above `n`. */
+static void begin(struct history *h, const char *prefix, unsigned seed, unsigned n) {
+    struct log_record record = {.change = LOG_CREATE, .flags = seed > n ? LOG_NO_KV : 0};
+    h->no_kv = seed > n;
+    h->table_bytes = UINT64_C(48) << seed % 5;
     h->rng = seed;
     (void)snprintf(h->log, sizeof h->log, "%s%u", prefix, seed);
     log_record_set_topic(&record, TOPIC_POLICY, TOPIC_COMPACTS);
@@ -145,6 +151,8 @@ static bool keep(struct history *h, struct buffer *kept, unsigned failing_percen
 static struct compaction_budget draw_budget(struct history *h) {
     struct compaction_budget budget = {.read_bytes = rng_between(&h->rng, 1, 4000)};
     budget.kept_bytes = rng_between(&h->rng, 1, 1500);
+    budget.lap_bytes = h->table_bytes;
+    budget.lookaheads = &h->lookaheads;
     if (h->n_single_steps) h->n_single_steps--;
     if (!h->n_single_steps) budget.slab_bytes = rng_between(&h->rng, 1, 1000);
     return budget;
@@ -155,12 +163,15 @@ static void trim_all(struct history *h, uint64_t cleanable_seq) {
         struct history_place place = {log.last_seq + 1, log.end};
         struct compaction_budget budget = draw_budget(h);
         struct buffer kept = {0};
+        lookaheads_begin(&h->lookaheads, h->table_bytes, 0);
         assert_int_equal(compaction_keep(h->s->store, &log, cleanable_seq, &place, &budget,
                                          &(struct compaction_tally){0}, &kept, NULL),
                          REPLOG_OK);
+        assert_true(h->lookaheads.size_bytes <= h->table_bytes);
         if (keep(h, &kept, 10)) change(h->s, h->log, trim_at(log.id, place));
         check_step(h);
     }
+    lookaheads_free(&h->lookaheads);
 }
 
 /* Returns false if the leader has failed, or has omitted a step. */
@@ -178,14 +189,19 @@ static bool try_pass(struct history *h, uint64_t cleanable_seq, unsigned failing
         struct buffer kept = {0};
         assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
                          REPLOG_OK);
+        assert_true(newest_keys_bytes(&pass.lap.keys) <= h->table_bytes);
         if (is_disk_low && rng_between(&h->rng, 0, 1)) {
             pass.has_omitted = true;
+            pass.clean_offset = 0;
             buffer_clear(&kept);
         }
         leads = keep(h, &kept, failing_percent);
+        if (leads && pass.clean_offset)
+            append_kept(h, (struct log_record){LOG_KEEP, .mark.records = pass.clean_offset},
+                        (struct slice){0});
     }
-    assert_false(leads && pass.waiting.size_bytes);
-    key_offsets_clear(&pass.waiting);
+    assert_false(leads && compaction_has_tables(&pass));
+    compaction_free_tables(&pass);
     return leads && !pass.has_omitted;
 }
 
@@ -204,9 +220,9 @@ static void expect_kept(const struct history *h, uint64_t cleanable_seq) {
 }
 
 static void passes_leave_the_last_cleanable_record_of_each_key(void **state) {
-    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS; seed++) {
         struct history h = {.s = *state};
-        begin(&h, "a", seed);
+        begin(&h, "a", seed, SEEDS);
         for (uint64_t old = 0; h.n < RECORDS;) {
             for (unsigned i = 0; i < RECORDS / 3; i++) write_one(&h);
             old = rng_between(&h.rng, old, h.n - 1u);
@@ -220,15 +236,15 @@ static void passes_leave_the_last_cleanable_record_of_each_key(void **state) {
 }
 
 static void a_pass_finds_the_new_keys_in_kept_records_and_in_blocks(void **state) {
-    for (unsigned seed = 1; seed <= SEEDS / 4; seed++) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS / 4; seed++) {
         struct history h = {.s = *state};
-        begin(&h, "a", seed);
+        begin(&h, "a", seed, SEEDS / 4);
         while (h.n < RECORDS) {
             for (unsigned i = 0; i < 4; i++) write_one(&h);
             trim_all(&h, UINT64_MAX);
             for (unsigned i = 0; i < 2; i++) write_one(&h);
             pass_over(&h, UINT64_MAX);
-            expect_kept(&h, UINT64_MAX);
+            expect_kept(&h, h.no_kv ? h.records[h.n - 3].seq : UINT64_MAX);
             h.new_offset = h.n - 2u;
         }
     }
@@ -236,9 +252,9 @@ static void a_pass_finds_the_new_keys_in_kept_records_and_in_blocks(void **state
 
 /* Each pass comes a whole lifetime after the one before it. */
 static void a_delete_outlasts_its_puts_by_its_lifetime(void **state) {
-    for (unsigned seed = 1; seed <= SEEDS / 2; seed++) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS / 2; seed++) {
         struct history h = {.s = *state};
-        begin(&h, "a", seed);
+        begin(&h, "a", seed, SEEDS / 2);
         while (h.n < RECORDS) {
             for (unsigned i = 0; i < KEYS; i++) write_one(&h);
             uint64_t cleanable_seq = seed % 3 ? h.records[h.n - 2].seq : UINT64_MAX;
@@ -254,7 +270,7 @@ static size_t merge_all(struct history *h) {
     const struct log_state log = state_of(h->s, h->log);
     struct compaction_pass pass = {
         .end_offset = h->n, .cleanable_seq = UINT64_MAX, .old_seq = h->old_seq};
-    struct compaction_budget budget = {1 << 20, 1 << 20, 1 << 16};
+    struct compaction_budget budget = {1 << 20, 1 << 20, 1 << 16, 1 << 20, NULL};
     struct buffer kept = {0};
     h->n_single_steps = 0;
     assert_int_equal(compaction_continue(h->s->store, &log, &pass, &budget, &kept, NULL),
@@ -266,11 +282,11 @@ static size_t merge_all(struct history *h) {
 }
 
 static void small_entries_merge_once_and_their_deletes_keep_their_age(void **state) {
-    for (unsigned seed = 1; seed <= SEEDS / 4; seed++) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS / 4; seed++) {
         struct history h = {.s = *state};
         bool is_kept[RECORDS] = {false};
         uint64_t offset = 0;
-        begin(&h, "a", seed);
+        begin(&h, "a", seed, SEEDS / 4);
         while (h.n < RECORDS / 2) write_one(&h);
         trim_all(&h, UINT64_MAX);
         pass_over(&h, UINT64_MAX);
@@ -287,6 +303,42 @@ static void small_entries_merge_once_and_their_deletes_keep_their_age(void **sta
                          REPLOG_OK);
         assert_int_equal(offset, h.n);
     }
+}
+
+static void a_trim_without_a_view_keeps_no_replaced_record(void **state) {
+    struct history h = {.s = *state};
+    struct compaction_budget budget = {1 << 20, 1 << 20, 1 << 16, 0, &h.lookaheads};
+    struct buffer kept = {0};
+    begin(&h, "a", 1, 0);
+    while (h.n < RECORDS / 2) write_one(&h);
+    struct log_state log = state_of(h.s, h.log);
+    struct history_place place = {log.last_seq + 1, log.end};
+    while (h.n < RECORDS / 2 + KEYS) write_one(&h);
+    log = state_of(h.s, h.log);
+    lookaheads_begin(&h.lookaheads, 1 << 20, 0);
+    assert_int_equal(compaction_keep(h.s->store, &log, UINT64_MAX, &place, &budget,
+                                     &(struct compaction_tally){0}, &kept, NULL),
+                     REPLOG_OK);
+    (void)keep(&h, &kept, 0);
+    change(h.s, h.log, trim_at(log.id, place));
+    expect_kept(&h, UINT64_MAX);
+    lookaheads_begin(&h.lookaheads, 1 << 20, 3600000);
+    assert_null(h.lookaheads.first);
+}
+
+static void a_pass_continues_after_the_last_lap_of_another_leader(void **state) {
+    struct history h = {.s = *state};
+    begin(&h, "a", 5, 0);
+    while (h.n < RECORDS) write_one(&h);
+    trim_all(&h, 0);
+    pass_over(&h, UINT64_MAX);
+    const struct log_state log = state_of(h.s, h.log);
+    struct compaction_pass pass = {.end_offset = h.n, .cleanable_seq = UINT64_MAX};
+    struct compaction_budget budget = {1 << 20, 1 << 20, 1 << 16, h.table_bytes, NULL};
+    struct buffer kept = {0};
+    assert_int_equal(compaction_continue(h.s->store, &log, &pass, &budget, &kept, NULL), REPLOG_OK);
+    assert_int_equal(pass.offset, h.n); /* although a lap has room for only one key */
+    buffer_free(&kept);
 }
 
 /* Copies the kept records in pages of random sizes. Some arrive twice. */
@@ -309,7 +361,7 @@ static void copy_kept(const struct history *from, struct history *to) {
 }
 
 static void expect_keys(const struct history *h) {
-    for (unsigned i = 0; i < h->n; i++) {
+    for (unsigned i = 0; i < h->n && !h->no_kv; i++) {
         struct buffer value = {0};
         if (h->records[i].key == 0 || is_replaced(h, i, UINT64_MAX)) continue;
         assert_int_equal(keys_get(h->s->store, slice_of_text(h->log), 0,
@@ -322,15 +374,15 @@ static void expect_keys(const struct history *h) {
 }
 
 static void a_copy_has_the_kept_records_and_goes_on_compacting(void **state) {
-    for (unsigned seed = 1; seed <= SEEDS; seed++) {
+    for (unsigned seed = 1; seed <= 2 * SEEDS; seed++) {
         struct history from = {.s = *state};
-        begin(&from, "a", seed);
+        begin(&from, "a", seed, SEEDS);
         while (from.n < RECORDS - KEYS) write_one(&from);
         uint64_t cleanable_seq = from.records[rng_between(&from.rng, 0, from.n - 1u)].seq;
         trim_all(&from, cleanable_seq);
         pass_over(&from, cleanable_seq);
         struct history to = from;
-        begin(&to, "b", seed);
+        begin(&to, "b", seed, SEEDS);
         copy_kept(&from, &to);
         expect_kept(&to, cleanable_seq);
         expect_keys(&to);
@@ -353,6 +405,10 @@ int main(void) {
         cmocka_unit_test_setup_teardown(a_delete_outlasts_its_puts_by_its_lifetime, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(small_entries_merge_once_and_their_deletes_keep_their_age,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(a_trim_without_a_view_keeps_no_replaced_record, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(a_pass_continues_after_the_last_lap_of_another_leader,
                                         setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

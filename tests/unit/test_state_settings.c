@@ -65,7 +65,8 @@ static void change(struct log_table *t, struct settings s, enum setting i, const
 static struct settings describe(const struct log_table *t) {
     const struct named_log *log = log_table_at(t, 0);
     struct settings s = settings_default(1);
-    settings_add_partition(&s, log->state.retain_ms, log->state.retain_bytes, log->state.topic);
+    settings_add_partition(&s, log->state.retain_ms, log->state.retain_bytes, log->state.no_kv,
+                           log->state.topic);
     settings_add_given(&s, given_list(log->given));
     return s;
 }
@@ -121,9 +122,9 @@ static void a_lower_lag_does_not_undo_an_unfinished_change(void **state) {
     for (int is_above = 0; is_above < 2; is_above++) {
         uint64_t topic[TOPIC_SETTINGS] = {[TOPIC_POLICY] = TOPIC_COMPACTS};
         struct settings s = settings_default(1);
-        settings_add_partition(&s, 3600000, 0, topic);
+        settings_add_partition(&s, 3600000, 0, false, topic);
         topic[TOPIC_MAX_LAG_MS] = 9001;
-        settings_add_partition(&s, 9000, 0, topic);
+        settings_add_partition(&s, 9000, 0, false, topic);
         settings_add_given(&s, (struct slice){0});
         assert_int_equal(settings_edit(&s, slice_of_text("min.compaction.lag.ms"), EDIT_SET,
                                        slice_of_text(is_above ? "9001" : "5"), NULL),
@@ -139,7 +140,7 @@ static void an_unknown_compression_is_shown_as_its_number(void **state) {
     for (size_t i = 0; i < sizeof values / sizeof *values; i++) {
         const uint64_t topic[TOPIC_SETTINGS] = {[TOPIC_COMPRESSION] = values[i]};
         struct settings s = settings_default(1);
-        settings_add_partition(&s, 0, 0, topic);
+        settings_add_partition(&s, 0, 0, false, topic);
         settings_add_given(&s, (struct slice){0});
         assert_string_equal(s.texts[SETTING_COMPRESSION].text, texts[i]);
     }

@@ -559,11 +559,7 @@ static replog_status verify(struct copy *c) {
     has_records |= c->dropped_records && log.appended_records == start_of_copy(c) + c->records.span;
     if (has_records && keys.hash == c->keys.hash && copy_timers_match_pairs(c)) return REPLOG_OK;
     if (!has_records && has_further_records(c, &log)) return copy_report_writer(c);
-    if (has_records && c->imports)
-        return error_set(
-            &c->err, REPLOG_FAILED_PRECONDITION,
-            "the keys of log %s differ from the source, whose compaction may have removed a tombstone since the copy began (delete.retention.ms): " START_AGAIN,
-            c->name);
+    if (has_records && c->imports) return copy_report_other_keys(c);
     return error_set(&c->err, REPLOG_DATA_LOSS,
                      "the %s of log %s differ from the source after the copy: run 'replog verify' "
                      "in both clusters",

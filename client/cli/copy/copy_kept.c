@@ -1,6 +1,7 @@
 #include "client/cli/copy/copy_kept.h"
 
 #include "base/error.h"
+#include "base/hash.h"
 #include "client/cli/copy/copy_timers.h"
 
 enum {
@@ -66,6 +67,85 @@ static replog_status advance(struct copy *c, struct kept_reader *r, uint64_t off
     return REPLOG_OK;
 }
 
+/* Without a view, no member can look a key up. A log may lack a PUT of the other log only if it has
+ * a later record of that key. A `lack` is a key for which that record is still to be found. */
+enum { SOURCE, TARGET };
+struct lack {
+    uint64_t hash;
+    bool is_in[2];
+};
+struct lacks {
+    struct copy_table table;
+    uint64_t n[2];
+};
+
+static void set_lack(struct lacks *all, struct lack *lack, int side, bool lacks) {
+    all->n[side] = all->n[side] + lacks - lack->is_in[side];
+    lack->is_in[side] = lacks;
+}
+
+/* Notes a record that one log has, or both. Returns false if the table is full. */
+static bool note_record(struct lacks *all, const struct kept_record *record, const bool has[2]) {
+    replog_record r;
+    (void)block_read_record(record->bytes.data, &r);
+    bool is_put = r.op == REPLOG_OP_PUT, adds = is_put && has[SOURCE] != has[TARGET];
+    if (!r.key_bytes && !(block_extras_of(&r).flags & EXTRA_EMPTY_KEY)) return true;
+    uint64_t hash = hash64(r.key, r.key_bytes);
+    struct lack *lack = adds ? copy_table_add(&all->table, sizeof *lack, hash)
+                             : copy_table_find(&all->table, sizeof *lack, hash);
+    for (int side = SOURCE; lack && side <= TARGET; side++) /* a DELETE does not replace a lack */
+        set_lack(all, lack, side, has[side] ? lack->is_in[side] && !is_put && !has[!side] : is_put);
+    return lack || !adds;
+}
+
+/* Reads one of the logs from `offset` on, until it has no lack left. */
+static replog_status read_later(struct copy *c, struct lacks *all, int side, uint64_t offset) {
+    replog_client *client = side == SOURCE ? c->source : c->target;
+    replog_reader *reader = NULL;
+    replog_entry e;
+    if (!all->n[side]) return REPLOG_OK;
+    replog_status status = replog_reader_open_at_offset(client, offset, NULL, &reader, &c->err);
+    if (!status) status = replog_reader_include_kept(reader, &c->err);
+    while (!status && all->n[side] && !(status = replog_reader_next(reader, 0, &e, &c->err))) {
+        struct lack *lack = copy_table_find(&all->table, sizeof *lack, hash64(e.key, e.key_bytes));
+        if (lack) set_lack(all, lack, side, false);
+    }
+    replog_reader_close(reader);
+    return copy_explain_end(c, client, status);
+}
+
+static replog_status compare_without_view(struct copy *c, uint64_t end_offset, bool *is_equal) {
+    struct kept_reader logs[2] = {{.client = c->source, .log = &c->original},
+                                  {.client = c->target, .log = &c->found}};
+    const struct kept_record *source = &logs[SOURCE].record, *target = &logs[TARGET].record;
+    struct lacks all = {0};
+    replog_status status = REPLOG_OK;
+    *is_equal = true;
+    c->kept_records = 0;
+    for (uint64_t offset = 0; !status && *is_equal; offset++) {
+        status = advance(c, &logs[SOURCE], offset);
+        if (!status) status = advance(c, &logs[TARGET], offset);
+        offset = min_u64(source->offset, target->offset);
+        if (status || offset >= end_offset) break;
+        const bool has[2] = {source->offset == offset, target->offset == offset};
+        *is_equal = !has[SOURCE] || !has[TARGET] || !slice_compare(source->bytes, target->bytes);
+        c->kept_records += has[SOURCE];
+        copy_show(c, "comparing older offsets", offset, end_offset);
+        if (!note_record(&all, has[SOURCE] ? source : target, has))
+            status = error_set(&c->err, REPLOG_RESOURCE_EXHAUSTED,
+                               "the compaction of the two logs differs in too many keys, limit %d: "
+                               "run the same command again when it has caught up",
+                               COPY_MAX_ITEMS);
+    }
+    for (int side = SOURCE; side <= TARGET; side++) {
+        if (!status && *is_equal) status = read_later(c, &all, side, end_offset);
+        *is_equal &= all.n[side] == 0;
+        blob_unref(logs[side].page.message);
+    }
+    copy_table_clear(&all.table);
+    return status;
+}
+
 /* Returns true if the target has a record of the source, or its compaction may have removed it. */
 static bool matches(const struct kept_record *source, const struct kept_record *target) {
     if (target->offset == source->offset) return slice_compare(source->bytes, target->bytes) == 0;
@@ -75,6 +155,7 @@ static bool matches(const struct kept_record *source, const struct kept_record *
 /* Compares the records below end_offset, and counts them. A further record in the target is either
  * replaced, or shows in the comparison of the keys. `renews` also gives the keys their TTLs. */
 static replog_status compare(struct copy *c, uint64_t end_offset, bool renews, bool *is_equal) {
+    if (c->original.settings.no_kv) return compare_without_view(c, end_offset, is_equal);
     struct kept_reader source = {.client = c->source, .log = &c->original},
                        target = {.client = c->target, .log = &c->found};
     replog_status status = advance(c, &source, 0);
@@ -102,10 +183,18 @@ static replog_status compare(struct copy *c, uint64_t end_offset, bool renews, b
     return status;
 }
 
+replog_status copy_report_other_keys(struct copy *c) {
+    return error_set(
+        &c->err, REPLOG_FAILED_PRECONDITION,
+        "the keys of log %s differ from the source, whose compaction may have removed a tombstone since the copy began (delete.retention.ms): " START_AGAIN,
+        c->name);
+}
+
 replog_status copy_kept_verify(struct copy *c) {
     bool is_equal;
     replog_status status = compare(c, c->first_offset, true, &is_equal);
     if (status || is_equal) return status;
+    if (c->original.settings.no_kv) return copy_report_other_keys(c);
     return error_set(
         &c->err, REPLOG_DATA_LOSS,
         "the older records of log %s differ from the source after the copy: run 'replog verify' in both clusters",

@@ -13,5 +13,7 @@ replog_status copy_kept_prepare(struct copy *c, const replog_log_info *target);
 replog_status copy_kept_records(struct copy *c);
 /* Reads the kept records of both logs again, and compares them. */
 replog_status copy_kept_verify(struct copy *c);
+/* Returns the error for a copy whose keys have other last records than in the source. */
+replog_status copy_report_other_keys(struct copy *c);
 
 #endif

@@ -1,4 +1,4 @@
-/* copy_table.h: a table of items that begin with their uint64_t hash, for the timers of a copy. */
+/* copy_table.h: a table of items that begin with their uint64_t hash, for a copy. */
 #ifndef CLIENT_CLI_COPY_COPY_TABLE_H
 #define CLIENT_CLI_COPY_COPY_TABLE_H
 

@@ -25,7 +25,7 @@ static struct settings summarize(struct topic_cmd *cmd, struct slice name) {
         if (!log) continue;
         const replog_log_settings *own = &log->info.base.settings;
         const struct lag_log offsets = catalog_offsets(log);
-        settings_add_partition(&s, own->retain_ms, own->retain_bytes, log->topic);
+        settings_add_partition(&s, own->retain_ms, own->retain_bytes, own->no_kv, log->topic);
         n_records += offsets.end_offset - min_u64(offsets.start_offset, offsets.end_offset);
         size_bytes += size_of(log);
     }

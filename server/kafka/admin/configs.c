@@ -32,7 +32,8 @@ const struct topic_log *configs_find(struct request *r, struct plan *plan, struc
 void configs_read(struct request *r, const struct topic_log *first, struct settings *s) {
     for (size_t i = 0; i < topics_count_partitions(first); i++) {
         const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
-        if (log) settings_add_partition(s, log->retain_ms, log->retain_bytes, log->topic);
+        if (log)
+            settings_add_partition(s, log->retain_ms, log->retain_bytes, log->no_kv, log->topic);
     }
     settings_add_given(s, given_list(first->given));
 }

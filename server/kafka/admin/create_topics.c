@@ -66,7 +66,8 @@ static void describe(struct request *r, const struct plan *plan, struct kafka_cr
         out->topic_id = topics_id(first);
         configs_read(r, first, &s);
     } else {
-        settings_add_partition(&s, plan->last.retain_ms, plan->last.retain_bytes, plan->last.topic);
+        settings_add_partition(&s, plan->last.retain_ms, plan->last.retain_bytes,
+                               plan->last.flags & LOG_NO_KV, plan->last.topic);
         settings_add_given(&s, plan->last.given);
     }
     out->num_partitions = (int64_t)plan->end;

@@ -56,6 +56,8 @@ struct core_options {
     uint64_t apply_given_bytes;
     /* Limit of uncommitted appends; more fail with RESOURCE_EXHAUSTED. Default: 16 MiB. */
     uint64_t pending_bytes;
+    /* Limit of the tables of keys for compacted logs without a view. Default: 256 MiB. */
+    uint64_t compaction_bytes;
     /* The store is flushed after this size of log. Default: 64 MiB. */
     uint64_t checkpoint_bytes;
     /* The store is flushed after this time, if it has changed. Default: 60000. */
@@ -92,7 +94,7 @@ struct core_options {
 struct core_limits {
     uint32_t stall_ms, checkpoint_ms;
     uint32_t priority; /* leader_priority plus 1; 0: the default */
-    uint64_t tail_bytes, pending_bytes, checkpoint_bytes;
+    uint64_t tail_bytes, pending_bytes, checkpoint_bytes, compaction_bytes;
     uint64_t retain_bytes, retain_ms, absent_limit_bytes, local_bytes;
     bool retention_needs_both;
 };

@@ -40,6 +40,7 @@ struct compactor {
     uint64_t search_seq;   /* the applied seq when the worker began its last round */
     uint64_t term, log_id; /* of the running pass; log_id 0: no pass is running */
     struct compaction_pass pass;
+    struct lookaheads lookaheads;
     size_t next_log;       /* the index of the log that had the last pass */
     uint64_t calm_ms;      /* until then, only urgent passes begin */
     bool is_urgent;        /* the running pass is urgent */

@@ -5,7 +5,8 @@
  * more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
- *   topic LEVEL_TOPICS. A CREATE or SET with a compression waits until the cluster packs.
+ *   topic LEVEL_TOPICS or LEVEL_NO_VIEW. A CREATE or SET with a compression waits until the cluster
+ *   packs.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
@@ -216,6 +217,8 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
 }
 
 static uint32_t needed_level(const struct wait *w) {
+    if ((w->log.record.flags & LOG_NO_KV) && w->log.record.topic[TOPIC_POLICY] == TOPIC_COMPACTS)
+        return LEVEL_NO_VIEW;
     if ((w->log.record.flags & LOG_OF_TOPIC) && !is_only_compression(w)) return LEVEL_TOPICS;
     return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
 }
@@ -322,9 +325,10 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
     if (wants_packs && !w->log.is_compression_optional)
         return upgrade_gate_packs(c, w, fx) == GATE_REFUSED;
     uint32_t level = needed_level(w);
-    const char *feature = level == LEVEL_LOGS     ? "the first named log"
-                          : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
-                                                  : BATCHES_FEATURE;
+    const char *feature = level == LEVEL_LOGS      ? "the first named log"
+                          : level == LEVEL_EXTRAS  ? "a log that begins above offset 0"
+                          : level == LEVEL_NO_VIEW ? "a compacted topic without a view"
+                                                   : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);
     if (gate == GATE_OPEN && awaits_epochs(c, w)) return false;
     if (gate == GATE_OPEN && wants_packs && upgrade_invite_packs(c)) return false;

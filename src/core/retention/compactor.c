@@ -5,12 +5,14 @@
  * low rate. A new leader passes over every compacted log.
  *
  * A pass removes all that the store's newest records replace, also if these are not trimmed yet. So
- * their trims need no further pass, unless a minimum lag has kept them from replacing.
+ * their trims need no further pass, unless a minimum lag has kept them from replacing. Without a
+ * view, a pass knows only the kept records, so every trim needs one.
  *
  * A trim needs a lookup for each key, so writers can be faster. The growth of the compacted logs
  * during a backlog therefore slows the appends down, like the lag of a store. */
 #include "core/retention/compactor.h"
 
+#include "base/logger.h"
 #include "core/common/queries.h"
 #include "core/log/catalog.h"
 #include "core/log/local_log.h"
@@ -44,7 +46,8 @@ struct compaction_budget compactor_begin_search(struct core *c) {
     uint64_t bytes = c->options.pending_bytes;
     c->compactor.search_seq = c->replay.applied_seq;
     return (struct compaction_budget){
-        bytes, bytes / 8, core_packs(c) ? min_u64(SLAB_BYTES, bytes / SLABS_PER_BUDGET) : 0};
+        bytes, bytes / 8, core_packs(c) ? min_u64(SLAB_BYTES, bytes / SLABS_PER_BUDGET) : 0,
+        c->options.compaction_bytes / 2, &c->compactor.lookaheads};
 }
 
 /* Appends point->kept as KEEP records. Returns the seq of the last KEEP; 1 if `kept` is empty, and
@@ -52,8 +55,11 @@ struct compaction_budget compactor_begin_search(struct core *c) {
 static uint64_t append(struct core *c, const struct trim_point *point, struct core_effects *fx) {
     struct log_record record = {.change = LOG_KEEP, .id = point->log.id};
     uint64_t seq = 1;
-    for (struct slice rest = {point->kept.data, point->kept.size_bytes}; rest.size_bytes && seq;) {
+    uint64_t clean_offset = point->pass.end_offset ? point->pass.clean_offset : 0;
+    for (struct slice rest = {point->kept.data, point->kept.size_bytes};
+         seq && (rest.size_bytes || record.mark.records != clean_offset);) {
         record.kept = kept_entries_cut(&rest, RECORD_BYTES);
+        if (rest.size_bytes == 0) record.mark.records = clean_offset;
         seq = local_log_append_change(c, point->log.name, &record, fx);
         c->compactor.needed_seq = max_u64(c->compactor.needed_seq, seq);
     }
@@ -69,7 +75,8 @@ static struct log_passes *passes_of(const struct core *c, struct named_log *log)
 /* Notes that each kept record gets compared with a store that has applied `seq`. */
 static void note_seen(struct named_log *log, uint64_t seq) {
     const struct log_state *s = &log->state;
-    if (s->txns.settled_seq) seq = min_u64(seq, s->dropped.data_seq); /* its view lags */
+    if (s->txns.settled_seq || s->no_kv)
+        seq = min_u64(seq, s->dropped.data_seq); /* a late view, or none */
     log->leader.passes.seen_seq = seq;
     log->leader.passes.new_offset = s->last_seq <= seq ? s->end.records : s->dropped.records;
 }
@@ -171,7 +178,6 @@ static struct named_log *begin_pass(struct core *c) {
         struct named_log *log = log_table_at(c->catalog.table, k->next_log);
         if (!is_due(c, log)) continue;
         k->log_id = log->state.id;
-        compactor_free(c);
         k->pass = (struct compaction_pass){.end_offset = log->state.dropped.records,
                                            .new_offset = log->leader.passes.new_offset,
                                            .max_new_bytes = log->leader.passes.size_bytes};
@@ -187,18 +193,21 @@ bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
     if (!compactor_may_search(c)) return false;
     measure_growth(c);
+    lookaheads_begin(&k->lookaheads, c->options.compaction_bytes / 4, c->now_ms);
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
     k->log_id = log ? k->log_id : 0;
     k->is_busy = false;
+    if (!log) compaction_free_tables(&k->pass);
     if (!log && !(log = begin_pass(c))) return false;
     respect_lag(log);
     k->pass.old_seq = ages_find(&c->times.ages, tombstone_ms(&log->state), c->now_ms);
     k->pass.cleanable_seq = compaction_cleanable_seq(&log->state, &c->times.ages, c->now_ms);
     k->pass.max_waiting_bytes = 2 * c->options.pending_bytes;
     *point = (struct trim_point){.log = log->state, .pass = k->pass};
-    /* The step takes the waiting keys with it. If it fails, the pass has to begin again. */
-    if (k->pass.waiting.size_bytes)
-        k->pass = (struct compaction_pass){.end_offset = k->pass.end_offset};
+    /* The step takes the tables with it. If it fails, the pass has to begin again. */
+    if (compaction_has_tables(&k->pass))
+        k->pass = (struct compaction_pass){.end_offset = k->pass.end_offset,
+                                           .trim_divisor = k->pass.trim_divisor};
     return true;
 }
 
@@ -211,10 +220,15 @@ uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point
                  point->kept.size_bytes > point->pass.tally.removed_bytes;
     uint64_t seq = c->space.blocks_deletes ? 0 : omits ? 1 : append(c, point, fx);
     if (!seq) return 0;
+    if (point->pass.trim_divisor && !k->pass.trim_divisor)
+        log_problem(c->options.log, LOG_WARN, "compaction_needs_laps",
+                    log_object(log_text("log", log->state.name)),
+                    log_text("action", "raise compaction_bytes if appends slow down"));
     k->pass = point->pass;
     k->pass.has_omitted |= omits;
     k->pass.tally.removed_bytes = 0;
     point->pass.waiting = (struct key_offsets){0};
+    point->pass.lap.keys = (struct newest_keys){0};
     k->is_busy = true;
     p->written_bytes += point->kept.size_bytes;
     if (k->pass.offset < k->pass.end_offset) return seq;
@@ -225,9 +239,13 @@ uint64_t compactor_take(struct core *c, struct named_log *log, struct trim_point
     p->has_young_records = k->pass.young_offsets > 0;
     if (!k->is_urgent)
         k->calm_ms = c->now_ms + CALM_MS + k->pass.tally.stayed_bytes / CALM_BYTES_PER_MS;
-    compactor_free(c);
+    compaction_free_tables(&k->pass);
     k->log_id = 0;
     return seq;
+}
+
+uint64_t compactor_trim_divisor(const struct core *c, uint64_t log_id) {
+    return c->compactor.log_id == log_id ? c->compactor.pass.trim_divisor : 0;
 }
 
 bool compactor_is_busy(const struct core *c) {
@@ -235,5 +253,7 @@ bool compactor_is_busy(const struct core *c) {
 }
 
 void compactor_free(struct core *c) {
-    key_offsets_clear(&c->compactor.pass.waiting);
+    compaction_free_tables(&c->compactor.pass);
+    lookaheads_free(&c->compactor.lookaheads);
+    c->compactor.term = 0;
 }

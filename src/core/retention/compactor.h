@@ -29,6 +29,9 @@ bool compactor_is_busy(const struct core *c);
  * not, or if the trim would free too little of a low disk. The TRIM must not follow then. */
 bool compactor_keep(struct core *c, struct named_log *log, const struct trim_point *point,
                     struct core_effects *fx);
+/* Returns the trim_divisor of the running pass if it concerns that log, otherwise 0. */
+uint64_t compactor_trim_divisor(const struct core *c, uint64_t log_id);
+/* Ends the pass, and frees the tables. No round may be running. */
 void compactor_free(struct core *c);
 
 #endif

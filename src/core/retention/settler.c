@@ -10,7 +10,7 @@
 #include "core/log/local_log.h"
 #include "core/checkpoint/space.h"
 
-enum { PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
+enum { PAUSE_MS = 1000, REST_MS = 500, ROUND_BYTES = 2 << 20 };
 /* A log may have millions of aborts. This rate keeps their counts from delaying the rounds. */
 enum { COUNTED_ABORTS_PER_MS = 100 };
 

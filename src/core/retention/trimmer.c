@@ -105,6 +105,7 @@ static bool prepare(struct core *c, struct named_log *log, uint64_t unneeded_seq
         trim_point_prepare(s, log->consumers, &c->times.ages, c->now_ms, point);
     else
         prepare_default(c, s, point);
+    point->divisor = compactor_trim_divisor(c, s->id);
     point->facts.limit_seq = min_u64(unneeded_seq, txn_limit_seq(c, log));
     point->verdict = retention_decide(point->settings, point->facts);
     return point->verdict.wanted_seq >= s->first_seq || point->upto_bytes > s->dropped.bytes;
@@ -216,6 +217,7 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
     if (!core_can_serve(c) || k->term != raft_term(c->raft))
         k->record_seq = k->wanted_seq = k->carried_size.seq = k->held_bytes = k->logs_held_bytes =
             0;
+    if (c->compactor.term && c->role != RAFT_LEADER && k->n_points == 0) compactor_free(c);
     if (!core_may_propose(c) || !core_has_logs(c) || k->n_points > 0) return;
     k->term = raft_term(c->raft);
     bool is_regular = c->now_ms - k->round_ms >= ROUND_MS;
@@ -300,7 +302,7 @@ static void free_points(struct core *c) {
     for (; k->n_points > 0; k->n_points--) {
         buffer_free(&k->points[k->n_points - 1].kept);
         buffer_free(&k->points[k->n_points - 1].forgotten);
-        key_offsets_clear(&k->points[k->n_points - 1].pass.waiting);
+        compaction_free_tables(&k->points[k->n_points - 1].pass);
         k->points[k->n_points - 1].pass.end_offset = 0;
     }
 }

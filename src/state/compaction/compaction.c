@@ -12,6 +12,7 @@ enum {
     KEY_BYTES = HISTORY_PREFIX_BYTES + 8,
     SUMMARY_BYTES = 16,
     MAX_SKIPPED_SLABS = 16384, /* in one call */
+    AHEAD_TIMES = 4,           /* a lookahead reads this multiple of what a trim reads */
     SORTED_BYTES = 4 << 20     /* of the records whose keys are looked up together */
 };
 
@@ -29,7 +30,7 @@ static struct slice make_summary_key(struct kept_key *key, uint64_t log_id, uint
     return (struct slice){key->bytes, sizeof key->bytes};
 }
 
-void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept) {
+static void put_entries(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept) {
     struct kept_key key;
     struct kept_entry entry;
     struct slice stored;
@@ -45,8 +46,18 @@ void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, stru
     }
 }
 
+void compaction_apply(struct store_batch *b, uint64_t seq, const struct log_record *keep) {
+    struct kept_key key;
+    uint8_t clean_offset[8];
+    put_entries(b, keep->id, seq, keep->kept);
+    put_u64(clean_offset, keep->mark.records);
+    if (keep->mark.records)
+        store_batch_add(b, STORE_LOG_PUT, seq, make_key(&key, keep->id, UINT64_MAX),
+                        (struct slice){clean_offset, sizeof clean_offset});
+}
+
 static bool has_empty_key(const replog_record *r) {
-    return r->key_bytes == 0 && (block_extras_of(r).flags & EXTRA_EMPTY_KEY);
+    return r->key_bytes == 0 && record_has_key(r);
 }
 
 /* Returns false if the record has no key, not even the empty one. */
@@ -54,7 +65,7 @@ static bool find_key(const struct kept_record *kept, struct slice *key) {
     replog_record r;
     (void)block_read_record(kept->bytes.data, &r);
     *key = (struct slice){r.key, r.key_bytes};
-    return r.key_bytes > 0 || has_empty_key(&r);
+    return record_has_key(&r);
 }
 
 /* Maps each key of a list to its last record. Returns false if out of memory. */
@@ -196,6 +207,12 @@ static replog_status find_newest(struct store *store, uint64_t log_id, struct sl
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 
+/* A reader must arrive at the end of the log. */
+static void spare_last(const struct log_state *log, struct kept_list *list) {
+    bool has_end = list->n > 0 && list->items[list->n - 1].offset + 1 == log->end.records;
+    if (has_end) list->items[list->n - 1].by_seq = 0;
+}
+
 /* Sets each by_seq to the seq of a record that replaces this one: the next record of its key in the
  * list, or else the result of find_newest. 0: no record does. A record without a key replaces
  * itself. A DELETE that is followed by another DELETE may count as last, which does no harm.
@@ -223,10 +240,23 @@ static replog_status find_replacements(struct store *store, const struct log_sta
         status = find_newest(store, log->id, keys[i].key, &k->by_seq, err);
         if (k->by_seq == (is_delete(list, keys[i].index) ? UINT64_MAX : k->seq)) k->by_seq = 0;
     }
-    bool has_end = list->n > 0 && list->items[list->n - 1].offset + 1 == log->end.records;
-    if (has_end) list->items[list->n - 1].by_seq = 0;
+    spare_last(log, list);
     free(keys);
     return status;
+}
+
+/* Does the same with a table. Its records are all cleanable, so their exact seqs do not matter. */
+static void find_in_table(const struct newest_keys *keys, const struct log_state *log,
+                          struct kept_list *list) {
+    struct slice key;
+    for (size_t i = 0; i < list->n; i++) {
+        const struct kept_record record = kept_list_at(list, i);
+        if (!find_key(&record, &key))
+            list->items[i].by_seq = record.seq;
+        else
+            list->items[i].by_seq = newest_keys_replace(keys, key, record.offset) ? 1 : 0;
+    }
+    spare_last(log, list);
 }
 
 /* ---- Steps. A step reads some records, decides about them, and lists the entries that change. */
@@ -237,6 +267,7 @@ struct step {
     struct compaction_budget *budget;
     struct buffer *kept;
     struct kept_list read;
+    const struct newest_keys *keys; /* in the place of the view; NULL: the log has a view */
     /* The next entry: its records, its offsets, and the removals of the entries that it merges. */
     struct kept_list staying;
     uint64_t first_offset, end_offset;
@@ -252,6 +283,12 @@ static void spend(uint64_t *left_bytes, uint64_t size_bytes) {
 static bool may_read(const struct step *s) {
     uint64_t left_bytes = min_u64(s->budget->read_bytes, s->budget->kept_bytes);
     return kept_list_bytes(&s->read) < min_u64(left_bytes, SORTED_BYTES);
+}
+
+static replog_status judge_read(struct step *s, const struct key_offsets *only, replog_error *err) {
+    if (!s->keys) return find_replacements(s->store, s->log, only, &s->read, err);
+    find_in_table(s->keys, s->log, &s->read);
+    return REPLOG_OK;
 }
 
 static void forget_read(struct step *s) {
@@ -308,7 +345,7 @@ static replog_status remove_invalid(struct step *s, replog_error *err) {
 
 static replog_status keep_read(struct step *s, uint64_t cleanable_seq,
                                struct compaction_tally *tally, replog_error *err) {
-    replog_status status = find_replacements(s->store, s->log, NULL, &s->read, err);
+    replog_status status = judge_read(s, NULL, err);
     for (size_t i = 0; i < s->read.n && status == REPLOG_OK; i++) {
         const struct kept_item *k = &s->read.items[i];
         bool stays = must_stay(k->by_seq, cleanable_seq);
@@ -327,6 +364,15 @@ static bool is_undecodable(replog_status status, const replog_error *err) {
     return status == REPLOG_DATA_LOSS && replog_error_cause(err) == CAUSE_UNDECODABLE;
 }
 
+/* A table gains on the trims, at a cost in proportion to them. It takes at most half of the budget.
+ * Even a small trim reads a little, so that a table reaches the end of a quiet log. */
+static void look_ahead(struct step *s, uint64_t cleanable_seq, uint64_t trimmed_bytes) {
+    uint64_t max_bytes = AHEAD_TIMES * s->budget->read_bytes;
+    struct lookahead_limit limit = {AHEAD_TIMES * trimmed_bytes + max_bytes / 64, max_bytes};
+    s->keys = lookahead_advance(s->budget->lookaheads, s->store, s->log, cleanable_seq, &limit);
+    spend(&s->budget->read_bytes, (max_bytes - limit.plain_bytes) / AHEAD_TIMES / 2);
+}
+
 /* Only a client's truncation drops a block that cannot be decoded. Other trims end before it. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
@@ -337,6 +383,7 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
     struct decided_cursor cursor;
     struct history_block block;
     bool is_aborted = false, is_omitted = false;
+    if (log->no_kv) look_ahead(&s, cleanable_seq, place->before.bytes - log->dropped.bytes);
     replog_status status = decided_open(&cursor, store, log, log->first_seq, err);
     if (status == REPLOG_OK && may_read(&s)) status = remove_invalid(&s, err);
     while (status == REPLOG_OK && done.before.records < place->before.records && may_read(&s)) {
@@ -371,7 +418,9 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
 /* ---- Passes */
 
 static uint64_t limit_of(const struct compaction_pass *pass) {
-    return pass->is_sweeping ? pass->sweep_end : pass->end_offset - pass->young_offsets;
+    if (pass->is_sweeping) return pass->sweep_end;
+    uint64_t limit = pass->end_offset - pass->young_offsets;
+    return pass->lap.phase == LAP_VISITS ? min_u64(limit, pass->lap.end_offset) : limit;
 }
 
 /* Returns false if a DELETE has outlived its lifetime. A reader may have got a PUT just before a
@@ -469,8 +518,7 @@ static replog_status visit_some(struct step *s, struct compaction_pass *pass,
     bool has_ended = status == REPLOG_NOT_FOUND;
     if (has_ended) status = REPLOG_OK;
     if (!status && !pass->is_sweeping && !pass->lap_offset)
-        status = find_replacements(s->store, s->log, pass->has_new_keys ? &pass->waiting : NULL,
-                                   &s->read, err);
+        status = judge_read(s, pass->has_new_keys ? &pass->waiting : NULL, err);
     for (size_t i = 0; i < n && !status; i++) visit_entry(s, pass, &entries[i]);
     forget_read(s);
     free(entries);
@@ -514,23 +562,128 @@ static void turn(struct compaction_pass *pass) {
     pass->lap_offset = pass->sweep_end = 0;
 }
 
-replog_status compaction_continue(struct store *store, const struct log_state *log,
-                                  struct compaction_pass *pass, struct compaction_budget *budget,
-                                  struct buffer *kept, replog_error *err) {
-    struct step s = {
-        store, log, budget, kept, .first_offset = pass->offset, .end_offset = pass->offset};
+/* Visits entries within the budget. NOT_FOUND: the pass has reached its limit. */
+static replog_status visit_all(struct step *s, struct compaction_pass *pass, replog_error *err) {
     struct store_scan *scan;
-    replog_status status = compaction_open(store, log->id, pass->offset, &scan, err);
+    s->first_offset = s->end_offset = pass->offset;
+    replog_status status = compaction_open(s->store, s->log->id, pass->offset, &scan, err);
     if (status != REPLOG_OK) return status;
+    while (status == REPLOG_OK && may_read(s)) status = visit_some(s, pass, scan, err);
+    s->store->ops->scan_close(scan);
+    return !status && pass->offset >= limit_of(pass) ? REPLOG_NOT_FOUND : status;
+}
+
+static replog_status continue_with_view(struct step *s, struct compaction_pass *pass,
+                                        replog_error *err) {
+    replog_status status = REPLOG_OK;
     bool has_lag = pass->cleanable_seq != UINT64_MAX;
     if (has_lag && pass->has_new_keys) key_offsets_clear(&pass->waiting);
     pass->has_new_keys &= !has_lag;
-    if (!has_lag && pass->new_offset) status = find_new_keys(&s, pass, err);
+    if (!has_lag && pass->new_offset) status = find_new_keys(s, pass, err);
     pass->new_offset = 0;
-    while (status == REPLOG_OK && may_read(&s)) status = visit_some(&s, pass, scan, err);
-    store->ops->scan_close(scan);
-    if (status == REPLOG_NOT_FOUND || pass->offset >= limit_of(pass)) turn(pass);
+    if (status == REPLOG_OK) status = visit_all(s, pass, err);
+    if (status == REPLOG_NOT_FOUND) turn(pass);
+    return status;
+}
+
+/* ---- Laps without a view */
+
+/* Begins at the end of the last lap of this pass, or else at the store's clean offset. */
+static replog_status begin_lap(struct step *s, struct compaction_pass *pass, replog_error *err) {
+    struct compaction_lap *lap = &pass->lap;
+    struct kept_key key;
+    struct buffer value = {0};
+    replog_status status = s->store->ops->get_log(s->store, make_key(&key, s->log->id, UINT64_MAX),
+                                                  &value, &(uint64_t){0}, err);
+    if (!status && value.size_bytes != 8) status = malformed(err);
+    if (!status) lap->first_offset = max_u64(lap->first_offset, get_u64(value.data));
+    buffer_free(&value);
+    if (status && status != REPLOG_NOT_FOUND) return status;
+    lap->end_offset = lap->first_offset = min_u64(lap->first_offset, pass->end_offset);
+    lap->phase = LAP_READS;
+    pass->offset = pass->tally.stayed_bytes = 0;
+    uint64_t n_keys = pass->end_offset - lap->first_offset;
+    return newest_keys_resize(&lap->keys, 0, n_keys, s->budget->lap_bytes) ? REPLOG_OK
+                                                                           : kept_no_memory(err);
+}
+
+/* Takes the records of s->read into the table, until one is too young, or finds no room. */
+static void note_read(struct step *s, struct compaction_pass *pass) {
+    struct compaction_lap *lap = &pass->lap;
+    for (size_t i = 0; i < s->read.n && lap->phase == LAP_READS; i++) {
+        const struct kept_item *k = &s->read.items[i];
+        replog_record r;
+        if (k->offset < lap->end_offset || k->offset >= pass->end_offset) continue;
+        (void)block_read_record(s->read.bytes.data + k->at, &r);
+        r.seq = k->seq;
+        if (k->seq > pass->cleanable_seq)
+            pass->young_offsets = pass->end_offset - k->offset;
+        else
+            lap->is_full = !newest_keys_note(&lap->keys, &r, k->offset);
+        if (k->seq > pass->cleanable_seq || lap->is_full) lap->phase = LAP_VISITS;
+        lap->end_offset = k->offset + (lap->phase == LAP_READS);
+        lap->read_bytes += k->size_bytes;
+    }
+}
+
+static replog_status read_keys(struct step *s, struct compaction_pass *pass, replog_error *err) {
+    struct compaction_lap *lap = &pass->lap;
+    struct store_scan *scan;
+    struct kept_entry e;
+    replog_status status = compaction_open(s->store, s->log->id, lap->end_offset, &scan, err);
+    if (status != REPLOG_OK) return status;
+    while (!status && lap->phase == LAP_READS && may_read(s) &&
+           !(status = compaction_next(s->store, scan, pass->end_offset, &e, err))) {
+        status = kept_list_add_entry(&s->read, &e, err);
+        if (!status) note_read(s, pass);
+        if (lap->phase == LAP_READS) lap->end_offset = e.last_offset + 1;
+        spend(&s->budget->read_bytes, sizeof e);
+        forget_read(s);
+    }
+    s->store->ops->scan_close(scan);
+    if (status != REPLOG_NOT_FOUND) return status;
+    lap->end_offset = pass->end_offset;
+    lap->phase = LAP_VISITS;
+    return REPLOG_OK;
+}
+
+static void end_lap(struct compaction_pass *pass) {
+    struct compaction_lap *lap = &pass->lap;
+    uint64_t end_offset = limit_of(pass);
+    bool has_next = lap->is_full && end_offset == lap->end_offset;
+    if (end_offset > lap->first_offset && !pass->has_omitted) pass->clean_offset = end_offset;
+    if (has_next) pass->trim_divisor = 1 + 2 * pass->tally.stayed_bytes / lap->read_bytes;
+    pass->offset = has_next ? 0 : pass->end_offset;
+    newest_keys_free(&lap->keys);
+    *lap = (struct compaction_lap){.first_offset = end_offset};
+}
+
+static replog_status continue_lap(struct step *s, struct compaction_pass *pass, replog_error *err) {
+    struct compaction_lap *lap = &pass->lap;
+    if (lap->keys.last_seq > pass->cleanable_seq) { /* the minimum lag has risen */
+        newest_keys_free(&lap->keys);
+        *lap = (struct compaction_lap){.first_offset = lap->first_offset};
+    }
+    replog_status status = lap->phase == LAP_BEGINS ? begin_lap(s, pass, err) : REPLOG_OK;
+    if (!status && lap->phase == LAP_READS) status = read_keys(s, pass, err);
+    s->keys = &lap->keys;
+    if (!status && lap->phase == LAP_VISITS) status = visit_all(s, pass, err);
+    if (status == REPLOG_NOT_FOUND) end_lap(pass);
+    return status;
+}
+
+replog_status compaction_continue(struct store *store, const struct log_state *log,
+                                  struct compaction_pass *pass, struct compaction_budget *budget,
+                                  struct buffer *kept, replog_error *err) {
+    struct step s = {store, log, budget, kept, .keys = NULL};
+    pass->clean_offset = 0;
+    replog_status status = (log->no_kv ? continue_lap : continue_with_view)(&s, pass, err);
     return finish_step(&s, status == REPLOG_NOT_FOUND ? REPLOG_OK : status, err);
+}
+
+void compaction_free_tables(struct compaction_pass *pass) {
+    key_offsets_clear(&pass->waiting);
+    newest_keys_free(&pass->lap.keys);
 }
 
 /* ---- Copies */
@@ -542,7 +695,7 @@ replog_status compaction_export(struct store *store, const struct log_state *log
     uint64_t end_offset = log->dropped.records;
     if (*offset >= end_offset) return REPLOG_OK;
     replog_status status = read_page(store, log->id, *offset, &end_offset, max_bytes, &list, err);
-    if (status == REPLOG_OK && marks_replaced)
+    if (status == REPLOG_OK && marks_replaced && !log->no_kv)
         status = find_replacements(store, log, NULL, &list, err);
     for (size_t i = 0; !status && i < list.n && list.items[i].offset < end_offset; i++) {
         struct kept_record record = kept_list_at(&list, i);
@@ -573,16 +726,17 @@ static void import_key(struct store_batch *b, uint64_t log_id, uint64_t seq,
 
 /* A kept record is the last of its key if the view has its seq. So a record that the same IMPORT
  * replaces gets a lower seq than the others. */
-void compaction_import(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept) {
+void compaction_import(struct store_batch *b, const struct log_state *log, uint64_t seq,
+                       struct slice kept) {
     struct key_offsets map = {0};
     struct buffer stored = {0};
-    bool is_mapped = map_keys(kept, &map);
+    bool is_mapped = log->no_kv || map_keys(kept, &map);
     for (struct kept_record record; kept_record_take(&kept, &record);) {
         record.seq = has_later(&map, &record) ? seq - 1 : seq;
-        if (record.seq == seq) import_key(b, log_id, seq, &record);
+        if (record.seq == seq && !log->no_kv) import_key(b, log->id, seq, &record);
         kept_record_encode(&record, &stored);
     }
-    compaction_apply(b, log_id, seq, (struct slice){stored.data, stored.size_bytes});
+    put_entries(b, log->id, seq, (struct slice){stored.data, stored.size_bytes});
     b->bytes.failed |= !is_mapped || stored.failed;
     buffer_free(&stored);
     key_offsets_clear(&map);

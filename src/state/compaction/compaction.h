@@ -9,8 +9,12 @@
  * TOPIC_MIN_LAG_MS. So a read up to any younger offset has every key that existed there.
  * cleanable_seq is the last such seq, or UINT64_MAX without that setting.
  *
+ * The key-value view has the newest record of each key. For a log with no_kv, which needs
+ * LEVEL_NO_VIEW, the leader has tables in memory instead (newest_keys.h).
+ *
  *   'i' ID OFFSET         the entry that ends there (struct kept_entry), with the seq of its KEEP
- *   'i' ID 2^64-1         no value. Its seq is that of the last record with EXTRA_EMPTY_KEY
+ *   'i' ID 2^64-1         no value. Its seq is that of the last record with EXTRA_EMPTY_KEY.
+ *                         With no_kv, the value is the clean offset (struct compaction_lap)
  *   'i' ID 2^64-1 OFFSET  first_offset and latest_ms of that entry, if it is a slab
  *
  * Entries never overlap. An entry is valid only if it begins below the log's first block: the TRIM
@@ -22,12 +26,14 @@
 #include "state/entries/history.h"
 #include "state/compaction/kept_slab.h"
 #include "state/compaction/key_offsets.h"
+#include "state/compaction/lookahead.h"
 #include "state/entries/store_batch.h"
 
 /* Adds the effect of the KEEP at `seq`. */
-void compaction_apply(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
-/* Adds the records of the IMPORT at `seq`, and their keys. */
-void compaction_import(struct store_batch *b, uint64_t log_id, uint64_t seq, struct slice kept);
+void compaction_apply(struct store_batch *b, uint64_t seq, const struct log_record *keep);
+/* Adds the records of the IMPORT at `seq`, and their keys if the log has a view. */
+void compaction_import(struct store_batch *b, const struct log_state *log, uint64_t seq,
+                       struct slice kept);
 /* Notes the records of a new block that have an empty key. The key-value view lacks that key. */
 void compaction_note(struct store_batch *b, uint64_t log_id, const struct block_header *h,
                      const uint8_t *bytes);
@@ -48,7 +54,7 @@ replog_status compaction_skip_earlier(struct store *store, const struct log_stat
                                       int64_t time_ms, uint64_t *offset, replog_error *err);
 /* Lists the kept records from *offset on, for an IMPORT, and moves *offset past them. Only the
  * first record may exceed max_bytes. With marks_replaced, which looks up each key, a PUT that
- * compaction may remove has the seq 0. */
+ * compaction may remove has the seq 0. A log without a view has no such marks. */
 replog_status compaction_export(struct store *store, const struct log_state *log, uint64_t *offset,
                                 size_t max_bytes, bool marks_replaced, struct buffer *kept,
                                 replog_error *err);
@@ -67,6 +73,8 @@ static inline uint64_t compaction_cleanable_seq(const struct log_state *log,
 struct compaction_budget {
     uint64_t read_bytes, kept_bytes;
     uint64_t slab_bytes; /* of a full slab, as in kept_list_bytes; 0: write single records */
+    uint64_t lap_bytes;  /* the limit for the table of a lap */
+    struct lookaheads *lookaheads;
 };
 /* The sums of the records that a trim or a pass has examined, before compression. */
 struct compaction_tally {
@@ -79,6 +87,18 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
                               struct buffer *kept, replog_error *err);
+
+/* Without a view, a pass consists of laps. No two kept records below the log's *clean offset* have
+ * the same key. A lap reads the keys from there on into its table, until that is full. It then
+ * visits all records up to that place, which becomes the clean offset. The store has that offset,
+ * so a new leader continues after the last lap. */
+struct compaction_lap {
+    enum { LAP_BEGINS, LAP_READS, LAP_VISITS } phase;
+    bool is_full;                      /* another lap follows */
+    uint64_t first_offset, end_offset; /* of the records in `keys` */
+    uint64_t read_bytes;               /* of these records */
+    struct newest_keys keys;
+};
 
 /* One pass over the kept records of a log. end_offset is the offset of the log's first block when
  * the pass began. The pass goes in the order of the offsets, so it reaches a DELETE only after it
@@ -93,8 +113,8 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
 struct compaction_pass {
     uint64_t offset, end_offset;
     uint64_t cleanable_seq;
-    uint64_t young_offsets;     /* at the end, which the pass leaves out as not cleanable */
-    struct key_offsets waiting; /* empty at the end of a pass; otherwise the owner frees it */
+    uint64_t young_offsets; /* at the end, which the pass leaves out as not cleanable */
+    struct key_offsets waiting;
     uint64_t max_waiting_bytes;
     uint64_t lap_offset; /* at which the next lap begins; 0: `waiting` has room */
     uint64_t old_seq; /* a DELETE is removed if a pass has kept it again in a KEEP up to this seq */
@@ -105,7 +125,17 @@ struct compaction_pass {
     bool is_sweeping, has_new_keys;
     bool has_omitted; /* set by the owner: the changes of a step were not applied */
     struct compaction_tally tally;
+    struct compaction_lap lap;
+    uint64_t clean_offset; /* the last KEEP of this step must have it in mark.records; 0: none */
+    /* While laps follow each other, trims of the log get their budget divided by this. They then
+     * add at most half of the records that a lap takes. 0: the pass is in its first lap. */
+    uint64_t trim_divisor;
 };
+/* Returns true if a pass has memory, which it never has at its end. */
+static inline bool compaction_has_tables(const struct compaction_pass *pass) {
+    return pass->waiting.size_bytes || pass->lap.keys.slots;
+}
+void compaction_free_tables(struct compaction_pass *pass);
 /* Continues a pass within the budget, and appends its changes to `kept`. */
 replog_status compaction_continue(struct store *store, const struct log_state *log,
                                   struct compaction_pass *pass, struct compaction_budget *budget,

@@ -107,6 +107,20 @@ static replog_status list_forgotten(struct store *store, struct trim_point *poin
                                   &point->error);
 }
 
+static replog_status list_kept(struct store *store, struct trim_point *point,
+                               struct compaction_budget *budget) {
+    uint64_t divisor = max_u64(point->divisor, 1);
+    uint64_t spared_read_bytes = budget->read_bytes - (budget->read_bytes + divisor - 1) / divisor;
+    uint64_t spared_kept_bytes = budget->kept_bytes - (budget->kept_bytes + divisor - 1) / divisor;
+    budget->read_bytes -= spared_read_bytes;
+    budget->kept_bytes -= spared_kept_bytes;
+    replog_status status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place,
+                                           budget, &point->tally, &point->kept, &point->error);
+    budget->read_bytes += spared_read_bytes;
+    budget->kept_bytes += spared_kept_bytes;
+    return status;
+}
+
 void trim_point_find_for_leader(struct store *store, struct trim_point *point,
                                 struct compaction_budget *budget) {
     replog_error *err = &point->error;
@@ -121,9 +135,7 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     trim_point_find(store, point);
     uint64_t end_offset = point->place.before.records;
     if (err->status || end_offset <= point->log.dropped.records) return;
-    if (log_state_compacts(&point->log))
-        err->status = compaction_keep(store, &point->log, point->cleanable_seq, &point->place,
-                                      budget, &point->tally, &point->kept, err);
+    if (log_state_compacts(&point->log)) err->status = list_kept(store, point, budget);
     point->is_partial = !err->status && point->place.before.records < end_offset;
     if (!err->status && point->log.txns.n_aborted &&
         point->place.before.records > point->log.dropped.records)

@@ -30,6 +30,7 @@ struct trim_point {
      * end_offset, the search continues that pass, and finds no trim point. */
     struct compaction_pass pass;
     uint64_t cleanable_seq;
+    uint64_t divisor; /* a trim uses at most this fraction of the budget; 0: all of it */
     struct compaction_tally tally; /* of a trim */
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
     struct buffer forgotten; /* the transactions for the TRIM of any log; likewise */
