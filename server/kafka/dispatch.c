@@ -11,6 +11,7 @@
 #include "server/kafka/connections/crowd.h"
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
+#include "server/kafka/connections/loans.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/topics/topics.h"
 #include "server/kafka/connections/sasl.h"
@@ -47,6 +48,7 @@ static void free_oldest(struct connection *c) {
     c->n_refusals = 0;
     c->request_bytes -= r->counted_bytes;
     frames_unpark(r);
+    loans_release(r);
     if (r->release) r->release(r);
     topics_release(r->topics);
     buffer_free(&r->frame);
@@ -54,21 +56,34 @@ static void free_oldest(struct connection *c) {
     free(r);
 }
 
+/* Only the first reply in `out` has gaps. */
+static void encode(struct request *r, struct kafka_gaps *gaps) {
+    struct buffer *out = &r->c->out;
+    bool is_first = out->size_bytes == 0;
+    if (!is_first) loans_copy(r);
+    gaps->n = gaps->size_bytes = 0;
+    (void)buffer_extend(out, 8);
+    if (apis_reply_has_tags(r->api, r->version)) buffer_u8(out, 0);
+    kafka_encode_with_gaps(r->api->reply, r->version, r->out, out, is_first ? gaps : NULL);
+}
+
 /* Returns false if out of memory. */
 static bool reply(struct request *r) {
     struct connection *c = r->c;
     struct kafka_gaps gaps;
     size_t begin = c->out.size_bytes;
-    gaps.n = gaps.size_bytes = 0;
-    (void)buffer_extend(&c->out, 8);
-    if (apis_reply_has_tags(r->api, r->version)) buffer_u8(&c->out, 0);
-    kafka_encode_with_gaps(r->api->reply, r->version, r->out, &c->out, begin ? NULL : &gaps);
+    encode(r, &gaps);
+    if (gaps.n == KAFKA_MAX_GAPS && r->n_loans) { /* the encoder may have copied an empty room */
+        loans_copy(r);
+        c->out.size_bytes = begin;
+        encode(r, &gaps);
+    }
     if (c->out.failed) return false;
     size_t size_bytes = c->out.size_bytes - begin + gaps.size_bytes;
     kafka_put(c->out.data + begin, 4, (int64_t)size_bytes - 4);
     kafka_put(c->out.data + begin + 4, 4, r->header.correlation_id);
     c->work_bytes += size_bytes / 4;
-    if (gaps.n > 0) frames_write_gaps(c, &gaps);
+    if (gaps.n > 0) frames_write_gaps(r, &gaps);
     return !c->out.failed;
 }
 

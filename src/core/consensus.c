@@ -105,6 +105,7 @@ static void change_role(struct core *c, const struct raft_effect *e, struct core
     c->role = role;
     c->leader = e->announce.leader;
     c->publish = true;
+    if (!was_leader && role == RAFT_LEADER) reads_leader_elected(c);
     if (!was_leader || role == RAFT_LEADER) return;
     conditions_leader_lost(c, fx);
     admission_fail_all(c, fx);

@@ -128,6 +128,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .scan_open = runs_scan_open,
                               .scan_next = runs_scan_next,
                               .scan_rewind = runs_scan_rewind,
+                              .scan_hold = runs_scan_hold,
                               .scan_close = runs_scan_close,
                               .content_bytes = index->content_bytes ? content_bytes : NULL,
                               .range_bytes = index->range_bytes ? range_bytes : NULL,

@@ -196,6 +196,7 @@ replog_status runs_replace_entry(struct runs *r, const struct run_entry *entry, 
 replog_status runs_scan_open(struct store *s, const struct store_range *range,
                              struct store_scan **scan, uint64_t *applied_seq, replog_error *err);
 replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, replog_error *err);
+struct blob *runs_scan_hold(struct store_scan *scan, struct slice bytes);
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                replog_error *err);
 void runs_scan_close(struct store_scan *scan);

@@ -336,6 +336,11 @@ replog_status runs_scan_next(struct store_scan *scan, struct store_op *entry, re
     }
 }
 
+struct blob *runs_scan_hold(struct store_scan *scan, struct slice bytes) {
+    struct blob *b = scan_of(scan)->memory;
+    return b && (uintptr_t)bytes.data - (uintptr_t)b->data < b->capacity ? blob_ref(b) : NULL;
+}
+
 replog_status runs_scan_rewind(struct store_scan *scan, const struct store_op *last,
                                replog_error *err) {
     struct runs_scan *s = scan_of(scan);

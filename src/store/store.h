@@ -120,6 +120,9 @@ struct store_ops {
      * and its key. INVALID_ARGUMENT: the scan has no such entry, and continues after its place. */
     replog_status (*scan_rewind)(struct store_scan *scan, const struct store_op *last,
                                  replog_error *err);
+    /* Returns a reference that keeps these bytes of a scan's last entry valid and unchanged; NULL:
+     * it has none. The function may be NULL. */
+    struct blob *(*scan_hold)(struct store_scan *scan, struct slice bytes);
     void (*scan_close)(struct store_scan *scan);
     /* Estimates the uncompressed size of all entries. Overwritten ones may be included. May read
      * from the disk. NULL: the store has no estimate. */

@@ -43,10 +43,10 @@ class Replog(systems.Peer):
         return ",".join(map(self.members.kafka_address, NODES))
 
 
-class Unpacking(Replog):
-    """The last release that unpacks every batch."""
+class Released(Replog):
+    """The last release. It runs only if --systems names it."""
 
-    name, title, release = f"{GROUP} replog-0.6", "replog 0.6", "0_6"
+    name, title, release = f"{GROUP} replog-0.7", "replog 0.7", "0_7"
 
     def new_members(self, directory: str) -> Members:
         members = Brokers(directory, self.o.bin)
@@ -54,7 +54,7 @@ class Unpacking(Replog):
         return members
 
 
-SYSTEMS = {kind.name.split()[1]: kind for kind in (Replog, Unpacking, KafkaFsync, Kafka)}
+SYSTEMS = {kind.name.split()[1]: kind for kind in (Replog, Released, KafkaFsync, Kafka)}
 
 
 def new_topic(s: systems.Peer, n_partitions: int = 1, *settings: str) -> tuple[str, int]:

@@ -111,7 +111,7 @@ def search_bytes(s: Peer) -> Parts:
         yield part, (counter(pid, "io", "rchar") - before) / report["count"]
 
 
-def compacted_time(s: Peer) -> Parts:
+def compacted_time(view: bool, s: Peer) -> Parts:
     """Writes each key twice. Writing lasts until a reader gets at most 1.1 records for each key,
     and does not include the time of these readers."""
     def worked_us() -> float:
@@ -129,7 +129,8 @@ def compacted_time(s: Peer) -> Parts:
             raise Failed(f"the compaction has left {n_left} records for {n_keys} keys")
         return n_left <= 1.1 * n_keys
 
-    new_topic(s, 1, "--compacted", "--lag-ms", "2000")
+    new_topic(s, 1, "--compacted", "--lag-ms", "2000",
+              *["--no-view"] * (not view and isinstance(s, Replog)))
     pid, n_keys = leader_pid(s), scaled(s, 200_000)
     rest(s)
     began_us = worked_us()

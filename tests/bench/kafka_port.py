@@ -20,7 +20,7 @@ import install
 import kafka_costs as costs
 import kafka_txns as txns
 import systems
-from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Replog, Unpacking, events, kcat, letters,
+from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Released, Replog, events, kcat, letters,
                      new_topic, scaled, send_events)
 from cluster import MIB, NODES, Cluster, Load
 from figures import Figure, Figures
@@ -30,7 +30,7 @@ sys.path.append(str(install.ROOT / "tests/kafka"))
 import clients  # noqa: E402
 
 TABLE = "kafka"
-PEERS = FSYNC, NO_FSYNC, OLD = KafkaFsync.title, Kafka.title, Unpacking.title
+PEERS = FSYNC, NO_FSYNC, OLD = KafkaFsync.title, Kafka.title, Released.title
 ALONE = (Replog,)  # for memory: that of Kafka shows the size of its heap
 PAIR = Replog, Kafka  # where fsync makes no difference, or would only slow Kafka down
 READERS = "decoded", "not decoded"
@@ -353,10 +353,11 @@ def many_groups(s: systems.Peer) -> Iterator[tuple[str, float]]:
     load.finish(10)
 
 
-def compacted(s: systems.Peer) -> Iterator[tuple[str, float]]:
-    """Writes all keys in turn. A reader must then get each at the offset of its last write."""
-    new_topic(s, 1, "--compacted")
-    m, n, times = s.members, 100_000, math.ceil(1000 * s.o.scale)
+def compacted(n: int, settings: tuple[str, ...], s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Writes n keys in turn. A reader must then get each at the offset of its last write."""
+    new_topic(s, 1, "--compacted", *settings)
+    n = min(n, round(20_000_000 * s.o.scale))
+    m, times = s.members, math.ceil(100_000_000 * s.o.scale / n)
     values = [*itertools.islice(itertools.cycle(letters(100)), n)]
     load = m.begin("fill", kcat(s, values, "-X", "enable.idempotence=true", times=times))
     yield from quarters(m, load)
@@ -398,7 +399,10 @@ ROWS = {
     "many-groups": Row("1,000 groups with 5,000 members: {}", " MiB", many_groups, (), QUARTERS,
                        kinds=ALONE),
     "compacted": Row("100 million writes to 100,000 keys of a compacted topic: {}", " MiB",
-                     compacted, (), QUARTERS, is_default=False, kinds=ALONE),
+                     partial(compacted, 100_000, ()), (), QUARTERS, is_default=False, kinds=ALONE),
+    "many-keys": Row("100 million writes to 10 million keys without a view: {}", " MiB",
+                     partial(compacted, 10_000_000, ("--no-view",)), (), QUARTERS,
+                     is_default=False, kinds=ALONE),
     **{f"bytes-{codec}": Row(
         f"a record with {codec}, {{}}", " bytes", partial(costs.record_bytes, codec),
         (Goal(1.1, NO_FSYNC, True, costs.PLACES[:3]), Goal(2.3, NO_FSYNC, True, costs.PLACES[3:])),
@@ -409,10 +413,11 @@ ROWS = {
     "spread": Row("100 Mbit/s: six consumers, {}", "/s", costs.spread,
                   (Goal(2.5, parts=costs.SPREAD[1:], base=costs.SPREAD[0]),), costs.SPREAD,
                   kinds=PAIR, is_linked=True),
-    "compacted-time": Row("compacted topic, {}", " µs", costs.compacted_time,
-                          (Goal(0.5, OLD, True, costs.PHASES[:1]),
-                           Goal(0.2, OLD, True, costs.PHASES[1:])), costs.PHASES,
-                          kinds=(*PAIR, Unpacking)),
+    "no-view-time": Row("compacted topic without a view, {}", " µs",
+                        partial(costs.compacted_time, False),
+                        (Goal(0.8, NO_FSYNC, True, costs.PHASES[:1]),), costs.PHASES, kinds=PAIR),
+    "compacted-time": Row("compacted topic with a view, {}", " µs",
+                          partial(costs.compacted_time, True), (), costs.PHASES, kinds=PAIR),
     "search": Row("a search by time in {} records", " bytes", costs.search_bytes,
                   (Goal(2, is_upper=True, parts=("200,000",), base="20,000"),),
                   tuple(costs.SEARCHED), kinds=PAIR),
@@ -426,8 +431,10 @@ ROWS = {
         partial(txns.small, n), (Goal(4, FSYNC), Goal(2, NO_FSYNC))) for n in (16, 1)},
     "commit-latency": Row("p99 from a commit to a consumer with `read_committed`", " ms",
                           txns.latency, (Goal(0.25, FSYNC, is_upper=True),)),
-    "streams": Row("Streams with `exactly_once_v2` and a store", "/s",
-                   partial(txns.streams, clients.jars), (Goal(1.5, FSYNC),)),
+    "streams-no-view": Row("Streams with `exactly_once_v2`, changelog without a view", "/s",
+                           partial(txns.streams, clients.jars, False), (Goal(1.05, NO_FSYNC),)),
+    "streams": Row("Streams with `exactly_once_v2`, changelog with a view", "/s",
+                   partial(txns.streams, clients.jars, True), (Goal(0.9, NO_FSYNC),)),
     "aborted": Row("backlog of transactions, {}", "/s", txns.backlog,
                    (Goal(0.8, parts=("a tenth aborted",), base="none aborted"),),
                    tuple(txns.BACKLOGS), kinds=PAIR),
@@ -451,14 +458,14 @@ PARTS = {row.title.format(part): (row, part) for row in ROWS.values() for part i
 def rows_of(kind: type[systems.Peer], o: argparse.Namespace) -> dict[str, Row]:
     """Returns the rows that a system runs. If --systems names the old release, it runs all."""
     return {name: row for name, row in ROWS.items() if name in o.rows
-            and (kind in row.kinds or kind is Unpacking and o.systems)}
+            and (kind in row.kinds or kind is Released and o.systems)}
 
 
 def prepare(o: argparse.Namespace) -> None:
     if os.geteuid() != 0 and (linked := [name for name in o.rows if ROWS[name].is_linked]):
         raise Failed(f"the rows {', '.join(linked)} need root: use sudo, or name other --rows")
-    if rows_of(Unpacking, o):
-        install.release(Unpacking.release)
+    if rows_of(Released, o):
+        install.release(Released.release)
     if not shutil.which("kcat"):
         raise Failed(f"the group {GROUP} needs kcat: install it")
     if {"pause", "group-pause", "frozen", "rolling"} & {*o.rows}:

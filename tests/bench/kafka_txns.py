@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import install
 import systems
-from brokers import kcat, letters, new_topic
+from brokers import Replog, kcat, letters, new_topic
 from cluster import KAFKA_PORT, MIB, NODES
 from figures import checked
 from kafka_messages import call
@@ -30,7 +30,7 @@ def latency(s: systems.Peer) -> Iterator[float]:
                 math.ceil(s.warmup_s * s.o.scale), *new_topic(s, 3))["p99_us"] / 1000
 
 
-def streams(jars: Callable[[], str], s: systems.Peer) -> Iterator[float]:
+def streams(jars: Callable[[], str], view: bool, s: systems.Peer) -> Iterator[float]:
     """The input has 10,000 keys. Streams commits every 100 ms, which is its default."""
     new_topic(s, 3)
     values, times = letters(100)[:10_000], max(math.ceil(300 * s.o.scale), 3)
@@ -40,7 +40,8 @@ def streams(jars: Callable[[], str], s: systems.Peer) -> Iterator[float]:
     yield checked(s.members.group.output("streams", [
         "java", "-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", jars(),
         str(install.PEERS / "Counter.java"), s.endpoints(), s.first_log(),
-        str(times * len(values))], 900))["records_per_s"]
+        str(times * len(values)), *["false"] * (not view and isinstance(s, Replog))],
+        900))["records_per_s"]
 
 
 def backlog(s: systems.Peer) -> Iterator[tuple[str, float]]:

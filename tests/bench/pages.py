@@ -94,10 +94,11 @@ TABLES = (
     Published("kafka-links", [brokers.GROUP], kafka_rows(
         "bytes-lz4", "bytes-zstd", "link-lz4", "link-zstd", "spread")),
     Published("kafka-costs", [brokers.GROUP], kafka_rows(
-        "compacted-time", "search", "idle", "frozen")),
+        "no-view-time", "compacted-time", "search", "idle", "frozen")),
     Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
-        "transactions-16", "transactions-1", "commit-latency", "streams", "aborted")),
+        "transactions-16", "transactions-1", "commit-latency", "streams-no-view", "streams",
+        "aborted")),
     Published("trial-start", ["trial"], [
         Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [

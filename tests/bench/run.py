@@ -70,7 +70,7 @@ def parse() -> argparse.Namespace:
     p.add_argument("--rows", type=lambda text: text.split(","), metavar="ROW,...",
                    default=[name for name, row in kafka_port.ROWS.items() if row.is_default],
                    help=f"for the group {kafka_port.GROUP}, of {', '.join(kafka_port.ROWS)} "
-                   "(default: all but compacted and new-ids)")
+                   "(default: all but compacted, many-keys and new-ids)")
     p.add_argument("--systems", type=lambda text: text.split(","), metavar="SYSTEM,...", default=[],
                    help=f"for that group, of {', '.join(brokers.SYSTEMS)} (default: those that "
                    "each row compares)")

@@ -273,6 +273,8 @@ def upgrade(x):
     old = release(x.t, NEWEST)
     for node in x.stage.c.nodes:
         node.program = old.replogd
+    new_rows = [row for row in x.rows if old.level < row.LEVEL]
+    x.rows = [row for row in x.rows if row not in new_rows]
     x.begin()
     x.stage.turn_over_wal()
     for node in x.stage.c.nodes:
@@ -281,6 +283,7 @@ def upgrade(x):
     with x.traffic():
         done = x.stage.cli("upgrade").ok().json[0]
     equal((done["previous_level"], done["feature_level"]), (old.level, LAST_LEVEL), "the levels")
+    x.begin_rows(new_rows)
     x.cross()
 
 

@@ -46,6 +46,12 @@ class Crossing:
         self.go_on()
         self.each("write")
 
+    def begin_rows(self, rows):
+        """Adds rows to a crossing that has begun without them."""
+        earlier, self.rows = self.rows, rows
+        self.each("create", "write_history", "end_history", "start")
+        self.rows = earlier + rows
+
     def go_on(self):
         self.each("write", "read", "check")
 

@@ -46,6 +46,7 @@ class Row:
     SETTINGS = {}  # of the topic, apart from its retention
     MEMBER = {}  # settings of the group's member
     CODEC = "none"  # of the running producer
+    LEVEL = 0  # the feature level that it needs, if the newest release lacks that
 
     def __init__(self, stage):
         self.stage, self.logs = stage, copy.deepcopy(self.LOGS)
@@ -277,6 +278,7 @@ class Viewless(Compacted):
     name = "viewless"
     LOGS = [Log("totals", p, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
     SETTINGS = {**Compacted.SETTINGS, "replog.kv.view": "false"}
+    LEVEL = 16
 
 
 class Committed(Compacted):

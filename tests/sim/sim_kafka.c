@@ -15,8 +15,9 @@ unsigned sim_kafka_draw_topic(struct sim_tenant *t) {
 }
 
 static struct sim_partition question(struct sim *sim, unsigned log) {
-    return (struct sim_partition){log,  sim_oracle_log_end(sim), KAFKA_OK, -1, -1, -1, {0}, -1, -1,
-                                  false};
+    return (struct sim_partition){
+        log,   sim_oracle_log_end(sim),     KAFKA_OK, -1, -1, -1, {0}, -1, -1,
+        false, sim_oracle_recent_floor(sim)};
 }
 
 static struct sim_partition draw_question(struct sim_tenant *t, unsigned log) {

@@ -206,6 +206,7 @@ struct oracle {
     struct oracle_archive *archive; /* NULL: it has no archive */
     struct oracle_txns *txns;       /* NULL: there was no transactional id yet */
     struct oracle_node nodes[SIM_MAX_NODES + 1];
+    uint64_t recent_floor, sampled_floor, sampled_us; /* for sim_oracle_recent_floor */
 };
 
 struct oracle *oracle_of(struct sim *sim);

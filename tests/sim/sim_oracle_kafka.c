@@ -2,11 +2,13 @@
 
 #include <inttypes.h>
 
+#include "core/requests/reads.h"
 #include "kafka/batches/batch.h"
 #include "kafka/codec.h"
 #include "sim_oracle_impl.h"
 #include "sim_thread.h"
 #include "kafka/batches/records.h"
+#include "state/compaction/kept_slab.h"
 
 enum { LOOK_US = 5000, SETTLES_US = 200000 };
 
@@ -184,8 +186,28 @@ static const char *explain(struct oracle *o, const struct oracle_log *log,
     return a->batches.data ? explain_fetch(o, log, a) : NULL;
 }
 
-static const char *explain_by_any(struct oracle *o, const struct sim_partition *a) {
+uint64_t sim_oracle_recent_floor(struct sim *sim) {
+    struct oracle *o = oracle_of(sim);
+    if (sim_now_us(sim) >= o->sampled_us + UINT64_C(1000) * READS_CLOCK_TIMES * READS_PROOF_MS) {
+        o->recent_floor = o->sampled_floor;
+        o->sampled_floor = o->end_seq;
+        o->sampled_us = sim_now_us(sim);
+    }
+    return o->recent_floor;
+}
+
+static bool is_in_backlog(const struct sim_partition *a) {
+    int64_t offset = a->offset;
+    struct slice rest = a->batches;
+    for (struct kept_batch b; kept_slab_next_batch(&rest, &b);) offset = (int64_t)b.last_offset + 1;
+    return !a->error && a->batches.data &&
+           offset < (a->reads_committed ? a->stable_offset : a->end_offset);
+}
+
+static const char *explain_by_any(struct oracle *o, const struct sim_partition *answer) {
+    struct sim_partition relaxed = *answer, *a = &relaxed;
     const char *why = "no log had this name";
+    if (is_in_backlog(a)) a->floor = min_u64(a->floor, a->recent_floor);
     for (const struct oracle_log *log = oracle_candidate(o->logs, a->log, a->floor); log && why;
          log = oracle_candidate(log->earlier, a->log, a->floor))
         why = explain(o, log, a);

@@ -24,7 +24,10 @@ struct sim_partition {
     int64_t time_ms;      /* for which ListOffsets has searched */
     int64_t stable_offset;
     bool reads_committed;
+    uint64_t recent_floor; /* an older floor, for a fetch that does not reach the end */
 };
+/* Returns a seq that was committed before the proof of any leader has begun (reads.h). */
+uint64_t sim_oracle_recent_floor(struct sim *sim);
 void sim_oracle_partition(struct sim *sim, const struct sim_partition *answer);
 
 /* ---- Groups (sim_oracle_groups.c) */

@@ -12,6 +12,7 @@
 #include "record/levels.h"
 #include "runs/files.h"
 #include "sim_watch.h"
+#include "state/entries/history.h"
 
 enum { REPAIR_US = 12000000 }; /* in which members replace their tables, one after another */
 
@@ -70,6 +71,13 @@ bool sim_store_rot_has_hit(const struct sim_member *m) {
     return m->sim->rot && m->sim->rot->has_hit[m->id];
 }
 
+/* A scan that waits for its receiver keeps such a run for a minute (seed_shelf.h). */
+static bool is_dropped(const struct sim_member *m, const struct rotten_run *r) {
+    struct log_state log;
+    return history_find_id(m->disk.store, r->last.id, &log, NULL) == REPLOG_NOT_FOUND ||
+           r->last.seq < log_state_local_seq(&log);
+}
+
 /* A run stays on the list, because a crash may undo its repair. */
 static bool has_rotten(const struct sim_member *m, const struct rotten_run *overlapping) {
     const struct sim_rot_state *s = m->sim->rot;
@@ -78,7 +86,7 @@ static bool has_rotten(const struct sim_member *m, const struct rotten_run *over
         if (o && (o->last.id != r->last.id || o->last.seq < r->run.first_seq ||
                   r->last.seq < o->run.first_seq))
             continue;
-        if (r->member == m->id && is_rotten(m->sim, r)) return true;
+        if (r->member == m->id && is_rotten(m->sim, r) && (o || !is_dropped(m, r))) return true;
     }
     return false;
 }
@@ -185,8 +193,12 @@ static void reveal_to(struct sim_member *m) {
     replog_error err;
     struct sim_scope scope = sim_member_enter(m);
     for (const struct rotten_run *r = rotten->items; r < rotten->items + rotten->n; r++)
-        if (r->member == m->id && is_rotten(m->sim, r))
+        if (r->member == m->id && is_rotten(m->sim, r)) {
+            sim_trace(m->sim, (unsigned)m->id,
+                      "rot: shown log %" PRIu64 ", seqs %" PRIu64 " to %" PRIu64, r->last.id,
+                      r->run.first_seq, r->last.seq);
             store->ops->suspect(store, r->last.id, r->last.seq);
+        }
     (void)error_set(&err, REPLOG_DATA_LOSS, "a table of the store cannot be read");
     if (m->disk.rotten_share) replica_report_store_damage(m->replica, &err);
     sim_member_leave(scope);

@@ -52,6 +52,8 @@ const char help_topic[] =
     "  retention.bytes         limits each partition, as in 10G (default -1: no limit)\n"
     "  cleanup.policy          delete, or compact to keep the last record of each key. The\n"
     "                          choice is final\n"
+    "  replog.kv.view          false makes a compacted topic much cheaper, but `replog get` and\n"
+    "                          `replog scan` refuse it. The choice is final\n"
     "  min.compaction.lag.ms   compaction leaves younger records alone\n"
     "  max.compaction.lag.ms   compaction reaches a record within this time\n"
     "  delete.retention.ms     compaction keeps a tombstone for this time\n"

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "server/kafka/connections/loans.h"
 #include "server/kafka/connections/request.h"
 
 enum { SIZE_BYTES = 4, FIRST_BYTES = 1100 << 10, CLAIM_TIMES = 8, CLAIM_MS = 1000 };
@@ -185,30 +186,56 @@ bool frames_write(struct connection *c) {
     return true;
 }
 
-/* After an error of the stream, `out` keeps both pieces, and frames_write gets that error again. */
-static void write_or_keep(struct connection *c, const struct iovec pieces[2]) {
-    bool is_next = c->out.size_bytes == 0 && !c->out.failed;
-    ssize_t n = is_next ? c->stream->ops->writev(c->stream, pieces, 2) : 0;
+struct pieces {
+    struct iovec items[STREAM_IOV_MAX];
+    unsigned n;
+};
+
+/* After an error of the stream, `out` keeps all pieces, and frames_write gets that error again. */
+static void write_or_keep(struct connection *c, struct pieces *pieces) {
+    bool is_next = c->out.size_bytes == 0 && !c->out.failed && pieces->n > 0;
+    ssize_t n = is_next ? c->stream->ops->writev(c->stream, pieces->items, pieces->n) : 0;
     size_t sent_bytes = n > 0 ? (size_t)n : 0;
     stats_add(&c->port->bytes_out, sent_bytes);
-    for (const struct iovec *p = pieces; p < pieces + 2; p++) {
+    for (const struct iovec *p = pieces->items; p < pieces->items + pieces->n; p++) {
         size_t own_bytes = min_u64(sent_bytes, p->iov_len);
         buffer_append(&c->out, (uint8_t *)p->iov_base + own_bytes, p->iov_len - own_bytes);
         sent_bytes -= own_bytes;
     }
+    pieces->n = 0;
 }
 
-void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps) {
+static void add_piece(struct connection *c, struct pieces *pieces, const uint8_t *bytes,
+                      size_t size_bytes) {
+    if (size_bytes) pieces->items[pieces->n++] = (struct iovec){(void *)bytes, size_bytes};
+    if (pieces->n == STREAM_IOV_MAX) write_or_keep(c, pieces);
+}
+
+static void add_gap(const struct request *r, struct pieces *pieces, struct slice gap) {
+    size_t offset = 0;
+    for (size_t i = 0; i < r->n_loans; i++) {
+        const struct loan *l = &r->loans[i];
+        if (l->owner->data != gap.data) continue;
+        add_piece(r->c, pieces, gap.data + offset, l->offset - offset);
+        add_piece(r->c, pieces, l->bytes.data, l->bytes.size_bytes);
+        offset = l->offset + l->bytes.size_bytes;
+    }
+    add_piece(r->c, pieces, gap.data + offset, gap.size_bytes - offset);
+}
+
+void frames_write_gaps(const struct request *r, const struct kafka_gaps *gaps) {
+    struct connection *c = r->c;
     struct buffer fields = c->out;
+    struct pieces pieces = {.n = 0};
     size_t offset = 0;
     c->out = (struct buffer){0};
     for (const struct kafka_gap *gap = gaps->items; gap < gaps->items + gaps->n; gap++) {
-        const struct iovec pieces[2] = {{fields.data + offset, gap->offset - offset},
-                                        {(void *)gap->bytes.data, gap->bytes.size_bytes}};
-        write_or_keep(c, pieces);
+        add_piece(c, &pieces, fields.data + offset, gap->offset - offset);
+        add_gap(r, &pieces, gap->bytes);
         offset = gap->offset;
     }
-    buffer_append(&c->out, fields.data + offset, fields.size_bytes - offset);
+    add_piece(c, &pieces, fields.data + offset, fields.size_bytes - offset);
+    write_or_keep(c, &pieces);
     buffer_free(&fields);
 }
 

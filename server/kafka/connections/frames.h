@@ -18,9 +18,9 @@ bool frames_awaits_arena(struct connection *c);
 struct buffer frames_take(struct connection *c);
 /* Writes as much of `out` as the stream takes. Returns true if that has emptied it. */
 bool frames_write(struct connection *c);
-/* Writes the only reply in `out` with the slices of its gaps. Copies just the bytes that the stream
+/* Writes the only reply in `out` with its gaps and loans. Copies just the bytes that the stream
  * does not take at once: `out` then has these, or has failed. */
-void frames_write_gaps(struct connection *c, const struct kafka_gaps *gaps);
+void frames_write_gaps(const struct request *r, const struct kafka_gaps *gaps);
 /* Updates the connection's share of the port's memory. Returns the time at which the share needs
  * another update; UINT64_MAX: never. */
 uint64_t frames_count(struct connection *c);

@@ -92,9 +92,12 @@ struct request {
     bool is_submitted;         /* the request only waits for its answers */
     bool is_large;             /* its frame was above BUDGET_ORDINARY_BYTES */
     bool has_no_reply;
-    struct slice group;                  /* for logged refusals; coordinator_permit sets it */
-    struct indexing *indexing;           /* partitions.c */
-    struct planning *planning;           /* plans.c */
+    struct loan *loans; /* loans.c */
+    size_t n_loans;
+    uint64_t proof_end_ms;     /* of its last read index, if that has had no round; otherwise 0 */
+    struct slice group;        /* for logged refusals; coordinator_permit sets it */
+    struct indexing *indexing; /* partitions.c */
+    struct planning *planning; /* plans.c */
     struct group_request *group_request; /* coordinator.c */
     struct first_use *first_use;         /* first_use.c */
     uint64_t index_term;                 /* of this member at its last read index */
@@ -214,6 +217,7 @@ struct connection {
     bool follows_logs;          /* see replica_follow_logs */
     struct fetch_session *session; /* NULL: none */
     struct seat seat;
+    bool has_backlog;     /* the next fetch will probably reach no partition's end */
     uint64_t assigned_ms; /* of the last request that could give a member partitions; 0: none */
 };
 

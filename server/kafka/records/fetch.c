@@ -3,11 +3,17 @@
  * records even beyond its max_wait_ms, and reads a partition again only when it has changed.
  *
  * An idle partition of a session takes its start and end from a store that has the read index.
- * Followers take read indexes, too, so their answers are as current as those of the leader. */
+ * Followers take read indexes, too, so their answers are as current as those of the leader.
+ *
+ * The exception is a reply in a backlog, which has no error and reaches no partition's end. Its
+ * index may have had no round, so its ends may be those of a leader that was just replaced. A fetch
+ * that has expected such a reply in vain begins again, with a round. */
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/records/fetch_read.h"
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
+#include "base/clock.h"
+#include "server/kafka/connections/loans.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/records/steering.h"
 #include "server/kafka/topics/watches.h"
@@ -22,7 +28,7 @@ enum {
     LATE_MS = 1000    /* a longer pass over the partitions ends as soon as it has records */
 };
 
-static step_fn read_next;
+static step_fn read_next, begin_again;
 
 static struct fetched *fetched_at(const struct fetch *x, size_t i) {
     return x->session ? fetch_session_fetched(partitions_at(x->list, i)) : &x->fetched[i];
@@ -65,8 +71,21 @@ static void answer(const struct fetch *x, const struct partition *p, struct kafk
     if (leader) out->preferred_read_replica = (int64_t)leader;
 }
 
+/* Returns true if each partition has more records left than n_times those in the reply. */
+static bool leaves_backlog(const struct fetch *x, uint64_t n_times) {
+    for (size_t i = 0; i < x->list.n; i++) {
+        const struct partition *p = partitions_at(x->list, i);
+        const struct fetched *f = fetched_at(x, i);
+        uint64_t begin = (uint64_t)((const struct kafka_fetch_partition *)p->in)->fetch_offset;
+        if (p->error || f->offset + n_times * (f->offset - begin) >= f->owed_offset) return false;
+    }
+    return x->list.n > 0 && (!x->session || x->list.n == fetch_session_size(x->session));
+}
+
 static enum step finish(struct request *r) {
     struct fetch *x = r->state;
+    if (r->proof_end_ms && !leaves_backlog(x, 0)) return begin_again(r);
+    r->c->has_backlog = !x->refusal && leaves_backlog(x, 1);
     uint64_t leader = x->is_at_follower ? steering_way_back(r) : 0;
     bool is_redirected = false;
     struct brokers *brokers = NULL;
@@ -112,6 +131,9 @@ static enum step check_offsets(struct request *r) {
         if (!p->error && (f->offset < p->start_offset || f->offset > p->end_offset))
             p->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
+    /* The core has read its clock before this request arrived. */
+    if (r->proof_end_ms && (clock_mono_ms() >= r->proof_end_ms || !leaves_backlog(x, 0)))
+        return begin_again(r);
     if (!x->is_at_follower && !x->is_steered) x->target = steering_choose(r, x->list);
     x->is_steered = true;
     if (x->session && x->target) fetch_session_wake_all(x->session);
@@ -126,6 +148,28 @@ static enum step look_up(struct request *r, unsigned flags) {
     if (x->n_checked) rest.scattered += x->n_checked;
     if (x->is_at_follower) flags |= INDEX_BRIEFLY;
     return partitions_index(r, rest, flags | INDEX_WATCHES, check_offsets);
+}
+
+/* No partition had an error before the first index. */
+static enum step begin_again(struct request *r) {
+    struct fetch *x = r->state;
+    loans_release(r);
+    for (size_t i = 0; i < x->list.n; i++) {
+        partitions_at(x->list, i)->error = KAFKA_OK;
+        buffer_free(&fetched_at(x, i)->batches.bytes);
+        *fetched_at(x, i) = (struct fetched){0};
+    }
+    r->proof_end_ms = r->own_bytes = x->size_bytes = x->n_checked = x->next = 0;
+    x->is_full = false;
+    return look_up(r, 0);
+}
+
+static bool expects_backlog(const struct request *r) {
+    const struct fetch *x = r->state;
+    if (!r->c->has_backlog || x->is_at_follower) return false;
+    for (size_t i = 0; i < x->list.n; i++)
+        if (partitions_at(x->list, i)->error) return false;
+    return !x->session || x->list.n == fetch_session_size(x->session);
 }
 
 /* Returns true if the store is as current as the read index of the request. */
@@ -189,6 +233,7 @@ static enum step read_next(struct request *r) {
         if (joined != JOINED_NONE) return look_up(r, 0);
     }
     if (r->c->now_ms >= r->due_ms) return finish(r);
+    loans_copy(r); /* their memory is not counted */
     if (!frames_park(r)) r->due_ms = end_ms(r, false);
     if (r->c->now_ms >= r->due_ms) return finish_early(r);
     if (x->is_at_follower) r->due_ms = min_u64(r->due_ms, r->c->now_ms + FITNESS_MS);
@@ -228,5 +273,5 @@ enum step fetch_begin(struct request *r) {
     /* The store wakes idle partitions. A fetch that does not wait would miss their new records. */
     bool may_miss = x->session && x->list.n < fetch_session_size(x->session) &&
                     (in->max_wait_ms <= 0 || in->min_bytes <= 0);
-    return look_up(r, may_miss ? INDEX_APPLIED : 0);
+    return look_up(r, may_miss ? INDEX_APPLIED : expects_backlog(r) ? INDEX_RECENT : 0);
 }

@@ -3,6 +3,7 @@
  * first record may exceed SCARCE_REPLY_BYTES. */
 #include "server/kafka/records/fetch_read.h"
 
+#include "server/kafka/connections/loans.h"
 #include "server/kafka/connections/request.h"
 #include "kafka/batches/packed.h"
 #include "base/clock.h"
@@ -72,10 +73,33 @@ static bool may_copy(const struct filling *g, struct slice batch, uint64_t offse
            (g->reader.r->version >= ZSTD_VERSION || kafka_batch_codec(batch) != KAFKA_ZSTD);
 }
 
+/* Adds only the header of a large batch, and the rest as a loan. Returns false if it cannot. */
+static bool lend_batch(struct filling *g, struct slice batch, uint64_t offset) {
+    const struct history_cursor *c = &g->reader.source.stored;
+    const struct slice rest = {batch.data + KAFKA_BATCH_HEADER_BYTES,
+                               batch.size_bytes - KAFKA_BATCH_HEADER_BYTES};
+    struct buffer *out = &g->f->batches.bytes;
+    if (g->is_scarce || !c->scan || !c->store->ops->scan_hold ||
+        (kafka_get(batch.data + KAFKA_AT_ATTRIBUTES, 2) & KAFKA_APPEND_TIME) ||
+        !loans_have_room(g->reader.r, rest.size_bytes))
+        return false;
+    struct blob *memory = c->store->ops->scan_hold(c->scan, rest);
+    if (!memory) return false;
+    kafka_batches_add_whole(&g->f->batches, (struct slice){batch.data, KAFKA_BATCH_HEADER_BYTES},
+                            offset, 0);
+    /* A buffer that grows later would copy the unwritten rooms. */
+    size_t size_bytes = out->size_bytes;
+    if (g->limit_bytes > size_bytes) (void)buffer_extend(out, g->limit_bytes - size_bytes);
+    out->size_bytes = size_bytes;
+    loans_add(g->reader.r, out, rest, memory);
+    return true;
+}
+
 /* Returns false if the reply has no room for the batch. */
 static bool copy_batch(struct filling *g, struct slice batch, uint64_t offset, uint64_t time_us) {
     g->f->is_full = !is_reply_empty(g) && !has_room(g, batch.size_bytes);
-    if (!g->f->is_full) kafka_batches_add_whole(&g->f->batches, batch, offset, time_us);
+    if (!g->f->is_full && !lend_batch(g, batch, offset))
+        kafka_batches_add_whole(&g->f->batches, batch, offset, time_us);
     return !g->f->is_full;
 }
 

@@ -161,6 +161,7 @@ static void indexed(struct replica_request *request, const struct replica_reply 
         r->index_term = reply->read_index.term;
         r->epoch_term = reply->read_index.commit_term;
         r->index_seq = reply->read_index.seq;
+        r->proof_end_ms = reply->read_index.proof_end_ms;
         r->logs_version = reply->read_index.logs_version;
     }
     if (reply->status == REPLOG_OK && (x->flags & INDEX_TOPICS)) {
@@ -184,9 +185,10 @@ static enum step ask(struct request *r) {
         return STEP_WAIT;
     }
     if (x->list.n > 0 && gate_ticket_waits(&r->c->request_ticket, gate)) return STEP_WAIT;
-    const struct core_event event = {
-        .type = CORE_EV_READ_INDEX,
-        .read_index = {.needs_names = true, .wait_applied = x->flags & INDEX_APPLIED}};
+    const struct core_event event = {.type = CORE_EV_READ_INDEX,
+                                     .read_index = {.needs_names = true,
+                                                    .wait_applied = x->flags & INDEX_APPLIED,
+                                                    .may_be_recent = x->flags & INDEX_RECENT}};
     if (x->flags & INDEX_TOPICS) {
         topics_release(r->topics);
         r->topics = NULL;

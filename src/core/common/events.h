@@ -358,8 +358,9 @@ struct core_event {
             /* For a log with transactions, by its log_name_hash; 0: none. Waits until its records
              * up to decided_seq are decided, or if that is 0, until its view has all commits. */
             uint64_t log_hash, decided_seq;
-            uint64_t view_seq; /* later commits need not be in the view; 0: no limit */
-            bool is_repeated;  /* the client asks again, so an open transaction fails it early */
+            uint64_t view_seq;  /* later commits need not be in the view; 0: no limit */
+            bool is_repeated;   /* the client asks again, so an open transaction fails it early */
+            bool may_be_recent; /* the leader may omit the round: see reads.h */
         } read_index;
         struct {
             uint64_t upto;
@@ -487,6 +488,7 @@ struct replica_reply {
             uint64_t commit_term;         /* of the record at commit_seq */
             uint64_t now_ms;              /* for log_describe */
             uint64_t time_us;             /* the cluster's time when `seq` became known */
+            uint64_t proof_end_ms; /* the index had no round, and is void from then on; 0: it had */
         } read_index;
         struct {
             uint64_t seq; /* of the CHECKPOINT record */

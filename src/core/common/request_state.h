@@ -126,6 +126,11 @@ struct read_indexes {
     /* The member that received the last request; 0: none, or this member's raft core. */
     uint64_t asked;
     uint64_t decided_seq; /* READS_DECIDING was checked up to this commit seq */
+    /* For recent indexes (reads.h) */
+    uint64_t timed_context, timed_ms; /* a request whose answer is awaited, and its time; 0: none */
+    uint64_t proof_end_ms;            /* from the last such answer in this term */
+    uint64_t change_seq;              /* of the last LOG record of a client */
+    uint64_t erasing_ms;              /* from then on, this leader may acknowledge an erasure */
 };
 
 #endif

@@ -196,6 +196,7 @@ static bool append(struct core *c, struct wait *w, struct core_effects *fx) {
     if (!upgrade_has_level(c, LEVEL_EPOCHS)) w->log.record.given = (struct slice){0};
     w->seq = local_log_append_change(c, w->name, &w->log.record, fx);
     struct named_log *log = w->seq ? catalog_find(c, slice_of_text(w->name)) : NULL;
+    if (w->seq) reads_note_change(c, w->seq);
     if (log) catalog_propose_change(log, &w->log.record, w->seq);
     if (log && w->log.record.change == LOG_DELETE) job_queues_log_deleted(c, w->name, w->seq);
     if (log && w->log.record.seq) checkpoint_want_flush(c, w->log.record.seq);
@@ -285,6 +286,10 @@ static bool answer_truncate(struct core *c, struct wait *w, struct core_effects 
     return false;
 }
 
+static bool may_erase(const struct log_record *r) {
+    return r->change == LOG_DELETE || r->change == LOG_TRUNCATE || r->topic[TOPIC_START_OFFSET];
+}
+
 /* Returns true if it has answered the request. */
 static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
     if (!w->is_committed) {
@@ -292,6 +297,8 @@ static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
         (w->seq ? fx_fail : fx_refuse)(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED,
                                        "the change was not committed in time%s%s",
                                        w->seq ? "; it may still take effect" : "", c->space.full);
+    } else if (may_erase(&w->log.record) && !reads_permit_erasure(c)) {
+        return false;
     } else if (w->log.verdict != LOG_DONE && w->log.verdict != LOG_UNCHANGED) {
         refuse(c, w, fx);
     } else if (w->log.record.change == LOG_TRUNCATE) {

@@ -16,6 +16,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "core/cluster/upgrade.h"
 #include "core/common/effects.h"
 #include "core/common/presence.h"
 #include "core/common/queries.h"
@@ -135,6 +136,10 @@ void reads_pump(struct core *c, struct core_effects *fx) {
     uint64_t context = ++reads->last_context;
     if (core_is_leader(c)) {
         if (!raft_ready(c->raft)) return; /* reads_tick retries */
+        if (!reads->timed_context || c->now_ms >= reads->timed_ms + READS_PROOF_MS) {
+            reads->timed_context = context;
+            reads->timed_ms = c->now_ms;
+        }
         consensus_step(c, (struct raft_event){.type = RAFT_EV_READ, .read.context = context}, fx);
         return;
     }
@@ -145,7 +150,49 @@ void reads_pump(struct core *c, struct core_effects *fx) {
     fx_send(c, fx, p, &msg);
 }
 
+void reads_leader_elected(struct core *c) {
+    bool is_alone = c->members.current.config.n_members == 1;
+    c->reads.timed_context = c->reads.proof_end_ms = c->reads.change_seq = 0;
+    c->reads.erasing_ms = is_alone ? 0 : c->now_ms + (uint64_t)READS_CLOCK_TIMES * READS_PROOF_MS;
+}
+
+void reads_note_change(struct core *c, uint64_t seq) {
+    c->reads.change_seq = seq;
+}
+
+/* A successor of version 0.7 would acknowledge an erasure at once. */
+static bool has_recent_proof(const struct core *c) {
+    return c->now_ms < c->reads.proof_end_ms && core_can_serve(c) &&
+           c->reads.change_seq <= raft_commit(c->raft) && upgrade_is_supported(c, LEVEL_0_8);
+}
+
+static void answer_index(struct core *c, uint64_t token, uint64_t seq, uint64_t time_us,
+                         uint64_t proof_end_ms, struct core_effects *fx) {
+    struct replica_reply *reply = fx_reply(fx, token);
+    reply->read_index.seq = seq;
+    reply->read_index.commit_seq = raft_commit(c->raft);
+    reply->read_index.last_data_seq = core_committed_data_seq(c);
+    reply->read_index.sessions = c->log.sessions;
+    reply->read_index.logs = c->catalog.table;
+    reply->read_index.logs_version = c->catalog.version;
+    reply->read_index.term = raft_term(c->raft);
+    reply->read_index.commit_term = raft_term_at(c->raft, raft_commit(c->raft));
+    reply->read_index.ages = &c->times.ages;
+    reply->read_index.now_ms = c->now_ms;
+    reply->read_index.time_us = time_us;
+    reply->read_index.proof_end_ms = proof_end_ms;
+}
+
 void reads_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    struct read_indexes *reads = &c->reads;
+    if (event->read_index.may_be_recent && has_recent_proof(c)) {
+        /* The next round ends before the proof does. */
+        reads->is_due |=
+            !reads->timed_context && c->now_ms + READS_PROOF_MS / 2 >= reads->proof_end_ms;
+        answer_index(c, event->token, raft_commit(c->raft), times_now_us(c), reads->proof_end_ms,
+                     fx);
+        return;
+    }
     struct read_wait *r = c->raft ? add(c, event->token, event->deadline_ms) : NULL;
     if (!r) {
         fx_fail(c, fx, event->token, c->raft ? REPLOG_RESOURCE_EXHAUSTED : REPLOG_UNAVAILABLE,
@@ -237,6 +284,10 @@ static uint64_t final_seq(const struct refusal *why) {
 
 void reads_known(struct core *c, uint64_t context, bool ok, uint64_t seq, struct core_effects *fx) {
     if (!ok) return; /* reads_tick retries */
+    if (c->reads.timed_context && context >= c->reads.timed_context) {
+        c->reads.proof_end_ms = c->reads.timed_ms + READS_PROOF_MS;
+        c->reads.timed_context = 0;
+    }
     for (struct read_wait *r; (r = dequeue(c, READS_ASKING, context));) {
         if (r->token == 0) {
             answer_peer(c, r, true, seq, fx);
@@ -258,18 +309,7 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         fx_refuse(c, fx, r->token, REPLOG_UNAVAILABLE,
                   "the store of this member is being filled: ask another member");
     } else {
-        struct replica_reply *reply = fx_reply(fx, r->token);
-        reply->read_index.seq = r->position;
-        reply->read_index.commit_seq = raft_commit(c->raft);
-        reply->read_index.last_data_seq = core_committed_data_seq(c);
-        reply->read_index.sessions = c->log.sessions;
-        reply->read_index.logs = c->catalog.table;
-        reply->read_index.logs_version = c->catalog.version;
-        reply->read_index.term = raft_term(c->raft);
-        reply->read_index.commit_term = raft_term_at(c->raft, raft_commit(c->raft));
-        reply->read_index.ages = &c->times.ages;
-        reply->read_index.now_ms = c->now_ms;
-        reply->read_index.time_us = r->time_us;
+        answer_index(c, r->token, r->position, r->time_us, 0, fx);
     }
     drop(c, r);
 }

@@ -34,4 +34,17 @@ void reads_tick(struct core *c, struct core_effects *fx);
  * majority is down), or if the cluster is not bootstrapped. */
 bool reads_cut_off(const struct core *c);
 
+/* ---- Recent indexes. For READS_PROOF_MS after it has begun a successful round, a leader gives its
+ * commit seq to a read with may_be_recent, without another round. Committed records never change,
+ * so a replaced leader can then only deliver records that its successor has erased. A successor
+ * therefore acknowledges no erasure at the beginning of its term. That holds while no member's
+ * monotonic clock runs READS_CLOCK_TIMES as fast as another one's. */
+enum { READS_PROOF_MS = 100, READS_CLOCK_TIMES = 3 };
+void reads_leader_elected(struct core *c);
+/* Notes a client's LOG record. Until its commit, the successor may have applied it. */
+void reads_note_change(struct core *c, uint64_t seq);
+static inline bool reads_permit_erasure(const struct core *c) {
+    return c->now_ms >= c->reads.erasing_ms;
+}
+
 #endif

@@ -28,8 +28,10 @@
 #include "core/requests/reads.h"
 
 enum {
-    /* A round delays other appends, so it is small. In a backlog, it grows by twice what other
-     * appends have added since the last round. Otherwise busy writers would outrun their timers. */
+    /* A round delays other appends, so it is small. In a backlog, it is BACKLOG_TIMES as large,
+     * plus twice what other appends have added since the last round. Otherwise busy writers would
+     * outrun their timers. */
+    BACKLOG_TIMES = 4,
     ROUND_TIMERS = 512,
     ROUND_BYTES = 256 << 10,
     MOST_TIMERS = 32768,
@@ -129,8 +131,9 @@ void timers_applied(struct core *c, struct core_effects *fx) {
     if (c->replay.applied_seq < t->wanted_seq) return;
     uint64_t n_added = t->backlog_seq ? tail_end(&c->log.tail).seq - t->backlog_seq : 0;
     uint64_t added_bytes = t->backlog_seq ? c->log.appended_bytes - t->backlog_bytes : 0;
-    s->max_timers = min_u64(ROUND_TIMERS + 2 * n_added, MOST_TIMERS);
-    s->max_bytes = min_u64(ROUND_BYTES + 2 * added_bytes, c->options.pending_bytes / 8);
+    uint64_t times = t->backlog_seq ? BACKLOG_TIMES : 1;
+    s->max_timers = min_u64(times * ROUND_TIMERS + 2 * n_added, MOST_TIMERS);
+    s->max_bytes = min_u64(times * ROUND_BYTES + 2 * added_bytes, c->options.pending_bytes / 8);
     for (struct due_log *due = s->logs; due < s->logs + s->n_logs; due++)
         due->from = first_place(log_of(c, due), due->from.due_us);
     t->is_searching = true;

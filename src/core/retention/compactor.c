@@ -42,8 +42,14 @@ bool compactor_may_search(struct core *c) {
     return c->replay.applied_seq >= k->needed_seq;
 }
 
+/* A lap gets half of compaction_bytes. The rest covers the tables for trims, and their growth. */
+static void review_lookaheads(struct core *c) {
+    lookaheads_begin(&c->compactor.lookaheads, c->options.compaction_bytes / 4, c->now_ms);
+}
+
 struct compaction_budget compactor_begin_search(struct core *c) {
     uint64_t bytes = c->options.pending_bytes;
+    review_lookaheads(c);
     c->compactor.search_seq = c->replay.applied_seq;
     return (struct compaction_budget){
         bytes, bytes / 8, core_packs(c) ? min_u64(SLAB_BYTES, bytes / SLABS_PER_BUDGET) : 0,
@@ -193,7 +199,7 @@ bool compactor_choose(struct core *c, struct trim_point *point) {
     struct compactor *k = &c->compactor;
     if (!compactor_may_search(c)) return false;
     measure_growth(c);
-    lookaheads_begin(&k->lookaheads, c->options.compaction_bytes / 4, c->now_ms);
+    review_lookaheads(c); /* also if no search follows */
     struct named_log *log = k->log_id ? log_table_find_id(c->catalog.table, k->log_id) : NULL;
     k->log_id = log ? k->log_id : 0;
     k->is_busy = false;

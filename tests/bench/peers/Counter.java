@@ -27,6 +27,7 @@ public class Counter {
         settings.putAll(Map.of("bootstrap.servers", args[0], "application.id", topic,
             "processing.guarantee", "exactly_once_v2", "replication.factor", 3,
             "state.dir", "streams"));
+        if (args.length > 3) settings.put("topic.replog.kv.view", args[3]);
         var admin = Admin.create(Map.of("bootstrap.servers", args[0]));
         admin.createTopics(List.of(new NewTopic(topic + "-counts", 3, (short) 3))).all().get();
         var builder = new StreamsBuilder();

@@ -19,6 +19,7 @@ var (
 	nPartitions = flag.Int("partitions", 1, "Kafka: partitions of each topic")
 	isCrowd     = flag.Bool("crowd", false, "Kafka: each topic has a client that writes and reads it")
 	isCompacted = flag.Bool("compacted", false, "Kafka: new topics are compacted")
+	noView      = flag.Bool("no-view", false, "replog: they have no key-value view")
 	lagMs       = flag.String("lag-ms", "", "Kafka: their max.compaction.lag.ms")
 	retentionMs = flag.String("retention-ms", "", "Kafka: retention.ms of new topics")
 )
@@ -41,6 +42,9 @@ func newKafka() system {
 	settings := map[string]*string{}
 	if *isCompacted {
 		settings["cleanup.policy"] = kadm.StringPtr("compact")
+	}
+	if *noView {
+		settings["replog.kv.view"] = kadm.StringPtr("false")
 	}
 	if *lagMs != "" {
 		settings["max.compaction.lag.ms"] = lagMs
