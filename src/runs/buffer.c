@@ -7,7 +7,9 @@
 #include "base/check.h"
 
 struct run_buffer *run_buffer_new(size_t capacity) {
-    struct run_buffer *b = capacity <= UINT32_MAX ? malloc(sizeof *b + capacity) : NULL;
+    struct run_buffer *b = capacity <= UINT32_MAX
+                               ? aligned_alloc(RUN_PAGE_BYTES, sizeof *b + run_padded(capacity))
+                               : NULL;
     if (b) *b = (struct run_buffer){.capacity = capacity};
     return b;
 }
@@ -24,7 +26,8 @@ void run_buffer_free(struct run_buffer *b) {
     free(b);
 }
 
-void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item) {
+void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item,
+                    struct slice tail) {
     size_t at = ARRAY_COUNT_BELOW(b->lists, b->n_lists, id);
     if (at == b->n_lists || b->lists[at].id != id) {
         CHECK_MEMORY(ARRAY_GROW(b->lists, b->n_lists, b->lists_capacity));
@@ -32,12 +35,13 @@ void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *it
         b->lists[at] = (struct run_list){.id = id};
     }
     struct run_list *list = &b->lists[at];
-    size_t bytes = RUN_ITEM_HEAD_BYTES + item->value.size_bytes;
-    CHECK(bytes <= b->capacity - b->used_bytes);
+    size_t value_bytes = item->value.size_bytes + tail.size_bytes;
+    if (b->aligns && value_bytes >= RUN_LARGE_BYTES) b->used_bytes = run_padded(b->used_bytes);
+    CHECK(b->used_bytes + RUN_ITEM_HEAD_BYTES + value_bytes <= b->capacity);
     CHECK_MEMORY(ARRAY_GROW(list->offsets, list->n, list->capacity));
     list->offsets[list->n++] = (uint32_t)b->used_bytes;
-    run_item_write(b->bytes + b->used_bytes, item);
-    b->used_bytes += bytes;
+    run_item_write(b->bytes + b->used_bytes, item, tail);
+    b->used_bytes += RUN_ITEM_HEAD_BYTES + value_bytes;
 }
 
 size_t run_buffer_count_below(const struct run_buffer *b, const struct run_list *list,

@@ -14,19 +14,29 @@ struct run_list {
 
 struct run_buffer {
     unsigned refs;
+    bool aligns;            /* its owner has counted the blocks with run_buffer_room */
     uint64_t after_seq;     /* the applied seq before its first block */
     struct run_list *lists; /* in the order of their ids */
     size_t n_lists, lists_capacity;
     size_t used_bytes, capacity;
-    uint8_t bytes[];
+    _Alignas(RUN_PAGE_BYTES) uint8_t bytes[];
 };
+
+/* With `aligns`, a large block begins at a page, so that the disk can take it from the buffer. */
+enum { RUN_LARGE_BYTES = 64 << 10 };
+/* Returns the most room that a block with a value of that size takes. */
+static inline size_t run_buffer_room(size_t value_bytes) {
+    return RUN_ITEM_HEAD_BYTES + value_bytes +
+           (value_bytes >= RUN_LARGE_BYTES ? RUN_PAGE_BYTES : 0);
+}
 
 /* Returns NULL if out of memory. */
 struct run_buffer *run_buffer_new(size_t capacity);
 void run_buffer_clear(struct run_buffer *b);
 void run_buffer_free(struct run_buffer *b); /* NULL is ignored */
-/* Adds a block that fits. */
-void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item);
+/* Adds a block that fits. `tail` continues its value. */
+void run_buffer_add(struct run_buffer *b, uint64_t id, const struct run_item *item,
+                    struct slice tail);
 
 static inline struct run_item run_buffer_item(const struct run_buffer *b,
                                               const struct run_list *list, size_t i) {

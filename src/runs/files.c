@@ -119,25 +119,50 @@ static replog_status begin_file(struct run_writer *w, replog_error *err) {
     return status ? status : create_file(w->dir, w->number, &w->file, err);
 }
 
-static replog_status write_chunk(struct run_writer *w, size_t bytes, replog_error *err) {
-    replog_status status = REPLOG_OK;
-    size_t most = w->is_hurried ? CHUNK_BYTES : GENTLE_BYTES;
-    for (size_t at = 0; status == REPLOG_OK && at < bytes; at += most) {
-        const struct iovec part = {w->chunk + at, min_u64(most, bytes - at)};
-        status = w->dir->disk->write_direct(w->file, &part, 1, w->size_bytes - bytes + at, err);
+static replog_status write_pieces(struct run_writer *w, replog_error *err) {
+    const struct disk *disk = w->dir->disk;
+    uint64_t offset = w->size_bytes - w->unwritten_bytes;
+    bool is_gentle = !w->is_hurried && w->n_pieces == 1;
+    replog_status status =
+        is_gentle ? REPLOG_OK : disk->write_direct(w->file, w->pieces, w->n_pieces, offset, err);
+    for (size_t at = 0; is_gentle && !status && at < w->unwritten_bytes; at += GENTLE_BYTES) {
+        const struct iovec part = {(uint8_t *)w->pieces->iov_base + at,
+                                   min_u64(GENTLE_BYTES, w->unwritten_bytes - at)};
+        status = disk->write_direct(w->file, &part, 1, offset + at, err);
     }
+    w->n_pieces = w->chunk_bytes = w->unwritten_bytes = 0;
     return status;
 }
 
-static replog_status write_padded(struct run_writer *w, struct slice rest, replog_error *err) {
+static replog_status add_pages(struct run_writer *w, const uint8_t *pages, size_t size_bytes,
+                               replog_error *err) {
+    struct iovec *last = w->n_pieces ? &w->pieces[w->n_pieces - 1] : NULL;
+    if (last && (uint8_t *)last->iov_base + last->iov_len == pages)
+        last->iov_len += size_bytes;
+    else
+        w->pieces[w->n_pieces++] = (struct iovec){(void *)pages, size_bytes};
+    w->size_bytes += size_bytes;
+    w->unwritten_bytes += size_bytes;
+    bool is_full = w->unwritten_bytes >= CHUNK_BYTES || w->n_pieces == RUN_WRITER_PIECES;
+    return is_full ? write_pieces(w, err) : REPLOG_OK;
+}
+
+static replog_status write_padded(struct run_writer *w, struct slice rest, bool may_borrow,
+                                  replog_error *err) {
     replog_status status = REPLOG_OK;
-    while (status == REPLOG_OK && rest.size_bytes > 0) {
-        size_t at = w->size_bytes % CHUNK_BYTES, n = min_u64(rest.size_bytes, CHUNK_BYTES - at);
-        memcpy(w->chunk + at, rest.data, n);
-        memset(w->chunk + at + n, 0, run_padded(n) - n);
+    size_t n = rest.size_bytes / RUN_PAGE_BYTES * RUN_PAGE_BYTES;
+    if (may_borrow && n >= GENTLE_BYTES && (uintptr_t)rest.data % RUN_PAGE_BYTES == 0) {
+        status = add_pages(w, rest.data, n, err);
         rest = (struct slice){rest.data + n, rest.size_bytes - n};
-        w->size_bytes += run_padded(n);
-        if (w->size_bytes % CHUNK_BYTES == 0) status = write_chunk(w, CHUNK_BYTES, err);
+    }
+    while (status == REPLOG_OK && rest.size_bytes > 0) {
+        uint8_t *to = w->chunk + w->chunk_bytes;
+        n = min_u64(rest.size_bytes, CHUNK_BYTES - w->chunk_bytes);
+        memcpy(to, rest.data, n);
+        memset(to + n, 0, run_padded(n) - n);
+        rest = (struct slice){rest.data + n, rest.size_bytes - n};
+        w->chunk_bytes += run_padded(n);
+        status = add_pages(w, to, run_padded(n), err);
     }
     return status;
 }
@@ -185,13 +210,12 @@ replog_status run_writer_add(struct run_writer *w, struct run *run, replog_error
     run->hash = hash64(stored.data, stored.size_bytes);
     w->raw_bytes += run->raw_bytes;
     w->n_runs++;
-    return write_padded(w, stored, err);
+    return write_padded(w, stored, w->may_borrow && stored.data == run->bytes.data, err);
 }
 
 replog_status run_writer_finish(struct run_writer *w, replog_error *err) {
     if (!w->file) return REPLOG_OK;
-    size_t rest = w->size_bytes % CHUNK_BYTES;
-    replog_status status = rest ? write_chunk(w, rest, err) : REPLOG_OK;
+    replog_status status = w->n_pieces ? write_pieces(w, err) : REPLOG_OK;
     if (status == REPLOG_OK) status = w->dir->disk->sync(w->file, err);
     return status ? status : sync_names(w->dir, err);
 }

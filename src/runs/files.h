@@ -21,6 +21,7 @@ replog_status run_dir_list(const struct run_dir *dir, struct buffer *numbers, re
 /* Drops all files from the page cache. */
 void run_dir_uncache(const struct run_dir *dir);
 
+enum { RUN_WRITER_PIECES = 16 };
 /* Writes the runs of one file. The caller sets `dir` and `number`. The file is created with its
  * first run. */
 struct run_writer {
@@ -29,8 +30,12 @@ struct run_writer {
     /* is_hurried: write in larger steps. skips_packing: do not compress. The caller may change both
      * between runs. */
     bool is_hurried, skips_packing;
+    bool may_borrow; /* likewise: the bytes of the next run stay valid until the file is finished */
     struct disk_file *file;
-    uint8_t *chunk; /* collects the bytes of the next write */
+    /* The next write. Its pieces are borrowed, or lie in `chunk`. */
+    struct iovec pieces[RUN_WRITER_PIECES];
+    uint8_t *chunk;
+    size_t n_pieces, chunk_bytes, unwritten_bytes;
     struct buffer packed;
     uint64_t size_bytes, raw_bytes, n_runs;
     unsigned n_unpacked; /* the number of runs since the last run that was compressed */

@@ -112,16 +112,18 @@ replog_status run_decode(const struct store_op *entry, struct run *run, replog_e
     return REPLOG_OK;
 }
 
-void run_item_write(uint8_t *to, const struct run_item *item) {
+void run_item_write(uint8_t *to, const struct run_item *item, struct slice tail) {
     put_u64(to, item->key_seq);
     put_u64(to + 8, item->entry_seq);
-    put_u32(to + 16, (uint32_t)item->value.size_bytes);
+    put_u32(to + 16, (uint32_t)(item->value.size_bytes + tail.size_bytes));
     memcpy(to + RUN_ITEM_HEAD_BYTES, item->value.data, item->value.size_bytes);
+    if (tail.size_bytes)
+        memcpy(to + RUN_ITEM_HEAD_BYTES + item->value.size_bytes, tail.data, tail.size_bytes);
 }
 
 void run_item_append(struct buffer *out, const struct run_item *item) {
     uint8_t *to = buffer_extend(out, RUN_ITEM_HEAD_BYTES + item->value.size_bytes);
-    if (to) run_item_write(to, item);
+    if (to) run_item_write(to, item, (struct slice){0});
 }
 
 struct run_item run_item_at(const uint8_t *from) {

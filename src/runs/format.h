@@ -101,7 +101,8 @@ struct run_item {
     struct slice value;
 };
 /* Writes RUN_ITEM_HEAD_BYTES and the value. */
-void run_item_write(uint8_t *to, const struct run_item *item);
+/* Writes a block, whose value `tail` continues. */
+void run_item_write(uint8_t *to, const struct run_item *item, struct slice tail);
 void run_item_append(struct buffer *out, const struct run_item *item);
 struct run_item run_item_at(const uint8_t *from);
 /* Takes the first block from the rest of a run. Returns false if no whole block is left. */

@@ -16,7 +16,8 @@ enum { PART_BYTES = 8 << 20, MOST_RUN_BYTES = 32 << 20 };
 static replog_status decode_item(uint64_t id, const struct run_item *item, struct history_block *b,
                                  replog_error *err) {
     struct run_key key = run_block_key((struct run_place){id, item->key_seq});
-    const struct store_op op = {STORE_LOG_PUT, item->entry_seq, run_key_slice(&key), item->value};
+    const struct store_op op = {STORE_LOG_PUT, item->entry_seq, run_key_slice(&key),
+                                .value = item->value};
     replog_status status = history_decode_block(&op, b, err);
     if (status == REPLOG_OK && block_last_seq(&b->header) != item->key_seq)
         return error_set(err, REPLOG_DATA_LOSS, "store: a block has the key of another one");

@@ -135,7 +135,8 @@ static replog_status put_again(struct refill *f, struct named_log *log,
     if (f->value.failed) return error_no_memory(err, "a block");
     run_buffer_add(f->runs->buffers[FROZEN], s->id,
                    &(struct run_item){
-                       block_last_seq(h), s->end.data_seq, {f->value.data, f->value.size_bytes}});
+                       block_last_seq(h), s->end.data_seq, {f->value.data, f->value.size_bytes}},
+                   (struct slice){0});
     if (h->first_seq > s->last_seq) return advance(f, s, h, bytes, err);
     log_mark_add(&s->end, log_mark_of(h));
     return REPLOG_OK;

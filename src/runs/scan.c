@@ -303,7 +303,8 @@ static replog_status give(struct runs_scan *s, uint64_t id, const struct run_ite
                           struct store_op *entry) {
     s->key = run_block_key((struct run_place){id, item->key_seq});
     s->at = (struct run_place){id, item->key_seq + 1};
-    *entry = (struct store_op){STORE_LOG_PUT, item->entry_seq, run_key_slice(&s->key), item->value};
+    *entry = (struct store_op){STORE_LOG_PUT, item->entry_seq, run_key_slice(&s->key),
+                               .value = item->value};
     return REPLOG_OK;
 }
 

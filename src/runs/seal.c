@@ -64,6 +64,7 @@ static replog_status seal_run(struct seal *s, const struct run_list *list, bool 
     if (!is_first || s->at < list->n || run.bytes.size_bytes >= RUN_PAGE_BYTES) {
         /* With large blocks, each small write would wait for a large write of the WAL. */
         s->writer.is_hurried |= last.value.size_bytes >= RUN_BYTES / 2;
+        s->writer.may_borrow = run.bytes.data != s->gathered.data;
         replog_status status = run_writer_add(&s->writer, &run, err);
         if (status != REPLOG_OK) return status;
     }
@@ -156,7 +157,8 @@ replog_status runs_seal_apart(struct runs *r, uint64_t id, struct slice items,
                               replog_error *err) {
     struct run_buffer *b = run_buffer_new(items.size_bytes);
     if (!b) return error_no_memory(err, "blocks of a log");
-    for (struct run_item item; run_item_take(&items, &item);) run_buffer_add(b, id, &item);
+    for (struct run_item item; run_item_take(&items, &item);)
+        run_buffer_add(b, id, &item, (struct slice){0});
     replog_status status = seal(r, false, err); /* one that has begun has the next number */
     mutex_lock(&r->lock);
     struct seal s = {.buffer = b,

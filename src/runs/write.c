@@ -73,7 +73,7 @@ static void divide(struct runs *r, struct write *w) {
             w->is_change |= op->type != STORE_LOG_PUT_END && is_state(op);
             pass(r, op);
         } else if (op->type == STORE_LOG_PUT) {
-            w->block_bytes += RUN_ITEM_HEAD_BYTES + op->value.size_bytes;
+            w->block_bytes += run_buffer_room(op->value.size_bytes + op->tail.size_bytes);
         } else {
             struct run_key end = run_block_key((struct run_place){last.id, w->plain_seq + 1});
             if (slice_compare(op->key, run_key_slice(&end)) < 0)
@@ -104,7 +104,7 @@ static void publish(struct runs *r, const struct write *w) {
             r->plain_upto = max_u64(r->plain_upto, last.seq);
         else if (op->type == STORE_LOG_PUT)
             run_buffer_add(r->buffers[ACTIVE], last.id,
-                           &(struct run_item){last.seq, op->seq, op->value});
+                           &(struct run_item){last.seq, op->seq, op->value}, op->tail);
         else
             (void)runs_raise_floor(r, run_place_of(op->type, op->key), last.seq + 1);
     }
@@ -119,6 +119,7 @@ static replog_status commit(struct runs *r, const struct write *w, replog_error 
         fresh = new_buffer(r, w->block_bytes);
         if (!fresh) return error_no_memory(err, "a buffer for named logs");
         fresh->refs = 1;
+        fresh->aligns = true;
         fresh->after_seq = r->applied_seq;
         header.whole_seq = min_u64(header.whole_seq, r->applied_seq);
     }

@@ -453,7 +453,9 @@ static void close_reader(struct applier *a) {
  * reader finds them. */
 static replog_status next_block(struct applier *a, uint64_t seq, uint64_t upto,
                                 struct block_header *h, const uint8_t **bytes, replog_error *err) {
+    a->logs.memory = NULL;
     if (next_given(a, seq, h, bytes)) {
+        a->logs.memory = first_given(a)->blob;
         CHECK(block_last_seq(h) <= upto);
         return REPLOG_OK;
     }
@@ -470,7 +472,8 @@ static replog_status next_block(struct applier *a, uint64_t seq, uint64_t upto,
 }
 
 static bool batch_full(const struct applier *a) {
-    return a->n_touched >= MAX_TOUCHED - 1 || a->batch.bytes.size_bytes >= BATCH_BYTES ||
+    return a->n_touched >= MAX_TOUCHED - 1 ||
+           a->batch.bytes.size_bytes + a->batch.tail_bytes >= BATCH_BYTES ||
            a->logs.unpacked_bytes >= BATCH_BYTES;
 }
 

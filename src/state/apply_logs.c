@@ -60,11 +60,13 @@ void apply_logs_clear(struct log_applier *a) {
 /* ---- Blocks and keys */
 
 /* If `bytes` is NULL, the caller appends the block to the batch. */
-static void put_block(struct store_batch *b, uint64_t id, struct log_mark before,
+static void put_block(struct log_applier *a, uint64_t id, struct log_mark before,
                       const struct block_header *h, const uint8_t *bytes) {
+    struct store_batch *b = a->batch;
     history_put_block_key(store_batch_key(b, STORE_LOG_PUT, before.data_seq), id,
                           block_last_seq(h));
-    history_put_block(store_batch_value(b), before, (struct slice){bytes, bytes ? h->length : 0});
+    history_put_block(store_batch_value(b), before, (struct slice){0});
+    if (bytes) store_batch_end_with(b, (struct slice){bytes, h->length}, a->memory);
 }
 
 static void put_keys(struct store_batch *b, uint64_t id, const struct block_header *h,
@@ -128,7 +130,7 @@ static void advance(struct log_applier *a, struct named_log *log, const struct b
 static void add_data(struct log_applier *a, struct named_log *log, const struct block_header *h,
                      const uint8_t *bytes) {
     struct log_state *s = &log->state;
-    put_block(a->batch, s->id, s->end, h, bytes);
+    put_block(a, s->id, s->end, h, bytes);
     if (!s->txns.settled_seq) update_view(a, s, h, bytes);
     advance(a, log, h, kafka_latest_ms(bytes, h));
 }
@@ -138,7 +140,7 @@ static void add_keyless_part(struct log_applier *a, struct named_log *log,
                              const struct block_header *h, const struct part *part) {
     const struct block_header own = part_header(h, part);
     struct buffer *out = &a->batch->bytes;
-    put_block(a->batch, log->state.id, log->state.end, &own, NULL);
+    put_block(a, log->state.id, log->state.end, &own, NULL);
     part_cut(h, part, out);
     if (out->failed) return;
     advance(a, log, &own, kafka_latest_ms(out->data + out->size_bytes - own.length, &own));
@@ -232,7 +234,7 @@ static replog_status carry(struct log_applier *a, uint64_t seq, struct slice val
     struct block_header h;
     for (size_t at = 0; at < r.blocks.size_bytes; at += h.length) {
         CHECK(block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
-        put_block(a->batch, 0, mark, &h, r.blocks.data + at);
+        put_block(a, 0, mark, &h, r.blocks.data + at);
         log_mark_add(&mark, log_mark_of(&h));
     }
     touch(a, log);

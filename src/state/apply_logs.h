@@ -9,6 +9,7 @@
 struct log_applier {
     struct log_table *table;
     struct store_batch *batch;
+    struct blob *memory;   /* that may have the next block; not owned, and may be NULL */
     struct blob *unpacked; /* the records of the last packed block with keys */
     size_t unpacked_bytes; /* of all such blocks in the batch */
     bool has_expiries;     /* LEVEL_EXPIRIES is in force */

@@ -41,6 +41,7 @@ struct store_op {
     enum store_op_type type;
     uint64_t seq; /* STORE_PUT: the record's seq, kept with the value */
     struct slice key, value;
+    struct slice tail; /* only in a write, for the block of a log: the rest of the value */
 };
 
 /* A range of user keys, in the order of their bytes. */

@@ -95,10 +95,14 @@ static void add_op(rocksdb_writebatch_t *batch, const struct store_op *op) {
     }
     uint8_t seq[SEQ_BYTES];
     put_u64(seq, op->seq);
-    const char *value[2] = {(const char *)seq, (const char *)op->value.data};
-    size_t value_bytes[2] = {SEQ_BYTES, op->value.size_bytes};
+    const char *value[3] = {(const char *)seq, (const char *)op->value.data,
+                            (const char *)op->tail.data};
+    size_t value_bytes[3] = {SEQ_BYTES, op->value.size_bytes, op->tail.size_bytes};
     /* Meta entries are stored without a seq. */
-    int skip = meta ? 1 : 0, value_parts = (op->value.size_bytes ? 2 : 1) - skip;
+    int skip = meta ? 1 : 0, value_parts = (op->tail.size_bytes    ? 3
+                                            : op->value.size_bytes ? 2
+                                                                   : 1) -
+                                           skip;
     rocksdb_writebatch_putv(batch, key_parts, key, key_bytes, value_parts, value + skip,
                             value_bytes + skip);
 }

@@ -37,6 +37,8 @@ def test_the_setting_is_reported_is_final_and_is_named_in_refusals(t):
     equal([k.set("a", replog_kv_view="true"), k.set("b", replog_kv_view="false"),
            k.set("a", replog_kv_view="FALSE"), k.try_create("c", replog_kv_view="off")[0]],
           [wire.INVALID_CONFIG, wire.INVALID_CONFIG, 0, wire.INVALID_CONFIG], "the changes")
+    c.cli("topic", "create", "a", "--config", "replog.kv.view=false").ok()
+    c.cli("topic", "create", "b", "--config", "replog.kv.view=false").fails("ALREADY_EXISTS")
     equal(k.grow("a", 2), 0, "the growth")
     write(k, "a", "key=1 key=2")
     for log, command in ("a", ["get", "key"]), ("a", ["scan"]), ("a#1", ["scan"]):

@@ -273,6 +273,7 @@ def upgrade(x):
     old = release(x.t, NEWEST)
     for node in x.stage.c.nodes:
         node.program = old.replogd
+    x.stage.has_old_members = True
     new_rows = [row for row in x.rows if old.level < row.LEVEL]
     x.rows = [row for row in x.rows if row not in new_rows]
     x.begin()
@@ -280,6 +281,7 @@ def upgrade(x):
     for node in x.stage.c.nodes:
         node.program = None
     _restart_in_turn(x)
+    x.stage.has_old_members = False
     with x.traffic():
         done = x.stage.cli("upgrade").ok().json[0]
     equal((done["previous_level"], done["feature_level"]), (old.level, LAST_LEVEL), "the levels")

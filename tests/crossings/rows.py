@@ -114,7 +114,7 @@ class Row:
 
     def check(self):
         for log in self.logs:
-            log.check_native(self.stage.admin)
+            log.check_native(self.stage.admin, not self.stage.has_old_members)
         if self.topic:
             k = self.stage.kafka()
             equal(k.topics([self.topic]), {self.topic: (0, len(self.partitions))}, "the topic")

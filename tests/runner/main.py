@@ -109,7 +109,8 @@ def set_environment():
         PYTHONDONTWRITEBYTECODE="1", PYTHONHASHSEED="0",
         ASAN_OPTIONS="detect_leaks=1:abort_on_error=0:exitcode=99",
         UBSAN_OPTIONS="print_stacktrace=1:halt_on_error=1",
-        TSAN_OPTIONS=f"suppressions='{os.getcwd()}/tests/tsan.supp' halt_on_error=0 exitcode=98")
+        TSAN_OPTIONS=f"suppressions='{os.getcwd()}/tests/tsan.supp' halt_on_error=0 exitcode=98 "
+                     "history_size=5")  # a suppression needs the stack of the earlier access
 
 
 def run(options, selected, logs, results):

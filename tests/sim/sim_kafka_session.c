@@ -90,9 +90,10 @@ static void send_wrong_epoch(struct session_reader *x) {
 
 /* ---- Replies */
 
-static bool is_online(const struct replica_view *view, uint64_t id) {
-    for (unsigned i = 0; i < view->n_peers; i++)
-        if (view->peers[i].id == id && view->peers[i].online) return true;
+/* A member that was heard within ago_ms may have lost its connection since. */
+static bool was_online(const struct replica_view *view, uint64_t id, uint64_t ago_ms) {
+    for (const struct replica_member *m = view->peers; m < view->peers + view->n_peers; m++)
+        if (m->id == id && (m->online || m->silence_ms < ago_ms)) return true;
     return false;
 }
 
@@ -108,9 +109,8 @@ static void check_role(const struct session_reader *x, const struct kafka_fetche
     const struct site site = sim_port_site(sim, id);
     require(x, site.spreads_reads || (site.rack[0] && strcmp(site.rack, x->site.rack) == 0),
             "kafka-follower", "sends a consumer to a member that does not want it");
-    /* In that time, a member cannot come and go. */
-    bool is_brief = after.now_ms < x->before.now_ms + 2 * (uint64_t)sim->core_options.election_ms;
-    require(x, !is_brief || is_online(&x->before, id) || is_online(&after, id), "kafka-follower",
+    uint64_t passed_ms = after.now_ms - x->before.now_ms + 1;
+    require(x, was_online(&x->before, id, 0) || was_online(&after, id, passed_ms), "kafka-follower",
             "sends a consumer to an absent member");
 }
 
@@ -211,7 +211,7 @@ void sim_kafka_seek_absent(struct sim_tenant *t) {
     struct session_reader x;
     uint64_t id = sim_tenant_pick(t, 1, sim_n_nodes(t->sim));
     if (leader) replica_view(leader->replica, &view);
-    if (!leader || is_online(&view, id)) return;
+    if (!leader || was_online(&view, id, 0)) return;
     begin(&x, t);
     x.site = sim_port_site(t->sim, id);
     x.next_member = leader->id;

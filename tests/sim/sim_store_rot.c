@@ -52,18 +52,22 @@ static bool can_read(const struct sim_member *m, struct run run) {
     return status == REPLOG_OK;
 }
 
-static bool is_rotten(const struct sim *sim, const struct rotten_run *r) {
+/* The entry of a run has a later key again if a crash has undone its split (runs/clean.c). */
+static bool is_rotten(const struct sim *sim, struct rotten_run *r) {
     const struct sim_member *m = sim_member(sim, r->member);
     struct store *index = m->disk.store;
-    struct run_key key = run_block_key(r->last);
-    struct buffer value = {0};
-    struct store_op entry = {0};
+    struct run_key from = run_block_key(r->last),
+                   to = run_block_key((struct run_place){r->last.id + 1, 0});
+    const struct store_range range = {
+        .from = run_key_slice(&from), .to = run_key_slice(&to), .is_of_logs = true};
+    struct store_scan *scan;
+    struct store_op entry;
     struct run now = {0};
-    if (index->ops->get_log(index, run_key_slice(&key), &value, &entry.seq, NULL) == REPLOG_OK) {
-        entry.value = (struct slice){value.data, value.size_bytes};
+    CHECK(index->ops->scan_open(index, &range, &scan, &(uint64_t){0}, NULL) == REPLOG_OK);
+    if (index->ops->scan_next(scan, &entry, NULL) == REPLOG_OK)
         (void)run_decode(&entry, &now, NULL);
-    }
-    buffer_free(&value);
+    if (now.file && now.hash == r->run.hash) r->last = run_place_of(entry.type, entry.key);
+    index->ops->scan_close(scan);
     return now.file && now.hash == r->run.hash && !can_read(m, now);
 }
 
@@ -82,17 +86,25 @@ static bool is_dropped(const struct sim_member *m, const struct rotten_run *r) {
 static bool has_rotten(const struct sim_member *m, const struct rotten_run *overlapping) {
     const struct sim_rot_state *s = m->sim->rot;
     for (size_t i = 0; s && i < s->rotten.n; i++) {
-        const struct rotten_run *r = &s->rotten.items[i], *o = overlapping;
+        struct rotten_run *r = &s->rotten.items[i];
+        const struct rotten_run *o = overlapping;
         if (o && (o->last.id != r->last.id || o->last.seq < r->run.first_seq ||
                   r->last.seq < o->run.first_seq))
             continue;
-        if (r->member == m->id && is_rotten(m->sim, r) && (o || !is_dropped(m, r))) return true;
+        if (r->member == m->id && is_rotten(m->sim, r)) return true;
     }
     return false;
 }
 
 bool sim_store_rot_has_runs(const struct sim_member *m) {
     return has_rotten(m, NULL);
+}
+
+static bool needs_repair(const struct sim_member *m) {
+    const struct runs_list *all = &m->sim->rot->rotten;
+    for (struct rotten_run *r = all->items; r < all->items + all->n; r++)
+        if (r->member == m->id && is_rotten(m->sim, r) && !is_dropped(m, r)) return true;
+    return false;
 }
 
 static bool has_store(const struct sim_member *m) {
@@ -103,7 +115,7 @@ static bool has_store(const struct sim_member *m) {
 static bool is_damaged(const struct sim_member *m) {
     bool is_filling =
         m->sim->rot->aside_us[m->id] && !m->excused && sim_disk_store_durable(&m->disk) == 0;
-    return m->disk.rotten_share || is_filling || sim_store_rot_has_runs(m);
+    return m->disk.rotten_share || is_filling || needs_repair(m);
 }
 
 bool sim_store_rot_lasts(const struct sim *sim) {
@@ -192,7 +204,7 @@ static void reveal_to(struct sim_member *m) {
     struct store *store = replica_any_store(m->replica);
     replog_error err;
     struct sim_scope scope = sim_member_enter(m);
-    for (const struct rotten_run *r = rotten->items; r < rotten->items + rotten->n; r++)
+    for (struct rotten_run *r = rotten->items; r < rotten->items + rotten->n; r++)
         if (r->member == m->id && is_rotten(m->sim, r)) {
             sim_trace(m->sim, (unsigned)m->id,
                       "rot: shown log %" PRIu64 ", seqs %" PRIu64 " to %" PRIu64, r->last.id,

@@ -85,14 +85,18 @@ static struct entry *replace(struct table *table, struct slice key, struct entry
 }
 
 static struct entry *entry_new(const struct store_op *op) {
-    struct entry *entry = malloc(sizeof *entry + op->key.size_bytes + op->value.size_bytes);
+    struct entry *entry =
+        malloc(sizeof *entry + op->key.size_bytes + op->value.size_bytes + op->tail.size_bytes);
     if (!entry) return NULL;
     entry->seq = op->seq;
     entry->key_bytes = op->key.size_bytes;
-    entry->value_bytes = op->value.size_bytes;
+    entry->value_bytes = op->value.size_bytes + op->tail.size_bytes;
     if (op->key.size_bytes) memcpy(entry->bytes, op->key.data, op->key.size_bytes);
     if (op->value.size_bytes)
         memcpy(entry->bytes + op->key.size_bytes, op->value.data, op->value.size_bytes);
+    if (op->tail.size_bytes)
+        memcpy(entry->bytes + op->key.size_bytes + op->value.size_bytes, op->tail.data,
+               op->tail.size_bytes);
     return entry;
 }
 

@@ -516,7 +516,8 @@ static void a_gap_in_the_store_makes_no_orphan(void **state) {
     struct archive_name name = {.folder = IN_LOGS, .cluster_id = cluster_id};
     struct archive_range range;
     uint8_t from[17] = {ARCHIVED_PIECES}, to[17] = {ARCHIVED_PIECES};
-    const struct store_op op = {STORE_LOG_DELETE_RANGE, 0, {from, sizeof from}, {to, sizeof to}};
+    const struct store_op op = {
+        STORE_LOG_DELETE_RANGE, 0, {from, sizeof from}, .value = {to, sizeof to}};
     AWAIT(count(IN_BASES, cluster_id) == 2);
     assert_int_equal(archived_find_object(store, 0, 0, &range, NULL), REPLOG_OK);
     put_u64(to + 9, __builtin_bswap64(range.last_seq + 1));

@@ -440,8 +440,8 @@ static uint64_t lose_block(uint64_t id, unsigned number) {
     assert_int_equal(run_read(&dir, &run, &memory, NULL), REPLOG_OK);
     for (struct run_item item; run_item_take(&run.bytes, &item);)
         if (item.key_seq != seq)
-            run_item_write(buffer_extend(&kept, RUN_ITEM_HEAD_BYTES + item.value.size_bytes),
-                           &item);
+            run_item_write(buffer_extend(&kept, RUN_ITEM_HEAD_BYTES + item.value.size_bytes), &item,
+                           (struct slice){0});
     run.file = 0;
     run.bytes = (struct slice){kept.data, kept.size_bytes};
     run_put(&batch, run_place_of(entry.type, entry.key), &run);
@@ -527,7 +527,7 @@ static void miscount(uint64_t id) {
     uint8_t key[HISTORY_PREFIX_BYTES + 16] = {0};
     replog_error err;
     (void)history_number_key(key, TIMER_STORE_TIMERS, stored("log").id, 1);
-    const struct store_op op = {STORE_LOG_PUT, 1, {key, sizeof key}, {key, 1}};
+    const struct store_op op = {STORE_LOG_PUT, 1, {key, sizeof key}, .value = {key, 1}};
     assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
     sim_member_damaged(member(id), SIM_DISK_DAMAGED);
     struct sim_scope scope = sim_member_enter(member(id));

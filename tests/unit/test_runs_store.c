@@ -265,7 +265,7 @@ static void pour(uint64_t id, unsigned n_blocks) {
         put_u64(value, source.log_bytes[id]);
         source.log_bytes[id] += used.size_bytes - HISTORY_MARK_BYTES;
         struct run_key key = run_block_key((struct run_place){id, ++source.seq});
-        const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key), used};
+        const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key), .value = used};
         OK(t.store->ops->write(t.store, &op, 1, source.is_copy ? 0 : source.seq, &t.err));
     }
 }
@@ -384,7 +384,8 @@ static void pour_batch(enum kafka_codec codec, bool is_noise) {
     value[BATCH + KAFKA_AT_ATTRIBUTES + 1] = (uint8_t)codec;
     block_seal(value + HISTORY_MARK_BYTES, &h);
     struct run_key key = run_block_key((struct run_place){1, source.seq});
-    const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key), {value, sizeof value}};
+    const struct store_op op = {STORE_LOG_PUT, 0, run_key_slice(&key),
+                                .value = {value, sizeof value}};
     OK(t.store->ops->write(t.store, &op, 1, source.seq, &t.err));
 }
 
@@ -395,6 +396,41 @@ static void only_batches_without_a_codec_are_compressed(void **state) {
     for (int i = 0; i < 10; i++) pour_batch(i < 7 ? KAFKA_ZSTD : KAFKA_PLAIN, false);
     flush(t.store);
     assert_in_range(watch.written_bytes, 2 * MIB, 2 * MIB + MIB / 8);
+}
+
+/* Returns the value of an entry with a block that does not shrink, of 1 to 400 KB. */
+static struct slice draw_value(uint64_t seq) {
+    static uint8_t value[400000];
+    uint64_t rng = seq;
+    size_t size_bytes = rng_between(&rng, 1000, seq % 3 ? sizeof value : 9000);
+    struct block_header h = {
+        .length = (uint32_t)(size_bytes - HISTORY_MARK_BYTES), .n_records = 1, .first_seq = seq};
+    for (size_t i = 0; i < size_bytes; i += 8) put_u64(value + i, rng_next(&rng));
+    block_seal(value + HISTORY_MARK_BYTES, &h);
+    return (struct slice){value, size_bytes};
+}
+
+static void large_and_small_blocks_with_tails_reach_their_files_whole(void **state) {
+    struct buffer got = {0};
+    (void)state;
+    use_buffers_of(4, 0);
+    uint64_t first_seq = source.seq + 1;
+    for (int i = 0; i < 60; i++) {
+        const struct slice v = draw_value(++source.seq);
+        struct run_key key = run_block_key((struct run_place){1, source.seq});
+        const struct store_op op = {
+            STORE_LOG_PUT, 0, run_key_slice(&key), {v.data, 16}, {v.data + 16, v.size_bytes - 16}};
+        OK(t.store->ops->write(t.store, &op, 1, source.seq, &t.err));
+    }
+    flush(t.store);
+    for (uint64_t seq = first_seq; seq <= source.seq; seq++) {
+        struct run_key key = run_block_key((struct run_place){1, seq});
+        buffer_clear(&got);
+        OK(t.store->ops->get_log(t.store, run_key_slice(&key), &got, &(uint64_t){0}, &t.err));
+        assert_int_equal(slice_compare((struct slice){got.data, got.size_bytes}, draw_value(seq)),
+                         0);
+    }
+    buffer_free(&got);
 }
 
 /* Reads blocks of the log 1 in a scan of their own. */
@@ -661,6 +697,7 @@ int main(int argc, char **argv) {
         TEST(a_short_disk_always_gets_compressed_runs),
         TEST(a_new_member_always_gets_compressed_runs),
         TEST(only_batches_without_a_codec_are_compressed),
+        TEST(large_and_small_blocks_with_tails_reach_their_files_whole),
         TEST(only_cold_scans_read_ahead_and_only_in_their_log),
         TEST(clients_read_each_run_once),
         TEST(clients_at_the_tail_need_no_scan_of_the_index),

@@ -241,7 +241,7 @@ static void edit(struct store *store, struct buffer key, struct buffer value) {
     const struct store_op op = {value.size_bytes ? STORE_LOG_PUT : STORE_LOG_DELETE,
                                 0,
                                 {key.data, key.size_bytes},
-                                {value.data, value.size_bytes}};
+                                .value = {value.data, value.size_bytes}};
     assert_int_equal(store->ops->write(store, &op, 1, store->ops->applied(store), NULL), REPLOG_OK);
     buffer_free(&key);
     buffer_free(&value);

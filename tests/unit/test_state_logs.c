@@ -293,7 +293,8 @@ static void the_longest_unused_producer_is_evicted(void **state) {
         assert_true(producer_table_put(load.table, &p));
         uint8_t key[5] = {'p', 0, 0, 0, (uint8_t)p.state.slot}, value[PRODUCER_BYTES];
         producer_encode(&p.state, value);
-        const struct store_op op = {STORE_LOG_PUT, seq, {key, sizeof key}, {value, sizeof value}};
+        const struct store_op op = {
+            STORE_LOG_PUT, seq, {key, sizeof key}, .value = {value, sizeof value}};
         assert_int_equal(store->ops->write(store, &op, 1, seq, NULL), REPLOG_OK);
     }
     producer_table_free(load.table);

@@ -66,7 +66,7 @@ static void note_invalid(void *noted_seq, uint64_t log_id, uint64_t seq) {
 static uint64_t compact(struct stage *s, replog_status wanted) {
     const struct log_state log = state_of(s, "a");
     struct history_place place = {log.last_seq + 1, log.end};
-    struct compaction_budget budget = {SIZE_MAX, SIZE_MAX, 10000};
+    struct compaction_budget budget = {SIZE_MAX, SIZE_MAX, 10000, 0, NULL};
     struct buffer kept = {0};
     assert_int_equal(compaction_keep(s->store, &log, UINT64_MAX, &place, &budget,
                                      &(struct compaction_tally){0}, &kept, &s->w->err),

@@ -123,7 +123,8 @@ static void a_lost_abort_is_not_kept(void **state) {
         struct trim_point point = {
             .facts = {.requested_seq = LAST_SEQ, .hold_seq = LAST_SEQ, .limit_seq = LAST_SEQ}};
         struct store *store = two_aborts(&point.log, loses);
-        trim_point_find_for_leader(store, &point, &(struct compaction_budget){1 << 20, 1 << 20, 0});
+        trim_point_find_for_leader(store, &point,
+                                   &(struct compaction_budget){1 << 20, 1 << 20, 0, 0, NULL});
         assert_int_equal(point.error.status, loses ? REPLOG_DATA_LOSS : REPLOG_OK);
         assert_int_equal(point.place.before.records, loses ? 0 : 2);
         assert_int_equal(point.kept.size_bytes, 0);

@@ -277,7 +277,7 @@ static void keys_of_any_bytes_and_length(void **state) {
                            {long_key, 512},
                            {long_key, sizeof long_key}};
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
-        struct store_op one = {STORE_PUT, i + 1, keys[i], text("v")};
+        struct store_op one = {STORE_PUT, i + 1, keys[i], .value = text("v")};
         write_ops(f, &one, 1, i + 1);
     }
     for (size_t i = 0; i < sizeof keys / sizeof *keys; i++) {
@@ -456,7 +456,8 @@ static void write_numbered(struct fixture *f, uint64_t number) {
     put_u64(value, number);
     for (int i = 0; i < KEYS; i++) {
         snprintf(keys[i], sizeof keys[i], "key%d", i);
-        ops[i] = (struct store_op){STORE_PUT, number, text(keys[i]), {value, sizeof value}};
+        ops[i] =
+            (struct store_op){STORE_PUT, number, text(keys[i]), .value = {value, sizeof value}};
     }
     write_ops(f, ops, KEYS, number);
 }
@@ -614,10 +615,10 @@ static void write_bulk(struct fixture *f, unsigned n) {
     for (unsigned i = 0; i < n; i++) {
         for (size_t k = 0; k < BULK_WORDS; k++) value[k] = hash64(&(uint64_t){++counter}, 8);
         snprintf(key, sizeof key, "%c%u/%04u", i % 16 ? 'b' : 'c', n, i);
-        write_ops(
-            f,
-            &(struct store_op){STORE_LOG_PUT, 1, text(key), {(const uint8_t *)value, BULK_BYTES}},
-            1, f->store->ops->applied(f->store));
+        write_ops(f,
+                  &(struct store_op){STORE_LOG_PUT, 1, text(key),
+                                     .value = {(const uint8_t *)value, BULK_BYTES}},
+                  1, f->store->ops->applied(f->store));
     }
 }
 

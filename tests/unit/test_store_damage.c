@@ -34,14 +34,15 @@ static void put(struct store *store, unsigned n) {
     uint64_t value[VALUE_WORDS], rng = n + 1;
     uint8_t key[2];
     for (int i = 0; i < VALUE_WORDS; i++) value[i] = rng = hash64(&rng, sizeof rng);
-    struct store_op op = {
-        STORE_LOG_PUT, ++seqs[n], key_of(key, n), {(const uint8_t *)value, sizeof value}};
+    struct store_op op = {STORE_LOG_PUT, ++seqs[n], key_of(key, n),
+                          .value = {(const uint8_t *)value, sizeof value}};
     assert_int_equal(store->ops->write(store, &op, 1, 0, NULL), REPLOG_OK);
 }
 
 static void delete_range(struct store *store, unsigned from, unsigned to) {
     uint8_t keys[2][2];
-    struct store_op op = {STORE_LOG_DELETE_RANGE, 0, key_of(keys[0], from), key_of(keys[1], to)};
+    struct store_op op = {STORE_LOG_DELETE_RANGE, 0, key_of(keys[0], from),
+                          .value = key_of(keys[1], to)};
     assert_int_equal(store->ops->write(store, &op, 1, 0, NULL), REPLOG_OK);
     while (from < to) seqs[from++] = 0;
 }

@@ -62,7 +62,9 @@ static bool is_same(struct slice name, struct slice given, struct slice present)
     struct settings s = settings_default(1);
     enum setting i = settings_find(name);
     if (slice_compare(given, present) == 0) return true;
-    if (i >= SETTINGS_OF_LOGS || settings_edit(&s, name, EDIT_SET, given, NULL)) return false;
+    if ((i >= SETTINGS_OF_LOGS && i != SETTING_VIEW) ||
+        settings_edit(&s, name, EDIT_SET, given, NULL))
+        return false;
     int64_t value = s.values[i];
     return !settings_edit(&s, name, EDIT_SET, present, NULL) && s.values[i] == value;
 }
@@ -95,14 +97,18 @@ static replog_status accept_existing(struct topic_cmd *cmd) {
         return kafka_call_fail(k, REPLOG_ALREADY_EXISTS,
                                "it exists with --partitions %zu: use 'replog topic set'",
                                topic.partitions.n);
-    for (size_t i = 0; i < present.configs.n; i++) {
-        const struct kafka_described_config *c = &present.configs.items[i];
-        for (size_t n = 0; n < cmd->n_edits; n++)
-            if (slice_compare(c->name, cmd->edits[n].name) == 0 &&
-                !is_same(c->name, cmd->edits[n].value, c->value))
-                return kafka_call_fail(k, REPLOG_ALREADY_EXISTS,
-                                       "it exists with %s=%s: use 'replog topic set'",
-                                       settings_text(c->name).text, settings_text(c->value).text);
+    for (size_t n = 0; n < cmd->n_edits; n++) {
+        const struct slice name = cmd->edits[n].name;
+        bool is_view = settings_find(name) == SETTING_VIEW; /* its default is not reported */
+        struct slice value =
+            is_view ? slice_of_text(setting_rows[SETTING_VIEW].usual) : (struct slice){0};
+        for (size_t i = 0; i < present.configs.n; i++)
+            if (!slice_compare(present.configs.items[i].name, name))
+                value = present.configs.items[i].value;
+        if (value.data && !is_same(name, cmd->edits[n].value, value))
+            return kafka_call_fail(k, REPLOG_ALREADY_EXISTS, "it exists with %s=%s: %s",
+                                   settings_text(name).text, settings_text(value).text,
+                                   is_view ? "create another topic" : "use 'replog topic set'");
     }
     return print_created(cmd, topic.partitions.n, false);
 }

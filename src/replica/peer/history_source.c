@@ -34,8 +34,10 @@ static void add_entry(struct round *s, uint64_t seq, size_t key_bytes) {
     const struct buffer *b = &s->scratch;
     s->entries.failed |= b->failed;
     if (b->failed) return;
-    const struct store_op op = {
-        STORE_LOG_PUT, seq, {b->data, key_bytes}, {b->data + key_bytes, b->size_bytes - key_bytes}};
+    const struct store_op op = {STORE_LOG_PUT,
+                                seq,
+                                {b->data, key_bytes},
+                                .value = {b->data + key_bytes, b->size_bytes - key_bytes}};
     seed_add_entry(&s->entries, &op, &s->sum);
 }
 

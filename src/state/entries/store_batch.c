@@ -20,6 +20,16 @@ struct buffer *store_batch_value(struct store_batch *b) {
     return &b->bytes;
 }
 
+void store_batch_end_with(struct store_batch *b, struct slice bytes, struct blob *memory) {
+    if (bytes.size_bytes < STORE_TAIL_BYTES || b->n_tails == STORE_BATCH_TAILS || !memory ||
+        (uintptr_t)bytes.data - (uintptr_t)memory->data >= memory->capacity) {
+        buffer_append(&b->bytes, bytes.data, bytes.size_bytes);
+        return;
+    }
+    b->tails[b->n_tails++] = (struct store_tail){b->n - 1, bytes, blob_ref(memory)};
+    b->tail_bytes += bytes.size_bytes;
+}
+
 void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t seq, struct slice key,
                      struct slice value) {
     buffer_append(store_batch_key(b, type, seq), key.data, key.size_bytes);
@@ -41,6 +51,7 @@ replog_status store_batch_finish(struct store_batch *b, replog_error *err) {
                                       .key = {b->bytes.data + d->key_at, value_at - d->key_at},
                                       .value = {b->bytes.data + value_at, end - value_at}};
     }
+    for (size_t i = 0; i < b->n_tails; i++) b->ops[b->tails[i].index].tail = b->tails[i].bytes;
     return REPLOG_OK;
 }
 
@@ -51,12 +62,14 @@ replog_status store_batch_write(struct store_batch *b, struct store *store, uint
 }
 
 void store_batch_clear(struct store_batch *b) {
-    b->n = 0;
+    while (b->n_tails > 0) blob_unref(b->tails[--b->n_tails].memory);
+    b->n = b->tail_bytes = 0;
     buffer_clear(&b->bytes);
     b->bytes.failed = false;
 }
 
 void store_batch_free(struct store_batch *b) {
+    store_batch_clear(b);
     buffer_free(&b->bytes);
     free(b->drafts);
     free(b->ops);

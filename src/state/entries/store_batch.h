@@ -6,6 +6,8 @@
 
 #include "store/store.h"
 
+enum { STORE_BATCH_TAILS = 16, STORE_TAIL_BYTES = 32 << 10 };
+
 /* If out of memory, `bytes.failed` is set, and the batch cannot be written. */
 struct store_batch {
     struct buffer bytes;
@@ -16,6 +18,12 @@ struct store_batch {
     } * drafts;
     struct store_op *ops;
     size_t n, drafts_capacity, ops_capacity;
+    struct store_tail {
+        size_t index; /* of its operation */
+        struct slice bytes;
+        struct blob *memory;
+    } tails[STORE_BATCH_TAILS];
+    size_t n_tails, tail_bytes;
 };
 
 /* Begins an operation. Returns the buffer to which the caller appends its key. */
@@ -23,10 +31,13 @@ struct buffer *store_batch_key(struct store_batch *b, enum store_op_type type, u
 /* Ends the key. Returns the buffer to which the caller appends the value. An operation without a
  * value needs no call. */
 struct buffer *store_batch_value(struct store_batch *b);
+/* Ends the value of a block's entry with these bytes. If they are large and lie in `memory`, which
+ * may be NULL, the batch takes a reference instead of a copy. */
+void store_batch_end_with(struct store_batch *b, struct slice bytes, struct blob *memory);
 /* Adds a whole operation. */
 void store_batch_add(struct store_batch *b, enum store_op_type type, uint64_t seq, struct slice key,
                      struct slice value);
-/* Removes the last operation. */
+/* Removes the last operation, which must not be that of a block. */
 void store_batch_undo(struct store_batch *b);
 
 /* Fills `ops` from the drafts. The operations are valid until the batch changes. */
