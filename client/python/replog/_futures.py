@@ -2,6 +2,7 @@
 
 import asyncio
 import concurrent.futures
+import threading
 from collections.abc import Callable, Generator
 from typing import Any
 
@@ -9,6 +10,9 @@ from ._errors import ConditionFailed, LeaseLost, ReplogError
 from ._exit import Loss
 
 MAX_LOGS = 1024
+# The constructor of Future is slow. `ThreadFuture` replaces it if it sets only these fields.
+KNOWS_FUTURE = vars(concurrent.futures.Future()).keys() == {
+    "_condition", "_state", "_result", "_exception", "_waiters", "_done_callbacks"}
 
 
 def is_loss(error: BaseException | None) -> bool:
@@ -80,14 +84,45 @@ class Watched:
             self.series.forget()
 
 
+class _LazyCondition(type(threading.RLock())):  # type: ignore
+    """The condition of a future. It is only a lock until a thread waits."""
+
+    _sleepers: tuple[threading.Condition, ...] = ()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        condition = threading.Condition(self)
+        try:
+            self._sleepers += (condition,)
+            return condition.wait(timeout)
+        finally:
+            self._sleepers = tuple(c for c in self._sleepers if c is not condition)
+
+    def notify_all(self) -> None:
+        for condition in self._sleepers:
+            condition.notify_all()
+
+
 class ThreadFuture(Watched, concurrent.futures.Future[Any]):
-    """The future of the synchronous client."""
+    """The future of the synchronous client. It is running from the start."""
+
+    _result: Any = None
+
+    def __init__(self) -> None:
+        if not KNOWS_FUTURE:
+            super().__init__()
+            self.set_running_or_notify_cancel()
+            return
+        self._condition: Any = _LazyCondition()
+        self._state = "RUNNING"
+        self._result = self._exception = None
+        self._waiters: list[Any] = []
+        self._done_callbacks: list[Any] = []
 
     def result(self, timeout: float | None = None) -> Any:
-        return self._receive(super().result, timeout)
+        return self._result or self._receive(super().result, timeout)
 
     def exception(self, timeout: float | None = None) -> Any:
-        return self._receive(super().exception, timeout)
+        return None if self._result else self._receive(super().exception, timeout)
 
     def _receive(self, wait: Callable[[float | None], Any], timeout: float | None) -> Any:
         self._is_awaited = timeout is None
@@ -103,13 +138,17 @@ class ThreadFuture(Watched, concurrent.futures.Future[Any]):
 class LoopFuture(Watched, asyncio.Future[Any]):
     """The future of replog.aio."""
 
+    __slots__ = ("series",)  # most futures then need no dictionary
+
     def result(self) -> Any:
-        self._note_received()
-        return super().result()
+        if self._has_failed:
+            self._note_received()
+        return asyncio.Future.result(self)
 
     def exception(self) -> BaseException | None:
-        self._note_received()
-        return super().exception()
+        if self._has_failed:
+            self._note_received()
+        return asyncio.Future.exception(self)
 
     def __await__(self) -> Generator[Any, None, Any]:
         self._is_awaited = True

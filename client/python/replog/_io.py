@@ -377,9 +377,7 @@ class Threads:
         return _Mailbox()
 
     def future(self) -> Any:
-        future = ThreadFuture()
-        future.set_running_or_notify_cancel()
-        return future
+        return ThreadFuture()
 
     def worker(self, work: Work, name: str) -> Worker:
         return _Worker(work, name)
