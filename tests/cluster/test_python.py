@@ -145,6 +145,10 @@ def test_forked_children_work_or_fail_at_once(t):
         t.run(*FORKING, endpoints, scenario).ok()
 
 
+def test_a_fork_in_c_is_noticed(t):
+    t.run(*FORKING, "127.0.0.1:1", "in_c").ok()
+
+
 def test_a_fork_does_not_wait_for_busy_clients(t):
     t.run(*FORKING, t.cluster(1).endpoints, "busy").ok()
 

@@ -8,9 +8,11 @@ hang, even on a new channel. A socket that it adds to the descriptor crashes the
 import atexit
 import contextlib
 import ctypes
+import mmap
 import os
 import re
 import select
+import sys
 import time
 import weakref
 from pathlib import Path
@@ -34,7 +36,20 @@ if grpc.__version__.startswith("1.51."):
 GRPC_THREADS = (b"grpc_global_tim", b"event_engine", b"default-executo", b"grpc_shutdown",
                 b"lifeguard")
 SHUTDOWN_S = 1.0  # recent versions end these threads shortly after the last channel was closed
+MADV_WIPEONFORK = 18
 
+
+def _wiped_at_fork() -> memoryview | None:
+    """Returns integers that Linux sets to 0 in a child, also after a fork in C."""
+    if sys.platform == "linux":
+        with contextlib.suppress(OSError):
+            page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
+            page.madvise(MADV_WIPEONFORK)
+            return memoryview(page).cast("i")
+    return None
+
+
+_known_pid = _wiped_at_fork()  # saves a system call for each append
 _objects: weakref.WeakSet[object] = weakref.WeakSet()
 _open: weakref.WeakSet["Owner"] = weakref.WeakSet()
 _owners: weakref.WeakSet["Owner"] = weakref.WeakSet()
@@ -57,6 +72,8 @@ class Owner:
 
     def __init__(self) -> None:
         self._pid = os.getpid()
+        if _known_pid:
+            _known_pid[0] = self._pid
         # Is `is_other` without a system call, but misses a fork in C that skips Python's hooks.
         self.is_inherited = False
         _owners.add(self)
@@ -67,7 +84,7 @@ class Owner:
 
     def check(self) -> None:
         """Raises "FAILED_PRECONDITION" if the client cannot work in this process."""
-        if self.is_other():
+        if not (_known_pid and _known_pid[0] == self._pid) and self.is_other():
             raise inherited_error()
         if _is_grpc_inherited:
             raise ReplogError(
@@ -137,6 +154,8 @@ def _before_fork() -> None:
 
 def _in_child() -> None:
     global _is_grpc_inherited
+    if _known_pid:
+        _known_pid[0] = 0  # an emulator may ignore the advice
     for owner in _owners:
         owner.is_inherited = True
     # grpcio 1.51 restarts some timers in a child. They connect to members that were unreachable.

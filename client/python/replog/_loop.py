@@ -6,6 +6,7 @@ import queue
 import weakref
 from collections import deque
 from collections.abc import AsyncGenerator, Callable
+from threading import get_ident
 from time import monotonic
 from typing import Any
 
@@ -48,14 +49,12 @@ class _PollerFilter:
 class _Monitor:
     """Needs no lock, because tasks change only where they wait."""
 
+    # Any function of C that returns a false value. It is faster than an empty method.
+    __enter__: Any = "".format
+    __exit__: Any = "".format
+
     def __init__(self) -> None:
         self._waiters: dict[asyncio.Future[None], None] = {}
-
-    def __enter__(self) -> object:
-        return self
-
-    def __exit__(self, *exception: Any) -> None:
-        return None
 
     def notify_all(self) -> None:
         for waiter in self._waiters:
@@ -200,6 +199,8 @@ class Loop:
         self._rpcs: weakref.WeakSet[_Rpc] = weakref.WeakSet()
 
     def check(self) -> None:
+        if getattr(self._loop, "_thread_id", None) == get_ident():
+            return  # it runs in this thread. In Python 3.11, the next line makes a system call.
         loop = asyncio.get_running_loop()
         if not self._loop:
             self._loop, self._guard = loop, self._await_end()

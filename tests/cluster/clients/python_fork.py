@@ -1,6 +1,7 @@
 """Forks a process that uses client/python. Arguments: ENDPOINTS SCENARIO."""
 
 import contextlib
+import ctypes
 import gc
 import multiprocessing
 import os
@@ -82,6 +83,20 @@ def inherited():
         assert client.get("parent").seq == seq and client.get("child") is None
         down.close()
         assert pending.exception().status == "CANCELLED"
+
+
+def in_c():
+    """Python's hooks do not run, as in uWSGI. The second round is like a system without Linux."""
+    for patch in (contextlib.nullcontext(), mock.patch("replog._fork._known_pid", None)):
+        with patch, Client(ENDPOINTS) as client:
+            if pid := ctypes.PyDLL(None).fork():
+                assert os.waitpid(pid, 0)[1] == 0, "the child has failed"
+                continue
+            signal.alarm(60)
+            refused("after the fork", client.submit, put("child", ""))
+            Client(ENDPOINTS).flush()
+            refused("after the fork", client.submit, put("child", ""))
+            os._exit(0)
 
 
 def polled_sockets():
