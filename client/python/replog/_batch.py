@@ -10,7 +10,7 @@ from . import replog_pb2 as pb
 from ._checks import checked_name, frozen, message, shown, to_bytes
 from ._errors import ReplogError
 from ._extras import NO_EXTRAS, Duration, Extras, Headers, checked_extras
-from ._records import encode_records
+from ._records import encode_put, encode_records
 
 Ack = Literal["leader", "quorum", "all"]
 ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
@@ -97,7 +97,10 @@ def put(key: bytes | str, value: bytes | str, *, headers: Headers | None = None,
         value = value.encode() if type(value) is str else to_bytes(value)
     if (headers is None and event_time_ms is None and ttl is None and delay is None and at is None
             and log is None):
-        return Write(key, value)
+        write = object.__new__(Write)  # the constructor of a frozen class is slow
+        fields = write.__dict__
+        fields["key"], fields["value"] = key, value
+        return write
     return _write(key, value, checked_extras(headers, event_time_ms, ttl, delay, at), log)
 
 
@@ -169,6 +172,12 @@ def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], a
     The server has the same checks. However, its refusal of a repeated append proves nothing about
     the first attempt, so an invalid append could end a named session. Handles must be of `core`.
     """
+    if len(writes) == 1 and type(write := writes[0]) is Write:  # a shortcut for the usual case
+        key, value = write.key, write.value
+        if (type(key) is bytes and type(value) is bytes and len(key) <= MAX_KEY_BYTES
+                and len(value) <= MAX_VALUE_BYTES and conditions == () and ack == "quorum"
+                and job is None):
+            return plain_options(log), encode_put(key, value)
     if not writes:
         raise ReplogError("INVALID_ARGUMENT", "batch is empty: add a put or a delete")
     records, size_bytes = [], 0

@@ -60,8 +60,10 @@ class Log:
         future has all other errors, and cannot be cancelled. Its callbacks run on a thread of the
         client and must not block. They may call `submit`, which then does not wait for space.
         """
-        future: Future[Appended] = run(self._core.submit(self._log_name, writes, conditions, ack,
-                                                         timeout))
+        future: Future[Appended]
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
+        if rest:
+            run(rest)
         return future
 
     def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,

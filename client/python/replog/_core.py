@@ -6,7 +6,7 @@ import dataclasses
 import sys
 import threading
 import weakref
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Coroutine, Iterable, Iterator, Sequence
 from functools import partial
 from time import monotonic, sleep
 from typing import Any, NamedTuple, TypeVar
@@ -36,6 +36,7 @@ from ._window import Append, Window
 AnyProducer = TypeVar("AnyProducer", bound=BaseProducer)
 AnyReader = TypeVar("AnyReader", bound=BaseReader)
 AnyScan = TypeVar("AnyScan", bound=BaseScan)
+Rest = Coroutine[Any, Any, None]
 
 # No log has this id. The cluster then reports whether the log or the right to it is missing.
 NO_ID = (1 << 64) - 1
@@ -82,19 +83,29 @@ class Core:
         self._is_late = (self.is_blocking() and threading.current_thread() is main
                          and not main.is_alive())
 
-    async def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition],
-                     ack: Ack, timeout: float | None, job: pb.JobLease | None = None,
-                     patient_until: Callable[[], float] | None = None) -> Any:
-        """Returns the future of the append."""
+    def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
+               timeout: float | None, job: pb.JobLease | None = None,
+               patient_until: Callable[[], float] | None = None) -> tuple[Any, Rest | None]:
+        """Returns the future of the append, and a coroutine if the caller has to wait first."""
         options, records = encode(log, writes, conditions, ack, job, self)
         timeout_s = self._limit_s(timeout)
         is_for_all = ack == "all" and not self._name
         window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
-        future = await window.add(options, records, timeout_s, self._is_patient and timeout is None,
-                                  self._in_callback, patient_until)
+        future = self._members.io.future()
+        append = Append(options, records, timeout_s, self._is_patient and timeout is None, future)
+        if patient_until:
+            append.patient_until = patient_until
+        if window.offer(append):
+            return future, self._deliver_late() if self._is_late else None
+        return future, self._add(window, append)
+
+    async def _add(self, window: Window, append: Append) -> None:
+        await window.add(append, self._in_callback)
+        await self._deliver_late()
+
+    async def _deliver_late(self) -> None:
         if self._is_late and not self._in_callback():
             await self.deliver(may_wait=True)
-        return future
 
     def producer(self, kind: type[AnyProducer], log: str, max_bytes: int, batch_bytes: int,
                  timeout: float) -> AnyProducer:

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from . import replog_pb2 as pb
-from ._types import Record, set_offset
+from ._types import Appended, Record, set_offset
 
 KEPT_LENGTHS = 8192
 
@@ -51,6 +51,23 @@ def encode_records(records: Iterable[tuple[bytes, bytes | None]]) -> bytes:
         parts += (_RECORD[len(key_head) + len(key) + len(value_head) + len(value)], key_head, key,
                   value_head, value)
     return b"".join(parts)
+
+
+def encode_put(key: bytes, value: bytes) -> bytes:
+    """Is `encode_records` for a single put."""
+    fields = _PUT[len(key)] + key + _VALUE[len(value)]
+    return b"".join((_RECORD[len(fields) + len(value)], fields, value))
+
+
+def decode_appended(seqs: Sequence[int]) -> list[Appended]:
+    """Returns the results for pairs of a first and a last seq, without the slow constructor."""
+    results, new = [], object.__new__
+    for first_seq, last_seq in zip(seqs[::2], seqs[1::2]):
+        result = new(Appended)
+        fields = result.__dict__
+        fields["first_seq"], fields["last_seq"] = first_seq, last_seq
+        results.append(result)
+    return results
 
 
 def decode_records(reply: pb.ReadReply) -> list[Record]:

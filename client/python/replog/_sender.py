@@ -12,6 +12,7 @@ from ._errors import (REFUSALS, ConditionFailed, Outcome, ReplogError, SessionTa
 from ._features import NO_SESSION, unsupported
 from ._io import Work
 from ._members import BUNDLE_BYTES, Call, Members, backoff_s
+from ._records import decode_appended
 from ._types import Appended, Session
 from ._window import Append, Window
 
@@ -294,11 +295,16 @@ class Sender:
         """
         bodies: list[bytes] = []
         room_bytes = self._bundle_bytes - header_bytes
+        first, options = self._window.appends[0], None
+        # Without an earlier failure, both checks pass again for an append with the same options.
+        is_calm = first.is_numbered and not first.in_doubt and self._refused_above_bytes == inf
         for append in islice(self._window.appends, self._in_flight, None):
             room_bytes -= append.size_bytes + FRAME_BYTES
-            if bodies and not (room_bytes >= 0 and self._may_send_locked()
-                               and self._suits_call_locked(append)):
+            if bodies and not (room_bytes >= 0 and (
+                    is_calm and append.options is options and not append.is_suspect
+                    or self._may_send_locked() and self._suits_call_locked(append))):
                 break
+            options = append.options
             append.in_flight, append.message_bytes = True, header_bytes + append.size_bytes
             self._in_flight += 1
             bodies.append(append.body)
@@ -318,8 +324,7 @@ class Sender:
             self._acked_below += n_appends
         elif len(self._answered_logs) <= MAX_LOGS:
             self._answered_logs.update(append.log for append in islice(appends, n_appends))
-        self._window.answer_locked([_result_of(appends[0], reply),
-                                    *map(Appended, seqs[::2], seqs[1::2])])
+        self._window.answer_locked([_result_of(appends[0], reply), *decode_appended(seqs)])
 
     def _find_rejected_locked(self, failure: ReplogError, trailer: str | None) -> Append | None:
         """Returns the append that a member has rejected on this call, if the failure proves it."""

@@ -30,6 +30,7 @@ class Append:
 
     def __init__(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
                  future: Any, on_result: Callable[[], None] | None = None) -> None:
+        self.options = options
         (encoded, self.log, self.is_numbered, self.is_named, self.has_conditions,
          self.needs_0_6) = options
         self.body = records + encoded  # an AppendRequest without the fields of the session
@@ -80,24 +81,26 @@ class Window:
         self.worker = members.io.worker(self._deliver, "replog-results")
         _windows.add(self)
 
-    async def add(self, options: Options, records: bytes, timeout_s: float, is_patient: bool,
-                  in_callback: Callable[[], bool],
-                  patient_until: Callable[[], float] | None = None) -> Any:
-        """Waits for space, queues an append, and returns its future."""
-        io = self._members.io
-        append = Append(options, records, timeout_s, is_patient, io.future())
+    def offer(self, append: Append) -> bool:
+        """Queues an append of `submit` if it need not wait. Otherwise, call `add`."""
         append.future.series = self._series.current(append.log)
-        if patient_until:
-            append.patient_until = patient_until
+        with self.changed:
+            if self.closed or self._waiting or not self._fits_locked(append):
+                return False
+            self._queue_locked(append)
+            return True
+
+    async def add(self, append: Append, in_callback: Callable[[], bool]) -> None:
+        """Waits for space, and queues an append."""
         with self.changed:
             if self.closed:
                 raise closed_error()
             if self._fits_locked(append) and (not self._waiting or in_callback()):
                 self._queue_locked(append)
-                return append.future
-            queued = self._waiting[append] = io.latch()
+                return
+            queued = self._waiting[append] = self._members.io.latch()
         try:
-            left_s = 0 if in_callback() else timeout_s
+            left_s = 0 if in_callback() else append.timeout_s
             while left_s > 0 and not await queued.wait(left_s):
                 left_s = self._extended(append) - monotonic()
         except BaseException:
@@ -110,7 +113,6 @@ class Window:
         if is_left_out:
             raise closed_error() if self.closed else ReplogError("RESOURCE_EXHAUSTED", self.explain(
                 f"window is full with {len(self.appends)} unanswered appends: try later"))
-        return append.future
 
     def _extended(self, append: Append) -> float:
         """Returns the deadline of an append, after the latest restart of its timeout."""

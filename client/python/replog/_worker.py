@@ -143,9 +143,11 @@ class BaseJob(_Leased):
         job = pb.JobLease(seq=self.seq, token=self.token, consumer=slot.consumer, log=slot.log)
         try:
             self._n_ending += 1
-            future = await self._core.submit(slot.log if log is None else log._log_name, writes,
+            future, rest = self._core.submit(slot.log if log is None else log._log_name, writes,
                                              conditions, "quorum", timeout, job,
                                              slot.last_running if timeout is None else None)
+            if rest:
+                await rest
             appended: Appended = future.result() if self._core.is_blocking() else await future
             self._forget(is_lost=False)
         except LeaseLost:

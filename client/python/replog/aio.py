@@ -290,8 +290,10 @@ class Log:
 
         Batches enter the log in the order of the calls. Cancelling the future does not stop one.
         """
-        future: asyncio.Future[Appended] = await self._core.submit(self._log_name, writes,
-                                                                   conditions, ack, timeout)
+        future: asyncio.Future[Appended]
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
+        if rest:
+            await rest
         return future
 
     def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
