@@ -90,6 +90,10 @@ def test_threads_futures_and_readers(t):
     t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
 
 
+def test_the_shortcuts_of_submit(t):
+    t.run(*PYTHON, f"{CLIENTS}/python_submit.py", t.cluster(1).endpoints, timeout=55).ok()
+
+
 def test_tasks_and_their_cancellation(t):
     program, endpoints = Path(CLIENTS, "python_aio.py"), t.cluster(1).endpoints
     names = re.findall(r"def (test_\w+)", program.read_text(encoding="utf-8"))

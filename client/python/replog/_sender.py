@@ -18,6 +18,7 @@ from ._window import Append, Window
 
 OPEN_S = 10.0  # timeout of one OpenSession or CloseSession
 LAST_MOMENT_S = 0.1  # a later attempt on a full disk would only make the outcome unknown
+REFILL_S = 0.005  # limit of the wait for a waking caller, which a signal handler may delay
 MAX_LOGS = 16384
 FRAME_BYTES = 4  # at most, for the tag and the length of an append in a bundle
 # grpcio reports a proxy's HTTP 413 as UNKNOWN, and has that number only in its text.
@@ -254,13 +255,36 @@ class Sender:
         # If a repetition is refused for good, the appends after it must not be in doubt, too.
         return not append.is_suspect and (append.in_doubt or not first.in_doubt)
 
+    def _gathers_locked(self) -> bool:
+        """Returns true if the few unsent appends of a full window wait for the next reply.
+
+        A reply makes space for as many appends as it answers, so small messages would otherwise
+        stay small. Each message costs as much processor time as dozens of appends.
+        """
+        window = self._window
+        n_unsent = len(window.appends) - self._in_flight
+        return window.is_full_locked() and 2 * n_unsent < self._in_flight and 2 * sum(
+            a.size_bytes for a in islice(reversed(window.appends), n_unsent)) < self._bundle_bytes
+
+    async def _wait_for_request_locked(self, attempt: int) -> None:
+        window = self._window
+
+        def is_ready() -> bool:
+            return (attempt != self._attempt or self._wants_session_locked() or window.closed
+                    or self._may_send_locked() and not self._gathers_locked())
+
+        await self._changed.wait_for(is_ready)
+        if window.is_refilling and self._bundle_bytes:  # the caller probably has further appends
+            await self._changed.wait_for(lambda: not window.is_refilling, REFILL_S)
+            window.is_refilling = False
+            await self._changed.wait_for(is_ready)
+
     async def _next_request(self, attempt: int, forward: bool) -> bytes | None:
         """Waits for the next request of a call. Returns None if another call must follow."""
         with self._changed:
             if self._is_timed and (self._in_flight or self._has_reply or not self._window.appends):
                 return None
-            await self._changed.wait_for(lambda: attempt != self._attempt or self._may_send_locked()
-                                         or self._wants_session_locked() or self._window.closed)
+            await self._wait_for_request_locked(attempt)
             if (attempt != self._attempt or (forward and not self._members.forwards())
                     or self._wants_session_locked() or self._window.closed):
                 return None

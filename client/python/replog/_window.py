@@ -71,6 +71,7 @@ class Window:
         self.last_failure: ReplogError | None = None
         self.answered = -inf  # the time of the last reply
         self.closed = False
+        self.is_refilling = False  # a caller has got space, and has not continued yet
         self._limit, self._free_bytes = limit, limit_bytes
         self._waiting: OrderedDict[Append, Latch | None] = OrderedDict()  # for space
         self._posted: dict[Callable[[], None], None] = {}
@@ -109,6 +110,9 @@ class Window:
         finally:
             with self.changed:
                 is_left_out = self._waiting.pop(append, None) is not None
+                if self.is_refilling:
+                    self.is_refilling = False
+                    self.changed.notify_all()
                 self._admit_locked()
         if is_left_out:
             raise closed_error() if self.closed else ReplogError("RESOURCE_EXHAUSTED", self.explain(
@@ -143,6 +147,10 @@ class Window:
             function()
         return bool(posted)
 
+    def is_full_locked(self) -> bool:
+        """Returns true if an append waits for space."""
+        return bool(self._waiting)
+
     def _waiting_batches_locked(self) -> list[Append]:
         return [append for append in self._waiting if append.on_result]
 
@@ -167,6 +175,7 @@ class Window:
             self._queue_locked(first)
             if queued := self._waiting.pop(first):
                 queued.set()
+                self.is_refilling = True
 
     def incomplete(self) -> set[Append]:
         """Returns the appends whose futures or callbacks are not complete."""
