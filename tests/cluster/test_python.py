@@ -90,6 +90,10 @@ def test_threads_futures_and_readers(t):
     t.run(*PYTHON, f"{ROOT}/tests/cluster/clients/python_module.py", t.cluster(1).endpoints).ok()
 
 
+def test_the_shortcuts_of_submit(t):
+    t.run(*PYTHON, f"{CLIENTS}/python_submit.py", t.cluster(1).endpoints, timeout=55).ok()
+
+
 def test_tasks_and_their_cancellation(t):
     program, endpoints = Path(CLIENTS, "python_aio.py"), t.cluster(1).endpoints
     names = re.findall(r"def (test_\w+)", program.read_text(encoding="utf-8"))
@@ -143,6 +147,10 @@ def test_forked_children_work_or_fail_at_once(t):
     for scenario in ("inherited", "reconnecting", "unused", "closed", "pool", "other_library"):
         endpoints = t.cluster(1, name=scenario).endpoints
         t.run(*FORKING, endpoints, scenario).ok()
+
+
+def test_a_fork_in_c_is_noticed(t):
+    t.run(*FORKING, "127.0.0.1:1", "in_c").ok()
 
 
 def test_a_fork_does_not_wait_for_busy_clients(t):
