@@ -35,7 +35,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_COMPRESSION] = has[SIM_LOGS] && seed % 19 < (has[SIM_KAFKA] ? 9 : 3);
     has[SIM_STORE_ROT] = has[SIM_LOGS] && seed % 29 % 3 == 1;
     has[SIM_COMPACTION] = has[SIM_KAFKA] && seed % 13 > 0;
-    has[SIM_NO_VIEW] = has[SIM_COMPACTION] && seed % 31 % 2 == 1;
+    has[SIM_NO_VIEW] = has[SIM_COMPACTION] && seed % 8 < 4; /* both kinds meet the archive */
 }
 
 #endif

@@ -220,7 +220,7 @@ static replog_status watch_write(struct disk_file *file, const struct iovec *pie
     void (*on_write)(void) = watch.on_write;
     watch.on_write = NULL;
     if (on_write) on_write();
-    watch.written_bytes += pieces->iov_len;
+    for (size_t i = 0; i < n; i++) watch.written_bytes += pieces[i].iov_len;
     return disk_mem_table(t.mem)->write_direct(file, pieces, n, offset, err);
 }
 
