@@ -437,7 +437,7 @@ static void view_peer(const struct core *c, const struct core_peer *p, struct re
     v->online = core_peer_online(c, p);
     v->stream = p->link.up ? p->link.in_stream : 0; /* only the outgoing stream reports its end */
     v->is_stalled = report->is_stalled;
-    v->read_offer = v->online && v->stream && p->link.up ? report->read_offer : 0;
+    v->read_offer = v->online && v->stream && p->link.greeted ? report->read_offer : 0;
     v->is_full = report->full_ms != 0;
     v->wholeness = vitals_wholeness_of(c, p);
     v->checkpoint_seq = report->checkpoint_seq;

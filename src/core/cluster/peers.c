@@ -226,7 +226,6 @@ void peers_down(struct core *c, struct core_peer *p, struct cause cause, const c
     if (cause.code == CAUSE_CLUSTER_REPLACED) succession_refused(c, p, cause.number);
     leadership_peer_down(c, p);
     c->publish |= p->report.read_offer != 0;
-    p->report.read_offer = 0; /* a new link counts as up before that member has answered */
     p->link.up = false;
     p->link.greeted = false; /* another directory may be at this address now */
     if (text && text[0]) note_refusal(c, p->incarnation, p->id, cause.code, text);
