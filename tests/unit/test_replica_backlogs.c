@@ -126,6 +126,21 @@ static void a_successor_acknowledges_an_erasure_only_after_the_proof(void **stat
     assert_in_range(sim_now_us(w->sim) - elected_us, 2000 * READS_PROOF_MS, 5000 * READS_PROOF_MS);
 }
 
+static void a_second_deletion_does_not_find_the_log_gone_earlier(void **state) {
+    const struct log_record deletion = {.change = LOG_DELETE};
+    uint64_t next = leader % 3 + 1;
+    (void)state;
+    sim_node_post(w->sim, leader,
+                  &(struct core_event){.type = CORE_EV_TRANSFER, .transfer.id = next});
+    while (world_snapshot(w, next).role != RAFT_LEADER) world_run(w, 1);
+    world_run(w, READS_PROOF_MS / 2);
+    uint64_t first = post_change(next, &deletion);
+    world_run(w, READS_PROOF_MS / 2);
+    assert_int_equal(world_wait(w, post_change(next, &deletion), 5000), REPLOG_UNAVAILABLE);
+    assert_int_equal(world_wait(w, first, 5000), REPLOG_OK);
+    assert_int_equal(world_wait(w, post_change(next, &deletion), 5000), REPLOG_NOT_FOUND);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, finish)
 
 int main(void) {
@@ -133,6 +148,7 @@ int main(void) {
         TEST(a_backlog_needs_no_round_until_the_proof_ends),
         TEST(a_reply_that_reaches_the_end_needs_a_round),
         TEST(a_reply_that_begins_again_has_its_records),
+        TEST(a_second_deletion_does_not_find_the_log_gone_earlier),
         TEST(an_uncommitted_deletion_ends_the_proof),
         TEST(a_successor_acknowledges_an_erasure_only_after_the_proof)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -94,17 +94,17 @@ struct request {
     bool has_no_reply;
     struct loan *loans; /* loans.c */
     size_t n_loans;
-    uint64_t proof_end_ms;     /* of its last read index, if that has had no round; otherwise 0 */
-    struct slice group;        /* for logged refusals; coordinator_permit sets it */
-    struct indexing *indexing; /* partitions.c */
-    struct planning *planning; /* plans.c */
-    struct group_request *group_request; /* coordinator.c */
-    struct first_use *first_use;         /* first_use.c */
-    uint64_t index_term;                 /* of this member at its last read index */
-    uint64_t index_seq, logs_version;    /* of that read index */
-    uint64_t epoch_term;                 /* for epochs_at, as of that read index */
-    struct topics *topics;               /* as of its last read index; may be NULL */
-    replog_error refusal;                /* of its last question to the replica, by a callback */
+    bool has_recent_index, holds_erasure; /* from its last read index */
+    struct slice group;                   /* for logged refusals; coordinator_permit sets it */
+    struct indexing *indexing;            /* partitions.c */
+    struct planning *planning;            /* plans.c */
+    struct group_request *group_request;  /* coordinator.c */
+    struct first_use *first_use;          /* first_use.c */
+    uint64_t index_term;                  /* of this member at its last read index */
+    uint64_t index_seq, logs_version;     /* of that read index */
+    uint64_t epoch_term;                  /* for epochs_at, as of that read index */
+    struct topics *topics;                /* as of its last read index; may be NULL */
+    replog_error refusal;                 /* of its last question to the replica, by a callback */
 };
 
 /* The place of a connection in the queue of a gate. */

@@ -5,14 +5,13 @@
  * An idle partition of a session takes its start and end from a store that has the read index.
  * Followers take read indexes, too, so their answers are as current as those of the leader.
  *
- * The exception is a reply in a backlog, which has no error and reaches no partition's end. Its
- * index may have had no round, so its ends may be those of a leader that was just replaced. A fetch
- * that has expected such a reply in vain begins again, with a round. */
+ * The exception is a reply in a backlog, which reaches no partition's end, and has no error except
+ * NOT_LEADER. Its index may have had no round, so its ends may be those of a leader that was just
+ * replaced. A fetch that has expected such a reply in vain begins again, with a round. */
 #include "server/kafka/records/handlers.h"
 #include "server/kafka/records/fetch_read.h"
 #include "server/kafka/records/fetch_session.h"
 #include "server/kafka/connections/frames.h"
-#include "base/clock.h"
 #include "server/kafka/connections/loans.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/records/steering.h"
@@ -84,7 +83,7 @@ static bool leaves_backlog(const struct fetch *x, uint64_t n_times) {
 
 static enum step finish(struct request *r) {
     struct fetch *x = r->state;
-    if (r->proof_end_ms && !leaves_backlog(x, 0)) return begin_again(r);
+    if (r->has_recent_index && !leaves_backlog(x, 0)) return begin_again(r);
     r->c->has_backlog = !x->refusal && leaves_backlog(x, 1);
     uint64_t leader = x->is_at_follower ? steering_way_back(r) : 0;
     bool is_redirected = false;
@@ -131,9 +130,7 @@ static enum step check_offsets(struct request *r) {
         if (!p->error && (f->offset < p->start_offset || f->offset > p->end_offset))
             p->error = KAFKA_OFFSET_OUT_OF_RANGE;
     }
-    /* The core has read its clock before this request arrived. */
-    if (r->proof_end_ms && (clock_mono_ms() >= r->proof_end_ms || !leaves_backlog(x, 0)))
-        return begin_again(r);
+    if (r->has_recent_index && !leaves_backlog(x, 0)) x->is_full = true; /* `finish` begins again */
     if (!x->is_at_follower && !x->is_steered) x->target = steering_choose(r, x->list);
     x->is_steered = true;
     if (x->session && x->target) fetch_session_wake_all(x->session);
@@ -159,7 +156,8 @@ static enum step begin_again(struct request *r) {
         buffer_free(&fetched_at(x, i)->batches.bytes);
         *fetched_at(x, i) = (struct fetched){0};
     }
-    r->proof_end_ms = r->own_bytes = x->size_bytes = x->n_checked = x->next = 0;
+    r->has_recent_index = false;
+    r->own_bytes = x->size_bytes = x->n_checked = x->next = 0;
     x->is_full = false;
     return look_up(r, 0);
 }

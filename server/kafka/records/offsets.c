@@ -231,6 +231,7 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
     else if (offset > p->end_offset)
         refuse(r, p, KAFKA_OFFSET_OUT_OF_RANGE,
                "the offset is beyond the partition's end: use -1 to delete all records");
+    if (!p->error && offset <= p->start_offset && r->holds_erasure) p->error = KAFKA_NOT_LEADER;
     if (p->error || offset <= p->start_offset) return READ_OK;
     uint64_t seq = offset == p->end_offset ? p->end_seq : 0;
     if (!seq) {

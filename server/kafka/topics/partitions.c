@@ -161,7 +161,8 @@ static void indexed(struct replica_request *request, const struct replica_reply 
         r->index_term = reply->read_index.term;
         r->epoch_term = reply->read_index.commit_term;
         r->index_seq = reply->read_index.seq;
-        r->proof_end_ms = reply->read_index.proof_end_ms;
+        r->holds_erasure = reply->read_index.holds_erasure;
+        r->has_recent_index = reply->read_index.is_recent;
         r->logs_version = reply->read_index.logs_version;
     }
     if (reply->status == REPLOG_OK && (x->flags & INDEX_TOPICS)) {

@@ -74,7 +74,8 @@ enum index_flag {
     INDEX_HOLDERS = 4,  /* sets is_held */
     INDEX_WATCHES = 8,  /* begins the watch of each partition. The handler must end them */
     INDEX_BRIEFLY = 16, /* fails before a member that is cut off closes its port */
-    INDEX_RECENT = 32   /* may omit the round, and then sets proof_end_ms (core/requests/reads.h) */
+    INDEX_RECENT =
+        32 /* may omit the round, and then sets has_recent_index (core/requests/reads.h) */
 };
 /* Continues with `next` after a read index. If that fails, the request has its `refusal`, and the
  * partitions have NOT_LEADER. A partition without a log has UNKNOWN_TOPIC. */

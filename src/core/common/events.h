@@ -488,7 +488,8 @@ struct replica_reply {
             uint64_t commit_term;         /* of the record at commit_seq */
             uint64_t now_ms;              /* for log_describe */
             uint64_t time_us;             /* the cluster's time when `seq` became known */
-            uint64_t proof_end_ms; /* the index had no round, and is void from then on; 0: it had */
+            bool is_recent;               /* the index has had no round */
+            bool holds_erasure;           /* see reads_hold_erasure */
         } read_index;
         struct {
             uint64_t seq; /* of the CHECKPOINT record */

@@ -59,6 +59,10 @@ static const char *find_holder(const struct core *c, const struct named_log *log
 static bool may_delete(struct core *c, const struct core_event *event, struct log_record *record,
                        struct core_effects *fx) {
     const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(event->log.name));
+    if (!log && reads_hold_erasure(c)) {
+        fx_refuse(c, fx, event->token, REPLOG_UNAVAILABLE, "this leader has just begun: retry");
+        return false;
+    }
     if (!log || (record->id && record->id != log->state.id)) {
         reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG, .expected = record->id},
                      fx);
@@ -297,7 +301,7 @@ static bool answer(struct core *c, struct wait *w, struct core_effects *fx) {
         (w->seq ? fx_fail : fx_refuse)(c, fx, w->token, REPLOG_DEADLINE_EXCEEDED,
                                        "the change was not committed in time%s%s",
                                        w->seq ? "; it may still take effect" : "", c->space.full);
-    } else if (may_erase(&w->log.record) && !reads_permit_erasure(c)) {
+    } else if (may_erase(&w->log.record) && reads_hold_erasure(c)) {
         return false;
     } else if (w->log.verdict != LOG_DONE && w->log.verdict != LOG_UNCHANGED) {
         refuse(c, w, fx);

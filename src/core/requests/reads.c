@@ -167,7 +167,7 @@ static bool has_recent_proof(const struct core *c) {
 }
 
 static void answer_index(struct core *c, uint64_t token, uint64_t seq, uint64_t time_us,
-                         uint64_t proof_end_ms, struct core_effects *fx) {
+                         bool is_recent, struct core_effects *fx) {
     struct replica_reply *reply = fx_reply(fx, token);
     reply->read_index.seq = seq;
     reply->read_index.commit_seq = raft_commit(c->raft);
@@ -180,7 +180,8 @@ static void answer_index(struct core *c, uint64_t token, uint64_t seq, uint64_t 
     reply->read_index.ages = &c->times.ages;
     reply->read_index.now_ms = c->now_ms;
     reply->read_index.time_us = time_us;
-    reply->read_index.proof_end_ms = proof_end_ms;
+    reply->read_index.is_recent = is_recent;
+    reply->read_index.holds_erasure = reads_hold_erasure(c);
 }
 
 void reads_request(struct core *c, const struct core_event *event, struct core_effects *fx) {
@@ -189,8 +190,7 @@ void reads_request(struct core *c, const struct core_event *event, struct core_e
         /* The next round ends before the proof does. */
         reads->is_due |=
             !reads->timed_context && c->now_ms + READS_PROOF_MS / 2 >= reads->proof_end_ms;
-        answer_index(c, event->token, raft_commit(c->raft), times_now_us(c), reads->proof_end_ms,
-                     fx);
+        answer_index(c, event->token, raft_commit(c->raft), times_now_us(c), true, fx);
         return;
     }
     struct read_wait *r = c->raft ? add(c, event->token, event->deadline_ms) : NULL;
@@ -309,7 +309,7 @@ static void complete(struct core *c, struct read_wait *r, struct core_effects *f
         fx_refuse(c, fx, r->token, REPLOG_UNAVAILABLE,
                   "the store of this member is being filled: ask another member");
     } else {
-        answer_index(c, r->token, r->position, r->time_us, 0, fx);
+        answer_index(c, r->token, r->position, r->time_us, false, fx);
     }
     drop(c, r);
 }

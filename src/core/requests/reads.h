@@ -43,8 +43,10 @@ enum { READS_PROOF_MS = 100, READS_CLOCK_TIMES = 3 };
 void reads_leader_elected(struct core *c);
 /* Notes a client's LOG record. Until its commit, the successor may have applied it. */
 void reads_note_change(struct core *c, uint64_t seq);
-static inline bool reads_permit_erasure(const struct core *c) {
-    return c->now_ms >= c->reads.erasing_ms;
+/* Returns true if this leader may have appended an erasure that it must not acknowledge yet, not
+ * even to a second request that finds the records gone. */
+static inline bool reads_hold_erasure(const struct core *c) {
+    return c->reads.change_seq && c->now_ms < c->reads.erasing_ms;
 }
 
 #endif

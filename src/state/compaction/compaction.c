@@ -660,7 +660,9 @@ static void end_lap(struct compaction_pass *pass) {
 
 static replog_status continue_lap(struct step *s, struct compaction_pass *pass, replog_error *err) {
     struct compaction_lap *lap = &pass->lap;
-    if (lap->keys.last_seq > pass->cleanable_seq) { /* the minimum lag has risen */
+    /* The minimum lag has risen, or the limit has fallen. */
+    if (lap->keys.last_seq > pass->cleanable_seq ||
+        newest_keys_bytes(&lap->keys) > s->budget->lap_bytes) {
         newest_keys_free(&lap->keys);
         *lap = (struct compaction_lap){.first_offset = lap->first_offset};
     }
