@@ -42,6 +42,7 @@ foreach(source ${unit_tests})
   set_tests_properties(${name} PROPERTIES LABELS unit TIMEOUT 300)
 endforeach()
 target_link_options(test_wal_stray PRIVATE -Wl,--wrap=block_check) # counts the calls
+target_link_libraries(test_runs_salvage PRIVATE replog_store) # damages real tables
 
 # Made for speed. Under sanitizers, libFuzzer runs the same target.
 if(NOT REPLOG_SANITIZE)

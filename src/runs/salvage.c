@@ -7,6 +7,8 @@
 #include "runs/files.h"
 
 enum { BATCH_BYTES = 1 << 20 };
+/* Of successive blocks. A disk that returns other bytes for each read would never let them end. */
+enum { MOST_DAMAGED = 1 << 16 };
 #define HAS_ORPHANS (UINT32_C(1) << 31)
 
 struct salvage {
@@ -17,6 +19,7 @@ struct salvage {
     uint32_t *counts; /* of the runs in each file, by its number; and HAS_ORPHANS */
     struct store_batch batch;
     bool has_lost;
+    unsigned n_damaged;       /* blocks since the last readable entry */
     replog_error probe_error; /* not OK: a probe has failed, but not at damage */
 };
 
@@ -44,7 +47,10 @@ static replog_status write_batch(struct salvage *s, size_t least_bytes, replog_e
 }
 
 /* ---- Passing damage. RocksDB does not name the keys of a damaged block, so seeks probe for its
- * end. A place counts as one number here. */
+ * end. A place counts as one number here.
+ *
+ * Readable entries may lie between two damaged blocks, so the probes pass one block at a time. The
+ * text of an error has the block's file and offset. It is only compared, never interpreted. */
 
 __extension__ typedef unsigned __int128 wide;
 
@@ -52,7 +58,8 @@ static struct run_place place_of(wide number) {
     return (struct run_place){(uint64_t)(number >> 64), (uint64_t)number};
 }
 
-static bool can_read(struct salvage *s, wide number) {
+/* Returns true if a seek fails at the same block as `damage`. */
+static bool is_in(struct salvage *s, wide number, const replog_error *damage) {
     struct store_scan *scan = NULL;
     struct store_op op;
     replog_error err;
@@ -61,16 +68,19 @@ static bool can_read(struct salvage *s, wide number) {
     if (status == REPLOG_OK) status = s->old->ops->scan_next(scan, &op, &err);
     if (scan) s->old->ops->scan_close(scan);
     if (status && status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS) s->probe_error = err;
-    return status != REPLOG_DATA_LOSS;
+    return status == REPLOG_DATA_LOSS &&
+           (s->n_damaged > MOST_DAMAGED || strcmp(err.text, damage->text) == 0);
 }
 
-/* Returns the first readable place after `at`, or RUN_PLACE_END. */
-static struct run_place pass_damage(struct salvage *s, struct run_place at) {
+/* Returns the first place after the damaged block at `at`, or RUN_PLACE_END. */
+static struct run_place pass_damage(struct salvage *s, struct run_place at,
+                                    const replog_error *damage) {
     wide bad = (wide)at.id << 64 | at.seq, step = 1;
-    for (; step < ~bad && !can_read(s, bad + step); step *= 2) bad += step;
+    s->n_damaged++;
+    for (; step < ~bad && is_in(s, bad + step, damage); step *= 2) bad += step;
     if (step >= ~bad) return RUN_PLACE_END;
     while (step /= 2)
-        if (!can_read(s, bad + step)) bad += step;
+        if (is_in(s, bad + step, damage)) bad += step;
     return place_of(bad + 1);
 }
 
@@ -87,6 +97,7 @@ static replog_status copy_blocks(struct salvage *s, struct run_place *at, replog
         struct run run = {0};
         const struct run_place last = run_place_of(op.type, op.key);
         *at = (struct run_place){last.id, last.seq + 1};
+        s->n_damaged = 0;
         bool is_valid = op.seq != RUN_ENTRY_SEQ ||
                         (!run_decode(&op, &run, NULL) && run.file <= s->header.last_file);
         if (follows_loss && s->to->suspect)
@@ -123,16 +134,18 @@ static uint64_t old_meta(const struct salvage *s, enum index_meta kind, uint64_t
 
 static replog_status copy_all(struct salvage *s, replog_error *err) {
     struct run_place at = {1, 0};
+    replog_error why;
     replog_status status;
     store_batch_add(&s->batch, STORE_CLEAR, 0, (struct slice){0}, (struct slice){0});
-    while ((status = copy_blocks(s, &at, err)) == REPLOG_DATA_LOSS) {
+    while ((status = copy_blocks(s, &at, &why)) == REPLOG_DATA_LOSS) {
         s->has_lost = true;
-        at = pass_damage(s, at);
+        at = pass_damage(s, at, &why);
         if (s->probe_error.status)
             return error_set(err, s->probe_error.status, "%s", s->probe_error.text);
         if (at.id == UINT64_MAX) break;
     }
-    if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS) return status;
+    if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS)
+        return error_set(err, status, "%s", why.text);
     copy_floors(s);
     index_meta_set(&s->batch, INDEX_META_COPY, 0,
                    max_u64(s->old->ops->applied(s->old), old_meta(s, INDEX_META_COPY, 0)));

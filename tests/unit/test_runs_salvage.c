@@ -1,0 +1,141 @@
+/* Salvages an index in RocksDB whose tables have flipped bits. */
+#include <fcntl.h>
+#include <glob.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <sys/stat.h>
+
+#include <cmocka.h>
+
+#include "base/hash.h"
+#include "disk/disk_posix.h"
+#include "runs/format.h"
+#include "runs/salvage.h"
+#include "tmp_dir.h"
+
+enum { LOGS = 6, LOG_RUNS = 300, RUNS = LOGS * LOG_RUNS, FILE_RUNS = 100, ROUNDS = 30, FLIPS = 4 };
+
+static char dir[TMP_DIR_BYTES], old_dir[TMP_PATH_BYTES];
+
+static struct store *open_store(const char *path) {
+    struct store *store = NULL;
+    assert_int_equal(store_rocksdb_open(&(struct store_rocksdb_options){.dir = path}, &store, NULL),
+                     REPLOG_OK);
+    return store;
+}
+
+static struct run_place place_of(unsigned run) {
+    return (struct run_place){10 + 7 * (run / LOG_RUNS), 1000 + 40 * (run % LOG_RUNS)};
+}
+
+static const char *path_of_file(unsigned file) {
+    static char path[2 * TMP_PATH_BYTES];
+    (void)snprintf(path, sizeof path, "%s/" RUNS_DIR "/%08u.run", old_dir, file);
+    return path;
+}
+
+static void touch(const char *path) {
+    assert_int_equal(close(open(path, O_CREAT | O_WRONLY | O_CLOEXEC, 0600)), 0);
+}
+
+/* Writes the batch and a header as one table. */
+static void add_table(struct store_batch *batch, uint64_t applied_seq) {
+    struct store *store = open_store(old_dir);
+    runs_header_put(batch, &(struct runs_header){.last_file = RUNS / FILE_RUNS});
+    assert_int_equal(store_batch_write(batch, store, applied_seq, NULL), REPLOG_OK);
+    store_batch_free(batch);
+    store_close(store);
+}
+
+/* The first table has the entries of all runs, and the second one has a newer header. */
+static int begin(void **state) {
+    (void)state;
+    char path[TMP_PATH_BYTES];
+    struct store_batch batch = {0};
+    tmp_dir_make(dir);
+    tmp_dir_path(old_dir, dir, "old");
+    for (unsigned n = 0; n < RUNS; n++)
+        run_put(&batch, place_of(n),
+                &(struct run){.first_seq = place_of(n).seq,
+                              .file = 1 + n / FILE_RUNS,
+                              .offset = (uint64_t)(n % FILE_RUNS) * RUN_PAGE_BYTES,
+                              .raw_bytes = 100,
+                              .stored_bytes = 100});
+    add_table(&batch, 1);
+    touch(tmp_dir_path(path, dir, "old/" STORE_DAMAGED));
+    add_table(&(struct store_batch){0}, 2);
+    assert_int_equal(mkdir(tmp_dir_path(path, dir, "old/" RUNS_DIR), 0700), 0);
+    return 0;
+}
+
+static int end(void **state) {
+    (void)state;
+    tmp_dir_remove(dir);
+    return 0;
+}
+
+/* Flips a bit in a table, at a number of thousandths of its size. */
+static void flip(unsigned table, unsigned permille) {
+    char pattern[TMP_PATH_BYTES];
+    glob_t files;
+    uint8_t byte = 0;
+    assert_int_equal(glob(tmp_dir_path(pattern, dir, "old/*.sst"), 0, NULL, &files), 0);
+    int fd = open(files.gl_pathv[table], O_RDWR | O_CLOEXEC);
+    off_t offset = lseek(fd, 0, SEEK_END) * permille / 1000;
+    assert_int_equal(pread(fd, &byte, 1, offset), 1);
+    byte ^= 1;
+    assert_int_equal(pwrite(fd, &byte, 1, offset), 1);
+    (void)close(fd);
+    globfree(&files);
+}
+
+static bool has_run(struct store *store, unsigned run) {
+    const struct run_key key = run_block_key(place_of(run));
+    return !store->ops->get_log(store, run_key_slice(&key), NULL, &(uint64_t){0}, NULL);
+}
+
+static bool has_file(unsigned file) {
+    return access(path_of_file(file), F_OK) == 0;
+}
+
+/* Checks that a salvage keeps each readable entry, and its file. Returns the number of others. */
+static unsigned salvage(void) {
+    char new_dir[TMP_PATH_BYTES];
+    unsigned n_lost = 0;
+    for (unsigned file = 1; file <= RUNS / FILE_RUNS; file++) touch(path_of_file(file));
+    struct store *old = open_store(old_dir), *index = open_store(tmp_dir_path(new_dir, dir, "new"));
+    const struct runs_options options = {.index = index, .disk = disk_posix(), .dir = new_dir};
+    assert_int_equal(runs_salvage(old, old_dir, &options, &(uint64_t){0}, NULL), REPLOG_OK);
+    for (unsigned n = 0; n < RUNS; n++) {
+        bool is_readable = has_run(old, n);
+        assert_int_equal(has_run(index, n), is_readable);
+        assert_true(!is_readable || has_file(1 + n / FILE_RUNS));
+        n_lost += !is_readable;
+    }
+    store_close(index);
+    store_close(old);
+    return n_lost;
+}
+
+static void the_entries_between_damaged_blocks_are_kept(void **state) {
+    (void)state;
+    uint64_t rng = 1;
+    for (unsigned round = 0; round < ROUNDS; round++) {
+        unsigned places[FLIPS];
+        for (unsigned i = 0; i < FLIPS; i++) {
+            rng = hash64(&rng, sizeof rng);
+            flip(0, places[i] = 50 + 220 * i + (unsigned)(rng % 220));
+        }
+        assert_in_range(salvage(), 1, RUNS / 5);
+        for (unsigned i = 0; i < FLIPS; i++) flip(0, places[i]);
+    }
+}
+
+int main(void) {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
+    const struct CMUnitTest tests[] = {
+        TEST(the_entries_between_damaged_blocks_are_kept),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
