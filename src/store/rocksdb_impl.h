@@ -77,6 +77,7 @@ struct rocks_iterator {
     const struct store_rocksdb *store;
     rocksdb_readoptions_t *options, *witness_options;
     rocksdb_iterator_t *main, *witness; /* the second one may be NULL */
+    const rocksdb_snapshot_t *snapshot; /* of rocks_iterator_pin, or NULL */
     struct slice first;                 /* the lowest key of a reversed walk */
     bool is_reversed;
     replog_status status;    /* of the last move */
@@ -86,6 +87,8 @@ struct rocks_iterator {
 void rocks_iterator_open(struct rocks_iterator *it, const struct store_rocksdb *r,
                          struct slice first, struct slice end, bool wants_witness,
                          bool fills_cache);
+/* Opens the iterator again at a new snapshot. Gets with it->options then see the same moment. */
+void rocks_iterator_pin(struct rocks_iterator *it);
 void rocks_iterator_close(struct rocks_iterator *it);
 /* Moves to `key`, or to the next one. NOT_FOUND: there is none, without an error text. */
 replog_status rocks_iterator_seek(struct rocks_iterator *it, struct slice key, replog_error *err);

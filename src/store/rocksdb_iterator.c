@@ -41,8 +41,20 @@ void rocks_iterator_open(struct rocks_iterator *it, const struct store_rocksdb *
     it->witness = rocksdb_create_iterator(r->db, it->witness_options);
 }
 
+void rocks_iterator_pin(struct rocks_iterator *it) {
+    rocksdb_t *db = it->store->db;
+    it->snapshot = rocksdb_create_snapshot(db);
+    rocksdb_readoptions_set_snapshot(it->options, it->snapshot);
+    rocksdb_iter_destroy(it->main);
+    it->main = rocksdb_create_iterator(db, it->options);
+    if (!it->witness) return;
+    rocksdb_iter_destroy(it->witness);
+    it->witness = rocksdb_create_iterator(db, it->witness_options);
+}
+
 void rocks_iterator_close(struct rocks_iterator *it) {
     rocksdb_iter_destroy(it->main);
+    if (it->snapshot) rocksdb_release_snapshot(it->store->db, it->snapshot);
     rocksdb_readoptions_destroy(it->options);
     if (!it->witness) return;
     rocksdb_iter_destroy(it->witness);

@@ -387,23 +387,33 @@ static void rocks_scan_close(struct store_scan *scan) {
     free(scan);
 }
 
-static replog_status rocks_scan_open(struct store *s, const struct store_range *range,
-                                     struct store_scan **scan, uint64_t *applied_seq,
-                                     replog_error *err) {
+/* A seek reads the first block of every table, so damage in one of them would fail all scans. A get
+ * stops at the newest table, but needs a snapshot. */
+static replog_status seek_applied(struct store_rocksdb *r, struct rocks_iterator *it, uint64_t *seq,
+                                  replog_error *err) {
     const struct slice key = {(const uint8_t *)applied_key, sizeof applied_key};
-    struct store_scan *made = scan_new(rocks_of(s), range);
-    if (!made) return error_no_memory(err, "a scan of the store");
-    struct rocks_iterator *it = &made->iterator;
     replog_status status = rocks_iterator_seek(it, key, err);
-    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND) {
-        rocks_scan_close(made);
-        return status;
+    if (status == REPLOG_DATA_LOSS) {
+        rocks_iterator_pin(it);
+        return read_applied(r, it->options, seq, err);
     }
     bool is_there =
         !status && slice_compare(it->key, key) == 0 && it->value.size_bytes == SEQ_BYTES;
-    *applied_seq = is_there ? get_u64(it->value.data) : 0;
-    *scan = made;
-    return REPLOG_OK;
+    *seq = is_there ? get_u64(it->value.data) : 0;
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
+static replog_status rocks_scan_open(struct store *s, const struct store_range *range,
+                                     struct store_scan **scan, uint64_t *applied_seq,
+                                     replog_error *err) {
+    struct store_scan *made = scan_new(rocks_of(s), range);
+    if (!made) return error_no_memory(err, "a scan of the store");
+    replog_status status = seek_applied(rocks_of(s), &made->iterator, applied_seq, err);
+    if (status == REPLOG_OK)
+        *scan = made;
+    else
+        rocks_scan_close(made);
+    return status;
 }
 
 static replog_status rocks_scan_next(struct store_scan *scan, struct store_op *entry,

@@ -132,10 +132,18 @@ static void the_entries_between_damaged_blocks_are_kept(void **state) {
     }
 }
 
+/* That block has an old applied seq, which each scan passes. */
+static void the_first_block_of_a_table_costs_only_its_own_entries(void **state) {
+    (void)state;
+    flip(0, 1);
+    assert_in_range(salvage(), 1, FILE_RUNS);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
         TEST(the_entries_between_damaged_blocks_are_kept),
+        TEST(the_first_block_of_a_table_costs_only_its_own_entries),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
