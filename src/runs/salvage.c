@@ -18,7 +18,7 @@ struct salvage {
     struct runs_header header;
     uint32_t *counts; /* of the runs in each file, by its number; and HAS_ORPHANS */
     struct store_batch batch;
-    bool has_lost;
+    bool has_lost, has_kept;
     unsigned n_damaged;       /* blocks since the last readable entry */
     replog_error probe_error; /* not OK: a probe has failed, but not at damage */
 };
@@ -105,6 +105,7 @@ static replog_status copy_blocks(struct salvage *s, struct run_place *at, replog
         follows_loss = !is_valid;
         s->has_lost |= !is_valid;
         if (!is_valid) continue;
+        s->has_kept = true;
         if (run.file) s->counts[run.file]++;
         s->header.raw_bytes += run.raw_bytes;
         store_batch_add(&s->batch, op.type, op.seq, op.key, op.value);
@@ -146,6 +147,9 @@ static replog_status copy_all(struct salvage *s, replog_error *err) {
     }
     if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS)
         return error_set(err, status, "%s", why.text);
+    /* One block of a small table can hide all older tables. Their runs are whole, so they stay. */
+    if (s->has_lost && !s->has_kept)
+        return error_set(err, REPLOG_DATA_LOSS, "no entry of the history can be read");
     copy_floors(s);
     index_meta_set(&s->batch, INDEX_META_COPY, 0,
                    max_u64(s->old->ops->applied(s->old), old_meta(s, INDEX_META_COPY, 0)));

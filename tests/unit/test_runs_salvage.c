@@ -139,11 +139,31 @@ static void the_first_block_of_a_table_costs_only_its_own_entries(void **state) 
     assert_in_range(salvage(), 1, FILE_RUNS);
 }
 
+/* The only block of a small table spans the keys of all runs, and so hides the older tables. */
+static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
+    (void)state;
+    char new_dir[TMP_PATH_BYTES];
+    struct store_batch batch = {0};
+    store_batch_add(&batch, STORE_META_PUT, 0, slice_of_text("k"), slice_of_text("v"));
+    add_table(&batch, 3);
+    add_table(&(struct store_batch){0}, 4);
+    flip(2, 10);
+    touch(path_of_file(1));
+    struct store *old = open_store(old_dir), *index = open_store(tmp_dir_path(new_dir, dir, "new"));
+    const struct runs_options options = {.index = index, .disk = disk_posix(), .dir = new_dir};
+    replog_status status = runs_salvage(old, old_dir, &options, &(uint64_t){0}, NULL);
+    assert_true(has_run(old, 0) && has_file(1));
+    assert_int_equal(status, REPLOG_DATA_LOSS);
+    store_close(index);
+    store_close(old);
+}
+
 int main(void) {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, begin, end)
     const struct CMUnitTest tests[] = {
         TEST(the_entries_between_damaged_blocks_are_kept),
         TEST(the_first_block_of_a_table_costs_only_its_own_entries),
+        TEST(a_salvage_that_can_read_no_entry_frees_no_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
