@@ -687,7 +687,7 @@ void replica_set_limits(struct replica *r, const struct core_limits *limits,
 }
 
 void replica_set_copy_rate(struct replica *r, uint64_t copy_rate) {
-    r->pace.bytes_per_s = copy_rate;
+    pace_set_rate(&r->pace, copy_rate);
 }
 
 void replica_move_hold(struct replica *r, uint64_t id, uint64_t seq) {

@@ -8,6 +8,7 @@ from harness import Node, Test, check, equal, wait
 from long_history import MIB, History, copied_bytes, run_bytes
 from named_logs import Logs
 from operations import change, waits_at
+from test_service import configure, reload
 
 
 def replace(h: History, node: Node) -> None:
@@ -34,6 +35,20 @@ def test_a_copy_continues_after_kills_of_either_side(t: Test) -> None:
     wait(lambda: "store_filled" in node.log(), 40, "the copy ends")
     fetched += copied_bytes(node)
     check(90 * MIB < fetched < 1.2 * 90 * MIB, f"{fetched / MIB:.0f} MiB were fetched for 90")
+    h.await_whole()
+
+
+def test_a_reload_corrects_a_rate_that_lacked_its_unit(t: Test) -> None:
+    h = History(t)
+    h.write("a", 2)
+    h.settle()
+    node, path = h.c.others(h.c.leader())[0], str(pathlib.Path(t.dir, "replogd.conf"))
+    configure(node, path, "copy_rate = 50")
+    replace(h, node)
+    wait(lambda: copied_bytes(node) > 64 << 10, 20, "a message has taken the bytes of 20 minutes")
+    configure(node, path, "copy_rate = 50M")
+    reload(node, "settings_reloaded")
+    wait(lambda: "store_filled" in node.log(), 20, "the copy ends")
     h.await_whole()
 
 

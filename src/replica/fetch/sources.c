@@ -44,6 +44,10 @@ void source_call_fail(struct source_call *c, const replog_error *err) {
 
 enum { NS_A_MS = 1000000, CREDIT_NS = 100 * NS_A_MS };
 
+void pace_set_rate(struct pace *p, uint64_t bytes_per_s) {
+    if (atomic_exchange(&p->bytes_per_s, bytes_per_s) != bytes_per_s) p->free_ns = 0;
+}
+
 void pace_count(struct pace *p, size_t bytes) {
     uint64_t rate = p->bytes_per_s, now_ns = rate ? clock_mono_ns() : 0;
     if (rate == 0) return;

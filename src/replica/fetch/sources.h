@@ -44,6 +44,8 @@ struct pace {
     _Atomic uint64_t bytes_per_s; /* 0: no limit */
     _Atomic uint64_t free_ns;     /* when the bytes so far are paid for */
 };
+/* Sets the rate. A change also ends the wait that the old rate has caused. */
+void pace_set_rate(struct pace *p, uint64_t bytes_per_s);
 void pace_count(struct pace *p, size_t bytes);
 /* Returns the time until more bytes may be taken. */
 uint64_t pace_wait_ms(const struct pace *p);
