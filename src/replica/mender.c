@@ -170,7 +170,8 @@ uint64_t mender_step(struct mender *m) {
     struct replica *r = m->replica;
     if (m->call.is_open) return receive(m);
     struct store *store = replica_store(r);
-    if (!store || !holes_exist(&r->holes)) {
+    /* A member that waits to join has no state, in which the logs of its holes would be found. */
+    if (!store || !holes_exist(&r->holes) || store->ops->applied(store) == 0) {
         if (m->has_hole) (void)end_hole(m, 0);
         return WORKER_SLEEPS;
     }
