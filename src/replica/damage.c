@@ -114,7 +114,8 @@ replog_status damage_set_store_aside(const struct replica_io *io, const char *pa
 }
 
 static replog_status salvage_from(const struct replica_io *io, const char *aside,
-                                  const struct runs_options *new_store, replog_error *err) {
+                                  const struct runs_options *new_store,
+                                  void (*save_holes)(void *user), replog_error *err) {
     struct store *old = NULL;
     struct wal_path from, to;
     uint64_t kept_bytes = 0;
@@ -123,6 +124,7 @@ static replog_status salvage_from(const struct replica_io *io, const char *aside
     if (status != REPLOG_OK) return status;
     status = runs_salvage(old, aside, new_store, &kept_bytes, err);
     io->close_store(io->ctx, old);
+    if (status == REPLOG_OK) save_holes(new_store->suspect_user);
     if (status == REPLOG_OK)
         status = io->move_dir(io->ctx, path_in(aside, RUNS_DIR, &from),
                               path_in(new_store->dir, RUNS_DIR, &to), err);
@@ -132,7 +134,7 @@ static replog_status salvage_from(const struct replica_io *io, const char *aside
 }
 
 replog_status damage_salvage(const struct replica_io *io, const struct runs_options *new_store,
-                             replog_error *err) {
+                             void (*save_holes)(void *user), replog_error *err) {
     for (unsigned n = 1; n <= DAMAGE_MAX_ASIDE; n++) {
         struct wal_path aside;
         replog_error why;
@@ -141,7 +143,8 @@ replog_status damage_salvage(const struct replica_io *io, const struct runs_opti
         /* Version 0.7 may have filled the new store meanwhile. */
         struct store *index = new_store->index;
         bool is_due = index->ops->applied(index) == 0 && runs_have_dir(io->disk, aside.text);
-        replog_status status = is_due ? salvage_from(io, aside.text, new_store, &why) : REPLOG_OK;
+        replog_status status =
+            is_due ? salvage_from(io, aside.text, new_store, save_holes, &why) : REPLOG_OK;
         /* The history may be the last copy, so the next start tries again. */
         if (status == REPLOG_RESOURCE_EXHAUSTED) return error_set(err, status, "%s", why.text);
         if (status != REPLOG_OK) {

@@ -45,9 +45,10 @@ replog_status damage_set_log_aside(const struct replica_io *io, const char *path
 replog_status damage_set_store_aside(const struct replica_io *io, const char *path,
                                      const char *cause, bool keeps_history, replog_error *err);
 /* Moves such runs into the new store, before runs_open. If the old index cannot be read, the runs
- * stay aside, which is no error. A crash only repeats the work. */
+ * stay aside, which is no error. A crash only repeats the work, until the runs move. Before that,
+ * save_holes gets new_store->suspect_user, and makes the reported places durable. */
 replog_status damage_salvage(const struct replica_io *io, const struct runs_options *new_store,
-                             replog_error *err);
+                             void (*save_holes)(void *user), replog_error *err);
 /* Stores in the new and empty log which directory's place it takes: the one that was set aside from
  * `path` last. Does nothing if there is none, or if a person has to replace the member, because its
  * directory cannot be read. */

@@ -15,6 +15,7 @@
 #include "replica/log_figures.h"
 #include "replica/replica_impl.h"
 #include "runs/runs.h"
+#include "replica/scrub_round.h"
 #include "replica/scrub_worker.h"
 #include "replica/fetch/snapshot.h"
 #include "replica/watchdog.h"
@@ -140,6 +141,17 @@ static void suspect(void *user, uint64_t log_id, uint64_t seq, uint64_t lost_fil
     if (holes_add(&r->holes, log_id, seq, lost_file) && r->scrub) scrub_worker_wake(r->scrub);
 }
 
+/* The scrub worker does not exist yet. Its round begins again, because the store is new. */
+static void save_holes(void *user) {
+    struct replica *r = user;
+    const struct scrub_worker_options options = {
+        .io = r->io, .wal = r->wal, .stats = &r->stats, .dir = r->options.dir, .replica = r};
+    struct scrub_round round;
+    scrub_round_init(&round, &options);
+    scrub_round_save(&round);
+    scrub_round_free(&round);
+}
+
 void replica_help(void *replica) {
     struct replica *r = replica;
     run_loop_help(r->loop);
@@ -254,7 +266,7 @@ static replog_status try_store(struct replica *r, const char *path, replog_error
                                       .user = &r->run_workers,
                                       .suspect = suspect,
                                       .suspect_user = r};
-    if (status == REPLOG_OK) status = damage_salvage(r->io, &runs, err);
+    if (status == REPLOG_OK) status = damage_salvage(r->io, &runs, save_holes, err);
     r->skips_compactions = status == REPLOG_OK && damage_has_mark(r->io, path, STORE_DAMAGED);
     r->has_damaged_store = r->skips_compactions;
     if (status == REPLOG_OK) status = runs_open(&runs, &r->store, err);

@@ -2,8 +2,9 @@
 
 import pathlib
 import shutil
+import socket
 
-from damage import flip, run_files
+from damage import flip, flip_table, run_files
 from harness import Node, Test, check, equal, wait
 from long_history import MIB, History, copied_bytes, run_bytes
 from named_logs import Logs
@@ -113,4 +114,21 @@ def test_a_member_that_loses_its_wal_keeps_its_history(t: Test) -> None:
     wait(lambda: "store_filled" in node.log(), 30, "the member is filled")
     equal((h.count("damaged_log_set_aside"), h.count("history_kept")), (1, 1), "the events")
     check(copied_bytes(node) < 2 * MIB, f"it has fetched {copied_bytes(node)} bytes")
+    h.await_whole()
+
+
+def test_the_gaps_of_a_kept_history_outlast_a_start_that_fails(t: Test) -> None:
+    h = History(t)
+    h.write("a", 64)  # the entries of its runs fill most of the largest table
+    h.settle()
+    node = h.c.others(h.c.leader())[0]
+    node.stop()
+    flip_table(node, 0.5)
+    flip(pathlib.Path(node.dir, "wal", "MANIFEST"), 40)
+    host, port = node.address.split(":")
+    with socket.create_server((host, int(port))):
+        check(node.start().wait_end() != 0, "the start fails at the port")
+    equal(h.count("history_kept"), 1, "the salvages of that start")
+    node.start()
+    wait(lambda: "gap_filled" in node.log(), 20, "the gap is filled without a scrub or a reader")
     h.await_whole()
