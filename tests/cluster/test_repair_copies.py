@@ -2,12 +2,14 @@
 
 import pathlib
 import shutil
+import socket
 
-from damage import flip, run_files
+from damage import flip, flip_table, run_files
 from harness import Node, Test, check, equal, wait
 from long_history import MIB, History, copied_bytes, run_bytes
 from named_logs import Logs
 from operations import change, waits_at
+from test_service import configure, reload
 
 
 def replace(h: History, node: Node) -> None:
@@ -34,6 +36,20 @@ def test_a_copy_continues_after_kills_of_either_side(t: Test) -> None:
     wait(lambda: "store_filled" in node.log(), 40, "the copy ends")
     fetched += copied_bytes(node)
     check(90 * MIB < fetched < 1.2 * 90 * MIB, f"{fetched / MIB:.0f} MiB were fetched for 90")
+    h.await_whole()
+
+
+def test_a_reload_corrects_a_rate_that_lacked_its_unit(t: Test) -> None:
+    h = History(t)
+    h.write("a", 2)
+    h.settle()
+    node, path = h.c.others(h.c.leader())[0], str(pathlib.Path(t.dir, "replogd.conf"))
+    configure(node, path, "copy_rate = 50")
+    replace(h, node)
+    wait(lambda: copied_bytes(node) > 64 << 10, 20, "a message has taken the bytes of 20 minutes")
+    configure(node, path, "copy_rate = 50M")
+    reload(node, "settings_reloaded")
+    wait(lambda: "store_filled" in node.log(), 20, "the copy ends")
     h.await_whole()
 
 
@@ -98,4 +114,21 @@ def test_a_member_that_loses_its_wal_keeps_its_history(t: Test) -> None:
     wait(lambda: "store_filled" in node.log(), 30, "the member is filled")
     equal((h.count("damaged_log_set_aside"), h.count("history_kept")), (1, 1), "the events")
     check(copied_bytes(node) < 2 * MIB, f"it has fetched {copied_bytes(node)} bytes")
+    h.await_whole()
+
+
+def test_the_gaps_of_a_kept_history_outlast_a_start_that_fails(t: Test) -> None:
+    h = History(t)
+    h.write("a", 64)  # the entries of its runs fill most of the largest table
+    h.settle()
+    node = h.c.others(h.c.leader())[0]
+    node.stop()
+    flip_table(node, 0.5)
+    flip(pathlib.Path(node.dir, "wal", "MANIFEST"), 40)
+    host, port = node.address.split(":")
+    with socket.create_server((host, int(port))):
+        check(node.start().wait_end() != 0, "the start fails at the port")
+    equal(h.count("history_kept"), 1, "the salvages of that start")
+    node.start()
+    wait(lambda: "gap_filled" in node.log(), 20, "the gap is filled without a scrub or a reader")
     h.await_whole()
