@@ -206,7 +206,7 @@ static void close_directory(struct objects *o) {
 }
 
 replog_status directory_open(const char *path, struct objects **objects, replog_error *err) {
-    static const struct objects_ops ops = {put, get, list, remove_object, close_directory};
+    static const struct objects_ops ops = {put, get, list, remove_object, close_directory, NULL};
     *objects = calloc(1, sizeof **objects);
     if (!*objects) return error_no_memory(err, "the archive");
     (*objects)->ops = &ops;

@@ -187,11 +187,12 @@ static bool accepts_change(void *user, struct slice body) {
 }
 
 static replog_status change(struct objects *o, const char *method, const char *name,
-                            struct slice content, replog_error *err) {
+                            struct slice content, const atomic_int *hold, replog_error *err) {
     struct buffer reply = {0};
     struct s3_request r = {.method = method,
                            .name = name,
                            .content = content,
+                           .hold = hold,
                            .reply = &reply,
                            .accepts = accepts_change};
     replog_status status = s3_request(s3_of(o), &r, err);
@@ -201,11 +202,16 @@ static replog_status change(struct objects *o, const char *method, const char *n
 
 static replog_status put(struct objects *o, const char *name, struct slice content,
                          replog_error *err) {
-    return change(o, "PUT", name, content, err);
+    return change(o, "PUT", name, content, NULL, err);
+}
+
+static replog_status put_held(struct objects *o, const char *name, struct slice content,
+                              const atomic_int *hold, replog_error *err) {
+    return change(o, "PUT", name, content, hold, err);
 }
 
 static replog_status remove_object(struct objects *o, const char *name, replog_error *err) {
-    return change(o, "DELETE", name, (struct slice){0}, err);
+    return change(o, "DELETE", name, (struct slice){0}, NULL, err);
 }
 
 /* Without Content-Range, a short reply to a range could be that part or the whole object. */
@@ -254,7 +260,7 @@ static void close_s3(struct objects *o) {
 
 replog_status s3_open(const char *location, const struct s3_place *place, const char *credentials,
                       struct objects **objects, replog_error *err) {
-    static const struct objects_ops ops = {put, get, list, remove_object, close_s3};
+    static const struct objects_ops ops = {put, get, list, remove_object, close_s3, put_held};
     struct s3 *s3 = curl_global_init(CURL_GLOBAL_DEFAULT) ? NULL : calloc(1, sizeof *s3);
     if (!s3) return error_no_memory(err, "the archive");
     s3->objects.ops = &ops;

@@ -3,9 +3,17 @@
 #include <stdio.h>
 #include <strings.h>
 
+#include "archive/objects.h"
+#include "base/clock.h"
+#include "base/thread.h"
 #include "server/objects/s3_profile.h"
 
-enum { CONNECT_S = 5, STALL_BYTES = 1024 /* a second */ };
+enum {
+    CONNECT_S = 5,
+    STALL_BYTES = 1024, /* a second */
+    HOLD_MS = 5000,     /* S3 ends an idle request after 20 s */
+    HOLD_LOOK_MS = 2
+};
 
 static size_t on_body(char *bytes, size_t one, size_t n, void *user) {
     const struct s3_http *h = user;
@@ -19,6 +27,31 @@ static int on_progress(void *user, curl_off_t a, curl_off_t b, curl_off_t c, cur
     const struct s3_http *h = user;
     (void)a, (void)b, (void)c, (void)d;
     return atomic_load(h->is_stopping);
+}
+
+/* Waits before the last byte. S3 creates no object without it: it knows the length and the hash. */
+static size_t on_held_content(char *bytes, size_t one, size_t n, void *user) {
+    struct s3_http *h = user;
+    size_t left_bytes = h->content.size_bytes - h->sent_bytes;
+    uint64_t until_ms = clock_mono_ms() + HOLD_MS;
+    (void)one;
+    for (int hold; left_bytes == 1 && (hold = atomic_load(h->hold)) != PUT_RELEASED;) {
+        if (hold == PUT_CANCELLED || atomic_load(h->is_stopping) || clock_mono_ms() >= until_ms)
+            return CURL_READFUNC_ABORT;
+        thread_sleep_ms(HOLD_LOOK_MS);
+    }
+    n = (size_t)min_u64(n, left_bytes > 1 ? left_bytes - 1 : left_bytes);
+    memcpy(bytes, h->content.data + h->sent_bytes, n);
+    h->sent_bytes += n;
+    return n;
+}
+
+/* libcurl begins again if a kept connection was closed. */
+static int on_rewind(void *user, curl_off_t offset, int origin) {
+    struct s3_http *h = user;
+    if (offset != 0 || origin != SEEK_SET) return CURL_SEEKFUNC_FAIL;
+    h->sent_bytes = 0;
+    return CURL_SEEKFUNC_OK;
 }
 
 static bool list_headers(const struct buffer *headers, struct curl_slist **list) {
@@ -37,8 +70,10 @@ static bool set_options(struct s3_http *h, struct curl_slist *headers) {
     curl_easy_reset(h->curl); /* keeps the connection */
 #define SET(option, value) (curl_easy_setopt(h->curl, CURLOPT_##option, value) == CURLE_OK)
     return SET(URL, h->url) && SET(HTTPHEADER, headers) && SET(CUSTOMREQUEST, h->method) &&
-           (!h->content.data || (SET(POSTFIELDSIZE, (long)h->content.size_bytes) &&
-                                 SET(POSTFIELDS, (const char *)h->content.data))) &&
+           (!h->content.data || SET(POSTFIELDSIZE, (long)h->content.size_bytes)) &&
+           (!h->content.data || h->hold || SET(POSTFIELDS, (const char *)h->content.data)) &&
+           (!h->hold || (SET(POST, 1L) && SET(READFUNCTION, on_held_content) && SET(READDATA, h) &&
+                         SET(SEEKFUNCTION, on_rewind) && SET(SEEKDATA, h))) &&
            (!h->authorities || SET(CAINFO, h->authorities)) &&
            (!h->avoids_proxy || SET(PROXY, "")) && SET(PROTOCOLS_STR, "http,https") &&
            SET(HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1) && SET(NOSIGNAL, 1L) &&
@@ -78,6 +113,7 @@ bool s3_http_send(struct s3_http *h) {
     struct curl_slist *headers = NULL;
     if (h->reply->failed) buffer_free(h->reply);
     buffer_clear(h->reply);
+    h->sent_bytes = 0;
     h->status = 0;
     h->problem[0] = '\0';
     bool is_ready = h->curl && list_headers(&h->headers, &headers) && set_options(h, headers);

@@ -13,12 +13,14 @@ struct s3_http {
     const char *method, *url;
     struct buffer headers;   /* lines that end with a NUL each */
     struct slice content;    /* without data: none */
+    const atomic_int *hold;  /* enum put_hold, for the last byte of the content; may be NULL */
     const char *authorities; /* a file, or NULL */
     bool avoids_proxy;
     unsigned stall_s; /* the request fails if hardly any bytes move for this time */
     size_t max_bytes; /* of the reply */
     struct buffer *reply;
 
+    size_t sent_bytes; /* of held content */
     long status;       /* 0: there is no whole reply */
     bool is_untrusted; /* that is because of a certificate */
     char problem[300]; /* explains the status 0 */

@@ -186,6 +186,7 @@ static bool run(struct exchange *x) {
     for (unsigned tries = 0, changes = 0; !atomic_load(x->http.is_stopping);) {
         x->http.stall_s = tries == 0 && x->request->name ? FIRST_STALL_S : STALL_S;
         if (try_once(x)) return true;
+        if (x->http.hold && atomic_load(x->http.hold) != PUT_RELEASED) return false;
         if (correct(x) && ++changes <= CHANGES) continue;
         if (x->error.fault != S3_BUSY || ++tries == TRIES || clock_mono_ms() >= until_ms)
             return false;
@@ -202,6 +203,7 @@ static replog_status exchange(struct exchange *x, replog_error *err) {
                                .is_stopping = &s3->objects.is_stopping,
                                .method = r->method,
                                .content = r->content,
+                               .hold = r->hold,
                                .authorities = x->settings.authorities,
                                .max_bytes = OBJECTS_MAX_BYTES,
                                .reply = r->reply};

@@ -22,11 +22,12 @@ struct s3 {
 
 struct s3_request {
     const char *method;
-    const char *name;     /* of an object, without the prefix; NULL: the bucket */
-    const char *query;    /* escaped; NULL: none */
-    const char *range;    /* "FIRST-LAST"; NULL: all */
-    struct slice content; /* for PUT */
-    struct buffer *reply; /* receives the body */
+    const char *name;       /* of an object, without the prefix; NULL: the bucket */
+    const char *query;      /* escaped; NULL: none */
+    const char *range;      /* "FIRST-LAST"; NULL: all */
+    struct slice content;   /* for PUT */
+    const atomic_int *hold; /* as in put_held; may be NULL */
+    struct buffer *reply;   /* receives the body */
     /* Returns false for a body that came with a success, but is invalid. May be NULL. */
     bool (*accepts)(void *user, struct slice body);
     void *user;

@@ -17,6 +17,8 @@
  * folders, or those of all objects in them. */
 enum { OBJECTS_PAGE = 1000 /* names */, OBJECTS_MAX_BYTES = 32 << 20 };
 
+enum put_hold { PUT_HELD, PUT_RELEASED, PUT_CANCELLED };
+
 struct objects;
 
 struct objects_ops {
@@ -38,6 +40,10 @@ struct objects_ops {
     /* Deletes an object. Succeeds if there is none. */
     replog_status (*remove)(struct objects *o, const char *name, replog_error *err);
     void (*close)(struct objects *o);
+    /* Does the same as `put`, but the object cannot appear before another thread has set *hold to
+     * PUT_RELEASED. The content is sent meanwhile. May fail instead of waiting. May be NULL. */
+    replog_status (*put_held)(struct objects *o, const char *name, struct slice content,
+                              const atomic_int *hold, replog_error *err);
 };
 
 struct objects {

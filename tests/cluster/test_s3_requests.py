@@ -4,13 +4,14 @@ import base64
 import hashlib
 import os
 import pathlib
+import socket
 import time
 from typing import Any
 
 from archives import restore, write_credentials
 from harness import Test, equal, wait
 from s3_driver import Store
-from s3_mock import MockS3, Request, error, isolate
+from s3_mock import BUCKET, MockS3, Request, error, isolate
 
 
 def start(t: Test) -> tuple[MockS3, Store]:
@@ -25,6 +26,26 @@ def answer_objects(mock: MockS3, reply: Any) -> None:
 
 def part(first: int, last: int, status: int = 206) -> Any:
     return status, b"0123456789"[first:last + 1], {"Content-Range": f"bytes {first}-{last}/10"}
+
+
+def test_a_held_put_sends_all_but_its_last_byte(t: Test) -> None:
+    isolate(t)
+    listener = socket.create_server(("127.0.0.1", 0))
+    listener.settimeout(20)
+    store = Store(t, f"http://127.0.0.1:{listener.getsockname()[1]}/{BUCKET}/replog",
+                  write_credentials(t))
+    for end, rest, status in ("cancel", b"", "UNAVAILABLE"), ("release", b"9", "OK"):
+        store.begin("hold f/a 0123456789")
+        link, got = listener.accept()[0], b""
+        link.settimeout(20)
+        while b"012345678" not in got.partition(b"\r\n\r\n")[2]:
+            got += link.recv(4096) or b"\r\n\r\n012345678 and an early end"
+        equal(got.partition(b"\r\n\r\n")[2], b"012345678", "the content while it is held")
+        store.begin(f"end {end}")
+        equal(link.recv(4096), rest, f"the content after the {end}")
+        if rest:
+            link.sendall(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")
+        equal(store.result()[0], status, f"the put after the {end}")
 
 
 def test_a_get_returns_exactly_the_range_or_fails(t: Test) -> None:

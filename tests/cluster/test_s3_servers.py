@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 
 import pytest
 
@@ -40,12 +41,26 @@ def start(t: Test, name: str, has_tls: bool) -> list[str]:
     return where
 
 
+def check_held_put(store: Store) -> None:
+    """A server must create no object from a request that lacks its last byte."""
+    for end, status, wanted in ("cancel", "UNAVAILABLE", []), ("release", "OK", ["a"]):
+        store.begin("hold held/a 0123456789")
+        time.sleep(0.3)
+        store.begin(f"end {end}")
+        equal(store.result()[0], status, f"the put after the {end}")
+        time.sleep(0.3)
+        equal(names(store, "held"), wanted, f"the objects after the {end}")
+    store.ok("get held/a 0 20", "0123456789")
+    store.ok("remove held/a")
+
+
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("scheme", ["http", "https"])
 @pytest.mark.parametrize("name", SERVERS)
 def test_an_archive_lasts_from_enable_to_expiry(t: Test, name: str, scheme: str) -> None:
     where = start(t, name, scheme == "https")
     store = Store(t, where[1], where[3])
+    check_held_put(store)
     c = archiving(t, where, 3, keep_ms=3000)
     logs = load(t, c, 4000)
     logs.create("gone")

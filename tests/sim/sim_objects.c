@@ -183,6 +183,12 @@ static replog_status put(struct objects *o, const char *name, struct slice conte
     return REPLOG_OK;
 }
 
+/* A request takes no time, so it cannot wait. */
+static replog_status put_held(struct objects *o, const char *name, struct slice content,
+                              const atomic_int *hold, replog_error *err) {
+    return atomic_load(hold) == PUT_RELEASED ? put(o, name, content, err) : failed(err);
+}
+
 static replog_status remove_object(struct objects *o, const char *name, replog_error *err) {
     return put(o, name, (struct slice){0}, err);
 }
@@ -230,7 +236,7 @@ static replog_status list(struct objects *o, const char *folder, const char *aft
 /* ---- The run */
 
 struct sim_objects *sim_objects_new(struct sim *sim) {
-    static const struct objects_ops ops = {put, get, list, remove_object, NULL};
+    static const struct objects_ops ops = {put, get, list, remove_object, NULL, put_held};
     struct sim_objects *s = calloc(1, sizeof *s);
     CHECK(s);
     s->sim = sim;

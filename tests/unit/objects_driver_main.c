@@ -1,6 +1,7 @@
 /* usage: objects_driver LOCATION CREDENTIALS
  * Runs each line of its input in a thread of its own, and prints "STATUS IS_REFUSED TEXT" for it:
  *   put NAME TEXT, get NAME OFFSET SIZE, list FOLDER [AFTER], remove NAME
+ * "hold NAME TEXT" is a held put, until a line "end release" or "end cancel", which prints nothing.
  * The end of the input sets is_stopping. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 enum { MAX_CALLS = 1000 };
 
 static struct objects *o;
+static atomic_int hold;
 static struct call {
     struct thread thread;
     char line[200];
@@ -23,7 +25,8 @@ static void *run(void *line) {
     replog_error err;
     bool has_more = false;
     (void)sscanf(line, "%199s %199s %199s %199s", verb, name, a, b);
-    replog_status status = *verb == 'p'   ? o->ops->put(o, name, slice_of_text(a), &err)
+    replog_status status = *verb == 'h'   ? o->ops->put_held(o, name, slice_of_text(a), &hold, &err)
+                           : *verb == 'p' ? o->ops->put(o, name, slice_of_text(a), &err)
                            : *verb == 'g' ? o->ops->get(o, name, strtoull(a, NULL, 10),
                                                         strtoull(b, NULL, 10), &out, &err)
                            : *verb == 'l' ? o->ops->list(o, name, a, &out, &has_more, &err)
@@ -43,8 +46,14 @@ static void *run(void *line) {
 int main(int argc, char **argv) {
     size_t n = 0;
     if (argc != 3 || location_open(argv[1], argv[2], &o, NULL) != REPLOG_OK) return 2;
-    for (; n < MAX_CALLS && fgets(calls[n].line, sizeof calls[n].line, stdin); n++)
-        if (thread_start(&calls[n].thread, "call", run, calls[n].line, NULL)) return 2;
+    while (n < MAX_CALLS && fgets(calls[n].line, sizeof calls[n].line, stdin)) {
+        char *line = calls[n].line;
+        if (*line == 'h') hold = PUT_HELD;
+        if (*line == 'e')
+            hold = strstr(line, "release") ? PUT_RELEASED : PUT_CANCELLED;
+        else if (thread_start(&calls[n++].thread, "call", run, line, NULL))
+            return 2;
+    }
     atomic_store(&o->is_stopping, true);
     while (n > 0) thread_join(calls[--n].thread);
     o->ops->close(o);
