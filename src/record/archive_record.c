@@ -4,6 +4,8 @@
 
 #define BYTES_OF(field) sizeof(((struct archive_record *)0)->field)
 
+enum { HAS_OPEN_ID = 0x80 };
+
 static const struct layout {
     const char *name;
     size_t head_bytes, item_bytes;
@@ -31,7 +33,8 @@ void archive_piece_add(struct archive_piece *piece, const struct block_header *h
 
 void archive_record_encode(const struct archive_record *r, struct buffer *out) {
     const struct layout *l = &layouts[r->change];
-    buffer_u8(out, (uint8_t)r->change);
+    buffer_u8(out, (uint8_t)(r->change | (r->open_id ? HAS_OPEN_ID : 0)));
+    if (r->open_id) buffer_u64(out, r->open_id);
     for (size_t i = 0; i < l->head_bytes / 8; i++) buffer_u64(out, r->fields[i]);
     for (size_t i = 0; i < r->n * l->item_bytes / 8; i++) buffer_u64(out, r->item_fields[i]);
 }
@@ -44,11 +47,14 @@ static bool is_sound_add(const struct archive_record *r) {
             return false;
         seq = p->last_seq;
     }
+    if (r->open_id && (r->n == 0 || r->open_id <= r->add.object.id)) return false;
     if (r->add.is_from_wal > 1 || (r->add.is_from_wal && r->add.log_id)) return false;
     return r->n ? seq == r->add.upto_seq : r->add.is_from_wal && seq < r->add.upto_seq;
 }
 
 static bool is_sound(const struct archive_record *r) {
+    bool adds = r->change == ARCHIVE_ADD || r->change == ARCHIVE_REWRITE;
+    if (r->open_id && !adds && r->change != ARCHIVE_PLAN) return false;
     if (r->change == ARCHIVE_ENABLE) return r->enable.cluster_id && r->enable.keep_ms;
     for (size_t i = 0; r->change == ARCHIVE_RETIRE && i < r->n; i++)
         if (r->retired[i].first_seq > r->retired[i].last_seq ||
@@ -64,9 +70,11 @@ replog_status archive_record_decode(struct slice value, struct archive_record *r
                                     replog_error *err) {
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
     uint8_t change = cursor_u8(&c);
+    uint64_t open_id = change & HAS_OPEN_ID ? cursor_u64(&c) : 0;
+    if (open_id) change ^= HAS_OPEN_ID;
     if (change >= ARCHIVE_ENABLE && change <= ARCHIVE_LAST_CHANGE) {
         const struct layout *l = &layouts[change];
-        *r = (struct archive_record){.change = (enum archive_change)change};
+        *r = (struct archive_record){.change = (enum archive_change)change, .open_id = open_id};
         for (size_t i = 0; i < l->head_bytes / 8; i++) r->fields[i] = cursor_u64(&c);
         if (l->item_bytes && !c.failed)
             r->n = min_u64((c.size_bytes - c.offset) / l->item_bytes, ARCHIVE_MAX_ITEMS);

@@ -2,7 +2,8 @@
  * with the name of the log for ADD and REWRITE, and an empty name otherwise.
  *
  * A value has enum archive_change (1), the fields of that change in the order of their struct, and
- * then its items. All fields have 8 bytes, and are little-endian. */
+ * then its items. All fields have 8 bytes, and are little-endian. An open_id other than 0
+ * precedes the fields, and sets the highest bit of the change. */
 #ifndef RECORD_ARCHIVE_RECORD_H
 #define RECORD_ARCHIVE_RECORD_H
 
@@ -37,9 +38,10 @@ struct archive_sample {
 };
 
 enum archive_change {
-    ARCHIVE_ENABLE = 1,  /* all members have read the marker. Also changes keep_ms */
-    ARCHIVE_PLAN = 2,    /* an object will be written. It is garbage unless ADD follows */
-    ARCHIVE_ADD = 3,     /* the object of the last PLAN was read back, and replaces local blocks */
+    ARCHIVE_ENABLE = 1, /* all members have read the marker. Also changes keep_ms */
+    ARCHIVE_PLAN = 2,   /* an object will be written. It is garbage unless ADD follows */
+    ARCHIVE_ADD =
+        3, /* the object of the first open PLAN was read back, and replaces local blocks */
     ARCHIVE_RETIRE = 4,  /* the logs no longer have these objects. Backups may still need them */
     ARCHIVE_FORGET = 5,  /* retired objects were deleted */
     ARCHIVE_ADOPTED = 6, /* the objects of earlier clusters were copied */
@@ -48,10 +50,13 @@ enum archive_change {
     ARCHIVE_LAST_CHANGE = ARCHIVE_REWRITE
 };
 
-enum { ARCHIVE_MAX_ITEMS = 32 };
+enum { ARCHIVE_MAX_ITEMS = 32, ARCHIVE_MAX_PLANS = 5 /* that a leader keeps open */ };
 
 struct archive_record {
     enum archive_change change;
+    /* A PLAN, ADD or REWRITE closes all earlier PLANs, except those from this id on; 0: all. A PLAN
+     * names the first open one, and the others name their successor. Needs LEVEL_PLANS. */
+    uint64_t open_id;
     union {
         struct {
             uint64_t cluster_id, marker, keep_ms;

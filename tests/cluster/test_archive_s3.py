@@ -63,6 +63,32 @@ def test_short_pages_slow_downs_bad_replies_and_redirects_are_no_errors(t):
     check(any("continuation-token" in r.query for r in front.requests), "a list had several pages")
 
 
+def test_a_failover_during_several_moves_and_uploads_loses_nothing(t):
+    mock, goes_on = MockS3(), threading.Event()
+    c = archiving(t, where := place(t, mock.location), 3, keep_ms=3600000)
+    c.cli("upgrade").ok()
+    logs = Logs(t, c.leader())
+    logs.create("old")
+
+    def fault(request):
+        if request.command == "PUT" and ("/logs/" in request.key or "/wal/" in request.key):
+            goes_on.wait(60)
+
+    mock.fault = fault
+    logs.fill("old", 6000)
+    wait(lambda: len({r.key for r in mock.requests if "/logs/" in r.key}) == 5, 20, "five moves")
+    (leader := c.leader()).kill()
+    goes_on.set()
+    leader.start()
+    wanted = content(logs := Logs(t, c.leader()))
+    equal([record.value for record in logs.read("old")], [b"%06d" % i * 166 for i in range(6000)],
+          "the records")
+    await_status(c, "the moves", lambda s: s["archived_bytes"] and s["local_bytes"] <= 1 << 20, 40)
+    await_backup(c)
+    check_is_sound(c)
+    check_content(t, restored(t, where, "restored")[1], wanted)
+
+
 def test_each_refusal_is_named_with_its_remedy_and_without_credentials(t):
     mock = MockS3()
     c = archiving(t, place(t, mock.location), keep_ms=3000)

@@ -6,6 +6,7 @@
 #include "archive/restoring.h"
 #include "base/check.h"
 #include "core/common/state.h"
+#include "record/levels.h"
 #include "sim_logs.h"
 #include "sim_oracle_archive.h"
 #include "sim_restore.h"
@@ -164,6 +165,15 @@ static bool call(struct sim_tenant *t, enum archive_action action, struct archiv
     return true;
 }
 
+/* Asks for the level that permits several moves at once. Admin.Upgrade would choose LEVEL_TEST. */
+static void upgrade(struct sim *sim) {
+    const struct sim_member *leader = sim_member_leader(sim);
+    struct core_event event = {.type = CORE_EV_UPGRADE, .upgrade = {LEVEL_LAST, false}};
+    if (!leader || leader->node->members.current.config.level >= LEVEL_LAST) return;
+    sim->wants_upgrade = true;
+    sim_node_post(sim, leader->id, &event);
+}
+
 static void operate(struct sim_tenant *t) {
     struct archive_status status;
     uint64_t kind = sim_archive.enabled_seq ? sim_tenant_pick(t, 0, 79) : 0;
@@ -284,8 +294,10 @@ void sim_archive_main(void *arg) {
     sim_tenant_init(&t, c);
     if (sim_tenant_one_in(&t, 5)) meet_other_cluster(&t);
     if (sim_tenant_one_in(&t, 5)) sim_thread_sleep(sim_tenant_pick(&t, 0, 8000000));
+    bool upgrades = !c->sim->has_versions && !sim_tenant_one_in(&t, 3);
     while (sim_client_goes_on(c)) {
         operate(&t);
+        if (upgrades && sim_tenant_one_in(&t, 4)) upgrade(c->sim);
         sim_thread_sleep(sim_tenant_pick(&t, 1000, UINT64_C(3) * LOOK_US));
     }
     check_restore(&t, false);

@@ -7,18 +7,18 @@
 #include "sim_oracle_archive.h"
 #include "sim_watch_impl.h"
 
-enum { AGE_SLACK_MS = 100, FOLLOW_US = 10000 };
+enum { AGE_SLACK_MS = 100, FOLLOW_US = 10000, MAX_WRITTEN = 64 };
 
 struct sim_archive_facts sim_archive;
 static bool has_read_marker[SIM_MAX_NODES + 1];
 /* The RANDOM of the base of each member that has parts, and was not written yet. */
 static uint64_t unfinished[SIM_MAX_NODES + 1];
-/* The last object with old blocks that each member has written, and a bit for each member that
- * still has to read it. */
-static struct {
-    uint64_t id;
+/* The objects with old blocks and the highest ids that were written, and a bit for each member that
+ * still has to read one. */
+static struct written {
+    uint64_t id, writer;
     uint32_t unread;
-} written[SIM_MAX_NODES + 1];
+} written[MAX_WRITTEN];
 
 struct archive_name sim_archive_name(struct sim *sim, enum archive_folder folder) {
     return (struct archive_name){.folder = folder, .cluster_id = sim->watch->cluster_id};
@@ -70,6 +70,24 @@ static void check_blocks(const struct sim_member *m, const char *name, struct sl
     }
 }
 
+/* A crash must leave no hole. The predecessor may have expired, if a base follows it. */
+static void check_order(const struct sim_member *m, const char *name) {
+    uint64_t after_seq = strtoull(strchr(name, '-') + 1, NULL, 16) - 1;
+    struct objects *o = sim_objects_direct(m->sim);
+    struct archive_walk w = archive_walk_wal(o, m->sim->watch->cluster_id, after_seq);
+    struct archive_list bases = {0};
+    bool continues = false;
+    while (!continues && archive_walk_next(&w, NULL) == REPLOG_OK)
+        continues = w.last.wal.first_seq <= after_seq;
+    archive_walk_end(&w);
+    CHECK(continues || !archive_list(o, IN_BASES, m->sim->watch->cluster_id, &bases, NULL));
+    for (size_t i = 0; i < bases.n; i++) continues |= bases.items[i].base.store_seq >= after_seq;
+    free(bases.items);
+    if (!continues)
+        sim_fail(m->sim, "[archive-order] member %" PRIu64 " writes %s before its predecessor",
+                 m->id, name);
+}
+
 static void check_put(const struct sim_member *m, const char *name, struct slice content) {
     if (strstr(name, "/parts/")) unfinished[m->id] = strtoull(strchr(name, '-') + 1, NULL, 16);
     if (strstr(name, "/bases/")) unfinished[m->id] = 0;
@@ -77,6 +95,7 @@ static void check_put(const struct sim_member *m, const char *name, struct slice
     if (strtoull(strrchr(name, '-') + 1, NULL, 16) != hash64(content.data, content.size_bytes))
         sim_fail(m->sim, "[archive-put] the name %s does not determine its bytes", name);
     if (!strstr(name, "/parts/")) check_blocks(m, name, content);
+    if (strstr(name, "/wal/")) check_order(m, name);
 }
 
 /* Finds the newest whole base from which the last keep_ms can be restored. */
@@ -128,25 +147,24 @@ static uint32_t awaited_by(const struct sim_member *m) {
 static void note_sharing(const struct sim_member *m, enum sim_request request, const char *name) {
     const char *folder = strstr(name, "/logs/");
     uint64_t id = folder ? strtoull(folder + strlen("/logs/"), NULL, 16) : 0;
-    if (id && request == SIM_PUT) {
-        written[m->id].id = id;
-        written[m->id].unread = awaited_by(m);
-    }
-    for (uint64_t k = 1; id && request == SIM_GOT && k <= m->sim->n_nodes; k++)
-        if (written[k].id == id) written[k].unread &= ~(1u << m->id);
+    struct written *place = written; /* of this object, or else of the oldest one */
+    for (struct written *k = written; id && k < written + MAX_WRITTEN && place->id != id; k++)
+        if (k->id == id || k->id < place->id) place = k;
+    if (id && request == SIM_PUT) *place = (struct written){id, m->id, awaited_by(m)};
+    if (id && request == SIM_GOT && place->id == id) place->unread &= ~(1u << m->id);
 }
 
 /* A member may be released or removed while a writer waits for it. */
 static void follow_members(struct sim *sim, void *arg, uint64_t tag) {
-    for (uint64_t k = 1; k <= sim->n_nodes; k++)
-        if (written[k].unread && sim_member(sim, k)->running)
-            written[k].unread &= awaited_by(sim_member(sim, k));
+    for (struct written *k = written; k < written + MAX_WRITTEN; k++)
+        if (k->unread && sim_member(sim, k->writer)->running)
+            k->unread &= awaited_by(sim_member(sim, k->writer));
     if (tag) sim_after(sim, FOLLOW_US, follow_members, arg, tag);
 }
 
 static void added(struct sim *sim, struct archive_object object) {
     follow_members(sim, NULL, 0);
-    for (uint64_t k = 1; k <= sim->n_nodes; k++)
+    for (size_t k = 0; k < MAX_WRITTEN; k++)
         if (written[k].id == object.id && written[k].unread)
             sim_fail(sim,
                      "[archive-split] the object %" PRIu64

@@ -62,6 +62,7 @@ struct sim {
     bool wants_topics;     /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
     bool wants_no_view;    /* or of LEVEL_NO_VIEW */
     bool wants_txns;       /* or of LEVEL_TXNS */
+    bool wants_upgrade;    /* or for LEVEL_LAST itself */
     bool no_init;          /* nobody runs `replog init` when members start */
     bool unchecked;        /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */

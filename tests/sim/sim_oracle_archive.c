@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "record/levels.h"
 #include "sim_oracle_impl.h"
 
 struct object {
@@ -15,7 +16,7 @@ struct object {
 
 struct oracle_archive {
     const struct sim_archive_hooks *hooks;
-    uint64_t planned_id; /* 0: no object may be added */
+    uint64_t planned_id; /* the objects from this one on may be added; 0: none may */
     struct object *objects;
     size_t n, capacity;
 };
@@ -30,6 +31,13 @@ void sim_oracle_archive_begin(struct sim *sim, const struct sim_archive_hooks *h
 void oracle_archive_free(struct oracle *o) {
     if (o->archive) free(o->archive->objects);
     free(o->archive);
+}
+
+/* Returns NULL if no PLAN has that seq. */
+static struct object *find_object(const struct oracle_archive *a, uint64_t id) {
+    for (size_t i = a->n; i > 0; i--)
+        if (a->objects[i - 1].id == id) return &a->objects[i - 1];
+    return NULL;
 }
 
 /* ---- Records */
@@ -83,7 +91,7 @@ static void rewrite(struct oracle *o, struct oracle_log *log, uint64_t seq,
     if (old->log != log || old->last_part != last_part || old->replaced_seq)
         sim_fail(o->sim, "[archive-add] the REWRITE at %" PRIu64 " replaces a wrong object", seq);
     old->replaced_seq = seq;
-    a->objects[a->n - 1] = (struct object){r->add.object.id, log, last_part, 0};
+    *find_object(a, r->add.object.id) = (struct object){r->add.object.id, log, last_part, 0};
     sim_counters(o->sim)->rewritten++;
 }
 
@@ -91,16 +99,25 @@ static void add(struct oracle *o, unsigned name, uint64_t seq, const struct arch
     struct oracle_archive *a = o->archive;
     struct oracle_log *log = name ? oracle_find_log(o, name) : &o->carried;
     if (r->n > 0 && r->add.object.id != a->planned_id) return;
-    a->planned_id = 0;
+    a->planned_id = r->open_id;
     if (!log || log->id != r->add.log_id) return;
     if (r->change == ARCHIVE_REWRITE) rewrite(o, log, seq, r);
     if (r->change == ARCHIVE_REWRITE || !continues(o, log, seq, r)) return;
     (void)place_blocks(o, log, log->n_moved, seq, r);
     if (r->n == 0) return;
     log->moved_seq = r->add.upto_seq;
-    a->objects[a->n - 1] = (struct object){r->add.object.id, log, log->n_moved - 1, 0};
+    *find_object(a, r->add.object.id) = (struct object){r->add.object.id, log, log->n_moved - 1, 0};
     o->just_dropped_seq = r->add.upto_seq;
     sim_counters(o->sim)->moved++;
+}
+
+static void check_open_id(struct oracle *o, uint64_t seq, const struct archive_record *r) {
+    const struct oracle_archive *a = o->archive;
+    if (o->level < LEVEL_PLANS)
+        sim_fail(o->sim, "[version] seq %" PRIu64 " leaves a PLAN open, at level %" PRIu32, seq,
+                 o->level);
+    if (!find_object(a, r->open_id))
+        sim_fail(o->sim, "[archive-plan] seq %" PRIu64 " leaves open what is no PLAN", seq);
 }
 
 void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *record) {
@@ -108,21 +125,22 @@ void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *re
     struct archive_record r;
     CHECK(a &&
           !archive_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
+    if (r.open_id) check_open_id(o, record->seq, &r);
     if (r.change == ARCHIVE_ADD || r.change == ARCHIVE_REWRITE) add(o, log, record->seq, &r);
     if (r.change == ARCHIVE_ENABLE) a->hooks->enabled(o->sim, &r);
     if (r.change == ARCHIVE_ENABLE) a->planned_id = 0;
     if (r.change != ARCHIVE_PLAN) return;
     a->objects = oracle_grow(a->objects, a->n, &a->capacity, sizeof *a->objects);
-    a->objects[a->n++] = (struct object){.id = a->planned_id = record->seq};
+    a->objects[a->n++] = (struct object){.id = record->seq};
+    if (!r.open_id || r.open_id != a->planned_id) a->planned_id = record->seq;
 }
 
 /* ---- Questions */
 
 uint64_t sim_oracle_unused_since(struct sim *sim, uint64_t object_id) {
     const struct oracle_archive *a = oracle_of(sim)->archive;
-    const struct object *object = a->objects;
-    while (object < a->objects + a->n && object->id != object_id) object++;
-    if (object == a->objects + a->n || object_id == a->planned_id) return UINT64_MAX;
+    const struct object *object = find_object(a, object_id);
+    if (!object || (a->planned_id && object_id >= a->planned_id)) return UINT64_MAX;
     const struct oracle_log *log = object->log;
     if (!log) return object_id;
     if (object->replaced_seq) return object->replaced_seq;

@@ -14,8 +14,8 @@ static uint64_t archive(struct stage *s, const char *log, const struct archive_r
 
 /* Appends a PLAN, and returns the ADD of an object with the local blocks in this range. Each one is
  * a piece. */
-static struct archive_record plan(struct stage *s, const char *log, uint64_t first_seq,
-                                  uint64_t last_seq) {
+static struct archive_record plan_after(struct stage *s, uint64_t open_id, const char *log,
+                                        uint64_t first_seq, uint64_t last_seq) {
     struct archive_record r = {.change = ARCHIVE_ADD};
     struct history_cursor cursor;
     struct history_block b;
@@ -32,8 +32,15 @@ static struct archive_record plan(struct stage *s, const char *log, uint64_t fir
     history_close(&cursor);
     r.add.object.hash = 7;
     r.add.object.id =
-        archive(s, "", &(struct archive_record){.change = ARCHIVE_PLAN, .plan = {7, last_seq}});
+        archive(s, "",
+                &(struct archive_record){
+                    .change = ARCHIVE_PLAN, .open_id = open_id, .plan = {7, last_seq}});
     return r;
+}
+
+static struct archive_record plan(struct stage *s, const char *log, uint64_t first_seq,
+                                  uint64_t last_seq) {
+    return plan_after(s, 0, log, first_seq, last_seq);
 }
 
 /* Creates the log "a" with the id 1, and the records 2 to 9. */
@@ -83,6 +90,38 @@ static void an_object_is_garbage_once_no_add_can_name_it(void **state) {
     archive(s, "",
             &(struct archive_record){.change = ARCHIVE_FORGET, .n = 1, .forgotten = {{id, 7}}});
     assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+}
+
+static void open_plans_are_added_in_order_and_are_no_garbage(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct archive_record first = plan(s, "a", 2, 3);
+    struct archive_record second = plan_after(s, first.add.object.id, "a", 4, 5);
+    struct archive_record third = plan_after(s, first.add.object.id, "a", 6, 7);
+    archive(s, "a", &second); /* too early */
+    assert_int_equal(count_blocks(s, 1), 8);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+    first.open_id = second.add.object.id;
+    archive(s, "a", &first);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 0);
+    archive(s, "a", &second); /* closes the third */
+    archive(s, "a", &third);
+    assert_int_equal(state_of(s, "a").archived_seq, 5);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 1);
+}
+
+static void a_closed_plan_never_opens_again(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct archive_record first = plan(s, "a", 2, 3);
+    struct archive_record second = plan_after(s, first.add.object.id, "a", 2, 5);
+    plan(s, "a", 2, 3);
+    plan_after(s, first.add.object.id, "a", 6, 7);
+    first.open_id = second.add.object.id;
+    archive(s, "a", &first);
+    archive(s, "a", &second);
+    assert_int_equal(count_blocks(s, 1), 8);
+    assert_int_equal(count_garbage(s, UINT64_MAX), 3);
 }
 
 static void only_objects_that_no_log_has_are_retired(void **state) {
@@ -201,13 +240,10 @@ static void a_restored_cluster_inherits_the_folders_with_its_records(void **stat
 }
 
 /* Any value is refused, or is the encoding of what it decodes to. */
-static void malformed_records_are_refused(void **state) {
-    struct stage *s = *state;
+static void check_encoding(const struct archive_record *r) {
     struct buffer value = {0}, again = {0};
     struct archive_record decoded;
-    fill(s);
-    struct archive_record r = plan(s, "a", 2, 5);
-    archive_record_encode(&r, &value);
+    archive_record_encode(r, &value);
     for (size_t n = 0; n <= value.size_bytes; n++)
         assert_int_equal(archive_record_decode((struct slice){value.data, n}, &decoded, NULL),
                          n < value.size_bytes ? REPLOG_DATA_LOSS : REPLOG_OK);
@@ -223,6 +259,16 @@ static void malformed_records_are_refused(void **state) {
     }
     buffer_free(&value);
     buffer_free(&again);
+}
+
+static void malformed_records_are_refused(void **state) {
+    struct stage *s = *state;
+    fill(s);
+    struct archive_record r = plan(s, "a", 2, 5);
+    check_encoding(&r);
+    r.open_id = r.add.object.id + 1;
+    check_encoding(&r);
+    check_encoding(&(struct archive_record){.change = ARCHIVE_PLAN, .open_id = 1});
 }
 
 /* ---- Gaps. Each test makes them in a copy of the store. */
@@ -376,6 +422,8 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(a_repeated_or_outdated_add_changes_nothing),
         TEST(an_object_is_garbage_once_no_add_can_name_it),
+        TEST(open_plans_are_added_in_order_and_are_no_garbage),
+        TEST(a_closed_plan_never_opens_again),
         TEST(only_objects_that_no_log_has_are_retired),
         TEST(a_trim_may_precede_the_add),
         TEST(a_rewrite_replaces_only_the_object_with_the_first_block),

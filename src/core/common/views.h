@@ -31,8 +31,12 @@ struct archive_view {
     bool lacks_space;                     /* on the disk of this member */
     uint64_t old_seq;                     /* the last seq that is older than keep_ms */
     uint64_t local_bytes, archived_bytes; /* of all logs */
-    bool must_move;       /* local_bytes exceeds the option, or the free space of a disk */
-    struct log_state log; /* the log with the largest local part */
+    uint64_t excess_bytes; /* of local_bytes, over the option or the free space of a disk */
+    /* The logs with the largest local parts, in that order. Unused entries are zero. */
+    struct archive_choice {
+        struct log_state log;
+        uint64_t bytes; /* also in the WAL */
+    } largest[ARCHIVE_MAX_PLANS];
     uint64_t wal_after_seq, wal_upto_seq; /* the part of the WAL that could move */
     uint32_t level;                       /* the feature level */
 };

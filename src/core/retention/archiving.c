@@ -1,4 +1,4 @@
-/* Holds the WAL until the archive has it, and chooses the log whose blocks move to the archive.
+/* Holds the WAL until the archive has it, and chooses the logs whose blocks move to the archive.
  *
  * The workers of replica/archive upload the WAL, and move old blocks. They report how far the
  * backup reaches, and the leader holds the WAL after that seq (core_archive_hold_seq). Until the
@@ -67,20 +67,19 @@ void archiving_want(struct core *c, uint64_t seq) {
     checkpoint_want_flush(c, seq);
 }
 
-/* Adds a log to the sums, and chooses it if it has the largest local part so far. A compacted log
- * does not count, because the leader needs its blocks to trim it. Nor does the log of Kafka's
- * groups. */
-static void consider(const struct log_state *log, uint64_t wal_bytes, uint64_t *most_bytes,
-                     struct archive_view *out) {
+/* Adds a log to the sums, and ranks it by its local part. A compacted log does not count, because
+ * the leader needs its blocks to trim it. Nor does the log of Kafka's groups. */
+static void consider(const struct log_state *log, uint64_t wal_bytes, struct archive_view *out) {
     bool stays = log_state_compacts(log) || log_is_internal(log->topic);
     uint64_t bytes = stays ? 0 : log_state_local_bytes(log) + wal_bytes;
     out->local_bytes += bytes;
     out->archived_bytes += log_state_archived_bytes(log);
     bool is_undecided =
         log->txns.settled_seq && log_state_local_mark(log).records >= log_state_stable_offset(log);
-    if (bytes <= *most_bytes || is_undecided) return;
-    *most_bytes = bytes;
-    out->log = *log;
+    struct archive_choice *place = &out->largest[ARCHIVE_MAX_PLANS - 1];
+    if (bytes <= place->bytes || is_undecided) return;
+    for (; place > out->largest && bytes > place[-1].bytes; place--) *place = place[-1];
+    *place = (struct archive_choice){*log, bytes};
 }
 
 /* Returns the free space above the reserve, on the fullest disk of the members that are online. */
@@ -98,7 +97,6 @@ static uint64_t least_spare_bytes(const struct core *c) {
 void archiving_view(const struct core *c, struct archive_view *out) {
     const struct log_table *table = c->catalog.table;
     const struct named_log *log;
-    uint64_t most_bytes = 0;
     *out = (struct archive_view){.cluster_id = c->bootstrap.cluster_id,
                                  .commit_seq = c->raft ? raft_commit(c->raft) : 0,
                                  .state = *log_table_archive(table),
@@ -116,11 +114,12 @@ void archiving_view(const struct core *c, struct archive_view *out) {
     out->wal_upto_seq =
         min_u64(wal_retention_seq(c->wal, &(struct wal_retention){0}), raft_commit(c->raft));
     consider(core_carried(c), wal_shares(c->wal, out->wal_after_seq, out->wal_upto_seq).own_bytes,
-             &most_bytes, out);
-    for (size_t i = 0; (log = log_table_at(table, i)); i++)
-        consider(&log->state, 0, &most_bytes, out);
+             out);
+    for (size_t i = 0; (log = log_table_at(table, i)); i++) consider(&log->state, 0, out);
     /* Each disk must have as much free space as the local blocks take, for the appends that arrive
      * while the moves lag. */
-    out->must_move = out->local_bytes > c->options.local_bytes ||
-                     (out->local_bytes > least_spare_bytes(c) && most_bytes >= LEAST_MOVE_BYTES);
+    uint64_t max_bytes = c->options.local_bytes;
+    if (out->largest[0].bytes >= LEAST_MOVE_BYTES)
+        max_bytes = min_u64(max_bytes, least_spare_bytes(c));
+    out->excess_bytes = out->local_bytes - min_u64(out->local_bytes, max_bytes);
 }

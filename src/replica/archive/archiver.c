@@ -5,7 +5,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/thread.h"
-#include "replica/archive/duty.h"
+#include "replica/archive/transfers.h"
 
 enum { N_DUTIES = 4, FIRST_PAUSE_MS = 100, FOLLOWER_MS = 200, POLL_MS = 2 };
 
@@ -68,7 +68,9 @@ replog_status archiver_start(struct replica *r, const struct replica_io *io,
                            .signals = &a->signals,
                            .io = io};
         replog_status status =
-            io->start(io->ctx, WORKER_ARCHIVE, "archive", step, d, &d->worker, err);
+            kinds[i]->n_transfers ? transfers_start(d, kinds[i]->n_transfers, err) : REPLOG_OK;
+        if (status == REPLOG_OK)
+            status = io->start(io->ctx, WORKER_ARCHIVE, "archive", step, d, &d->worker, err);
         if (status != REPLOG_OK) return status;
     }
     return REPLOG_OK;
@@ -105,6 +107,8 @@ bool archiver_stop(struct archiver *a, uint64_t timeout_ms) {
         if (has_ended && d->term) d->kind->end(d);
         have_ended &= has_ended;
     }
+    for (unsigned i = 0; a && i < N_DUTIES && a->duties[i]; i++)
+        have_ended &= transfers_stop(a->duties[i]->transfers, have_ended ? timeout_ms : 0);
     return have_ended;
 }
 
@@ -112,6 +116,7 @@ void archiver_free(struct archiver *a) {
     for (unsigned i = 0; a && i < N_DUTIES; i++) {
         struct duty *d = a->duties[i];
         if (d && d->worker) d->io->release(d->io->ctx, d->worker);
+        if (d) transfers_free(d->transfers);
         free(d);
     }
     free(a);

@@ -93,7 +93,11 @@ replog_status duty_check_marker(struct duty *d, replog_error *err) {
 replog_status duty_put(struct duty *d, const struct archive_name *name, struct slice content,
                        replog_error *err) {
     replog_status status = d->has_seen_marker ? REPLOG_OK : duty_check_marker(d, err);
-    if (status == REPLOG_OK) status = archive_put(d->objects, name, content, err);
+    if (status == REPLOG_OK && d->hold)
+        status =
+            d->objects->ops->put_held(d->objects, archive_path(name).text, content, d->hold, err);
+    else if (status == REPLOG_OK)
+        status = archive_put(d->objects, name, content, err);
     return status ? status : duty_check_marker(d, err);
 }
 

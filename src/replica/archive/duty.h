@@ -10,6 +10,7 @@
 enum { DUTY_IDLE_MS = 100 };
 
 struct duty;
+struct transfers;
 
 struct duty_kind {
     enum archive_work work;
@@ -20,6 +21,7 @@ struct duty_kind {
     void (*end)(struct duty *d);
     /* Replaces `step` while the member does not lead, or stops. May be NULL. */
     void (*follow)(struct duty *d, bool is_stopping);
+    unsigned n_transfers; /* the places of its queue (transfers.h); 0: it has none */
 };
 extern const struct duty_kind uploader_kind, mover_kind, sweeper_kind, watcher_kind;
 /* Logs which committed records the backup may lack. `d` is the uploader. Thread-safe. */
@@ -43,6 +45,8 @@ struct duty {
     struct duty_signals *signals;
     const struct replica_io *io;
     struct worker *worker;
+    struct transfers *transfers;
+    const atomic_int *hold; /* for duty_put, as in put_held; NULL: none */
     atomic_bool must_stop, is_asking;
 
     struct archive_view view; /* as of the beginning of the step */

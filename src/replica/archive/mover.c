@@ -7,38 +7,46 @@
  *
  * Whatever interrupts this leaves at most an object that the PLAN has marked as garbage.
  *
+ * From LEVEL_PLANS on, it plans further objects while the earlier ones are in step 3 (transfers.h).
+ * Their ADD records follow in the order of the PLANs.
+ *
  * Twice a day, it also rewrites objects in these steps (rewrite.h). */
 #include <stdio.h>
 
-#include "archive/trial.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "replica/archive/duty.h"
+#include "record/levels.h"
 #include "replica/archive/rewrite.h"
+#include "replica/archive/transfers.h"
 
-enum { PIECES = 16 /* of a whole object */, VIEW_MS = 2, ASK_AGAIN_MS = 500 };
+enum { PIECES = 16 /* of a whole object */, VIEW_MS = 2 };
 
 struct mover {
     struct duty duty;
-    enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ASKS, HAS_ASKED, ADDED } phase;
+    enum { CHOOSES, READS_WAL, PLANS, PLANNED, WRITES, ADDED } phase;
+    /* The next object, until it is one of the transfers. */
     struct log_state log;
-    struct buffer blocks, scratch;
+    struct buffer blocks;
     struct carry_gather job;
     struct archive_record plan, add;
-    struct archive_sample sample;
+    /* The record for each of the transfers, and the name of its log. */
+    struct move {
+        struct archive_record add;
+        char log[REPLOG_MAX_NAME_BYTES + 1];
+    } moves[ARCHIVE_MAX_PLANS];
     /* The pass of rewrites over all logs, and its last log. Moves take turns with it. */
     enum { PASS_HAS_ENDED, PASS_BEGINS, PASS_GOES_ON } pass;
     char passed[REPLOG_MAX_NAME_BYTES + 1];
-    bool has_moved;
+    uint64_t n_moved; /* attempts since the last rewrite */
     uint64_t pass_ms; /* when the next pass is due */
 };
 
 static void end(struct duty *d) {
     struct mover *m = (struct mover *)d;
     buffer_free(&m->blocks);
-    buffer_free(&m->scratch);
+    transfers_cancel(d->transfers);
     buffer_free(&m->job.value);
 }
 
@@ -46,6 +54,16 @@ static replog_status give_up(struct mover *m) {
     m->phase = CHOOSES;
     m->duty.wait_ms = DUTY_IDLE_MS;
     return REPLOG_OK;
+}
+
+/* Gives up all open PLANs. The next one closes them. */
+static replog_status start_again(struct mover *m) {
+    transfers_cancel(m->duty.transfers);
+    return give_up(m);
+}
+
+static unsigned count_moves(const struct mover *m) {
+    return transfers_count(m->duty.transfers);
 }
 
 /* ---- Reading */
@@ -56,13 +74,14 @@ static void prepare_plan(struct mover *m) {
         add->pieces[i].hash = hash64(m->blocks.data + at, add->pieces[i].part.bytes);
     if (add->n) add->add.object.hash = hash64(m->blocks.data, m->blocks.size_bytes);
     m->plan = (struct archive_record){.change = ARCHIVE_PLAN,
+                                      .open_id = count_moves(m) ? m->moves[0].add.add.object.id : 0,
                                       .plan = {add->add.object.hash, add->add.upto_seq}};
     m->phase = add->n ? PLANS : WRITES;
 }
 
-static replog_status append(struct mover *m) {
+static replog_status append(struct mover *m, const struct archive_record *add, const char *log) {
     duty_succeeded(&m->duty);
-    duty_append(&m->duty, &m->add, m->log.name);
+    duty_append(&m->duty, add, log);
     m->phase = ADDED;
     return REPLOG_OK;
 }
@@ -152,25 +171,79 @@ static replog_status rewrite_next(struct mover *m, replog_error *err) {
     (void)snprintf(m->passed, sizeof m->passed, "%s", m->log.name);
     if (status == REPLOG_OK) status = rewrite_prepare(d, store, &m->log, &m->add, &m->blocks, err);
     if (status == REPLOG_NOT_FOUND) return REPLOG_OK;
-    m->has_moved = false;
+    m->n_moved = 0;
     if (status == REPLOG_OK) prepare_plan(m);
     return status ? REPLOG_UNAVAILABLE : REPLOG_OK;
 }
 
-/* The object of the last PLAN is never deleted, because its ADD may come. An ADD for a log that
+/* The object of an open PLAN is never deleted, because its ADD may come. An ADD for a log that
  * cannot exist ends that, in every version. */
 static replog_status abandon_plan(struct mover *m) {
-    m->log = (struct log_state){0};
     m->add = (struct archive_record){
         .change = ARCHIVE_ADD,
         .add = {.object.id = m->duty.view.state.planned_id, .log_id = UINT64_MAX, .upto_seq = 1},
         .n = 1,
         .pieces = {{.first_seq = 1, .last_seq = 1, .part.bytes = BLOCK_HEADER_BYTES}}};
-    return append(m);
+    return append(m, &m->add, "");
+}
+
+/* ---- Choosing */
+
+/* The local part of a log that remains after the running moves. */
+struct rest {
+    struct log_state log;
+    uint64_t bytes, wal_after_seq;
+};
+
+/* Counts only the moves that continue each other, because the others will have no effect. */
+static struct rest find_rest(const struct mover *m, const struct archive_choice *choice) {
+    struct rest rest = {choice->log, choice->bytes, m->duty.view.wal_after_seq};
+    for (const struct move *k = m->moves; k < m->moves + count_moves(m); k++) {
+        const struct archive_record *r = &k->add;
+        uint64_t seq = r->add.is_from_wal ? rest.wal_after_seq : log_state_local_seq(&rest.log) - 1;
+        if (r->change != ARCHIVE_ADD || r->add.log_id != rest.log.id || r->add.after_seq > seq ||
+            r->add.upto_seq <= seq)
+            continue;
+        struct log_mark mark = r->add.before;
+        for (size_t i = 0; i < r->n; i++) log_mark_add(&mark, r->pieces[i].part);
+        rest.bytes -= min_u64(rest.bytes, mark.bytes - r->add.before.bytes);
+        if (r->add.is_from_wal) {
+            rest.wal_after_seq = r->add.upto_seq;
+        } else {
+            rest.log.archived_seq = r->add.upto_seq;
+            rest.log.archived = mark;
+        }
+    }
+    /* The WAL follows only when the blocks in the store have gone. */
+    if (log_state_local_bytes(&choice->log) && !log_state_local_bytes(&rest.log)) rest.bytes = 0;
+    return rest;
+}
+
+/* Begins to read from the largest rest, unless the running moves free enough. */
+static replog_status move_next(struct mover *m, replog_error *err) {
+    const struct archive_view *v = &m->duty.view;
+    struct rest largest = {0};
+    uint64_t moving_bytes = 0;
+    for (const struct archive_choice *c = v->largest; c < v->largest + ARCHIVE_MAX_PLANS; c++) {
+        const struct rest rest = find_rest(m, c);
+        moving_bytes += c->bytes - rest.bytes;
+        if (rest.bytes > largest.bytes) largest = rest;
+    }
+    m->n_moved++;
+    if (!largest.bytes || moving_bytes >= v->excess_bytes) return give_up(m);
+    m->log = largest.log;
+    m->add = (struct archive_record){.change = ARCHIVE_ADD, .add.log_id = m->log.id};
+    if (log_state_local_bytes(&m->log)) return read_store(m, err);
+    m->add.add.is_from_wal = 1;
+    m->job.after_seq = largest.wal_after_seq;
+    m->job.upto_seq = v->wal_upto_seq;
+    m->phase = READS_WAL;
+    return REPLOG_OK;
 }
 
 static replog_status choose(struct mover *m, replog_error *err) {
     const struct archive_view *v = &m->duty.view;
+    unsigned n = count_moves(m), max_plans = v->level >= LEVEL_PLANS ? ARCHIVE_MAX_PLANS : 1;
     /* The inventory shows that the store of a new leader has caught up. */
     if (m->pass == PASS_HAS_ENDED && clock_mono_ms() >= m->pass_ms &&
         duty_progress(&m->duty).has_inventory) {
@@ -178,24 +251,19 @@ static replog_status choose(struct mover *m, replog_error *err) {
         m->pass_ms = clock_mono_ms() + duty_day_ms(&m->duty) / 2;
     }
     bool rewrites = m->pass != PASS_HAS_ENDED && !v->state.n_inherited;
-    if (!v->must_move && !rewrites && v->state.planned_id) return abandon_plan(m);
-    if (!(v->must_move || rewrites) || !duty_progress(&m->duty).is_proven) {
+    bool rewrites_now = rewrites && (m->n_moved >= max_plans || !v->excess_bytes);
+    bool is_proven = duty_progress(&m->duty).is_proven;
+    if (n && (n >= max_plans || rewrites_now || !is_proven || m->duty.pause_ms)) return give_up(m);
+    if (!n && !v->excess_bytes && !rewrites && v->state.planned_id) return abandon_plan(m);
+    if (!n && (!(v->excess_bytes || rewrites) || !is_proven)) {
         end(&m->duty);
         duty_succeeded(&m->duty);
         return give_up(m);
     }
+    if (!transfers_have_room(m->duty.transfers)) return give_up(m);
     if (m->blocks.failed) buffer_free(&m->blocks);
     buffer_clear(&m->blocks);
-    if (rewrites && (m->has_moved || !v->must_move)) return rewrite_next(m, err);
-    m->has_moved = true;
-    m->log = v->log;
-    m->add = (struct archive_record){.change = ARCHIVE_ADD, .add.log_id = v->log.id};
-    if (log_state_local_bytes(&v->log)) return read_store(m, err);
-    m->add.add.is_from_wal = 1;
-    m->job.after_seq = v->wal_after_seq;
-    m->job.upto_seq = v->wal_upto_seq;
-    m->phase = READS_WAL;
-    return REPLOG_OK;
+    return rewrites_now ? rewrite_next(m, err) : move_next(m, err);
 }
 
 /* ---- Writing */
@@ -217,36 +285,50 @@ static replog_status take_plan(struct mover *m) {
     return REPLOG_OK;
 }
 
-static replog_status write_object(struct mover *m, replog_error *err) {
+/* An ADD without an object would close the open PLANs. */
+static replog_status begin_move(struct mover *m) {
     struct duty *d = &m->duty;
-    const struct slice content = {m->blocks.data, m->blocks.size_bytes};
-    struct archive_name name = duty_name(d, IN_LOGS);
-    name.history = m->add.add.object;
-    if (m->add.n == 0) return append(m);
+    if (m->add.n == 0) return count_moves(m) ? give_up(m) : append(m, &m->add, m->log.name);
     if (!duty_progress(d).is_proven) {
         d->wait_ms = DUTY_IDLE_MS;
         return REPLOG_OK;
     }
-    m->sample = trial_sample(&name, content);
-    replog_status status = duty_put_checked(d, &name, content, &m->scratch, err);
-    if (status == REPLOG_OK) status = trial_read(d->objects, name.cluster_id, &m->sample, err);
-    if (status == REPLOG_OK) m->phase = ASKS;
-    return status;
+    struct move *k = &m->moves[count_moves(m)];
+    struct archive_name name = duty_name(d, IN_LOGS);
+    name.history = m->add.add.object;
+    k->add = m->add;
+    memcpy(k->log, m->log.name, sizeof k->log);
+    transfers_add(d->transfers, &name, &m->blocks);
+    m->phase = CHOOSES;
+    return REPLOG_OK;
 }
 
-/* After a failure, the object is written again: the leader's own place may have changed. */
-static replog_status take_answers(struct mover *m, replog_error *err) {
+/* Appends the record of the first move once its object is complete. Otherwise plans another. */
+static replog_status follow_moves(struct mover *m, replog_error *err) {
     struct duty *d = &m->duty;
-    replog_status status = duty_take_answers(d, err);
-    if (status == REPLOG_OK) return append(m);
-    if (status == REPLOG_DEADLINE_EXCEEDED) {
-        m->phase = ASKS;
-        d->retry_ms = clock_mono_ms() + ASK_AGAIN_MS;
+    struct archive_record *r = &m->moves[0].add;
+    bool is_done;
+    if (d->view.commit_seq >= r->add.object.id && d->view.state.planned_id != r->add.object.id)
+        return start_again(m); /* an ENABLE has closed the PLANs */
+    /* A CARRY has overtaken the previous move. This ADD would drop the blocks between them. */
+    if (r->add.is_from_wal && r->add.after_seq > d->view.wal_after_seq) return start_again(m);
+    replog_status status = transfers_poll(d->transfers, duty_progress(d).is_proven, &is_done, err);
+    if (!is_done) return status ? status : choose(m, err);
+    r->open_id = count_moves(m) > 1 ? m->moves[1].add.add.object.id : 0;
+    return append(m, r, m->moves[0].log);
+}
+
+static replog_status end_move(struct mover *m) {
+    struct duty *d = &m->duty;
+    if (d->reply.status != REPLOG_OK) return start_again(m);
+    if (d->view.commit_seq < d->reply.archive.seq) {
+        d->wait_ms = VIEW_MS;
         return REPLOG_OK;
     }
-    duty_set_proven(d, false);
-    m->phase = WRITES;
-    return status;
+    if (count_moves(m)) transfers_pop(d->transfers);
+    memmove(m->moves, m->moves + 1, count_moves(m) * sizeof *m->moves);
+    m->phase = CHOOSES;
+    return REPLOG_OK;
 }
 
 /* A record that is refused is no problem of the archive: the health names the absent member. */
@@ -254,7 +336,7 @@ static replog_status step(struct duty *d, replog_error *err) {
     struct mover *m = (struct mover *)d;
     switch (m->phase) {
     case CHOOSES:
-        return choose(m, err);
+        return count_moves(m) ? follow_moves(m, err) : choose(m, err);
     case READS_WAL:
         return read_wal(m, err);
     case PLANS:
@@ -266,21 +348,12 @@ static replog_status step(struct duty *d, replog_error *err) {
     case PLANNED:
         return take_plan(m);
     case WRITES:
-        return write_object(m, err);
-    case ASKS:
-        m->phase = HAS_ASKED;
-        duty_ask_members(d, WITNESS_AWAITED, m->sample);
-        return REPLOG_OK;
-    case HAS_ASKED:
-        return take_answers(m, err);
+        return begin_move(m);
     case ADDED:
-        if (d->reply.status != REPLOG_OK) return give_up(m);
-        if (d->view.commit_seq >= d->reply.archive.seq)
-            m->phase = CHOOSES;
-        else
-            d->wait_ms = VIEW_MS;
+        return end_move(m);
     }
     return REPLOG_OK;
 }
 
-const struct duty_kind mover_kind = {WORK_OF_MOVES, sizeof(struct mover), step, end, NULL};
+const struct duty_kind mover_kind = {WORK_OF_MOVES, sizeof(struct mover), step, end,
+                                     NULL,          ARCHIVE_MAX_PLANS};

@@ -393,4 +393,4 @@ static replog_status step(struct duty *d, replog_error *err) {
     return status;
 }
 
-const struct duty_kind sweeper_kind = {WORK_OF_BASES, sizeof(struct sweeper), step, end, NULL};
+const struct duty_kind sweeper_kind = {WORK_OF_BASES, sizeof(struct sweeper), step, end, NULL, 0};

@@ -1,5 +1,6 @@
 /* The uploader writes the committed blocks of the WAL to the archive: when they fill an object,
- * when the oldest one has waited for some seconds, or when a truncation waits for them.
+ * when the oldest one has waited for some seconds, or when a truncation waits for them. While
+ * objects are under way, only a full one follows them (transfers.h).
  *
  * A member that stops, or has no leader, uploads the missing blocks: it may be the last member. */
 #include <stdlib.h>
@@ -9,8 +10,10 @@
 #include "base/hash.h"
 #include "replica/archive/backup_end.h"
 #include "replica/archive/backup_source.h"
+#include "replica/archive/transfers.h"
 
 enum {
+    MAX_UPLOADS = 3,     /* at once */
     LOOK_MS = 20,        /* while blocks are waiting */
     STOP_TRIES_MS = 6000 /* a stop repeats a failed upload for this time */
 };
@@ -23,9 +26,12 @@ struct uploader {
     uint64_t read_us;            /* it had all blocks up to this time of the cluster */
     uint64_t due_ms;             /* of the upload; 0: no block is waiting */
     bool has_reported;           /* the age of the oldest block that the backup lacked at first */
-    bool is_sealed;              /* an upload has failed, and is repeated with the same name */
     uint64_t led_ms;             /* without a term: the last time at which a leader was known */
     uint64_t stop_ms;            /* when the stop began; 0: it has not */
+    /* For each of the transfers: its last seq, and read_us at its beginning. */
+    struct upload {
+        uint64_t last_seq, read_us;
+    } uploads[MAX_UPLOADS];
 };
 
 /* Shows the end of the backup, and the time up to which it is complete; 0: that is not known. */
@@ -53,7 +59,7 @@ static replog_status find_end(struct uploader *u, replog_error *err) {
     u->phase = u->last_seq ? UPLOADS : AWAITS_BASE;
     u->source = (struct backup_source){.replica = d->replica, .pos.seq = u->last_seq};
     u->due_ms = clock_mono_ms(); /* the blocks may have waited for an election already */
-    u->is_sealed = u->has_reported = false;
+    u->has_reported = false;
     if (!u->last_seq) atomic_store(&d->signals->wants_base, true);
     if (!u->last_seq) duty_succeeded(d);
     replica_uploaded(d->replica, d->term, u->last_seq);
@@ -61,32 +67,50 @@ static replog_status find_end(struct uploader *u, replog_error *err) {
     return REPLOG_OK;
 }
 
-static replog_status upload(struct uploader *u, replog_error *err) {
-    struct duty *d = &u->duty;
+/* A reader would keep its segment during an outage. */
+static void close_reader(struct uploader *u) {
+    wal_reader_close(u->source.reader);
+    u->source.reader = NULL;
+}
+
+/* Returns the name for the blocks that were read. They follow after_seq. */
+static struct archive_name seal(struct uploader *u, uint64_t after_seq) {
     struct backup_source *s = &u->source;
     struct slice blocks = {s->bytes.data, s->bytes.size_bytes};
-    struct archive_name name = duty_name(d, IN_WAL);
+    struct archive_name name = duty_name(&u->duty, IN_WAL);
     name.wal.last_seq = s->pos.seq;
-    name.wal.first_seq = u->last_seq + 1;
+    name.wal.first_seq = after_seq + 1;
     name.wal.chain = s->pos.chain;
     name.wal.hash = hash64(blocks.data, blocks.size_bytes);
-    wal_reader_close(s->reader); /* it would keep its segment during an outage */
-    s->reader = NULL;
-    u->is_sealed = true;
+    close_reader(u);
     struct block_header first = {0};
     (void)block_peek(blocks.data, blocks.size_bytes, &first, NULL);
     if (!u->has_reported) report(u, first.timestamp_us);
     u->has_reported = true;
-    replog_status status = duty_put(d, &name, blocks, err);
-    if (status != REPLOG_OK) return status;
-    u->is_sealed = false;
-    u->last_seq = s->pos.seq;
     u->due_ms = s->pos.seq < s->limit_seq ? u->due_ms : 0;
-    buffer_clear(&s->bytes);
+    return name;
+}
+
+static void take_upload(struct uploader *u, struct upload done) {
+    struct duty *d = &u->duty;
+    u->last_seq = done.last_seq;
     if (d->term) replica_uploaded(d->replica, d->term, u->last_seq);
-    report(u, u->read_us);
+    report(u, done.read_us);
     duty_succeeded(d);
+}
+
+static replog_status begin_upload(struct uploader *u) {
+    unsigned n = transfers_count(u->duty.transfers);
+    const struct archive_name name = seal(u, n ? u->uploads[n - 1].last_seq : u->last_seq);
+    u->uploads[n] = (struct upload){name.wal.last_seq, u->read_us};
+    transfers_add(u->duty.transfers, &name, &u->source.bytes);
     return REPLOG_OK;
+}
+
+static void end_upload(struct uploader *u) {
+    transfers_pop(u->duty.transfers);
+    take_upload(u, u->uploads[0]);
+    memmove(u->uploads, u->uploads + 1, sizeof u->uploads - sizeof *u->uploads);
 }
 
 /* Reads new blocks. Sets *is_due if they should be uploaded now. */
@@ -105,13 +129,21 @@ static replog_status gather(struct uploader *u, bool *is_due, replog_error *err)
     uint64_t waited_ms = u->read_us && now_us > u->read_us ? (now_us - u->read_us) / 1000 : 0;
     if (!u->due_ms) u->due_ms = clock_mono_ms() + wait_ms - min_u64(waited_ms, wait_ms);
     u->read_us = s->pos.seq < s->limit_seq ? s->last_us : now_us;
-    *is_due = s->bytes.size_bytes >= max_bytes || clock_mono_ms() >= u->due_ms ||
-              d->view.dropping_seq > u->last_seq;
+    bool is_awaited = clock_mono_ms() >= u->due_ms || d->view.dropping_seq > u->last_seq;
+    *is_due = s->bytes.size_bytes >= max_bytes || (is_awaited && !transfers_count(d->transfers));
     return REPLOG_OK;
 }
 
 static void end(struct duty *d) {
+    transfers_cancel(d->transfers);
     backup_source_close(&((struct uploader *)d)->source);
+}
+
+/* Returns true if no further blocks should be read now. */
+static bool must_wait(const struct uploader *u) {
+    const struct duty *d = &u->duty;
+    return !transfers_have_room(d->transfers) ||
+           (transfers_count(d->transfers) && (u->phase != UPLOADS || d->pause_ms));
 }
 
 static replog_status step(struct duty *d, replog_error *err) {
@@ -121,17 +153,26 @@ static replog_status step(struct duty *d, replog_error *err) {
         d->wait_ms = DUTY_IDLE_MS;
         return REPLOG_OK;
     }
+    bool is_done, is_due = false;
+    replog_status status = transfers_poll(d->transfers, true, &is_done, err);
+    if (status != REPLOG_OK) close_reader(u);
+    if (is_done) end_upload(u);
+    if (status != REPLOG_OK || is_done) return status;
+    if (must_wait(u)) {
+        d->wait_ms = DUTY_IDLE_MS;
+        return REPLOG_OK;
+    }
     if (u->phase != UPLOADS) return find_end(u, err);
-    bool is_due = u->is_sealed;
-    replog_status status = is_due ? REPLOG_OK : gather(u, &is_due, err);
+    status = gather(u, &is_due, err);
     if (status != REPLOG_OK) { /* the WAL was trimmed during an outage, or cannot be read */
-        end(d);
+        backup_source_close(&u->source);
         u->phase = FINDS_END;
         return status == REPLOG_OUT_OF_RANGE ? REPLOG_OK : REPLOG_UNAVAILABLE;
     }
-    if (is_due) return upload(u, err);
+    if (is_due) return begin_upload(u);
     d->wait_ms = LOOK_MS;
-    if (u->last_seq < u->source.limit_seq) return REPLOG_OK;
+    if (u->last_seq < u->source.limit_seq || transfers_count(d->transfers)) return REPLOG_OK;
+    transfers_cancel(d->transfers);
     buffer_free(&u->source.bytes);
     u->due_ms = 0;
     u->read_us = now_us;
@@ -152,6 +193,17 @@ void uploader_log_missing(struct duty *d, const char *reason) {
                   log_u64("uploaded_seq", d->uploaded_seq), log_u64("commit_seq", commit_seq),
                   log_text("error", reason),
                   log_text("action", "keep this directory until a leader has uploaded the rest"));
+}
+
+/* Uploads the blocks that were read, on this worker. */
+static replog_status upload(struct uploader *u, replog_error *err) {
+    struct buffer *blocks = &u->source.bytes;
+    const struct archive_name name = seal(u, u->last_seq);
+    replog_status status =
+        duty_put(&u->duty, &name, (struct slice){blocks->data, blocks->size_bytes}, err);
+    buffer_clear(blocks);
+    if (status == REPLOG_OK) take_upload(u, (struct upload){name.wal.last_seq, u->read_us});
+    return status;
 }
 
 static bool has_leader(const struct duty *d) {
@@ -209,5 +261,5 @@ static void follow(struct duty *d, bool is_stopping) {
     if (is_stopping && has_ended) atomic_store(&d->signals->has_last_upload, true);
 }
 
-const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end,
-                                        follow};
+const struct duty_kind uploader_kind = {WORK_OF_UPLOADS, sizeof(struct uploader), step, end, follow,
+                                        MAX_UPLOADS};

@@ -164,4 +164,4 @@ static void end(struct duty *d) {
     archive_link_report(d->link, WORK_OF_LOOKS, NULL);
 }
 
-const struct duty_kind watcher_kind = {WORK_OF_TRIALS, sizeof(struct watcher), step, end, NULL};
+const struct duty_kind watcher_kind = {WORK_OF_TRIALS, sizeof(struct watcher), step, end, NULL, 0};

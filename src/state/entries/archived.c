@@ -186,7 +186,7 @@ replog_status archived_get_garbage(struct store *store, uint64_t id, replog_erro
     return status;
 }
 
-/* Reads the state of the archive before the scan. Only the object of the last PLAN can still be
+/* Reads the state of the archive before the scan. Only the objects of open PLANs can still be
  * added. For any earlier object, the later scan shows reliably whether it was added. */
 replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint64_t upto_seq,
                                     struct archive_record *forget, replog_error *err) {
@@ -204,8 +204,8 @@ replog_status archived_find_garbage(struct store *store, uint64_t from_id, uint6
            (status = store->ops->scan_next(c.scan, &entry, err)) == REPLOG_OK) {
         struct archive_object object;
         status = decode_garbage(&entry, &object, err);
-        if (entry.seq <= upto_seq && object.id != state.planned_id)
-            forget->forgotten[forget->n++] = object;
+        bool is_open = state.planned_id && object.id >= state.planned_id;
+        if (entry.seq <= upto_seq && !is_open) forget->forgotten[forget->n++] = object;
     }
     archived_close(&c);
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;

@@ -542,14 +542,15 @@ enum log_verdict log_table_apply_archive(struct log_table *t, struct slice name,
                                          const struct archive_record *r, struct log_mark *before) {
     struct archive_state *a = &t->archive;
     if (r->change == ARCHIVE_ENABLE) return enable(t, r);
-    if (r->change == ARCHIVE_PLAN) a->planned_id = seq;
+    bool keeps_plans = r->open_id && r->open_id == a->planned_id;
+    if (r->change == ARCHIVE_PLAN && !keeps_plans) a->planned_id = seq;
     if (r->change == ARCHIVE_ADOPTED) a->n_inherited = 0;
     if (r->change == ARCHIVE_CHECKED) a->checked_seq = seq;
     if (r->change == ARCHIVE_CHECKED) a->n_faults = r->checked.n_faults;
     if (r->change != ARCHIVE_ADD && r->change != ARCHIVE_REWRITE) return LOG_DONE;
     struct named_log *log = name.size_bytes ? log_table_find(t, name) : &t->default_log;
     if (r->n > 0 && (!a->planned_id || r->add.object.id != a->planned_id)) return LOG_UNCHANGED;
-    a->planned_id = 0;
+    a->planned_id = r->open_id;
     if (!log || log->state.id != r->add.log_id) return LOG_UNCHANGED;
     bool is_done = r->change == ARCHIVE_ADD ? add_object(t, &log->state, seq, r, before)
                                             : rewrite_object(log, seq, r, before);

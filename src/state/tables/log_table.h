@@ -112,7 +112,7 @@ struct archive_state {
     uint64_t cluster_id;
     uint64_t marker;     /* identifies the object that all members have read before the ENABLE */
     uint64_t keep_ms;    /* how far back a restore must be possible */
-    uint64_t planned_id; /* the object that may still be added; 0: none */
+    uint64_t planned_id; /* of the first open PLAN: objects from it on may be added; 0: none */
     uint64_t checked_seq, n_faults; /* of the last CHECKED record; 0: no check yet */
     /* Earlier clusters, the latest first, in whose folders some objects may still lie. */
     uint64_t inherited[ARCHIVE_MAX_INHERITED];
