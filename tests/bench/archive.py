@@ -3,27 +3,33 @@
 import argparse
 import base64
 import contextlib
+import http.server
+import itertools
 import json
 import math
 import os
 import re
 import socket
+import statistics
 import subprocess
 import tempfile
 import threading
 import time
+import urllib.parse
 import zlib
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
-from cluster import GIB, MIB, NODES, cluster_of
+from cluster import GIB, MIB, NODES, Members, cluster_of
 from figures import AGAINST, MEASURED, Figure, Figures, compared, peaks
+from machine import processor_seconds
 from processes import Failed
 from s3_mock import BUCKET, KEY_ID, REGION, SECRET
 from s3_servers import S3Server, request
 
 LOCAL_MIB, VALUE_BYTES, ROUNDS = 128, 8192, 5
 HISTORY_MIB_PER_S = 12  # below the rate of the moves on two slow cores
+DELAY_S, CONNECTION_MIB_PER_S = 0.03, 80  # of the imitated S3
 LOGS = {"the default log": (), "a named log": ("--log", "old")}
 
 
@@ -51,6 +57,86 @@ class Relay:
                     time.sleep(self.delay_s)
                 target.sendall(view[:n])
             target.shutdown(socket.SHUT_WR)
+
+
+class Imitation(http.server.BaseHTTPRequestHandler):
+    """S3 in a directory, with a delay for each request, and a rate for each connection. The delay
+    follows the request's last byte. Objects of the WAL keep only their names."""
+
+    protocol_version, disable_nagle_algorithm = "HTTP/1.1", True
+
+    def handle(self) -> None:
+        with contextlib.suppress(ConnectionError):  # the members are killed at the end
+            super().handle()
+
+    def wait(self, began: float, size_bytes: int) -> None:
+        seconds = size_bytes / MIB / CONNECTION_MIB_PER_S * self.server.slowness
+        time.sleep(max(began + seconds - time.monotonic(), 0))
+
+    def reply(self, status: int, size_bytes: int = 0, body: bytes = b"", **headers: str) -> None:
+        time.sleep(DELAY_S * self.server.slowness)
+        self.wait(time.monotonic(), size_bytes)
+        self.send_response_only(status)
+        for name, value in {"Content_Length": size_bytes or len(body), **headers}.items():
+            self.send_header(name.replace("_", "-"), value)
+        self.end_headers()
+        self.wfile.write(body)
+
+    def file(self) -> str:
+        return os.path.join(self.server.directory, self.path[len(BUCKET) + 2:].replace("/", "+"))
+
+    def do_PUT(self) -> None:
+        began, size_bytes = time.monotonic(), int(self.headers["Content-Length"])
+        body = self.rfile.read(size_bytes)
+        if len(body) == size_bytes:
+            with open(self.file(), "wb") as file:
+                file.write(b"" if "/wal/" in self.path else body)
+            self.wait(began, size_bytes)
+            self.reply(200)
+
+    def do_DELETE(self) -> None:
+        with contextlib.suppress(FileNotFoundError):
+            os.remove(self.file())
+        self.reply(204)
+
+    def do_GET(self) -> None:
+        if query := dict(urllib.parse.parse_qsl(self.path.partition("?")[2])):
+            keys = sorted(name.replace("+", "/") for name in os.listdir(self.server.directory))
+            page = "".join(f"<Contents><Key>{k}</Key></Contents>" for k in keys
+                           if k.startswith(query["prefix"]) and k > query.get("start-after", ""))
+            return self.reply(200, body=f"<ListBucketResult>{page}</ListBucketResult>".encode())
+        if not os.path.exists(self.file()):
+            return self.reply(404, body=b"<Error><Code>NoSuchKey</Code></Error>")
+        with open(self.file(), "rb") as file:
+            size = os.fstat(file.fileno()).st_size
+            first, last = map(int, re.findall(r"\d+", self.headers["Range"] or f"0-{size}"))
+            last = min(last, size - 1)
+            self.reply(206 if self.headers["Range"] else 200, last + 1 - first,
+                       Content_Range=f"bytes {first}-{last}/{size}")
+            self.connection.sendfile(file, first, last + 1 - first)
+
+
+@contextlib.contextmanager
+def imitated(o: argparse.Namespace, ids: tuple[int, ...], slowness: float) -> Iterator[Any]:
+    """Yields a cluster with an Imitation. The last flag is its local_bytes."""
+    os.environ.update(AWS_ACCESS_KEY_ID=KEY_ID, AWS_SECRET_ACCESS_KEY=SECRET, AWS_REGION=REGION)
+    with tempfile.TemporaryDirectory(dir="/dev/shm") as directory, \
+            http.server.ThreadingHTTPServer(("127.0.0.1", 0), Imitation, False) as server:
+        server.directory, server.slowness, server.request_queue_size = directory, slowness, 128
+        server.server_bind()
+        server.server_activate()
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            with cluster_of(o, ids, "--election-ms", f"{1000 * slowness:.0f}", "--archive",
+                            f"http://127.0.0.1:{server.server_port}/{BUCKET}/replog",
+                            "--local-bytes", "100G") as c:
+                c.run("upgrade")
+                c.run("archive", "enable")
+                c.run("log", "create", "old", "--no-kv")
+                catch_up(c)
+                yield c
+        finally:
+            server.shutdown()
 
 
 @contextlib.contextmanager
@@ -211,4 +297,71 @@ def archive_reads(o: argparse.Namespace) -> Figures:
         yield Figure("archive", "requests for the first record", requests(c) - before)
 
 
-GROUPS = [archive_history, archive_appends, archive_reads]
+def processor_s(c: Any) -> float:
+    """Returns the processor time of all members."""
+    return sum(processor_seconds(process.pid) for process in c.nodes.values())
+
+
+def follow(c: Any, goes_on: Callable[[dict[str, Any]], bool]) -> list[dict[str, Any]]:
+    """Returns the statuses until `goes_on` is false, with their times."""
+    seen: list[dict[str, Any]] = []
+    while not seen or goes_on(seen[-1]):
+        c.group.check()
+        time.sleep(0.2)
+        seen.append(status(c) | {"s": time.monotonic()})
+        if seen[-1]["condition"] in ("failing", "damaged") or seen[-1]["s"] > seen[0]["s"] + 600:
+            raise Failed(f"the archive does not work: {seen[-1]}")
+    return seen
+
+
+def moved_mib_per_s(seen: list[dict[str, Any]]) -> float:
+    """Fits a line, because the objects arrive in bursts."""
+    return statistics.linear_regression([s["s"] for s in seen],
+                                        [s["archived_bytes"] / MIB for s in seen]).slope
+
+
+def archive_moves(o: argparse.Namespace) -> Figures:
+    """Moves records to an imitated S3: first a backlog, then during appends at the rate of one
+    connection. A --scale below 1 slows down S3 and the appends, to at most a tenth. Three members
+    share one disk and its processors, which may not suffice for these appends."""
+    speed = min(max(o.scale, 0.1), 1)
+    rate, seconds = CONNECTION_MIB_PER_S * speed, 30 * max(o.scale, 1)
+    for ids, (name, log) in itertools.product(((1,), NODES), LOGS.items()):
+        row = (f"{name} of {len(ids)} member{'s' * (len(ids) > 1)}, S3 with "
+               f"{1000 * DELAY_S / speed:.0f} ms and {rate:.0f} MiB/s a connection")
+        with imitated(o, ids, 1 / speed) as c:
+            c.run(*log, "bench", "--size", VALUE_BYTES, "--batch", 16, "--fill",
+                  round((LOCAL_MIB + 80 + rate * seconds / 2) * MIB / VALUE_BYTES))
+            seq = c.status()["commit_seq"]
+            follow(c, lambda s: s["last_seq"] < seq)
+            c.checkpoint()
+            c.kill(*ids)
+            c.flags = (*c.flags[:-1], f"{LOCAL_MIB}M")
+            Members.start(c)
+            c.wait_whole()
+            follow(c, lambda s: not s["archived_bytes"])
+            seen = follow(c, lambda s: s["local_bytes"] > LOCAL_MIB * MIB)
+            yield Figure("archive", f"{row}: moves alone", moved_mib_per_s(seen), " MiB/s")
+            load = c.begin("appends", c.program(
+                *log, "bench", "--size", VALUE_BYTES, "--batch", 16, "--warmup", 0, "--rate",
+                round(rate * MIB / VALUE_BYTES / 16), "--seconds", math.ceil(1.5 * seconds),
+                "--dir", c.directory))
+            term = c.status()["term"]
+            time.sleep(seconds / 2)
+            began, before_s = time.monotonic(), processor_s(c)
+            seen = follow(c, lambda s: load.process.poll() is None)
+            terms = c.status()["term"] - term
+            cores = (processor_s(c) - before_s) / (time.monotonic() - began)
+            appended = load.finish(60)["records_per_s"] * VALUE_BYTES / MIB
+            for what, value, unit in (
+                    ("appends", appended, " MiB/s"),
+                    ("moves", moved_mib_per_s(seen), " MiB/s"),
+                    ("longest lag of the backup", max(s["lag_ms"] for s in seen) / 1000, " s"),
+                    ("most local records", max(s["local_bytes"] for s in seen) / MIB, " MiB"),
+                    ("memory of a member", max(map(c.memory_bytes, ids)) / MIB, " MiB"),
+                    ("processors of all members", cores, ""),
+                    ("elections", terms, "")):
+                yield Figure("archive", f"{row}, during appends: {what}", value, unit, least=0)
+
+
+GROUPS = [archive_history, archive_appends, archive_reads, archive_moves]
