@@ -8,7 +8,7 @@ from versions import Version, current, for_releases, install
 HOUR_S = 3600
 
 
-@for_releases()
+@for_releases(min_level=2)  # version 0.1 reports no times
 def the_time_continues_from_a_leader_of(t: Test, old: Version) -> None:
     c = old.cluster(3, calm=True)
 
@@ -31,7 +31,14 @@ def the_time_continues_from_a_leader_of(t: Test, old: Version) -> None:
     for node in (c[1], c[2]):
         set_clock(node, HOUR_S)
     wait(lambda: (c.status(at=c[1])["clocks_offset_ms"] or 0) > 1000, 20, "the difference")
-    change(c, "lead", 3 - c.leader().id)
+    successor = c[3 - c.leader().id]
+    if old.level >= 4:
+        change(c, "lead", successor.id)
+    while (leader := c.leader()) is not successor:  # before 0.4, only a stop moves the leadership
+        leader.stop()
+        c.leader()
+        leader.start()
+        c.ready()
     sound(0 < time_s() - began_s < HOUR_S / 2, "the time has not followed the clocks")
     equal(round(c.member(3, c.status(at=c[1]))["clock_offset_ms"] / 60000), 0, "the old clock")
 
