@@ -347,7 +347,7 @@ static void help_marks_the_options_that_can_change(void **state) {
     assert_int_equal(fclose(out), 0);
     int n = 0;
     while ((at = strstr(at, "\n* --")) != NULL) at++, n++;
-    assert_int_equal(n, 20);
+    assert_int_equal(n, 21);
     assert_non_null(strstr(text, "\n* --log-level "));
     assert_non_null(strstr(text, "\n  --dir "));
 }
