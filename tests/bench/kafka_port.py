@@ -125,7 +125,7 @@ def backlog(kind: int | str, s: systems.Peer) -> Iterator[tuple[str, float]]:
     for _ in range(math.ceil(3 * s.o.scale)):
         report = s.run(60, "--read")
         if round(report["records_per_s"] * report["seconds"]) != n:
-            raise Failed(f"the reader has not got {n} records: {report}")
+            raise Failed(f"the reader has not got {n} records: {report}, {s.run(0, '--held')}")
         yield READERS[0], report["records_per_s"]
     yield READERS[1], costs.scan(s, n, 2 * s.o.scale)
 
