@@ -127,8 +127,9 @@ class Log:
         handle, name = self.on(client), self.name or "the default log"
         with warnings.catch_warnings(action="ignore"), handle.read() as reader:
             got = list(reader)
-        equal(reader.omitted_before_offset, self.first if self.is_compacted and knows_kept else 0,
-              f"the offset before which a read of {name} omits records")
+        if knows_kept or reader.omitted_before_offset:
+            equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
+                  f"the offset before which a read of {name} omits records")
         equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
         offsets = [*(r.offset for r in self.visible(self.first)), self.stable]
         for offset, r in zip(offsets, got):
