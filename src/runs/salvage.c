@@ -11,14 +11,23 @@ enum { BATCH_BYTES = 1 << 20 };
 enum { MOST_DAMAGED = 1 << 16 };
 #define HAS_ORPHANS (UINT32_C(1) << 31)
 
+/* The places that a damaged block of a table spans. */
+struct hidden {
+    struct run_place from, to;
+};
+
 struct salvage {
     struct store *old;
+    struct store *intact; /* its intact tables, once there is damage; may stay NULL */
+    struct hidden *hidden;
+    size_t n_hidden, hidden_capacity;
     const struct runs_options *to;
     struct run_dir dir;
     struct runs_header header;
     uint32_t *counts; /* of the runs in each file, by its number; and HAS_ORPHANS */
     struct store_batch batch;
     bool has_lost, has_kept;
+    struct run_place last_kept;
     unsigned n_damaged;       /* blocks since the last readable entry */
     replog_error probe_error; /* not OK: a probe has failed, but not at damage */
 };
@@ -86,6 +95,22 @@ static struct run_place pass_damage(struct salvage *s, struct run_place at,
 
 /* ---- Copying */
 
+static bool is_well_formed(const struct salvage *s, const struct store_op *op, struct run *run) {
+    *run = (struct run){.first_seq = run_place_of(op->type, op->key).seq};
+    return op->seq != RUN_ENTRY_SEQ ||
+           (!run_decode(op, run, NULL) && run->file <= s->header.last_file);
+}
+
+static replog_status keep(struct salvage *s, const struct store_op *op, const struct run *run,
+                          replog_error *err) {
+    s->has_kept = true;
+    s->last_kept = run_place_of(op->type, op->key);
+    if (run->file) s->counts[run->file]++;
+    s->header.raw_bytes += run->raw_bytes;
+    store_batch_add(&s->batch, op->type, op->seq, op->key, op->value);
+    return write_batch(s, BATCH_BYTES, err);
+}
+
 /* Copies entries from *at on, and moves *at past them. Skips malformed ones. */
 static replog_status copy_blocks(struct salvage *s, struct run_place *at, replog_error *err) {
     struct store_scan *scan = NULL;
@@ -94,25 +119,63 @@ static replog_status copy_blocks(struct salvage *s, struct run_place *at, replog
     replog_status status =
         open_range(s->old, run_block_key(*at), run_block_key(RUN_PLACE_END), &scan, err);
     while (!status && !(status = s->old->ops->scan_next(scan, &op, err))) {
-        struct run run = {0};
+        struct run run;
         const struct run_place last = run_place_of(op.type, op.key);
         *at = (struct run_place){last.id, last.seq + 1};
         s->n_damaged = 0;
-        bool is_valid = op.seq != RUN_ENTRY_SEQ ||
-                        (!run_decode(&op, &run, NULL) && run.file <= s->header.last_file);
+        bool is_valid = is_well_formed(s, &op, &run);
         if (follows_loss && s->to->suspect)
             s->to->suspect(s->to->suspect_user, last.id, last.seq, 0);
         follows_loss = !is_valid;
         s->has_lost |= !is_valid;
-        if (!is_valid) continue;
-        s->has_kept = true;
-        if (run.file) s->counts[run.file]++;
-        s->header.raw_bytes += run.raw_bytes;
-        store_batch_add(&s->batch, op.type, op.seq, op.key, op.value);
-        status = write_batch(s, BATCH_BYTES, err);
+        if (is_valid) status = keep(s, &op, &run, err);
     }
     if (scan) s->old->ops->scan_close(scan);
     return status;
+}
+
+/* Keeps an entry of an intact table, unless the damaged table has replaced or deleted it. A get
+ * decides that, because it passes the damaged block by the table's filter. The filter errs for one
+ * key in a hundred. Such an entry counts if its run is whole, and follows the last one. */
+static replog_status keep_if_current(struct salvage *s, struct store_op op, struct buffer *value,
+                                     replog_error *err) {
+    struct run run;
+    buffer_clear(value);
+    replog_status status = s->old->ops->get_log(s->old, op.key, value, &op.seq, err);
+    if (status == REPLOG_OK) op.value = (struct slice){value->data, value->size_bytes};
+    if (status == REPLOG_NOT_FOUND || !is_well_formed(s, &op, &run)) return REPLOG_OK;
+    if (status == REPLOG_DATA_LOSS) {
+        const struct run_place first = {run_place_of(op.type, op.key).id, run.first_seq};
+        struct blob *memory = NULL;
+        if (run_place_is_before(s->last_kept, first))
+            status = run_read(&s->dir, &run, &memory, err);
+        blob_unref(memory);
+    }
+    if (status == REPLOG_OK) return keep(s, &op, &run, err);
+    return status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
+}
+
+/* A damaged block also hides the entries of other tables between its first and its last key. In a
+ * new table, which has a few entries of each log, these are the whole histories of some logs. */
+static replog_status copy_hidden(struct salvage *s, struct hidden hidden, replog_error *err) {
+    const struct run_key from = run_block_key(hidden.from), end = run_block_key(RUN_PLACE_END);
+    struct store_scan *scan = NULL;
+    struct buffer value = {0};
+    struct store_op op;
+    replog_status status = REPLOG_OK;
+    if (s->n_hidden == 0 && s->old->ops->open_intact)
+        status = s->old->ops->open_intact(s->old, run_key_slice(&from), run_key_slice(&end),
+                                          &s->intact, err);
+    if (!ARRAY_GROW(s->hidden, s->n_hidden, s->hidden_capacity))
+        return error_no_memory(err, "a list of damaged blocks");
+    s->hidden[s->n_hidden++] = hidden;
+    if (!s->intact) return status == REPLOG_RESOURCE_EXHAUSTED ? status : REPLOG_OK;
+    status = open_range(s->intact, from, run_block_key(hidden.to), &scan, err);
+    while (!status && !(status = s->intact->ops->scan_next(scan, &op, err)))
+        status = keep_if_current(s, op, &value, err);
+    if (scan) s->intact->ops->scan_close(scan);
+    buffer_free(&value);
+    return status == REPLOG_NOT_FOUND || status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
 }
 
 /* A source's catalog raises the floors that cannot be read. */
@@ -140,14 +203,16 @@ static replog_status copy_all(struct salvage *s, replog_error *err) {
     store_batch_add(&s->batch, STORE_CLEAR, 0, (struct slice){0}, (struct slice){0});
     while ((status = copy_blocks(s, &at, &why)) == REPLOG_DATA_LOSS) {
         s->has_lost = true;
-        at = pass_damage(s, at, &why);
+        const struct hidden hidden = {at, pass_damage(s, at, &why)};
         if (s->probe_error.status)
             return error_set(err, s->probe_error.status, "%s", s->probe_error.text);
+        if ((status = copy_hidden(s, hidden, err))) return status;
+        at = hidden.to;
         if (at.id == UINT64_MAX) break;
     }
-    if (status != REPLOG_NOT_FOUND && status != REPLOG_DATA_LOSS)
+    if (status != REPLOG_OK && status != REPLOG_NOT_FOUND)
         return error_set(err, status, "%s", why.text);
-    /* One block of a small table can hide all older tables. Their runs are whole, so they stay. */
+    /* The runs themselves are whole, so they stay. */
     if (s->has_lost && !s->has_kept)
         return error_set(err, REPLOG_DATA_LOSS, "no entry of the history can be read");
     copy_floors(s);
@@ -213,6 +278,40 @@ static replog_status free_orphans(struct salvage *s, replog_error *err) {
     return status;
 }
 
+/* ---- Reporting where the entries of a damaged block were */
+
+static bool has_orphans(const struct salvage *s, uint64_t first_file, uint64_t last_file) {
+    for (uint64_t file = first_file; file <= last_file; file++)
+        if (s->counts[file] & HAS_ORPHANS) return true;
+    return false;
+}
+
+/* Reads no file. So a lost entry with its own bytes, between two runs in files, is left to readers
+ * and to the scrub. */
+static replog_status report_gaps(const struct salvage *s, struct hidden hidden, replog_error *err) {
+    struct store *index = s->to->index;
+    struct store_scan *scan = NULL;
+    struct store_op op;
+    struct run run;
+    uint64_t id = 0, file = 0, data_seq = 0; /* of the entries before */
+    replog_status status =
+        open_range(index, run_block_key(hidden.from), run_block_key(hidden.to), &scan, err);
+    while (!status && !(status = index->ops->scan_next(scan, &op, err))) {
+        const struct run_place last = run_place_of(op.type, op.key);
+        struct run_item first;
+        if (run_decode(&op, &run, NULL)) continue;
+        bool may_follow_gap = last.id != id || (run.file ? has_orphans(s, file, run.file)
+                                                         : run_item_take(&run.bytes, &first) &&
+                                                               first.entry_seq != data_seq);
+        if (may_follow_gap) s->to->suspect(s->to->suspect_user, last.id, last.seq, 0);
+        if (run.file || last.id != id) file = run.file;
+        id = last.id;
+        data_seq = run.data_seq;
+    }
+    if (scan) index->ops->scan_close(scan);
+    return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
+}
+
 replog_status runs_salvage(struct store *old, const char *old_dir,
                            const struct runs_options *new_store, uint64_t *kept_bytes,
                            replog_error *err) {
@@ -228,6 +327,8 @@ replog_status runs_salvage(struct store *old, const char *old_dir,
     if (!s.counts) return error_no_memory(err, "the files of runs");
     status = copy_all(&s, err);
     if (status == REPLOG_OK && s.has_lost) status = free_orphans(&s, err);
+    for (size_t i = 0; status == REPLOG_OK && new_store->suspect && i < s.n_hidden; i++)
+        status = report_gaps(&s, s.hidden[i], err);
     runs_header_put(&s.batch, &s.header);
     if (status == REPLOG_OK) status = write_batch(&s, 0, err);
     if (status == REPLOG_OK)
@@ -235,6 +336,8 @@ replog_status runs_salvage(struct store *old, const char *old_dir,
     if (status == REPLOG_OK) status = run_dir_delete_after(&new_dir, 0, err);
     *kept_bytes = s.header.raw_bytes;
     store_batch_free(&s.batch);
+    store_close(s.intact);
+    free(s.hidden);
     free(s.counts);
     return status;
 }

@@ -40,7 +40,8 @@ struct store_rocksdb {
     rocksdb_writeoptions_t *write_options;
     rocksdb_readoptions_t *read_options, *durable_options;
     rocksdb_flushoptions_t *flush_options, *start_options;
-    bool is_damaged; /* it was opened with the file STORE_DAMAGED */
+    bool is_damaged;   /* it was opened with the file STORE_DAMAGED */
+    bool is_temporary; /* of rocks_open_intact: closing removes it */
     uint64_t memory_bytes;
     uint64_t behind_bytes; /* above this size, the level after level 0 is behind */
     _Atomic uint64_t applied;
@@ -113,6 +114,13 @@ replog_status rocks_check(struct store *s, struct buffer *position, uint64_t *by
 /* Returns DATA_LOSS if a directory has tables, but no file CURRENT. RocksDB would create an empty
  * store there, and delete them. */
 replog_status rocks_check_current(const char *path, replog_error *err);
+
+/* ---- rocksdb_intact.c */
+
+/* Implements the function of store_ops. */
+replog_status rocks_open_intact(struct store *s, struct slice from, struct slice to,
+                                struct store **intact, replog_error *err);
+void rocks_remove_intact(const char *dir);
 
 /* ---- rocksdb_garbage.c */
 

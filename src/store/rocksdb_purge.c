@@ -20,7 +20,9 @@ replog_status rocks_purge_load(struct store_rocksdb *r, replog_error *err) {
     if (value && size_bytes == 8) r->purge.since_s = get_u64((const uint8_t *)value);
     r->purge.stored_s = r->purge.since_s;
     rocksdb_free(value);
-    return text ? rocks_fail(r, err, text, "open") : REPLOG_OK;
+    replog_status status = text ? rocks_fail(r, err, text, "open") : REPLOG_OK;
+    /* A damaged store is only read, and must open for that. */
+    return r->is_damaged && status == REPLOG_DATA_LOSS ? REPLOG_OK : status;
 }
 
 static replog_status store(struct store_rocksdb *r, replog_error *err) {

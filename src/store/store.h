@@ -152,6 +152,11 @@ struct store_ops {
     /* Returns the seq from which a log can be read again after a read has failed at `seq`; 0: there
      * is none. NULL if `suspect` is. */
     uint64_t (*pass_hole)(struct store *s, uint64_t log_id, uint64_t seq);
+    /* For a store with the file STORE_DAMAGED: opens one that has only its intact tables, for scans
+     * of the named logs in a range. It may have entries that a damaged table has replaced or
+     * deleted. Reads all tables of that range. Close it first. May be NULL. */
+    replog_status (*open_intact)(struct store *s, struct slice from, struct slice to,
+                                 struct store **intact, replog_error *err);
     void (*close)(struct store *s);
 };
 

@@ -497,6 +497,7 @@ static void rocks_close(struct store *s) {
     struct store_rocksdb *r = rocks_of(s);
     rocks_end_sinking(r);
     if (r->db) rocksdb_close(r->db);
+    if (r->is_temporary) rocks_remove_intact(r->dir);
     if (r->flush_options) rocksdb_flushoptions_destroy(r->flush_options);
     if (r->start_options) rocksdb_flushoptions_destroy(r->start_options);
     if (r->durable_options) rocksdb_readoptions_destroy(r->durable_options);
@@ -616,7 +617,14 @@ static replog_status open_db(struct store_rocksdb *r, const char *dir, replog_er
     r->is_damaged = access(mark, F_OK) == 0;
     rocksdb_options_set_disable_auto_compactions(r->options, r->is_damaged);
     rocksdb_options_set_compression_per_level(r->options, levels, 2);
-    r->db = rocksdb_open(r->options, dir, &text);
+    /* rocksdb_intact.c puts tables of all levels into level 0, where no order by age exists. */
+    if (r->is_damaged) {
+        rocksdb_options_t *base = r->options;
+        r->options = rocksdb_options_create();
+        rocksdb_get_options_from_string(base, "force_consistency_checks=false", r->options, &text);
+        rocksdb_options_destroy(base);
+    }
+    if (!text) r->db = rocksdb_open(r->options, dir, &text);
     if (text && strstr(text, "not linked")) {
         rocksdb_free(text);
         text = NULL;
@@ -653,6 +661,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .room_bytes = rocks_room_bytes,
         .reclaim = rocks_reclaim,
         .check = rocks_check,
+        .open_intact = rocks_open_intact,
         .close = rocks_close,
     };
     uint64_t write_buffer_bytes =

@@ -10,18 +10,20 @@
 
 #include "base/hash.h"
 #include "disk/disk_posix.h"
-#include "runs/format.h"
+#include "runs/files.h"
 #include "runs/salvage.h"
 #include "tmp_dir.h"
 
 enum { LOGS = 6, LOG_RUNS = 300, RUNS = LOGS * LOG_RUNS, FILE_RUNS = 100, ROUNDS = 30, FLIPS = 4 };
+enum { TRIMMED = 100 };
 
 static char dir[TMP_DIR_BYTES], old_dir[TMP_PATH_BYTES];
 
 static struct store *open_store(const char *path) {
     struct store *store = NULL;
-    assert_int_equal(store_rocksdb_open(&(struct store_rocksdb_options){.dir = path}, &store, NULL),
-                     REPLOG_OK);
+    replog_error err;
+    if (store_rocksdb_open(&(struct store_rocksdb_options){.dir = path}, &store, &err))
+        fail_msg("%s", err.text);
     return store;
 }
 
@@ -45,6 +47,7 @@ static void add_table(struct store_batch *batch, uint64_t applied_seq) {
     runs_header_put(batch, &(struct runs_header){.last_file = RUNS / FILE_RUNS});
     assert_int_equal(store_batch_write(batch, store, applied_seq, NULL), REPLOG_OK);
     store_batch_free(batch);
+    *batch = (struct store_batch){0};
     store_close(store);
 }
 
@@ -139,7 +142,91 @@ static void the_first_block_of_a_table_costs_only_its_own_entries(void **state) 
     assert_in_range(salvage(), 1, FILE_RUNS);
 }
 
-/* The only block of a small table spans the keys of all runs, and so hides the older tables. */
+static struct run_place suspects[64];
+static size_t n_suspects;
+
+static void suspect(void *user, uint64_t id, uint64_t seq, uint64_t lost_file) {
+    (void)user;
+    (void)lost_file;
+    assert_in_range(n_suspects, 0, 63);
+    suspects[n_suspects++] = (struct run_place){id, seq};
+}
+
+static bool is_suspect(struct run_place place) {
+    for (size_t i = 0; i < n_suspects; i++)
+        if (suspects[i].id == place.id && suspects[i].seq == place.seq) return true;
+    return false;
+}
+
+/* Writes a file with one run for each of `n` places from `first` on, `step` apart. */
+static void seal(struct store_batch *batch, unsigned file, unsigned first, unsigned step,
+                 unsigned n) {
+    const struct run_dir run_dir = run_dir_of(disk_posix(), old_dir);
+    struct run_writer writer = {.dir = &run_dir, .number = file};
+    for (unsigned i = first; i < first + n * step; i += step) {
+        struct run run = {.first_seq = place_of(i).seq, .bytes = {(const uint8_t *)&i, sizeof i}};
+        assert_int_equal(run_writer_add(&writer, &run, NULL), REPLOG_OK);
+        run_put(batch, place_of(i), &run);
+    }
+    assert_int_equal(run_writer_finish(&writer, NULL), REPLOG_OK);
+    run_writer_close(&writer, true);
+    index_meta_set(batch, INDEX_META_FILE, file, n);
+}
+
+/* Three tables have: most runs of each log; the last but one run of each log, and a trim; the last
+ * runs. The only block of the middle one spans all logs. */
+static void write_three_ages(void) {
+    char path[TMP_PATH_BYTES];
+    struct store_batch batch = {0};
+    tmp_dir_remove(old_dir);
+    assert_int_equal(mkdir(old_dir, 0700), 0);
+    assert_int_equal(mkdir(tmp_dir_path(path, dir, "old/" RUNS_DIR), 0700), 0);
+    touch(tmp_dir_path(path, dir, "old/" STORE_DAMAGED));
+    for (unsigned log = 0; log < LOGS; log++)
+        seal(&batch, 1 + log, log * LOG_RUNS, 1, LOG_RUNS - 2);
+    add_table(&batch, 1);
+    seal(&batch, LOGS + 1, LOG_RUNS - 2, LOG_RUNS, LOGS);
+    const struct run_key from = run_block_key(place_of(LOG_RUNS)),
+                         to = run_block_key(place_of(LOG_RUNS + TRIMMED));
+    store_batch_add(&batch, STORE_LOG_DELETE_RANGE, 0, run_key_slice(&from), run_key_slice(&to));
+    add_table(&batch, 2);
+    seal(&batch, LOGS + 2, LOG_RUNS - 1, LOG_RUNS, LOGS);
+    add_table(&batch, 3);
+}
+
+static void a_damaged_block_costs_no_entry_of_another_table(void **state) {
+    (void)state;
+    char new_dir[TMP_PATH_BYTES];
+    write_three_ages();
+    flip(1, 10);
+    struct store *old = open_store(old_dir), *index = open_store(tmp_dir_path(new_dir, dir, "new"));
+    const struct runs_options options = {
+        .index = index, .disk = disk_posix(), .dir = new_dir, .suspect = suspect};
+    const struct run_dir run_dir = run_dir_of(disk_posix(), old_dir);
+    assert_int_equal(runs_salvage(old, old_dir, &options, &(uint64_t){0}, NULL), REPLOG_OK);
+    for (unsigned n = 0; n < RUNS; n++) {
+        const struct run_key key = run_block_key(place_of(n));
+        struct store_op op = {.type = STORE_LOG_PUT, .key = run_key_slice(&key)};
+        struct buffer value = {0};
+        struct blob *memory = NULL;
+        struct run run;
+        bool is_gone = n % LOG_RUNS == LOG_RUNS - 2 || (n >= LOG_RUNS && n < LOG_RUNS + TRIMMED);
+        assert_int_equal(index->ops->get_log(index, op.key, &value, &op.seq, NULL),
+                         is_gone ? REPLOG_NOT_FOUND : REPLOG_OK);
+        if (is_gone) continue;
+        op.value = (struct slice){value.data, value.size_bytes};
+        assert_int_equal(run_decode(&op, &run, NULL), REPLOG_OK);
+        assert_int_equal(run_read(&run_dir, &run, &memory, NULL), REPLOG_OK);
+        assert_true(n % LOG_RUNS != LOG_RUNS - 1 || is_suspect(place_of(n)));
+        blob_unref(memory);
+        buffer_free(&value);
+    }
+    assert_false(has_file(LOGS + 1));
+    assert_int_equal(access(tmp_dir_path(new_dir, dir, "old/intact"), F_OK), -1);
+    store_close(index);
+    store_close(old);
+}
+
 static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
     (void)state;
     char new_dir[TMP_PATH_BYTES];
@@ -148,6 +235,7 @@ static void a_salvage_that_can_read_no_entry_frees_no_run(void **state) {
     add_table(&batch, 3);
     add_table(&(struct store_batch){0}, 4);
     flip(2, 10);
+    flip(0, 500);
     touch(path_of_file(1));
     struct store *old = open_store(old_dir), *index = open_store(tmp_dir_path(new_dir, dir, "new"));
     const struct runs_options options = {.index = index, .disk = disk_posix(), .dir = new_dir};
@@ -163,6 +251,7 @@ int main(void) {
     const struct CMUnitTest tests[] = {
         TEST(the_entries_between_damaged_blocks_are_kept),
         TEST(the_first_block_of_a_table_costs_only_its_own_entries),
+        TEST(a_damaged_block_costs_no_entry_of_another_table),
         TEST(a_salvage_that_can_read_no_entry_frees_no_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
