@@ -142,13 +142,13 @@ static void the_first_block_of_a_table_costs_only_its_own_entries(void **state) 
     assert_in_range(salvage(), 1, FILE_RUNS);
 }
 
-static struct run_place suspects[64];
+static struct run_place suspects[LOG_RUNS];
 static size_t n_suspects;
 
 static void suspect(void *user, uint64_t id, uint64_t seq, uint64_t lost_file) {
     (void)user;
     (void)lost_file;
-    assert_in_range(n_suspects, 0, 63);
+    assert_in_range(n_suspects, 0, LOG_RUNS - 1);
     suspects[n_suspects++] = (struct run_place){id, seq};
 }
 
@@ -158,18 +158,22 @@ static bool is_suspect(struct run_place place) {
     return false;
 }
 
-/* Writes a file with one run for each of `n` places from `first` on, `step` apart. */
+/* Writes a file with one run for each of `n` places from `first` on, `step` apart. Frees the first runs of the second log, as a trim does. */
 static void seal(struct store_batch *batch, unsigned file, unsigned first, unsigned step,
                  unsigned n) {
     const struct run_dir run_dir = run_dir_of(disk_posix(), old_dir);
     struct run_writer writer = {.dir = &run_dir, .number = file};
+    struct run trimmed[TRIMMED];
     for (unsigned i = first; i < first + n * step; i += step) {
         struct run run = {.first_seq = place_of(i).seq, .bytes = {(const uint8_t *)&i, sizeof i}};
         assert_int_equal(run_writer_add(&writer, &run, NULL), REPLOG_OK);
         run_put(batch, place_of(i), &run);
+        if (i >= LOG_RUNS && i < LOG_RUNS + TRIMMED) trimmed[i - LOG_RUNS] = run;
     }
     assert_int_equal(run_writer_finish(&writer, NULL), REPLOG_OK);
     run_writer_close(&writer, true);
+    if (first == LOG_RUNS)
+        assert_int_equal(run_free(&run_dir, trimmed, TRIMMED, false, NULL), REPLOG_OK);
     index_meta_set(batch, INDEX_META_FILE, file, n);
 }
 
