@@ -419,7 +419,8 @@ replog_status server_start(struct server *s, replog_error *err) {
     s->stats.started_us = clock_wall_us();
     s->kind = USER_SERVER;
     limits_raise_files(s);
-    replog_status status = certificates_open(s, err);
+    replog_status status = topic_defaults_parse(s->options.topic_defaults, &s->topic_defaults, err);
+    if (status == REPLOG_OK) status = certificates_open(s, err);
     if (status == REPLOG_OK && s->options.archive[0])
         status =
             location_open(s->options.archive, s->options.archive_credentials, &s->io.archive, err);

@@ -45,7 +45,8 @@ typedef void carry_fn(struct kafka_port *port, struct rpc_call *call,
 struct server {
     enum user_kind kind; /* must be the first field; USER_SERVER */
     struct options options;
-    char **argv; /* of the process, which may have to start again */
+    struct topic_defaults topic_defaults; /* of the options; set by server_start */
+    char **argv;                          /* of the process, which may have to start again */
     struct logger log;
     struct replica_io io; /* set before server_start */
     struct replica *replica;

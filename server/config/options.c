@@ -81,6 +81,9 @@ static const struct spec specs[] = {
      "                              with this member's host for 0.0.0.0 or [::]"},
     {"kafka_spread_reads", KIND_SWITCH, AT(site.spreads_reads), 0, 0, 0, "on|off", "off",
      "spread Kafka's consumers evenly over the members; set it on all of them"},
+    {"topic_defaults", KIND_TEXT, TEXT(topic_defaults), 0, 0, "NAME=VALUE,...", NULL,
+     "settings of new topics, num.partitions and auto.create.topics.enable, as in\n"
+     "                              num.partitions=6,retention.ms=30d; the same for all members"},
     {"transactional_id_ms", KIND_DURATION, AT(transactional_id_ms), 0, 1000, REPLOG_MAX_DELAY_MS,
      "DURATION", "604800000",
      "time after which an unused transactional id of a Kafka producer is forgotten"},
@@ -330,7 +333,7 @@ static replog_status set_option(const struct spec *spec, struct options *o, cons
     if (spec->kind == KIND_JOIN) return options_parse_join(value, &o->join, err);
     if (!spec->size_bytes) return set_word(spec, o, value, err);
     size_t n = strlen(value);
-    bool may_be_empty = spec->offset == AT(site.rack); /* for a machine without a zone */
+    bool may_be_empty = spec->offset == AT(site.rack) || spec->offset == AT(topic_defaults);
     if ((n == 0 && !may_be_empty) || n >= spec->size_bytes) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "%s: must have 1 to %zu characters",
                          spec->name, spec->size_bytes - 1);
@@ -397,9 +400,11 @@ static bool is_list(const struct spec *spec) {
     return spec && (spec->kind == KIND_CLUSTER || spec->kind == KIND_JOIN);
 }
 
-/* Returns the list of listeners that the last entry has ended with a comma, or NULL. */
-static const char *open_listeners(const struct file_state *f) {
-    if (!f->last || (f->last->offset != AT(kafka_listen) && f->last->offset != AT(kafka_advertise)))
+/* Returns the listeners or defaults that the last entry has ended with a comma, or NULL. */
+static const char *open_list(const struct file_state *f) {
+    if (!f->last ||
+        (f->last->offset != AT(kafka_listen) && f->last->offset != AT(kafka_advertise) &&
+         f->last->offset != AT(topic_defaults)))
         return NULL;
     const char *list = (const char *)f->options + f->last->offset, *comma = strrchr(list, ',');
     return comma && !comma[1] ? list : NULL;
@@ -407,7 +412,7 @@ static const char *open_listeners(const struct file_state *f) {
 
 static bool continues(void *user, const char *name) {
     const struct file_state *f = user;
-    return open_listeners(f) || (is_list(f->last) && !find_spec(name));
+    return open_list(f) || (is_list(f->last) && !find_spec(name));
 }
 
 static replog_status set_path(const struct spec *spec, struct options *o,
@@ -448,9 +453,9 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
     f->last = spec;
     if (spec->kind == KIND_JOIN && !goes_on) f->options->join.n_members = 0;
     if (is_list(spec) && !entry->value[0]) return REPLOG_OK; /* it begins on the next line */
-    if (goes_on && open_listeners(f)) {
-        char list[LISTENERS_TEXT_BYTES + 1]; /* set_option refuses a text that fills it */
-        (void)snprintf(list, sizeof list, "%s%s", open_listeners(f), entry->value);
+    if (goes_on && open_list(f)) {
+        char list[INI_LINE_BYTES]; /* set_option refuses a text that fills it */
+        (void)snprintf(list, sizeof list, "%s%s", open_list(f), entry->value);
         return set_option(spec, f->options, list, err);
     }
     if (spec->kind == KIND_PATH) return set_path(spec, f->options, entry, err);
@@ -596,6 +601,16 @@ static replog_status check_tls(const struct options *o, replog_error *err) {
                                       : "--tls-ca");
 }
 
+static replog_status check_topic_defaults(struct options *o, replog_error *err) {
+    struct topic_defaults defaults;
+    replog_error why;
+    if (topic_defaults_parse(o->topic_defaults, &defaults, &why))
+        return error_set(err, why.status, "topic_defaults: %s", why.text);
+    set_doubt(o, find_spec("topic_defaults"), defaults.doubt.status ? defaults.doubt.text : NULL);
+    o->site.defaults_id = defaults.id;
+    return REPLOG_OK;
+}
+
 static replog_status check_together(struct options *o, replog_error *err) {
     if (o->id == 0) return error_set(err, REPLOG_INVALID_ARGUMENT, "missing option: --id N");
     if (o->cluster.n_members == 0 && o->join.n_members == 0) {
@@ -618,6 +633,7 @@ static replog_status check_together(struct options *o, replog_error *err) {
     if (o->listen[0] == '\0') memcpy(o->listen, self->address, sizeof o->listen);
     replog_status st = addresses_complete(o, err);
     if (st == REPLOG_OK) st = check_tls(o, err);
+    if (st == REPLOG_OK) st = check_topic_defaults(o, err);
     if (st != REPLOG_OK) return st;
     if (o->election_ms < 2 * o->heartbeat_ms) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,
@@ -664,10 +680,13 @@ static replog_status take_flag(int flag, const char *value, bool first_pass, boo
     const struct spec *spec = &specs[flag];
     if (spec->kind == KIND_FLAG) return set_word(spec, o, "on", err);
     /* A second one looks like an addition to the list, but would replace it. */
-    if (seen[flag] && (spec->kind == KIND_CLUSTER || spec->offset == AT(kafka_advertise)))
+    if (seen[flag] && (spec->kind == KIND_CLUSTER || spec->offset == AT(kafka_advertise) ||
+                       spec->offset == AT(topic_defaults)))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "--%s is given twice: write one list, with commas",
-                         spec->kind == KIND_CLUSTER ? "cluster" : "kafka-advertise");
+                         spec->kind == KIND_CLUSTER           ? "cluster"
+                         : spec->offset == AT(topic_defaults) ? "topic-defaults"
+                                                              : "kafka-advertise");
     /* Other listeners need other addresses. */
     if (seen[flag] && spec->offset == AT(kafka_listen))
         seen[find_spec("kafka_advertise") - specs] = false;

@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/logger.h"
+#include "kafka/topic_defaults.h"
 #include "replog/status.h"
 #include "replog/wal.h"
 #include "record/config.h"
@@ -36,6 +37,7 @@ struct options {
     /* These two have the same names in the same order, and the main listener first. */
     struct listeners kafka_bound, kafka_advertised;
     struct site site;
+    char topic_defaults[DEFAULTS_TEXT_BYTES]; /* valid for topic_defaults_parse */
     char dir[OPTIONS_PATH_BYTES];
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */

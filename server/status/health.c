@@ -493,6 +493,12 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
             h, MANY_LOGS, "warning",
             "At the limit, nobody can create a log. Find unused ones with 'replog log list', and delete them.");
         add(h, "%" PRIu64 " of at most %u named logs exist", s->n_logs, REPLOG_MAX_LOGS);
+    } else if (s->disagreeing[0]) {
+        set_state(
+            h, "topic_defaults_differ", "warning",
+            "A new topic gets the defaults of the member that creates it. Give all members the same topic_defaults, and restart those that change.");
+        add(h, "Members %" PRIu64 " and %" PRIu64 " have different topic_defaults",
+            s->disagreeing[0], s->disagreeing[1]);
     } else if (is_time_off(leader)) {
         judge_time(&leader->time, h);
     } else if (worst < N_FINDINGS) {

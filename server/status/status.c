@@ -269,6 +269,20 @@ static void compare_listeners(struct replica *replica, const struct config *conf
     }
 }
 
+static void compare_defaults(const struct status_op *op, struct survey *survey) {
+    const struct options *own = &op->s->options;
+    for (unsigned i = 0; i < op->members.n_members; i++) {
+        const struct config_member *m = &op->members.members[i];
+        struct listeners unused;
+        bool has_greeted = replica_kafka_listeners(op->s->replica, m->incarnation, &unused);
+        if (!op->answered[i] || !has_greeted ||
+            replica_site(op->s->replica, m->incarnation).defaults_id == own->site.defaults_id)
+            continue;
+        survey->disagreeing[0] = min_u64(own->id, m->id);
+        survey->disagreeing[1] = max_u64(own->id, m->id);
+    }
+}
+
 static void answer(struct status_op *op) {
     struct status_reply reply = {0};
     struct log_figures logs;
@@ -286,6 +300,7 @@ static void answer(struct status_op *op) {
         if (op->answered[i] && op->reports[i].cannot_open_kafka)
             survey.lacks_kafka = op->reports[i].id;
     compare_listeners(op->s->replica, &op->members, &survey);
+    compare_defaults(op, &survey);
     survey.is_upgrade_due = op->view.is_upgrade_due && has_kafka(op->s->replica, &op->members);
     survey.awaits_config = survey.has_cluster && !op->view.config.n_members;
     for (unsigned i = 0; i < op->members.n_members; i++)

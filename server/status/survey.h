@@ -16,8 +16,9 @@ struct survey {
     const struct member_report *reports[CONFIG_MAX_MEMBERS]; /* as in config; NULL: no reply */
     uint64_t lacks_kafka; /* a voter without a Kafka listener that another member has; 0: none */
     char lacked_listener[LISTENER_MAX_NAME_BYTES + 1];
-    bool is_upgrade_due; /* the Kafka port decompresses batches until `replog upgrade` */
-    uint64_t n_logs;     /* this and the rest: as in the log_figures of the requesting member */
+    uint64_t disagreeing[2]; /* two members with different topic_defaults; 0: there are none */
+    bool is_upgrade_due;     /* the Kafka port decompresses batches until `replog upgrade` */
+    uint64_t n_logs;         /* this and the rest: as in the log_figures of the requesting member */
     struct log_group group;
     struct topic_faults topic_faults;
     uint64_t timer_late_ms;

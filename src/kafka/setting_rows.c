@@ -71,3 +71,9 @@ const struct setting_row setting_rows[SETTINGS] = {
     {"message.timestamp.difference.max.ms", NULL, NEVER, AS_LONG, .caveat = ANY_TIME},
     {TOPIC_VIEW_SETTING, NULL, "true", .type = AS_BOOLEAN},
 };
+
+enum quantity_unit setting_unit(enum setting i) {
+    const char *end = i < SETTINGS ? strrchr(setting_rows[i].name, '.') : NULL;
+    if (end && strcmp(end, ".ms") == 0) return UNIT_MS;
+    return end && strcmp(end, ".bytes") == 0 ? UNIT_BYTES : UNIT_NONE;
+}

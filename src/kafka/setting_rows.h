@@ -2,6 +2,7 @@
 #ifndef KAFKA_SETTING_ROWS_H
 #define KAFKA_SETTING_ROWS_H
 
+#include "base/parsers/number.h"
 #include "record/log_record.h"
 
 /* The index of a row. These numbers are stored (record/given.h): add rows only at the end. */
@@ -25,7 +26,7 @@ enum setting {
 /* As in DescribeConfigs. */
 enum setting_type { AS_BOOLEAN = 1, AS_STRING, AS_INT, AS_LONG = 5, AS_DOUBLE, AS_LIST };
 enum { TYPE_TOPIC = 2, TYPE_BROKER = 4, TYPE_GROUP = 32 };
-enum { SOURCE_TOPIC = 1, SOURCE_DEFAULT = 5 };
+enum { SOURCE_TOPIC = 1, SOURCE_MEMBER = 4, SOURCE_DEFAULT = 5 };
 
 struct setting_row {
     const char *name, *broker_name; /* NULL: brokers have no such setting */
@@ -37,5 +38,8 @@ struct setting_row {
     bool takes_any;            /* a new topic ignores an invalid value, as in version 0.6 */
 };
 extern const struct setting_row setting_rows[SETTINGS];
+
+/* Returns the kind of unit with which people may write a value. `i` may be SETTINGS. */
+enum quantity_unit setting_unit(enum setting i);
 
 #endif

@@ -46,6 +46,8 @@ struct setting_text settings_text(struct slice s) {
 
 static struct setting_text format(enum setting i, int64_t value) {
     struct setting_text t = {""};
+    if (setting_rows[i].type == AS_BOOLEAN)
+        return settings_text(slice_of_text(booleans[value != 0]));
     /* A member of a later version may report a compression that has no name here. */
     uint64_t last = i == SETTING_COMPRESSION ? TOPIC_ZSTD : MAX_WORDS - 1;
     if ((uint64_t)value <= last && words[i][value])
@@ -106,11 +108,27 @@ static int64_t usual_value(enum setting i) {
     return i == SETTING_POLICY ? DELETES : strtoll(setting_rows[i].usual, NULL, 10);
 }
 
+bool settings_inherit(const struct settings *s, enum setting i) {
+    return s->base && settings_has(s->base->own, i) &&
+           (i != SETTING_MIN_COPIES || s->base->values[i] <= majority(s));
+}
+
+static int64_t default_value(const struct settings *s, enum setting i) {
+    if (settings_inherit(s, i)) return s->base->values[i];
+    return i == SETTING_MIN_COPIES ? majority(s) : usual_value(i);
+}
+
+/* Returns true if the default is a compression that only a given text can store. */
+static bool inherits_codec(const struct settings *s, enum setting i) {
+    return i == SETTING_COMPRESSION && settings_inherit(s, i) &&
+           strcmp(s->base->texts[i].text, format(i, s->base->values[i]).text) != 0;
+}
+
 static void reset(struct settings *s, enum setting i) {
-    bool is_copies = i == SETTING_MIN_COPIES;
-    s->values[i] = is_copies ? majority(s) : usual_value(i);
-    s->texts[i] =
-        is_copies ? format(i, majority(s)) : settings_text(slice_of_text(setting_rows[i].usual));
+    s->values[i] = default_value(s, i);
+    s->texts[i] = settings_inherit(s, i)    ? s->base->texts[i]
+                  : i == SETTING_MIN_COPIES ? format(i, majority(s))
+                                            : settings_text(slice_of_text(setting_rows[i].usual));
     s->own &= ~BIT(i);
 }
 
@@ -120,10 +138,14 @@ static void set(struct settings *s, enum setting i, struct setting_text text, in
     s->own |= BIT(i);
 }
 
-struct settings settings_default(unsigned n_voters) {
-    struct settings s = {.changed = BIT(SETTINGS) - 1, .n_voters = n_voters};
+struct settings settings_based_on(const struct settings *base, unsigned n_voters) {
+    struct settings s = {.base = base, .changed = BIT(SETTINGS) - 1, .n_voters = n_voters};
     for (enum setting i = 0; i < SETTINGS; i++) reset(&s, i);
     return s;
+}
+
+struct settings settings_default(unsigned n_voters) {
+    return settings_based_on(NULL, n_voters);
 }
 
 /* Returns a description of the valid values. */
@@ -207,9 +229,9 @@ replog_status settings_check(const struct settings *s, const struct settings *be
         s->values[SETTING_VIEW] != before->values[SETTING_VIEW])
         return REFUSE(TOPIC_VIEW_SETTING
                       " cannot change in a compacted topic: create another topic");
-    if (policy == old || (policy & old & DELETES)) return REPLOG_OK;
-    if (policy == COMPACTS || old == COMPACTS)
-        return REFUSE("cleanup.policy cannot change to or from \"compact\": create another topic");
+    if (policy == old || policy == COMPACTS || (policy & old & DELETES)) return REPLOG_OK;
+    if (old == COMPACTS)
+        return REFUSE("cleanup.policy cannot change from \"compact\": create another topic");
     return REFUSE("cleanup.policy cannot change to or from an empty list: %s",
                   old ? "set retention.ms=-1" : "create another topic");
 }
@@ -264,7 +286,7 @@ void settings_add_partition(struct settings *s, uint64_t retain_ms, uint64_t ret
             v[i] = combine(i, v[i], retain_ms ? from_limit(retain_ms) : INT64_MAX);
         s->values[i] = s->n_partitions ? combine(i, s->values[i], v[i]) : v[i];
     }
-    if (no_kv && !deletes) s->values[SETTING_VIEW] = false;
+    if (!deletes) s->values[SETTING_VIEW] = !no_kv && (!s->n_partitions || s->values[SETTING_VIEW]);
     uint64_t kept_ms = retain_ms ? retain_ms : UINT64_MAX;
     s->shortest_ms = s->n_partitions ? min_u64(s->shortest_ms, kept_ms) : kept_ms;
     s->longest_ms = max_u64(s->longest_ms, kept_ms);
@@ -302,9 +324,12 @@ void settings_add_given(struct settings *s, struct slice list) {
     for (enum setting i = 0; i < SETTINGS; i++) {
         struct setting_text t = settings_text(given.texts[i]);
         int64_t value;
-        if (given.texts[i].data && !take(s, i, &t, &value, NULL) && is_true(s, i, value))
+        bool is_given =
+            given.texts[i].data && !take(s, i, &t, &value, NULL) && is_true(s, i, value);
+        if (is_given && inherits_codec(s, i) && strcmp(t.text, s->texts[i].text) == 0) continue;
+        if (is_given)
             set(s, i, t, value);
-        else if (has_effect(s, i) && s->values[i] != usual_value(i))
+        else if (!is_true(s, i, default_value(s, i)) || inherits_codec(s, i))
             set(s, i, format(i, s->values[i]), s->values[i]);
     }
 }
@@ -379,11 +404,24 @@ struct log_record settings_record(const struct settings *s) {
     return record;
 }
 
+struct log_record settings_change(const struct settings *s, const struct settings *before) {
+    struct log_record record = settings_record(s);
+    record.change = LOG_SET;
+    if (s->values[SETTING_POLICY] == COMPACTS && before->values[SETTING_POLICY] != COMPACTS) {
+        put_history(s, &record);
+        record.flags |= LOG_SETS_MS | LOG_BEGINS_COMPACTION;
+    } else {
+        record.flags &= ~(unsigned)LOG_NO_KV;
+    }
+    return record;
+}
+
 struct slice settings_given(const struct settings *s, enum log_change change,
                             uint8_t out[GIVEN_MAX_BYTES]) {
     struct given given = {0};
     for (enum setting i = 0; i < SETTINGS; i++)
-        if (settings_has(s->changed & s->own, i)) given.texts[i] = slice_of_text(s->texts[i].text);
+        if (settings_has(s->changed, i) && (settings_has(s->own, i) || inherits_codec(s, i)))
+            given.texts[i] = slice_of_text(s->texts[i].text);
     char factor[24];
     (void)snprintf(factor, sizeof factor, "%zu", s->factor);
     if (s->factor) given.texts[GIVEN_FACTOR] = slice_of_text(factor);

@@ -16,9 +16,10 @@ struct setting_text settings_text(struct slice s);
 
 /* Each set has the bit 1 << setting. */
 struct settings {
-    uint64_t own;     /* the settings that are given, or differ from their default */
-    uint64_t changed; /* the settings that the next LOG record sets */
-    uint64_t ignored; /* the settings with an invalid edit, which version 0.6 accepted */
+    const struct settings *base; /* its own settings are the defaults of these; may be NULL */
+    uint64_t own;                /* the settings that are given, or differ from their default */
+    uint64_t changed;            /* the settings that the next LOG record sets */
+    uint64_t ignored;            /* the settings with an invalid edit, which version 0.6 accepted */
     unsigned n_voters, n_partitions;
     size_t factor; /* the replication factor that the next LOG record sets; 0: none */
     uint64_t shortest_ms, longest_ms; /* of the retain_ms of the partitions; UINT64_MAX: no limit */
@@ -31,6 +32,10 @@ static inline bool settings_has(uint64_t set, enum setting i) {
 
 /* Returns the settings of a new topic, which all count as changed. */
 struct settings settings_default(unsigned n_voters);
+/* Does the same with other defaults, which must outlive the result. */
+struct settings settings_based_on(const struct settings *base, unsigned n_voters);
+/* Returns true if the default of a setting is that of `base`. */
+bool settings_inherit(const struct settings *s, enum setting i);
 /* Adds a partition of an existing topic to the defaults, beginning with partition 0. Every
  * partition fulfils the result: it has the lowest of each limit, the latest compaction, all
  * policies, and a common compression. */
@@ -65,6 +70,8 @@ const char *settings_caveat(const struct settings *s, enum setting i);
 
 /* Returns the record for each partition with the changed settings, without its `change`. */
 struct log_record settings_record(const struct settings *s);
+/* Returns that record as a SET for a topic that had the settings `before`. */
+struct log_record settings_change(const struct settings *s, const struct settings *before);
 /* Returns the `given` for the record of partition 0, in `out`. */
 struct slice settings_given(const struct settings *s, enum log_change change,
                             uint8_t out[GIVEN_MAX_BYTES]);

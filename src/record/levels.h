@@ -60,6 +60,7 @@ enum {
     LEVEL_0_8 = 16,      /* all formats of version 0.8 */
     LEVEL_NO_VIEW = 16,  /* compacted logs with no_kv */
     LEVEL_PLANS = 16,    /* several PLANs of the archive are open at once */
+    LEVEL_NEW_POLICY = 16, /* LOG_BEGINS_COMPACTION */
     LEVEL_LAST = LEVEL_0_8,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

@@ -5,7 +5,9 @@
 
 #define SLAB_MARK UINT64_MAX /* in the place of a single record's seq */
 enum { SLAB_HEAD_BYTES = 29 };
-enum { ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC };
+enum {
+    ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC | LOG_BEGINS_COMPACTION
+};
 
 size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
     const uint64_t numbers[] = {r->id,          r->retain_ms,     r->retain_bytes,

@@ -61,7 +61,10 @@ enum log_flag {
     LOG_SETS_BYTES = 4, /* SET changes retain_bytes */
     /* CREATE and SET have settings of a topic. Such a SET concerns only the log with `id`, and also
      * requests that it be dropped up to `seq`. */
-    LOG_OF_TOPIC = 8
+    LOG_OF_TOPIC = 8,
+    /* Such a SET gives an existing log TOPIC_COMPACTS, from LEVEL_NEW_POLICY on. Without LOG_NO_KV,
+     * a log without a view gets one, which SETTLE records fill. */
+    LOG_BEGINS_COMPACTION = 16
 };
 
 /* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */

@@ -119,7 +119,7 @@ static uint64_t find_spare_bytes(const struct replica *r) {
     const struct replica_stats *stats = &r->stats;
     const struct disk *disk = r->io->disk;
     uint64_t store_bytes;
-    if (!r->io->archive || !stats_get(&stats->disk_total_bytes) ||
+    if (!stats_get(&stats->disk_total_bytes) ||
         disk->free_bytes(disk->ctx, r->store_space.dir.text, &store_bytes, NULL, NULL))
         return 0;
     uint64_t bytes = min_u64(excess(store_bytes, stats_get(&stats->store_room_bytes)),

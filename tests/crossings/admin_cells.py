@@ -2,11 +2,12 @@
 
 import dataclasses
 
-from cells import all_clients_go_on, check_usage_error, create_again
+from cells import all_clients_go_on, check_usage_error, create_again, drops_read_records
 from harness import equal
 from kafka_groups import Group
 from kafka_transactions import PRODUCER_FENCED
 from model import DAY_MS
+from rows import HOUR_MS
 from running import Worker
 
 
@@ -68,6 +69,32 @@ def widened_with_new_retention(row):
     for log in row.partitions:
         log.retain_ms = 30 * DAY_MS
     widened(row, "--config", "retention.ms=30d")
+
+
+def refused_for_its_old_keys(row):
+    topic(row, "set", "--config", "cleanup.policy=compact").fails("has dropped records")
+
+
+def gets_view(row, view="true"):
+    """A compacted topic stays as it is. A truncation then compacts the others."""
+    row.SETTINGS = {**row.SETTINGS, "cleanup.policy": "compact", "replog.kv.view": view}
+    topic(row, "set", "--config", "cleanup.policy=compact", "--config", f"replog.kv.view={view}",
+          "--config", f"max.compaction.lag.ms={HOUR_MS}").ok()
+    for log in row.partitions:
+        if not log.is_compacted:
+            log.is_compacted, log.has_keys, log.deleted = True, view == "true", log.first
+        log.retain_ms = HOUR_MS
+    if not row.log.undecided:  # or a scan would wait for the transaction
+        row.check()
+    all_clients_go_on(row)
+    if row.name == "open":
+        row.commit()
+        row.read()
+    drops_read_records(row)
+
+
+def compacts_without_view(row):
+    gets_view(row, "false")
 
 
 def created_only_once(row):

@@ -62,6 +62,12 @@ def set_topic(x):
     delete_topic(x)
 
 
+def change_policy(x):
+    x.begin()
+    x.each("check")
+    x.cross()
+
+
 def delete_topic(x):
     x.begin()
     x.each("read")

@@ -43,6 +43,7 @@ class Log:
     undecided: list = empty(list)  # those of the open one
     first: int = 0  # of replog's readers
     start: int = 0  # of Kafka's clients
+    deleted: int = 0  # the records before it were dropped before the compaction began
     positions: dict = empty(dict)  # of consumers
     commits: dict = empty(dict)  # of groups
     pending: list = empty(list)  # jobs that wait for their next attempt
@@ -63,7 +64,8 @@ class Log:
         return min(self.undecided, default=self.end)
 
     def visible(self, offset=0, end=None):
-        return [r for r in self.records[:self.stable][offset:end] if r.offset not in self.aborted]
+        return [r for r in self.records[:self.stable][max(offset, self.deleted):end]
+                if r.offset not in self.aborted]
 
     def next_visible(self, offset):
         return next((r.offset for r in self.visible(offset)), max(offset, self.stable))
@@ -95,6 +97,9 @@ class Log:
         last = {r.key: r.value for r in self.visible() if r.key}
         return sorted((key, value) for key, value in last.items() if value is not None)
 
+    def last_offsets(self):
+        return {r.key: r.offset for r in self.visible() if r.key is not None}.values()
+
     def native(self, offset):
         """Returns the records from an offset on, as replog's readers get them."""
         return [(r.offset if self.name else None, "DELETE" if r.key and r.value is None else "PUT",
@@ -102,7 +107,7 @@ class Log:
 
     def check_fetched(self, got, offset, end, what):
         """Compares the records of a Kafka client. Compaction may remove old, replaced records."""
-        stays = {*{r.key: r.offset for r in self.visible()}.values(), *(r.offset for r in got)}
+        stays = {*self.last_offsets(), *(r.offset for r in got)}
         wanted = [r._replace(time=r.time or self.stamps[r.offset][1] // 1000)
                   for r in self.visible(max(offset, self.start), end)
                   if r.offset >= self.first or r.offset in stays]
@@ -154,7 +159,7 @@ class Log:
     def check_kept(self, client):
         """Compares a read with the kept records. Compaction may remove old, replaced records."""
         got = [*map(fields_of, self.on(client).read(kept=True))]
-        stays = {*{r.key: r.offset for r in self.visible()}.values(), *(r[0] for r in got)}
+        stays = {*self.last_offsets(), *(r[0] for r in got)}
         wanted = [r for r in self.native(0 if self.is_compacted else self.first)
                   if r[0] >= self.first or r[0] in stays]
         equal_records(got, wanted, f"the records of {self.name} with the kept ones")

@@ -41,6 +41,12 @@ TABLE = {
             admin_cells.widened_with_new_retention,
         "compacted viewless committed aborted": admin_cells.widened,
     },
+    columns.change_policy: {
+        "default": admin_cells.is_no_topic,
+        "keyed compressed timers": admin_cells.refused_for_its_old_keys,
+        "keyless topic packed groups open compacted committed aborted": admin_cells.gets_view,
+        "queue viewless": admin_cells.compacts_without_view,
+    },
     columns.seek_group: {
         "default": admin_cells.is_no_topic,
         "keyed compressed keyless topic packed compacted queue timers groups "

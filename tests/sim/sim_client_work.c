@@ -108,7 +108,9 @@ void sim_client_lose_appends(struct sim_client *c) {
     }
 }
 
-/* Returns the time that an append takes in a run with a slow store, if all clients get equal
+enum { FURTHER_WRITERS = 4 }; /* the clients of named logs and of Kafka have several streams */
+
+/* Returns the time that an append takes in a run with a slow store, if all writers get equal
  * shares of its speed. Returns 0 in other runs. */
 static uint64_t share_us_of(struct sim *sim, uint32_t append, unsigned log,
                             const replog_batch *batch) {
@@ -121,7 +123,7 @@ static uint64_t share_us_of(struct sim *sim, uint32_t append, unsigned log,
         if (key.size_bytes) flags |= BLOCK_KEYED;
     }
     uint64_t cost = apply_cost_of(NULL, flags, n, replog_batch_bytes(batch));
-    return cost * sim_pace_floor_ns(sim) * sim_clients_n(sim) / 1000;
+    return cost * sim_pace_floor_ns(sim) * (sim_clients_n(sim) + FURTHER_WRITERS) / 1000;
 }
 
 static struct sim_open_append *open_append_new(struct sim_client *c, uint32_t append, unsigned log,

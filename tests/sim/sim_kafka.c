@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/clock.h"
+#include "kafka/setting_rows.h"
 #include "sim_impl.h"
 #include "sim_oracle_kafka.h"
 #include "sim_port.h"
@@ -53,7 +54,22 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
     return sim_kafka_connect(k);
 }
 
+static void change_policy(struct sim_tenant *t) {
+    struct kafka_alterable_config edit = {slice_of_text("cleanup.policy"), 0,
+                                          slice_of_text("compact")};
+    struct kafka_alterable_resource topic = {
+        TYPE_TOPIC, slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), {&edit, 1}};
+    struct sim_kafka k;
+    t->sim->wants_no_view = true;
+    sim_kafka_init(&k, t, SIM_ADMIN);
+    (void)sim_kafka_call(
+        &k, "IncrementalAlterConfigs",
+        &(struct kafka_incremental_alter_configs_request){.resources = {&topic, 1}});
+    sim_kafka_free(&k);
+}
+
 static void create_compacted(struct sim_tenant *t) {
+    const struct sim_log log = sim_oracle_log(t->sim, SIM_OTHER_TOPIC);
     bool has_lag = sim_tenant_one_in(t, 2);
     struct kafka_config settings[] = {
         {slice_of_text("cleanup.policy"), slice_of_text("compact")},
@@ -62,8 +78,8 @@ static void create_compacted(struct sim_tenant *t) {
         {slice_of_text("delete.retention.ms"),
          slice_of_text(sim_tenant_one_in(t, 2) ? "0" : "2000")},
         {slice_of_text(TOPIC_VIEW_SETTING), slice_of_text("false")}};
-    if (t->sim->has_txns && sim_tenant_one_in(t, 4)) {
-        settings[0].value = slice_of_text("compact,delete");
+    if (t->sim->has_new_policy || (t->sim->has_txns && sim_tenant_one_in(t, 4))) {
+        settings[0].value = slice_of_text(t->sim->has_new_policy ? "delete" : "compact,delete");
         settings[1] = (struct kafka_config){slice_of_text("retention.ms"), slice_of_text("1000")};
     }
     struct kafka_creatable_topic topic = {slice_of_text(sim_log_name(SIM_OTHER_TOPIC)),
@@ -72,10 +88,12 @@ static void create_compacted(struct sim_tenant *t) {
                                           {0},
                                           {settings, t->sim->has_no_view ? 5 : 4}};
     struct sim_kafka k;
-    if (sim_oracle_log(t->sim, SIM_OTHER_TOPIC).id) return;
+    if (log.id && !log.compacts && t->sim->has_new_policy && sim_tenant_one_in(t, 8))
+        change_policy(t);
+    if (log.id) return;
     sim_oracle_create_asked(t->sim);
     t->sim->wants_topics = true;
-    t->sim->wants_no_view = t->sim->has_no_view;
+    t->sim->wants_no_view |= t->sim->has_no_view && !t->sim->has_new_policy;
     sim_kafka_init(&k, t, SIM_ADMIN);
     (void)sim_kafka_call(&k, "CreateTopics",
                          &(struct kafka_create_topics_request){.topics = {&topic, 1}});

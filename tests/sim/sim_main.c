@@ -354,8 +354,9 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
     print_jobs(&t.counters);
     printf(", %" PRIu64 " packed blocks", t.counters.packed);
     printf(", %" PRIu64 " batches and %" PRIu64 " fetched records of Kafka's clients, %" PRIu64
-           " blocks of their groups, %" PRIu64 " KEEP",
-           t.counters.batches, t.counters.fetched, t.counters.group_blocks, t.counters.keeps);
+           " blocks of their groups, %" PRIu64 " KEEP, %" PRIu64 " new policies",
+           t.counters.batches, t.counters.fetched, t.counters.group_blocks, t.counters.keeps,
+           t.counters.policy_changes);
     printf("; %.1f s, %.1f seeds a second\nfaults: ", s, (double)(t.runs + t.failed) / s);
     print_faults(t.faults);
     printf("; %" PRIu64 " entries skipped by scans\n", t.counters.skipped);

@@ -102,7 +102,7 @@ static void add(struct oracle *o, unsigned name, uint64_t seq, const struct arch
     a->planned_id = r->open_id;
     if (!log || log->id != r->add.log_id) return;
     if (r->change == ARCHIVE_REWRITE) rewrite(o, log, seq, r);
-    if (r->change == ARCHIVE_REWRITE || !continues(o, log, seq, r)) return;
+    if (r->change == ARCHIVE_REWRITE || log->compacts || !continues(o, log, seq, r)) return;
     (void)place_blocks(o, log, log->n_moved, seq, r);
     if (r->n == 0) return;
     log->moved_seq = r->add.upto_seq;

@@ -57,6 +57,7 @@ static void check_lag(const struct oracle *o, const struct oracle_log *log, unsi
 
 void oracle_check_kept(const struct oracle *o, const struct oracle_log *log, uint64_t seq) {
     if (log->records && oracle_is_compacted(log, log->records - 1) &&
+        log->parts[log->n - 1].dropped_at > log->compacts_seq &&
         !oracle_is_aborted(log, log->records - 1))
         sim_fail(o->sim, "[compaction] seq %" PRIu64 " removes the last record of a log", seq);
     for (unsigned key = 0; key < o->n_keys; key++) {

@@ -122,6 +122,8 @@ struct oracle_log {
     uint64_t first_offset;             /* which each count of its records includes */
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
     bool compacts;
+    uint64_t compacts_seq, view_seq; /* of the SET that has begun them; 0: the CREATE has */
+    uint64_t trimmed_seq;            /* the log begins after it */
     uint64_t tombstone_ms, min_lag_ms;
     struct buffer kept; /* sim_oracle_compaction.c: flags for each offset so far */
     uint64_t put_gone_seq[ORACLE_MAX_KEYS]; /* of the last KEEP that has removed a PUT of the key */
@@ -337,6 +339,8 @@ uint64_t oracle_log_txns_content(const struct oracle *o, const struct oracle_log
 /* Adds the first transactional block of a log, or any later block. */
 void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct oracle_block *b,
                           uint64_t txn);
+/* Gives a log without a view one, by the SET at `seq`. */
+void oracle_begin_view(struct oracle_log *log, uint64_t seq);
 void oracle_decide(struct oracle *o, struct oracle_log *log, const struct part *end);
 void oracle_settle(struct oracle *o, struct oracle_log *log, const struct log_record *r);
 /* Checks and notes a TRIM that is about to drop the first n parts. */

@@ -57,8 +57,9 @@ void sim_oracle_batch_refused(struct sim *sim, uint32_t append) {
 /* Returns the offset of the first record that is left after the record at `seq`. Only the last
  * DeleteRecords is known, so it may be too low for an earlier seq. */
 static int64_t start_at(const struct oracle_log *log, uint64_t seq) {
-    size_t n = log->compacts ? 0 : log->n_dropped;
-    while (n > 0 && log->parts[n - 1].dropped_at > seq) n--;
+    size_t n = log->n_dropped;
+    uint64_t upto_seq = log->compacts ? min_u64(seq, log->compacts_seq) : seq;
+    while (n > 0 && log->parts[n - 1].dropped_at > upto_seq) n--;
     return (int64_t)max_u64(oracle_offset_after(log, n),
                             log->start_seq <= seq ? log->start_offset : 0);
 }

@@ -89,6 +89,7 @@ static uint64_t content(struct sim *sim) {
 }
 
 void oracle_add_part(struct oracle_log *log, const struct oracle_block *b) {
+    if (log->n_dropped == log->n) log->trimmed_seq = b->first_seq - 1;
     log->parts = oracle_grow(log->parts, log->n, &log->capacity, sizeof *log->parts);
     log->bytes += b->length;
     log->records += b->data_seq ? b->data_seq - b->first_seq + 1 : 0;
@@ -345,6 +346,7 @@ static void trim(struct oracle *o, struct oracle_log *log, uint64_t seq,
                  const struct log_record *r) {
     size_t n = log->n_dropped;
     while (n < log->n && log->parts[n].block.last_seq < r->seq) n++;
+    if (r->mark.data_seq < held_seq(log)) log->trimmed_seq = max_u64(log->trimmed_seq, r->seq - 1);
     if (n == log->n_dropped) return;
     const struct oracle_part *last = &log->parts[n - 1];
     bool is_exact = r->seq == (n < log->n ? log->parts[n].block.first_seq : 0) ||
@@ -416,6 +418,31 @@ static void set_start(struct oracle *o, struct oracle_log *log, uint64_t seq,
     log->start_seq = seq;
 }
 
+/* Returns false if the SET has no effect. From now on, the rules of compaction hold for all records
+ * that the log has. */
+static bool begin_compaction(struct oracle *o, struct oracle_log *log, uint64_t seq,
+                             const struct log_record *r) {
+    if (o->level < LEVEL_NEW_POLICY)
+        sim_fail(o->sim, "[version] seq %" PRIu64 " changes a policy, at level %" PRIu32, seq,
+                 o->level);
+    if (log->n_moved > log->n_dropped || (!log->no_kv && log->n_dropped)) return false;
+    uint64_t offset = oracle_offset_after(log, log->n_dropped);
+    log->compacts = true;
+    log->compacts_seq = seq;
+    if (offset > log->start_offset) {
+        log->start_offset = offset;
+        log->start_seq = seq;
+    }
+    for (struct oracle_key *k = log->keys; k < log->keys + ORACLE_MAX_KEYS; k++) {
+        size_t n = 0;
+        while (n < k->n && k->writes[n].seq <= log->lost_seq) n++;
+        if (n) memmove(k->writes, k->writes + n, (k->n -= n) * sizeof *k->writes);
+    }
+    if (log->no_kv && !(r->flags & LOG_NO_KV)) oracle_begin_view(log, seq);
+    sim_counters(o->sim)->policy_changes++;
+    return true;
+}
+
 static void note_change(struct oracle *o, unsigned name, const replog_record *record) {
     struct log_record r;
     struct oracle_log *log = oracle_find_log(o, name);
@@ -429,6 +456,9 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (!log) return;
     if (r.change == LOG_SET && r.flags & LOG_OF_TOPIC) {
         if (r.id != log->id) return;
+        if (r.flags & LOG_BEGINS_COMPACTION && !log->compacts &&
+            !begin_compaction(o, log, record->seq, &r))
+            return;
         set_start(o, log, record->seq, &r);
     }
     if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;

@@ -122,9 +122,10 @@ static bool has_figures(const struct oracle_log *log, uint64_t floor, const repl
     if (n > log->n || n < oracle_find_part(log, floor + 1) || n_dropped > n) return false;
     const struct oracle_part *last = n ? &log->parts[n - 1] : &none;
     const struct oracle_part *gone = n_dropped ? &log->parts[n_dropped - 1] : &none;
-    return info->settings.no_kv == log->no_kv && info->last_seq == last->block.data_seq &&
-           info->appended_records == last->records && info->appended_bytes == last->bytes &&
-           info->records == last->records - gone->records &&
+    bool may_lack_view = log->no_kv || floor < log->view_seq;
+    return (info->settings.no_kv ? may_lack_view : !log->no_kv) &&
+           info->last_seq == last->block.data_seq && info->appended_records == last->records &&
+           info->appended_bytes == last->bytes && info->records == last->records - gone->records &&
            info->bytes == last->bytes - gone->bytes;
 }
 

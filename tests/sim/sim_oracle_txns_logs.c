@@ -22,7 +22,7 @@ uint64_t oracle_stable_offset(const struct oracle_log *log, uint64_t seq) {
 }
 
 uint64_t oracle_owed_seq(const struct oracle_log *log, uint64_t seq) {
-    if (!log->first_txn_seq || seq < log->first_txn_seq) return seq;
+    if (!log->first_txn_seq || (seq < log->first_txn_seq && !log->view_seq)) return seq;
     for (size_t i = oracle_find_part(log, seq + 1); i-- > 0;)
         if (log->parts[i].decided_at <= seq && !log->parts[i].is_aborted)
             return log->parts[i].block.last_seq;
@@ -117,6 +117,17 @@ void oracle_add_undecided(struct oracle *o, struct oracle_log *log, const struct
     log->parts[log->n - 1].decided_at = txn ? UINT64_MAX : 0;
     sim_counters(o->sim)->named_appends++;
     move_stable_place(o, log);
+}
+
+void oracle_begin_view(struct oracle_log *log, uint64_t seq) {
+    if (!log->first_txn_seq) {
+        log->first_txn_seq = seq;
+        log->n_stable = log->n;
+    }
+    log->no_kv = false;
+    log->view_seq = seq;
+    log->n_settled = log->n_dropped;
+    log->settled_seq = max_u64(log->trimmed_seq, log->id);
 }
 
 void oracle_decide(struct oracle *o, struct oracle_log *log, const struct part *end) {

@@ -39,8 +39,8 @@ const char help_topic[] =
     "  get       prints the last value of a key\n"
     "  copy      brings a topic from another cluster, or back from a backup\n"
     "\n"
-    "      --partitions N      their total number (default 1), which can only rise. Most\n"
-    "                          keys then get another partition\n"
+    "      --partitions N      their total number (default 1, or topic_defaults), which\n"
+    "                          can only rise. Most keys then get another partition\n"
     "      --config KEY=VALUE  a setting of Kafka's topics. Times and sizes may have a unit,\n"
     "                          which a retention below 1h or 64K needs\n"
     "      --reset KEY         returns a setting to its default\n"
@@ -50,8 +50,8 @@ const char help_topic[] =
     "settings:\n"
     "  retention.ms            drops older records, as in 30d (default 7d; -1: never)\n"
     "  retention.bytes         limits each partition, as in 10G (default -1: no limit)\n"
-    "  cleanup.policy          delete, or compact to keep the last record of each key. The\n"
-    "                          choice is final\n"
+    "  cleanup.policy          delete, or compact to keep the last record of each key. There\n"
+    "                          is no way back from compact\n"
     "  replog.kv.view          false makes a compacted topic much cheaper, but `replog get` and\n"
     "                          `replog scan` refuse it. The choice is final\n"
     "  min.compaction.lag.ms   compaction leaves younger records alone\n"
@@ -114,7 +114,7 @@ static const struct verb {
 
 /* Returns a value without its unit. The leader judges all other values. */
 static const char *plain_value(enum setting i, const char *text, char number[QUANTITY_BYTES]) {
-    enum quantity_unit unit = topic_unit_of(i);
+    enum quantity_unit unit = setting_unit(i);
     uint64_t value;
     if (unit == UNIT_NONE || quantity_parse(text, unit, 0, INT64_MAX, &value, NULL)) return text;
     (void)snprintf(number, QUANTITY_BYTES, "%" PRIu64, value);
@@ -129,7 +129,7 @@ static bool check_retention(enum setting i, const char *given) {
     const char *text = trimmed.text + (trimmed.text[0] == '+');
     bool is_time = i == SETTING_RETAIN_MS;
     replog_error hint;
-    if (quantity_is_doubtful(text, topic_unit_of(i),
+    if (quantity_is_doubtful(text, setting_unit(i),
                              is_time ? PLAUSIBLE_RETAIN_MS : PLAUSIBLE_RETAIN_BYTES, &hint))
         return !cli_usage(NULL, "%s %s", setting_rows[i].name, hint.text);
     /* For `replog log`, 0 means the opposite. */

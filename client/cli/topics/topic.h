@@ -34,7 +34,5 @@ replog_status topic_list(struct topic_cmd *cmd);
 replog_status topic_describe(struct topic_cmd *cmd);
 /* Asks the leader for the settings of the topic. Prints nothing. */
 replog_status topic_ask_settings(struct topic_cmd *cmd, struct kafka_described_resource *settings);
-/* Returns the unit of a setting's values. */
-enum quantity_unit topic_unit_of(enum setting i);
 
 #endif

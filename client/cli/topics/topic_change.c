@@ -43,8 +43,8 @@ static replog_status check_values(struct topic_cmd *cmd) {
         bool is_refused =
             settings_edit(&s, e->name, (enum edit)e->config_operation, e->value, NULL);
         if (!is_refused && !s.ignored) continue;
-        if (topic_unit_of(i) != UNIT_NONE &&
-            quantity_parse(settings_text(e->value).text, topic_unit_of(i), 0, INT64_MAX,
+        if (setting_unit(i) != UNIT_NONE &&
+            quantity_parse(settings_text(e->value).text, setting_unit(i), 0, INT64_MAX,
                            &(uint64_t){0}, &why))
             return kafka_call_fail(&cmd->k, why.status, "%s needs another value: %s%s",
                                    setting_rows[i].name, why.text,
@@ -115,8 +115,9 @@ static replog_status accept_existing(struct topic_cmd *cmd) {
 
 replog_status topic_create(struct topic_cmd *cmd) {
     struct kafka_config configs[SETTINGS];
-    uint64_t n = max_u64(cmd->n_partitions, 1);
-    struct kafka_creatable_topic topic = {slice_of_text(cmd->name), (int64_t)n, -1,
+    struct kafka_metadata_topic made = {.partitions.n = cmd->n_partitions};
+    struct kafka_creatable_topic topic = {slice_of_text(cmd->name),
+                                          cmd->n_partitions ? (int64_t)cmd->n_partitions : -1, -1,
                                           .configs = {configs, cmd->n_edits}};
     const struct kafka_create_topics_request request = {.topics = {&topic, 1}};
     if (check_values(cmd)) return cmd->k.err.status;
@@ -125,7 +126,8 @@ replog_status topic_create(struct topic_cmd *cmd) {
     replog_status status =
         kafka_call_create_topics(&cmd->k, &request, &(struct kafka_create_topics_reply){0});
     if (status == REPLOG_ALREADY_EXISTS) return accept_existing(cmd);
-    return status ? status : print_created(cmd, n, true);
+    if (!status && !cmd->n_partitions) status = catalog_ask(&cmd->k, cmd->name, &made);
+    return status ? status : print_created(cmd, made.partitions.n, true);
 }
 
 /* ---- set */
@@ -158,10 +160,14 @@ static bool changes_retention(const struct topic_cmd *cmd) {
 /* Finds the limits that the edits give each partition. There are none unless the policy deletes. */
 static replog_status find_limits(struct topic_cmd *cmd, struct log_record *limits) {
     struct kafka_described_resource present;
-    struct settings s = settings_default(1);
+    struct settings base = settings_default(1), s = settings_based_on(&base, 1);
     if (topic_ask_settings(cmd, &present)) return cmd->k.err.status;
     for (size_t i = 0; i < present.configs.n; i++) {
         const struct kafka_described_config *c = &present.configs.items[i];
+        const struct kafka_synonym *last =
+            c->synonyms.n ? &c->synonyms.items[c->synonyms.n - 1] : NULL;
+        if (last && last->source == SOURCE_MEMBER) /* a reset returns to it */
+            (void)settings_edit(&base, c->name, EDIT_SET, last->value, NULL);
         if (settings_find(c->name) == SETTING_POLICY)
             (void)settings_edit(&s, c->name, EDIT_SET, c->value, NULL);
     }

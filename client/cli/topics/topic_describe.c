@@ -64,15 +64,10 @@ replog_status topic_list(struct topic_cmd *cmd) {
 
 /* ---- Settings and partitions */
 
-enum quantity_unit topic_unit_of(enum setting i) {
-    const char *end = i < SETTINGS ? strrchr(setting_rows[i].name, '.') : NULL;
-    if (end && strcmp(end, ".ms") == 0) return UNIT_MS;
-    return end && strcmp(end, ".bytes") == 0 ? UNIT_BYTES : UNIT_NONE;
-}
-
 replog_status topic_ask_settings(struct topic_cmd *cmd, struct kafka_described_resource *settings) {
     struct kafka_resource topic = {TYPE_TOPIC, .resource_name = slice_of_text(cmd->name)};
-    const struct kafka_describe_configs_request request = {.resources = {&topic, 1}};
+    const struct kafka_describe_configs_request request = {.resources = {&topic, 1},
+                                                           .include_synonyms = true};
     struct kafka_describe_configs_reply reply;
     *settings = (struct kafka_described_resource){0};
     if (kafka_call_describe_configs(&cmd->k, &request, &reply)) return cmd->k.err.status;
@@ -85,7 +80,7 @@ replog_status topic_ask_settings(struct topic_cmd *cmd, struct kafka_described_r
 static void print_setting(struct rows *r, const struct settings *s,
                           const struct kafka_described_config *c) {
     enum setting i = settings_find(c->name);
-    enum quantity_unit unit = table_is_open() ? topic_unit_of(i) : UNIT_NONE;
+    enum quantity_unit unit = table_is_open() ? setting_unit(i) : UNIT_NONE;
     bool has_effect = settings_have_effect(s, i), is_given = c->config_source == SOURCE_TOPIC;
     char text[QUANTITY_BYTES];
     uint64_t value;

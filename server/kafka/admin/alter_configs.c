@@ -23,8 +23,22 @@ static bool check_policy(struct request *r, struct plan *plan, const struct topi
         if (log && (log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) != compacts)
             return plan_refuse(
                 r, plan, KAFKA_INVALID_CONFIG,
-                "only one of the logs %s and %s is compacted: replace the wrong one with 'replog log copy'",
+                "only one of the logs %s and %s is compacted: set cleanup.policy=compact for the topic, or replace the wrong one with 'replog log copy'",
                 first->name, log->name);
+    }
+    return true;
+}
+
+/* Returns false if it has refused a plan that would have to remove a view. */
+static bool check_views(struct request *r, struct plan *plan, const struct topic_log *first,
+                        const struct settings *s) {
+    if (!settings_has(s->own, SETTING_VIEW) || s->values[SETTING_VIEW]) return true;
+    for (size_t i = 0; i < topics_count_partitions(first); i++) {
+        const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
+        if (log && !log->no_kv)
+            return plan_refuse(
+                r, plan, KAFKA_INVALID_CONFIG,
+                "the log %s has a view, and keeps it: set " TOPIC_VIEW_SETTING "=true", log->name);
     }
     return true;
 }
@@ -57,7 +71,7 @@ static void plan_edits(struct request *r, struct plan *plan,
     if (plan->error || !check_edits(r, plan, in->configs.items, in->configs.n)) return;
     const struct topic_log *log =
         configs_find(r, plan, in->resource_name, ROLE_ADMIN, &x->n_partitions);
-    if (!log || !check_policy(r, plan, log)) return;
+    if (!log) return;
     struct settings before = *x->usual;
     configs_read(r, log, &before);
     struct settings s = x->replaces_all ? *x->usual : before;
@@ -68,14 +82,13 @@ static void plan_edits(struct request *r, struct plan *plan,
         status =
             settings_edit(&s, edit->name, (enum edit)edit->config_operation, edit->value, &err);
     }
+    plan->last = plan->record = settings_change(&s, &before);
+    bool begins = plan->record.flags & LOG_BEGINS_COMPACTION; /* also after an interruption */
+    if (!(begins ? check_views(r, plan, log, &s) : check_policy(r, plan, log))) return;
     if (status || settings_check(&s, &before, &err)) {
         (void)plan_refuse(r, plan, KAFKA_INVALID_CONFIG, "%s", err.text);
         return;
     }
-    plan->record = settings_record(&s);
-    plan->record.change = LOG_SET;
-    plan->record.flags &= ~(unsigned)LOG_NO_KV;
-    plan->last = plan->record;
     plan->first = 1;
     plan->end = topics_count_partitions(log);
     if (plan_permit(r, &x->plans, plan)) configs_plan(r, plan, &s, x->edits.validate_only);

@@ -14,7 +14,7 @@ const struct settings *configs_default(struct request *r) {
     replica_view(r->s->replica, &view);
     for (uint32_t i = 0; i < view.config.n_members; i++)
         n_voters += view.config.members[i].role == MEMBER_VOTER;
-    if (s) *s = settings_default(n_voters);
+    if (s) *s = settings_based_on(&r->s->topic_defaults.settings, n_voters);
     return s;
 }
 
@@ -41,7 +41,13 @@ void configs_read(struct request *r, const struct topic_log *first, struct setti
 /* Kafka's tools describe all topics in one request, which must also succeed in a full cluster. */
 uint64_t configs_make_room(struct request *r, size_t n_topics) {
     r->arena.limit_bytes *= 2;
-    return (UINT64_C(1) << (n_topics > MANY_TOPICS ? SETTING_MIN_COPIES + 1 : SETTINGS_USUAL)) - 1;
+    unsigned n_listed = n_topics > MANY_TOPICS ? SETTING_MIN_COPIES + 1 : SETTINGS_USUAL;
+    return ((UINT64_C(1) << n_listed) - 1) | r->s->topic_defaults.settings.own;
+}
+
+int64_t configs_source(const struct settings *s, enum setting i) {
+    if (settings_has(s->own, i)) return SOURCE_TOPIC;
+    return settings_inherit(s, i) ? SOURCE_MEMBER : SOURCE_DEFAULT;
 }
 
 bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor) {
@@ -75,12 +81,11 @@ static bool needs_upgrade(const struct topics_view *view, const struct settings 
     return i >= SETTINGS_OF_LOGS && view->level < LEVEL_EPOCHS && settings_has(s->own, i);
 }
 
-void configs_plan(struct request *r, struct plan *plan, const struct settings *s,
-                  bool validate_only) {
+void configs_plan(struct request *r, struct plan *plan, const struct settings *s, bool is_quiet) {
     const struct topics_view view = replica_topics(r->s->replica);
     uint8_t list[GIVEN_MAX_BYTES];
     plan->last.given = request_copy(r, settings_given(s, plan->last.change, list));
-    for (enum setting i = 0; i < SETTINGS && !validate_only; i++) {
+    for (enum setting i = 0; i < SETTINGS && !is_quiet; i++) {
         if (!settings_has(s->changed | s->ignored, i)) continue;
         const char *caveat = settings_caveat(s, i);
         if (!caveat && needs_upgrade(&view, s, i))

@@ -17,6 +17,8 @@ const struct topic_log *configs_find(struct request *r, struct plan *plan, struc
 void configs_read(struct request *r, const struct topic_log *first, struct settings *s);
 /* Prepares a reply about n_topics, and returns the set of the defaults that it has room for. */
 uint64_t configs_make_room(struct request *r, size_t n_topics);
+/* Returns the origin of a value, as in DescribeConfigs. */
+int64_t configs_source(const struct settings *s, enum setting i);
 /* Returns true for a default of min.insync.replicas above the topic's replication factor. The topic
  * then reports that factor instead, or tools would find too few of its replicas in sync. */
 bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor);
@@ -24,10 +26,8 @@ bool configs_follows_factor(const struct settings *s, enum setting i, size_t fac
 struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
                           enum setting i, size_t factor);
 
-/* Adds the given settings to a complete plan. Warns of their caveats, unless the request only
- * validates. */
-void configs_plan(struct request *r, struct plan *plan, const struct settings *s,
-                  bool validate_only);
+/* Adds the given settings to a complete plan. Warns of their caveats, unless is_quiet. */
+void configs_plan(struct request *r, struct plan *plan, const struct settings *s, bool is_quiet);
 /* Logs that a setting of the plan's topic promises more than replog does. */
 void configs_warn(const struct request *r, const struct plan *plan, const char *name,
                   const char *caveat);

@@ -35,8 +35,8 @@ static bool plan_topic(struct request *r, struct plan *plan,
                        const struct kafka_creatable_topic *in) {
     struct creating *x = r->state;
     struct settings s = *x->usual;
-    int64_t n =
-        in->num_partitions == -1 ? (int64_t)max_u64(in->assignments.n, 1) : in->num_partitions;
+    uint64_t n_usual = in->assignments.n ? in->assignments.n : r->s->topic_defaults.n_partitions;
+    int64_t n = in->num_partitions == -1 ? (int64_t)n_usual : in->num_partitions;
     if (!plan_name(r, plan, in->name, ROLE_ADMIN)) return false;
     if (topics_find(r->topics, in->name))
         return plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists");
@@ -78,10 +78,10 @@ static void describe(struct request *r, const struct plan *plan, struct kafka_cr
     struct kafka_created_config *next = out->configs.items;
     for (enum setting i = 0; i < SETTINGS; i++)
         if (settings_has(s.own | x->listed, i))
-            *next++ = (struct kafka_created_config){
-                .name = slice_of_text(setting_rows[i].name),
-                .value = configs_text(r, &s, x->usual, i, factor),
-                .config_source = settings_has(s.own, i) ? SOURCE_TOPIC : SOURCE_DEFAULT};
+            *next++ =
+                (struct kafka_created_config){.name = slice_of_text(setting_rows[i].name),
+                                              .value = configs_text(r, &s, x->usual, i, factor),
+                                              .config_source = configs_source(&s, i)};
 }
 
 static enum step finish_topics(struct request *r) {

@@ -1,4 +1,4 @@
-/* DescribeConfigs and ListConfigResources. Brokers and groups have only fixed settings. */
+/* DescribeConfigs and ListConfigResources. Clients cannot change brokers and groups. */
 #include <inttypes.h>
 
 #include "server/kafka/admin/configs.h"
@@ -64,24 +64,30 @@ static void describe_topic(struct describing *x, struct plan *plan) {
         if (differs) {
             chain[0] = (struct kafka_synonym){slice_of_text(row->name),
                                               configs_text(x->r, &s, x->usual, i, factor),
-                                              is_own ? SOURCE_TOPIC : SOURCE_DEFAULT};
+                                              configs_source(&s, i)};
             chain[1] = x->defaults[i];
         }
         add(x, row->name, row->type, chain, (size_t)is_own + (row->broker_name != NULL));
     }
 }
 
-static void add_fixed(struct describing *x, const char *name, enum setting_type type,
-                      const char *value) {
+/* `is_set` means that the value is from topic_defaults. */
+static void add_value(struct describing *x, const char *name, enum setting_type type,
+                      const char *value, bool is_set) {
     struct kafka_synonym *only =
         value && is_wanted(x->in, name) ? REQUEST_NEW(x->r, struct kafka_synonym) : NULL;
     if (!only) return;
-    *only = (struct kafka_synonym){slice_of_text(name), slice_of_text(value), SOURCE_DEFAULT};
+    *only = (struct kafka_synonym){slice_of_text(name), slice_of_text(value),
+                                   is_set ? SOURCE_MEMBER : SOURCE_DEFAULT};
     add(x, name, type, only, 1);
 }
 
+static const char *text_of(struct describing *x, int64_t value) {
+    return (const char *)request_text(x->r, "%" PRId64, value).data;
+}
+
 static void add_number(struct describing *x, const char *name, int64_t value) {
-    add_fixed(x, name, AS_INT, (const char *)request_text(x->r, "%" PRId64, value).data);
+    add_value(x, name, AS_INT, text_of(x, value), false);
 }
 
 /* All members have the same settings. The empty name asks for changed defaults: there are none. */
@@ -89,15 +95,19 @@ static void describe_broker(struct describing *x) {
     if (x->in->resource_name.size_bytes == 0) return;
     for (enum setting i = 0; i < SETTINGS; i++)
         if (setting_rows[i].broker_name)
-            add_fixed(x, setting_rows[i].broker_name, setting_rows[i].type,
-                      x->usual->texts[i].text);
-    add_fixed(x, "auto.create.topics.enable", AS_BOOLEAN, "true");
-    add_fixed(x, "delete.topic.enable", AS_BOOLEAN, "true");
-    add_fixed(x, "inter.broker.protocol.version", AS_STRING, "3.3-IV3"); /* see apis.c */
+            add_value(x, setting_rows[i].broker_name, setting_rows[i].type, x->usual->texts[i].text,
+                      settings_inherit(x->usual, i));
+    const struct topic_defaults *d = &x->r->s->topic_defaults;
+    const int64_t retain_ms = x->usual->values[SETTING_RETAIN_MS];
+    add_value(x, DEFAULTS_CREATES, AS_BOOLEAN, d->creates ? "true" : "false", !d->creates);
+    add_value(x, "delete.topic.enable", AS_BOOLEAN, "true", false);
+    add_value(x, "inter.broker.protocol.version", AS_STRING, "3.3-IV3", false); /* see apis.c */
     add_number(x, "default.replication.factor", (int64_t)x->n_voters);
     add_number(x, "offsets.topic.replication.factor", (int64_t)x->n_voters);
-    add_number(x, "num.partitions", 1);
-    add_number(x, "log.retention.hours", x->usual->values[SETTING_RETAIN_MS] / 3600000);
+    add_value(x, DEFAULTS_PARTITIONS, AS_INT, text_of(x, (int64_t)d->n_partitions),
+              d->n_partitions > 1);
+    add_number(x, "log.retention.hours",
+               retain_ms < 0 ? -1 : (int64_t)min_u64((uint64_t)retain_ms / 3600000, INT32_MAX));
     add_number(x, "offsets.retention.minutes", INT64_C(60) * GROUPS_MAX_IDLE_HOURS);
     add_number(x, "group.min.session.timeout.ms", GROUP_LEAST_SESSION_MS);
     add_number(x, "group.max.session.timeout.ms", GROUP_MOST_SESSION_MS);
@@ -143,8 +153,9 @@ static enum step describe_all(struct request *r) {
     x.n_voters = members->n_voters;
     for (enum setting i = 0; i < SETTINGS; i++) {
         const char *name = setting_rows[i].broker_name;
-        x.defaults[i] = (struct kafka_synonym){
-            slice_of_text(name ? name : ""), slice_of_text(x.usual->texts[i].text), SOURCE_DEFAULT};
+        x.defaults[i] = (struct kafka_synonym){slice_of_text(name ? name : ""),
+                                               slice_of_text(x.usual->texts[i].text),
+                                               configs_source(x.usual, i)};
     }
     for (size_t i = 0; i < in->resources.n && !r->arena.failed; i++) {
         if (x.n_room < MOST_CONFIGS) {

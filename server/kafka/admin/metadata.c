@@ -140,6 +140,8 @@ static bool is_internal(struct slice name) {
 
 static enum step create_missing(struct request *r) {
     const struct kafka_metadata_request *in = r->in;
+    const struct topic_defaults *defaults = &r->s->topic_defaults;
+    const struct settings *usual = NULL;
     struct plans *plans = r->state = REQUEST_NEW(r, struct plans);
     if (!plans || !KAFKA_FILL(&r->arena, *plans, in->topics.n)) return STEP_DONE;
     for (size_t i = 0; i < plans->n; i++) {
@@ -149,16 +151,18 @@ static enum step create_missing(struct request *r) {
         if (plan_name(r, plan, name, ROLE_NONE) && !may_read(r, topics_log_name(name, 0).text))
             plan->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         if (plan->error || topics_find(r->topics, name)) continue;
-        const struct settings usual = settings_default(0);
-        plan->record = settings_record(&usual);
         if (is_internal(name))
             request_log_topic(
                 r, name,
                 "replog has none of Kafka's internal topics: let a monitor ask for the offsets of groups");
-        if (is_internal(name) || (!in->allow_auto_topic_creation && r->version >= 4))
+        if (is_internal(name) || (!in->allow_auto_topic_creation && r->version >= 4) ||
+            !defaults->creates)
             plan->error = KAFKA_UNKNOWN_TOPIC;
-        else if (plan_name(r, plan, name, ROLE_ADMIN))
-            (void)plan_create(r, plans, plan, 0, 1);
+        if (plan->error || !plan_name(r, plan, name, ROLE_ADMIN)) continue;
+        if (!usual && !(usual = configs_default(r))) return STEP_DONE;
+        plan->record = settings_record(usual);
+        if (plan_create(r, plans, plan, 0, defaults->n_partitions))
+            configs_plan(r, plan, usual, true);
     }
     return plans_run(r, *plans, answer);
 }

@@ -14,5 +14,7 @@ void space_tick(struct core *c, struct core_effects *fx);
 /* Returns true if this member and a majority can still write `bytes`, if they use their
  * reserve_bytes. */
 bool space_suffices(struct core *c, uint64_t bytes);
+/* Returns the free space above the reserve, on the fullest disk of the members that are online. */
+uint64_t space_least_spare_bytes(const struct core *c);
 
 #endif

@@ -184,7 +184,8 @@ static struct peer_hello make_hello(const struct core *c, const struct core_peer
                                .kafka_address = c->options.kafka_address,
                                .kafka_listeners = c->options.kafka_listeners,
                                .rack = c->options.site.rack,
-                               .spreads_reads = c->options.site.spreads_reads};
+                               .spreads_reads = c->options.site.spreads_reads,
+                               .defaults_id = c->options.site.defaults_id};
 }
 
 static void send_hello(struct core *c, struct core_peer *p, struct core_effects *fx) {
@@ -402,13 +403,15 @@ static void set_client_addresses(struct core *c, struct core_peer *p, const stru
     bool is_first = p->link.hello.process == 0;
     if (!is_first && strcmp(p->client_address, address) == 0 &&
         strcmp(p->kafka_address, kafka) == 0 && strcmp(p->site.rack, rack) == 0 &&
-        strcmp(p->kafka_listeners, listeners) == 0 && p->site.spreads_reads == spreads_reads)
+        strcmp(p->kafka_listeners, listeners) == 0 && p->site.spreads_reads == spreads_reads &&
+        p->site.defaults_id == h->defaults_id)
         return;
     snprintf(p->client_address, sizeof p->client_address, "%s", address);
     snprintf(p->kafka_address, sizeof p->kafka_address, "%s", kafka);
     snprintf(p->kafka_listeners, sizeof p->kafka_listeners, "%s", listeners);
     snprintf(p->site.rack, sizeof p->site.rack, "%s", rack);
     p->site.spreads_reads = spreads_reads;
+    p->site.defaults_id = h->defaults_id;
     c->contacts.n_address_changes++;
     c->publish = true;
 }

@@ -127,6 +127,7 @@ enum log_verdict catalog_commit_change(struct core *c, const struct pending_reco
     enum log_verdict verdict = log_table_apply(k->table, name, r->seq, &r->change->log);
     CHECK_MEMORY(verdict != LOG_NO_MEMORY);
     k->changed_seq = r->seq;
+    if (r->change->log.flags & LOG_BEGINS_COMPACTION) k->unsettled_seq = r->seq;
     k->version += verdict == LOG_DONE && r->change->log.change <= LOG_DELETE;
     if (verdict == LOG_DONE && r->change->log.change == LOG_CREATE) {
         struct named_log *log = log_table_find(k->table, name);

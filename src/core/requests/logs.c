@@ -1,7 +1,7 @@
 /* Creates, changes, truncates and deletes named logs at the request of clients.
  *
  * The leader appends a LOG record for each request, and every member applies it to its table when
- * it is committed (log_table.h). The answer follows from the table's verdict. Five requests need
+ * it is committed (log_table.h). The answer follows from the table's verdict. Six requests need
  * more:
  *
  * - The first CREATE waits until LEVEL_LOGS is in force. A first offset needs LEVEL_EXTRAS, and a
@@ -9,6 +9,8 @@
  *   packs.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
+ * - A SET that begins the compaction needs LEVEL_NEW_POLICY. The leader checks all partitions of the
+ *   topic for each of them, so that a refusal leaves the topic whole.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
  * - The leader also decides about an IMPORT, because it moves the offsets of later appends.
  * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the leader's store has
@@ -30,7 +32,9 @@
 #include "core/jobs/job_queues.h"
 #include "core/requests/reads.h"
 #include "core/checkpoint/checkpoint.h"
+#include "core/checkpoint/space.h"
 #include "core/retention/trimmer.h"
+#include "record/topic_names.h"
 
 enum { EPOCHS_MS = 3000, COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
 
@@ -111,11 +115,55 @@ static bool may_import(struct core *c, const struct core_event *event, struct co
     return false;
 }
 
+static void refuse_compaction(struct core *c, uint64_t token, const struct log_state *log,
+                              struct core_effects *fx) {
+    fx_refuse(
+        c, fx, token, REPLOG_FAILED_PRECONDITION,
+        "compaction cannot reach all records of log %s, because %s: create a compacted topic, and send the records there",
+        log->name,
+        log_state_archived_bytes(log) ? "some are in the archive"
+                                      : "it has a view, and has dropped records");
+}
+
+/* Returns false, after failing the request, if a partition of the log's topic cannot begin its
+ * compaction, or the disks have no room for the new views. */
+static bool may_compact(struct core *c, const struct core_event *event, struct core_effects *fx) {
+    const struct log_table *table = c->catalog.table;
+    struct slice topic = slice_of_text(event->log.name), other;
+    const struct named_log *log;
+    uint64_t index, view_bytes = 0;
+    (void)topics_split_name(event->log.name, &topic, &index);
+    const struct named_log *first = log_table_find(table, topic);
+    for (size_t i = log_table_lower_bound(table, topic); first && (log = log_table_at(table, i));
+         i++) {
+        const struct log_state *s = &log->state;
+        if (log != first && (strncmp(s->name, first->state.name, topic.size_bytes) != 0 ||
+                             s->name[topic.size_bytes] != '#'))
+            break;
+        if (!topics_split_name(s->name, &other, &index) ||
+            index > first->state.topic[TOPIC_LAST_PARTITION] || log_state_compacts(s))
+            continue;
+        if (s->no_kv && !(event->log.record->flags & LOG_NO_KV))
+            view_bytes += log_state_local_bytes(s);
+        if (!log_state_prevents_compaction(s)) continue;
+        refuse_compaction(c, event->token, s, fx);
+        return false;
+    }
+    if (!view_bytes || (!c->space.blocks_appends && view_bytes <= space_least_spare_bytes(c)))
+        return true;
+    fx_refuse(c, fx, event->token, REPLOG_RESOURCE_EXHAUSTED,
+              "the view of this topic may need %" PRIu64
+              " bytes on each disk: free some space, or also set " TOPIC_VIEW_SETTING "=false",
+              view_bytes);
+    return false;
+}
+
 /* Sets the id in a SET whose only setting of a topic is the compression. Returns false, after
  * failing the request, if a SET would compress a missing log, or hide records that are to come. */
 static bool may_set(struct core *c, const struct core_event *event, struct log_record *record,
                     struct core_effects *fx) {
     const struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
+    if ((record->flags & LOG_BEGINS_COMPACTION) && !may_compact(c, event, fx)) return false;
     if (record->topic_mask & COMPRESSION_BIT) {
         /* A DELETE that is not committed yet is no reason for a refusal. */
         const struct named_log *stored =
@@ -222,6 +270,7 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
 }
 
 static uint32_t needed_level(const struct wait *w) {
+    if (w->log.record.flags & LOG_BEGINS_COMPACTION) return LEVEL_NEW_POLICY;
     if ((w->log.record.flags & LOG_NO_KV) && w->log.record.topic[TOPIC_POLICY] == TOPIC_COMPACTS)
         return LEVEL_NO_VIEW;
     if ((w->log.record.flags & LOG_OF_TOPIC) && !is_only_compression(w)) return LEVEL_TOPICS;
@@ -261,7 +310,10 @@ void logs_committed(struct core *c, uint64_t seq, enum log_verdict verdict) {
 }
 
 static void refuse(struct core *c, const struct wait *w, struct core_effects *fx) {
-    if (w->log.verdict == LOG_DIFFERS)
+    const struct named_log *log = log_table_find(c->catalog.table, slice_of_text(w->name));
+    if (w->log.verdict == LOG_DIFFERS && w->log.record.change == LOG_SET && log)
+        refuse_compaction(c, w->token, &log->state, fx);
+    else if (w->log.verdict == LOG_DIFFERS)
         fx_refuse(
             c, fx, w->token, REPLOG_ALREADY_EXISTS,
             "log %s exists with other settings: 'replog log set' changes the retention and the compression; no_kv never changes",
@@ -336,8 +388,10 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
     if (wants_packs && !w->log.is_compression_optional)
         return upgrade_gate_packs(c, w, fx) == GATE_REFUSED;
     uint32_t level = needed_level(w);
-    const char *feature = level == LEVEL_LOGS      ? "the first named log"
-                          : level == LEVEL_EXTRAS  ? "a log that begins above offset 0"
+    const char *feature = level == LEVEL_LOGS     ? "the first named log"
+                          : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
+                          : w->log.record.flags & LOG_BEGINS_COMPACTION
+                              ? "a change to the policy compact"
                           : level == LEVEL_NO_VIEW ? "a compacted topic without a view"
                                                    : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);

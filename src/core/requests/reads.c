@@ -333,6 +333,19 @@ static bool awaits_txn(const struct core *c, struct read_wait *r) {
     return false;
 }
 
+/* Fails a get or a scan in a log without a view. The store could not do that reliably: the log may
+ * get a view before the store is read, which then lacks its keys for some time. */
+static bool end_without_view(struct core *c, struct read_wait *r, struct core_effects *fx) {
+    const struct named_log *log =
+        r->log_hash && r->awaits_view ? log_table_find_hash(c->catalog.table, r->log_hash) : NULL;
+    replog_error err;
+    if (!log || !log->state.no_kv) return false;
+    replog_status status = log_state_lacks_view(&log->state, &err);
+    fx_fail_caused(c, fx, r->token, status, CAUSE(NO_KV), "%s", err.text);
+    drop(c, r);
+    return true;
+}
+
 static void review_deciding(struct core *c) {
     struct read_wait *r = c->reads.queues[READS_DECIDING].first;
     if (!r || c->reads.decided_seq == raft_commit(c->raft)) return;
@@ -349,6 +362,7 @@ void reads_answer(struct core *c, struct core_effects *fx) {
     if (c->reads.n == 0) return;
     review_deciding(c);
     while ((r = dequeue(c, READS_COMMITTING, raft_commit(c->raft)))) {
+        if (end_without_view(c, r, fx)) continue;
         if (awaits_txn(c, r)) {
             enqueue(c, READS_DECIDING, r);
         } else if (r->wait_applied) {

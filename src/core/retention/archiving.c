@@ -14,6 +14,7 @@
 #include "core/common/queries.h"
 #include "core/common/times.h"
 #include "core/checkpoint/checkpoint.h"
+#include "core/checkpoint/space.h"
 
 enum {
     LOOK_MS = 200,
@@ -82,17 +83,6 @@ static void consider(const struct log_state *log, uint64_t wal_bytes, struct arc
     *place = (struct archive_choice){*log, bytes};
 }
 
-/* Returns the free space above the reserve, on the fullest disk of the members that are online. */
-static uint64_t least_spare_bytes(const struct core *c) {
-    const struct config *config = &c->members.current.config;
-    uint64_t spare_bytes = c->reseed.spare_bytes ? c->reseed.spare_bytes : UINT64_MAX;
-    for (const struct core_peer *p = c->peers; p < c->peers + c->n_peers; p++)
-        if (p->report.spare_bytes && core_peer_online(c, p) &&
-            config_find_directory(config, p->incarnation))
-            spare_bytes = min_u64(spare_bytes, p->report.spare_bytes);
-    return spare_bytes;
-}
-
 /* The newest segment of the WAL does not count, because moving its blocks would free nothing. */
 void archiving_view(const struct core *c, struct archive_view *out) {
     const struct log_table *table = c->catalog.table;
@@ -120,6 +110,6 @@ void archiving_view(const struct core *c, struct archive_view *out) {
      * while the moves lag. */
     uint64_t max_bytes = c->options.local_bytes;
     if (out->largest[0].bytes >= LEAST_MOVE_BYTES)
-        max_bytes = min_u64(max_bytes, least_spare_bytes(c));
+        max_bytes = min_u64(max_bytes, space_least_spare_bytes(c));
     out->excess_bytes = out->local_bytes - min_u64(out->local_bytes, max_bytes);
 }

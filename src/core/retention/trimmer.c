@@ -243,13 +243,14 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
 
 /* ---- Appending the TRIM records */
 
-/* Returns the log that was searched. NULL: the log was deleted, or its retention has changed since
- * the search began, or an uncommitted SET will change it. */
+/* Returns the log that was searched. NULL: the log was deleted, or its retention or policy has changed since
+ * the search began, or an uncommitted SET will change them. */
 static struct named_log *find_unchanged(struct core *c, const struct log_state *asked) {
     if (asked->id == 0) return log_table_default(c->catalog.table);
     struct named_log *log = catalog_find(c, slice_of_text(asked->name));
     bool is_same = log && log->state.id == asked->id && log->state.retain_ms == asked->retain_ms &&
                    log->state.retain_bytes == asked->retain_bytes &&
+                   log_state_compacts(&log->state) == log_state_compacts(asked) &&
                    log_state_min_lag_ms(&log->state) == log_state_min_lag_ms(asked);
     return is_same && log->leader.proposed.changed_seq <= raft_commit(c->raft) ? log : NULL;
 }

@@ -195,7 +195,8 @@ static int by_key(const void *left, const void *right) {
     return order ? order : (a->index < b->index) - (a->index > b->index);
 }
 
-/* Sets *seq to that of a key's newest record; UINT64_MAX for a DELETE, whose seq the view lacks. */
+/* Sets *seq to that of a key's newest record; UINT64_MAX for a DELETE, whose seq the view lacks;
+ * 0 for an empty key that was last written before the log began to compact. */
 static replog_status find_newest(struct store *store, uint64_t log_id, struct slice key,
                                  uint64_t *seq, replog_error *err) {
     struct kept_key marker;
@@ -203,7 +204,7 @@ static replog_status find_newest(struct store *store, uint64_t log_id, struct sl
         key.size_bytes
             ? history_key_seq(store, log_id, key, seq, err)
             : store->ops->get_log(store, make_key(&marker, log_id, UINT64_MAX), NULL, seq, err);
-    if (status == REPLOG_NOT_FOUND) *seq = UINT64_MAX;
+    if (status == REPLOG_NOT_FOUND) *seq = key.size_bytes ? UINT64_MAX : 0;
     return status == REPLOG_NOT_FOUND ? REPLOG_OK : status;
 }
 

@@ -28,7 +28,6 @@
 #include "state/entries/store_batch.h"
 
 /* The text of errors about a log that keeps no keys, with the arguments of HISTORY_NO_LOG. */
-#define HISTORY_NO_KV "log %.*s was created with no_kv, and keeps no keys: read its records instead"
 
 /* ---- The form. Each function appends to `out`. */
 

@@ -190,11 +190,7 @@ replog_status keys_find(struct store *store, struct key_scope scope, struct slic
 static replog_status find_keyed(struct store *store, struct slice name, struct log_state *state,
                                 replog_error *err) {
     replog_status status = history_find_log(store, name, state, err);
-    if (status != REPLOG_OK || !state->no_kv) return status;
-    return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV, HISTORY_NO_KV "%s",
-                        (int)name.size_bytes, (const char *)name.data,
-                        log_state_compacts(state) ? ". Its topic has " TOPIC_VIEW_SETTING "=false"
-                                                  : "");
+    return status || !state->no_kv ? status : log_state_lacks_view(state, err);
 }
 
 /* Ids are never used again. So a log that exists before and after a read has existed during it. */

@@ -373,6 +373,13 @@ static enum log_verdict trim(struct named_log *log, const struct log_record *r) 
     return LOG_DONE;
 }
 
+replog_status log_state_lacks_view(const struct log_state *s, replog_error *err) {
+    return error_caused(
+        err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_NO_KV,
+        "log %s was created with no_kv, and keeps no keys: read its records instead%s", s->name,
+        log_state_compacts(s) ? ". Its topic has " TOPIC_VIEW_SETTING "=false" : "");
+}
+
 bool log_state_takes_import(const struct log_state *s, const struct log_record *r) {
     return log_state_compacts(s) && s->end.bytes == 0 && r->from_offset == s->end.records &&
            r->mark.records > r->from_offset;
@@ -385,6 +392,7 @@ static enum log_verdict import_offsets(struct named_log *log, uint64_t seq,
     if (!log_state_takes_import(s, r)) return LOG_UNCHANGED;
     s->first_seq = seq + 1;
     s->last_seq = seq;
+    if (s->txns.settled_seq) s->txns.settled_seq = s->txns.owed_seq = seq;
     s->dropped = s->end = (struct log_mark){.data_seq = seq, .records = r->mark.records};
     log->observed.samples[0].records = log->observed.samples[1].records = s->end.records;
     bound_consumers(log);
@@ -399,7 +407,18 @@ static enum log_verdict settle(struct named_log *log, uint64_t seq, const struct
     return LOG_DONE;
 }
 
+/* The dropped records stay deleted. A new view lags like that of a log with transactions. */
+static void begin_compaction(struct log_state *s, bool wants_view) {
+    s->topic[TOPIC_START_OFFSET] = log_state_start_offset(s);
+    if (!s->no_kv || !wants_view) return;
+    s->no_kv = false;
+    s->txns.settled_seq = s->first_seq - 1;
+    if (!s->txns.owed_seq) s->txns.owed_seq = s->last_seq;
+}
+
 void log_state_set(struct log_state *s, const struct log_record *r) {
+    if ((r->flags & LOG_BEGINS_COMPACTION) && !log_state_compacts(s))
+        begin_compaction(s, !(r->flags & LOG_NO_KV));
     if (r->flags & LOG_SETS_MS) s->retain_ms = r->retain_ms;
     if (r->flags & LOG_SETS_BYTES) s->retain_bytes = r->retain_bytes;
     if (r->flags & LOG_OF_TOPIC) s->drop_upto = max_u64(s->drop_upto, r->seq);
@@ -436,6 +455,8 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     case LOG_CREATE:
         return log_state_has_settings(s, r) ? LOG_UNCHANGED : LOG_DIFFERS;
     case LOG_SET:
+        if ((r->flags & LOG_BEGINS_COMPACTION) && log_state_prevents_compaction(s))
+            return LOG_DIFFERS;
         if (!given_merge(&log->given, r->given)) return LOG_NO_MEMORY;
         log_state_set(s, r);
         break;
@@ -508,6 +529,7 @@ static bool add_object(struct log_table *t, struct log_state *s, uint64_t seq,
     uint64_t local_seq = log_state_local_seq(s);
     for (size_t i = 0; i < r->n; i++) log_mark_add(&carry.part, r->pieces[i].part);
     *before = r->add.before;
+    if (log_state_compacts(s)) return false; /* its policy has changed during the upload */
     if (r->add.is_from_wal) {
         bool continues = carry.after_seq == s->last_seq;
         if (continues) *before = s->end;

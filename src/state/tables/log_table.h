@@ -84,6 +84,8 @@ static inline uint64_t log_state_start_offset(const struct log_state *s) {
     return max_u64(log_state_compacts(s) ? 0 : s->dropped.records, s->topic[TOPIC_START_OFFSET]);
 }
 
+/* Returns the error for a get or a scan in a log with no_kv. */
+replog_status log_state_lacks_view(const struct log_state *s, replog_error *err);
 static inline bool log_state_may_have_keys(const struct log_state *s) {
     return !s->no_kv && s->end.records > 0;
 }
@@ -222,6 +224,12 @@ bool log_state_takes_import(const struct log_state *s, const struct log_record *
 static inline bool log_state_forgets(const struct log_state *s, const struct log_record *trim) {
     return trim->from_offset == s->dropped.records;
 }
+/* Returns true if compaction could not reach all records of an uncompacted log: some are in the
+ * archive, or were dropped and have left their keys in the view. */
+static inline bool log_state_prevents_compaction(const struct log_state *s) {
+    return !log_state_compacts(s) &&
+           (log_state_archived_bytes(s) || (!s->no_kv && s->dropped.bytes));
+}
 /* Takes over the settings of a SET. */
 void log_state_set(struct log_state *s, const struct log_record *record);
 /* Applies the CARRY record at `seq`. Returns false if it changes nothing, because it is
@@ -241,7 +249,7 @@ enum log_verdict {
     LOG_DONE,
     LOG_UNCHANGED, /* CREATE: it exists with these settings. Others: it has no effect */
     LOG_UNKNOWN,   /* there is no log with this name and id */
-    LOG_DIFFERS,   /* CREATE: it exists with other settings */
+    LOG_DIFFERS,   /* CREATE: it exists with other settings. SET: it prevents compaction */
     LOG_COLLIDES,  /* CREATE: another name has the same hash */
     LOG_TOO_MANY,  /* there are REPLOG_MAX_LOGS */
     LOG_NO_MEMORY  /* the table is unchanged, and differs from that of other members */

@@ -56,6 +56,7 @@ void peer_encode_hello(struct buffer *out, const struct peer_hello *h) {
     pb_put_fixed64(out, PB_HELLO_MEMBERS_ID, h->members_id);
     if (h->rack) pb_put_text(out, PB_HELLO_RACK, h->rack);
     pb_put_varint(out, PB_HELLO_SPREADS_READS, h->spreads_reads);
+    pb_put_fixed64(out, PB_HELLO_DEFAULTS_ID, h->defaults_id);
     if (h->kafka_listeners) pb_put_text(out, PB_HELLO_KAFKA_LISTENERS, h->kafka_listeners);
 }
 
@@ -173,6 +174,8 @@ static bool take_hello_field(const struct pb_field *f, struct peer_hello *h,
         return pb_get_u32(f, &h->common_pledge);
     case PB_HELLO_MEMBERS_ID:
         return pb_get_fixed64(f, &h->members_id);
+    case PB_HELLO_DEFAULTS_ID:
+        return pb_get_fixed64(f, &h->defaults_id);
     case PB_HELLO_PROCESS:
         return pb_get_fixed64(f, &h->process);
     case PB_HELLO_REPLACES:

@@ -46,6 +46,7 @@ struct peer_hello {
     const char *kafka_listeners; /* see listeners_print_named; borrowed; NULL: none */
     const char *rack;            /* borrowed like the addresses; NULL: none */
     uint64_t spreads_reads;      /* 0: it does not */
+    uint64_t defaults_id;
 };
 static inline void peer_hello_drop_addresses(struct peer_hello *h) {
     h->address = h->client_address = h->kafka_address = h->kafka_listeners = h->rack = NULL;

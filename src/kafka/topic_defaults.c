@@ -1,0 +1,110 @@
+#include "kafka/topic_defaults.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "base/error.h"
+#include "base/hash.h"
+
+#define REFUSE(...) error_set(err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
+
+/* The numbers of these follow those of the settings. */
+enum { ITEM_PARTITIONS = SETTINGS, ITEM_CREATES, ITEMS };
+
+static unsigned find_item(const char *name) {
+    if (strcmp(name, DEFAULTS_PARTITIONS) == 0) return ITEM_PARTITIONS;
+    if (strcmp(name, DEFAULTS_CREATES) == 0) return ITEM_CREATES;
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        const struct setting_row *row = &setting_rows[i];
+        if (!strcmp(name, row->name) || (row->broker_name && !strcmp(name, row->broker_name)))
+            return i;
+    }
+    return ITEMS;
+}
+
+static replog_status take_setting(struct topic_defaults *d, enum setting i, const char *text,
+                                  replog_error *err) {
+    const enum quantity_unit unit = setting_unit(i);
+    const char *name = setting_rows[i].name;
+    char number[QUANTITY_BYTES];
+    uint64_t value;
+    replog_error why;
+    if (unit && !quantity_parse(text, unit, 0, INT64_MAX, &value, NULL)) {
+        if ((i == SETTING_RETAIN_MS || i == SETTING_RETAIN_BYTES) &&
+            (!value ||
+             quantity_is_doubtful(
+                 text, unit, unit == UNIT_MS ? PLAUSIBLE_RETAIN_MS : PLAUSIBLE_RETAIN_BYTES, &why)))
+            (void)error_set(&d->doubt, REPLOG_INVALID_ARGUMENT, "%s %s", name,
+                            value ? why.text : "0 drops the records at once: -1 means no limit");
+        (void)snprintf(number, sizeof number, "%" PRIu64, value);
+        text = number;
+    }
+    if (i == SETTING_POLICY && !text[strspn(text, ", ")])
+        return REFUSE("cleanup.policy is empty: give delete or compact");
+    return settings_edit(&d->settings, slice_of_text(name), EDIT_SET, slice_of_text(text), err);
+}
+
+static replog_status take_item(struct topic_defaults *d, struct slice item, uint64_t *seen,
+                               replog_error *err) {
+    const uint8_t *sign = memchr(item.data, '=', item.size_bytes);
+    if (!sign) return REFUSE("\"%s\" must be NAME=VALUE", settings_text(item).text);
+    const size_t name_bytes = (size_t)(sign - item.data);
+    const struct setting_text name = settings_text((struct slice){item.data, name_bytes}),
+                              value = settings_text(
+                                  (struct slice){sign + 1, item.size_bytes - name_bytes - 1});
+    const unsigned i = find_item(name.text);
+    replog_error why;
+    if (i == ITEMS)
+        return REFUSE("\"%s\" is no setting of a topic, nor " DEFAULTS_PARTITIONS
+                      " or " DEFAULTS_CREATES,
+                      name.text);
+    if (*seen >> i & 1) return REFUSE("%s is given twice", name.text);
+    *seen |= UINT64_C(1) << i;
+    if (i < SETTINGS) return take_setting(d, i, value.text, err);
+    if (i == ITEM_PARTITIONS)
+        return quantity_parse(value.text, UNIT_NONE, 1, REPLOG_MAX_LOGS, &d->n_partitions, &why)
+                   ? REFUSE("%s: %s", name.text, why.text)
+                   : REPLOG_OK;
+    d->creates = strcasecmp(value.text, "true") == 0;
+    if (d->creates || strcasecmp(value.text, "false") == 0) return REPLOG_OK;
+    return REFUSE("%s cannot be \"%s\": it takes false or true", name.text, value.text);
+}
+
+/* Returns the size of the first item. A comma belongs to its value unless NAME= follows. */
+static size_t measure_item(const char *text) {
+    size_t n = strcspn(text, ",");
+    while (text[n] && text[n + 1 + strspn(text + n + 1, " \t")]) {
+        size_t next_bytes = strcspn(text + n + 1, ",");
+        if (memchr(text + n + 1, '=', next_bytes)) break;
+        n += 1 + next_bytes;
+    }
+    return n;
+}
+
+static uint64_t identify(const struct topic_defaults *d) {
+    uint8_t list[GIVEN_MAX_BYTES];
+    const struct slice given = settings_given(&d->settings, LOG_CREATE, list);
+    uint64_t id = (d->n_partitions - 1) * 2 + !d->creates;
+    return given.size_bytes ? id + hash64(given.data, given.size_bytes) : id;
+}
+
+replog_status topic_defaults_parse(const char *text, struct topic_defaults *d, replog_error *err) {
+    *d = (struct topic_defaults){
+        .settings = settings_default(1), .n_partitions = 1, .creates = true};
+    uint64_t seen = 0;
+    for (size_t n; text[strspn(text, " \t")]; text += n + (text[n] != '\0')) {
+        n = measure_item(text);
+        replog_status status = take_item(d, (struct slice){(const uint8_t *)text, n}, &seen, err);
+        if (status) return status;
+    }
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        /* The number of voters is not known yet. */
+        const char *caveat = i == SETTING_MIN_COPIES ? NULL : settings_caveat(&d->settings, i);
+        if (caveat)
+            (void)error_set(&d->doubt, REPLOG_INVALID_ARGUMENT, "%s is not enforced: %s",
+                            setting_rows[i].name, caveat);
+    }
+    d->id = identify(d);
+    return settings_check(&d->settings, &d->settings, err);
+}

@@ -1,0 +1,27 @@
+/* topic_defaults.h: the setting topic_defaults, which a member applies to the topics that it
+ * creates. Its text is a list of NAME=VALUE with commas. A setting has the name of a topic's or of
+ * a broker's setting in Kafka. Times and sizes may have a unit. */
+#ifndef KAFKA_TOPIC_DEFAULTS_H
+#define KAFKA_TOPIC_DEFAULTS_H
+
+#include "kafka/settings.h"
+
+#define DEFAULTS_PARTITIONS "num.partitions"
+#define DEFAULTS_CREATES    "auto.create.topics.enable"
+
+enum { DEFAULTS_TEXT_BYTES = 2048 };
+
+struct topic_defaults {
+    struct settings settings; /* `own` has those that the text names */
+    uint64_t n_partitions;
+    bool creates; /* the first use creates a topic */
+    uint64_t id;  /* equal for texts with the same meaning; 0: nothing is changed */
+    /* Its status is not OK if a value is probably not meant, or promises more than replog does. */
+    replog_error doubt;
+};
+
+/* Returns INVALID_ARGUMENT for a wrong text. An empty one gives replog's own defaults. */
+replog_status topic_defaults_parse(const char *text, struct topic_defaults *defaults,
+                                   replog_error *err);
+
+#endif

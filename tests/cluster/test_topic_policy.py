@@ -1,0 +1,132 @@
+"""Tests the change of a topic's policy from delete to compact."""
+
+import os
+
+import archives
+import kafka_wire as wire
+from harness import becomes, equal, wait
+from kafka_clusters import add_port, connect, consumed, kafka_cluster, kcat
+from kafka_transactions import Producer, read_isolated
+from kafka_wire import EARLIEST, INVALID_CONFIG, Record
+from small_disks import MIB, SMALL, free_mib, small_disk
+from test_kafka_no_view import copy, offsets, trim, write
+
+COMPACT = ("--config", "cleanup.policy=compact")
+
+
+def pairs(c, log):
+    return {x["key"]: x["value"] for x in c.cli("--log", log, "scan").ok().json[:-1]}
+
+
+def last_values_stay(t, view):
+    c, n = kafka_cluster(t, 3, ["--election-ms", "300"]), 3000
+    connect(c).create("a", max_compaction_lag_ms=1, delete_retention_ms=1)
+    for turn, codec in enumerate(["none", "zstd", "lz4"]):
+        kcat(c, "-P", "-t", "a", "-K", ":", "-Z", "-z", codec, "-X", "enable.idempotence=true",
+             stdin="".join(f"{i}:{turn if turn < 2 or i % 2 else ''}\n" for i in range(n))).ok()
+    k = connect(c)
+    Producer(k, "aborts").init().write("a", [Record(b"1", b"aborted")]).abort()
+    late = Producer(k, "late").init().write("a", [Record(b"3", b"late")])
+    equal(k.set("a", cleanup_policy="compact", replog_kv_view=view), 0, "the change")
+    (leader := c.leader()).kill()
+    leader.start()
+    late.k = connect(c)
+    becomes(lambda: late.try_end(True), 0, 20, "the commit")
+    wanted = {**{str(i): "2" for i in range(1, n, 2)}, "3": "late"}
+    if view == "true":
+        equal(pairs(c, "a"), wanted, "the view")
+    else:
+        c.cli("--log", "a", "scan").fails("FAILED_PRECONDITION", "replog.kv.view=false")
+    becomes(lambda: sorted(consumed(c, "a", "-f", "%k:%s ").split()),
+            sorted(f"{key}:{value}" for key, value in wanted.items()), 60, "the records")
+    equal(connect(c).set("a", cleanup_policy="delete"), INVALID_CONFIG, "the way back")
+    equal(connect(c).set("a", delete_retention_ms=5), 0, "a later change")
+    equal(c.cli("log", "list", "a").ok().json[0]["no_kv"], view == "false", "no_kv")
+    c.cli("verify").ok()
+
+
+def test_the_last_values_stay_and_enter_a_new_view(t):
+    last_values_stay(t, "true")
+
+
+def test_the_last_values_stay_without_a_view(t):
+    last_values_stay(t, "false")
+
+
+def test_dropped_records_stay_deleted_also_in_a_copy(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", retention_ms=-1)
+    write(k, "a", "old=1 a=1")
+    trim(c, "a")
+    write(k, "a", "=1 a=2 b=1 a=3")
+    k.write("a", [Record(None, b"no key", offset=6), Record(b"c", b"1")])
+    c.cli("topic", "set", "a", *COMPACT).ok()
+    equal(pairs(c, "a"), {"a": "3", "b": "1", "c": "1"}, "the view")
+    equal(k.produce("a", wire.batch([Record(None, b"x")]))[0], wire.INVALID_RECORD, "no key")
+    trim(c, "a")
+    copy(c, "b").ok()
+    for topic in "a", "b":
+        equal((k.offset(topic, EARLIEST), k.fetch(topic, 1).error), ((0, 2), wire.OUT_OF_RANGE),
+              f"the start of {topic}")
+        equal([r.offset for r in read_isolated(k, topic, offset=2)], [2, 4, 5, 7], "the records")
+
+
+def test_a_log_keeps_its_view_unless_that_has_keys_of_dropped_records(t):
+    c = kafka_cluster(t)
+    k = connect(c)
+    for log in "whole", "cut":
+        c.cli("log", "create", log).ok()
+        write(k, log, "=1 a=1 a=2 z=1")
+    trim(c, "cut")
+    c.cli("topic", "set", "cut", *COMPACT).fails("has dropped records")
+    c.cli("topic", "set", "whole", *COMPACT, "--config", "replog.kv.view=false").fails("has a view")
+    c.cli("topic", "set", "whole", *COMPACT).ok()
+    trim(c, "whole")
+    equal((offsets(k, "whole"), pairs(c, "whole")), ([0, 2, 3], {"a": "2", "z": "1"}), "the log")
+
+
+def test_a_repetition_completes_an_interrupted_change(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", 3).create("b", 2, cleanup_policy="compact")
+    c.cli("log", "delete", "a#1").ok()
+    c.cli("log", "copy", "a#1", "--from", c.endpoints, "--from-log", "b#1").ok()
+    equal(k.set("a", retention_ms=1), INVALID_CONFIG, "another change of the mixed topic")
+    equal(k.set("a", cleanup_policy="compact"), 0, "the repetition")
+    equal(k.settings("a")[1]["cleanup.policy"], "compact", "the policy")
+    equal({(x["retain_ms"], x["no_kv"]) for x in c.cli("log", "list", "a").ok().json},
+          {(3_600_000, False)}, "the partitions")
+
+
+def test_the_change_needs_the_level_of_0_8(t):
+    k = connect(kafka_cluster(t, 1, ["--feature-level", "15"])).create("a", 2)
+    equal(k.set("a", cleanup_policy="compact"), wire.POLICY, "the change")
+    equal(k.settings("a"), (0, {}), "the settings")
+
+
+def test_one_archived_partition_keeps_the_whole_topic_unchanged(t):
+    c = kafka_cluster(t, 1, archives.options(archives.place(t)))
+    k = connect(c).create("a", 3)
+    c.cli("archive", "enable").ok()
+    for i in range(8):
+        k.write("a", wire.numbered(1, i, size=500_000))
+    wait(lambda: c.cli("log", "list", "a").ok().json[0]["archived_bytes"], 30, "the move")
+    c.cli("topic", "set", "a", *COMPACT).fails("in the archive")
+    equal(k.settings("a"), (0, {}), "the settings")
+
+
+def test_a_view_needs_room(t):
+    c = t.cluster(1, [*SMALL, "--reserve-bytes", "8M", "--pool-segments", "1"], start=False)
+    small_disk(disk := c[1].dir, 160)
+    c[1].dir += "/data"
+    add_port(c[1])
+    c.start().ready()
+    k = connect(c).create("a")
+    for i in range(24):
+        k.write("a", [Record(b"key", os.urandom(MIB), offset=i)])
+    c.cli("checkpoint").ok()
+    with open(f"{disk}/ballast", "wb") as ballast:
+        ballast.write(bytes((free_mib(disk) - 28) * MIB))
+    c.stop()  # a new process measures the disk at once
+    c.start().ready()
+    c.cli("topic", "set", "a", *COMPACT).fails("may need", "replog.kv.view=false")
+    c.cli("topic", "set", "a", *COMPACT, "--config", "replog.kv.view=false").ok()
