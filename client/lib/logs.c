@@ -28,10 +28,11 @@ static replog_status send_change(replog_client *client, const char *method, cons
     status = client_unary_in(client, name, method, &request, timeout_ms, false, reply, err);
     buffer_free(&request);
     if (status && err && replog_error_cause(err) == REPLOG_CAUSE_UNKNOWN_FIELD &&
-        (record->topic_mask & 1u << TOPIC_COMPRESSION))
-        return error_caused(
-            err, status, REPLOG_CAUSE_UNKNOWN_FIELD,
-            "compression needs version 0.7 or later: install it on all members, then retry");
+        (record->max_message_bytes || (record->topic_mask & 1u << TOPIC_COMPRESSION)))
+        return error_caused(err, status, REPLOG_CAUSE_UNKNOWN_FIELD,
+                            "%s or later: install it on all members, then retry",
+                            record->max_message_bytes ? "max_message_bytes needs version 0.8"
+                                                      : "compression needs version 0.7");
     return status;
 }
 
@@ -133,6 +134,13 @@ replog_status replog_set_log_compression(replog_client *client, const char *name
                                          replog_log_info *info, replog_error *err) {
     struct log_record record = {.change = LOG_SET};
     log_record_set_topic(&record, TOPIC_COMPRESSION, compression);
+    return change(client, name, &record, timeout_ms, info, NULL, err);
+}
+
+replog_status replog_set_log_max_message_bytes(replog_client *client, const char *name,
+                                               uint32_t max_message_bytes, uint32_t timeout_ms,
+                                               replog_log_info *info, replog_error *err) {
+    const struct log_record record = {.change = LOG_SET, .max_message_bytes = max_message_bytes};
     return change(client, name, &record, timeout_ms, info, NULL, err);
 }
 
@@ -246,6 +254,15 @@ static replog_status find_existing(replog_client *client, const char *name, uint
     if (status || log->info.base.id) return status;
     return error_caused(err, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG,
                         "there is no log %s, or no grant for it: see 'replog log list'", name);
+}
+
+replog_status replog_get_log_max_value_bytes(replog_client *client, const char *name,
+                                             uint32_t timeout_ms, uint32_t *max_value_bytes,
+                                             replog_error *err) {
+    struct listed_log log;
+    replog_status status = find_existing(client, name, timeout_ms, &log, err);
+    if (!status) *max_value_bytes = log.max_value_bytes;
+    return status;
 }
 
 replog_status replog_get_log_compression(replog_client *client, const char *name,

@@ -32,6 +32,10 @@ replog_status replog_batch_delete(replog_batch *batch, const void *key, size_t k
 size_t replog_batch_count(const replog_batch *batch);
 /* Returns the size that counts towards REPLOG_MAX_BATCH_BYTES. */
 size_t replog_batch_bytes(const replog_batch *batch);
+/* Raises the limits of a batch to REPLOG_MAX_LARGE_*, also after replog_batch_clear. Beyond the
+ * usual limits, it must be for one named log, without timers and TTLs. If a value exceeds the limit
+ * of that log, the append fails with INVALID_ARGUMENT and REPLOG_CAUSE_LARGE_VALUE. */
+void replog_batch_take_large(replog_batch *batch);
 
 /* ---- Appending */
 

@@ -59,6 +59,11 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
                                     replog_client **client, replog_error *err);
 /* Returns the id of the client's cluster; 0 before the first reply. */
 uint64_t replog_client_cluster_id(replog_client *client);
+/* Declares that the program takes values up to REPLOG_MAX_LARGE_VALUE_BYTES from all calls of this
+ * client, and batches up to the other large limits. Its producers then accept such values for named
+ * logs. Call it before the first read. Without it, a large batch arrives in pieces, and a large
+ * value causes FAILED_PRECONDITION with REPLOG_CAUSE_LARGE_VALUE. */
+void replog_client_take_large(replog_client *client);
 /* Ends all appends in flight with CANCELLED, waits for callbacks and for calls of other threads,
  * and frees the client. Before that, call replog_flush to complete the appends. Must not be called
  * in a callback. Ignores NULL. For the handle of a log, it only frees that handle.

@@ -9,10 +9,16 @@
 /* 3 MiB: keys, values, and 8 bytes for each record. The request of an append then stays below
  * 4 MiB, which is the usual limit of a gRPC message. */
 #define REPLOG_MAX_BATCH_BYTES 3145728u
-#define REPLOG_MAX_INFLIGHT    1024u /* appends of one session that have no reply yet */
-#define REPLOG_MAX_CONDITIONS  64u   /* of one append */
-#define REPLOG_MAX_NAME_BYTES  128u  /* of a log, a consumer or a session */
-#define REPLOG_MAX_NAMES       1024u /* consumers of one log, and sessions with a name */
+/* The limits in named logs for programs that call replog_client_take_large and
+ * replog_batch_take_large. A large value also needs replog_set_log_max_message_bytes. */
+#define REPLOG_MAX_LARGE_VALUE_BYTES   10485760u /* 10 MiB */
+#define REPLOG_MAX_LARGE_BATCH_BYTES   12582912u /* 12 MiB */
+#define REPLOG_MAX_LARGE_BATCH_RECORDS 262143u
+
+#define REPLOG_MAX_INFLIGHT   1024u /* appends of one session that have no reply yet */
+#define REPLOG_MAX_CONDITIONS 64u   /* of one append */
+#define REPLOG_MAX_NAME_BYTES 128u  /* of a log, a consumer or a session */
+#define REPLOG_MAX_NAMES      1024u /* consumers of one log, and sessions with a name */
 
 #define REPLOG_MAX_GET_KEYS  10000u                 /* of one get of many keys */
 #define REPLOG_MAX_GET_BYTES REPLOG_MAX_BATCH_BYTES /* of its keys, and likewise of its values */

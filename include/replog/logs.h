@@ -74,6 +74,18 @@ replog_status replog_get_log_compression(replog_client *client, const char *name
                                          uint32_t timeout_ms, replog_compression *compression,
                                          replog_error *err);
 
+/* Sets the limit of a batch from Kafka's clients. Above 1048588, it is also the limit of a value,
+ * up to REPLOG_MAX_LARGE_VALUE_BYTES. Returns the log in *info (may be NULL). Versions before 0.8
+ * cannot take part or make backups after the first large value. Has the errors of
+ * replog_create_compressed_log. */
+replog_status replog_set_log_max_message_bytes(replog_client *client, const char *name,
+                                               uint32_t max_message_bytes, uint32_t timeout_ms,
+                                               replog_log_info *info, replog_error *err);
+/* Returns the limit of a value in a log. Has the errors of replog_get_log_compression. */
+replog_status replog_get_log_max_value_bytes(replog_client *client, const char *name,
+                                             uint32_t timeout_ms, uint32_t *max_value_bytes,
+                                             replog_error *err);
+
 #ifdef __cplusplus
 }
 #endif

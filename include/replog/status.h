@@ -62,7 +62,8 @@ typedef enum replog_status {
     X(MEMBER_REMOVED, 19, "member-removed")                                                        \
     X(TRUNCATED, 20, "truncated")                                                                  \
     X(NO_TIMER, 21, "no-timer")                                                                    \
-    X(OPEN_TRANSACTION, 22, "open-transaction")
+    X(OPEN_TRANSACTION, 22, "open-transaction")                                                    \
+    X(LARGE_VALUE, 23, "large-value")
 
 typedef enum replog_cause {
 #define REPLOG_CAUSE_ENUM(name, code, text) REPLOG_CAUSE_##name = code,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "record/large.h"
 #include "base/error.h"
 #include "rpc/call_cause.h"
 #include "server/call/access.h"
@@ -17,6 +18,15 @@ bool server_find_awaited(const struct rpc_call *call, uint64_t *seq) {
     const char *text = rpc_call_metadata(call, "replog-awaited");
     *seq = text ? strtoull(text, NULL, 10) : 0;
     return text != NULL;
+}
+
+bool server_takes_large(const struct rpc_call *call) {
+    return rpc_call_metadata(call, "replog-large") != NULL;
+}
+
+replog_status server_lacks_large(const char *place, uint64_t number, replog_error *err) {
+    return error_caused(err, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_LARGE_VALUE,
+                        "the record at %s %" PRIu64 " " LARGE_REFUSAL, place, number);
 }
 
 uint64_t server_deadline_ms(const struct rpc_call *call) {

@@ -14,6 +14,11 @@ replog_status server_ask(struct server *s, struct replica_request *request,
 uint64_t server_deadline_ms(const struct rpc_call *call);
 /* Reads the metadata replog-awaited (replog.proto). Returns false, and sets 0, without it. */
 bool server_find_awaited(const struct rpc_call *call, uint64_t *seq);
+/* Returns true if the caller takes values and batches up to REPLOG_MAX_LARGE_*. Released programs
+ * may have buffers of the usual sizes. */
+bool server_takes_large(const struct rpc_call *call);
+/* Returns the error for another caller that meets a large value. `place` is "offset" or "seq". */
+replog_status server_lacks_large(const char *place, uint64_t number, replog_error *err);
 /* Sends the reply of a unary call, ends the call and frees the buffer. */
 void server_answer(struct rpc_call *call, struct buffer *reply);
 

@@ -293,7 +293,8 @@ static void fill_headers(const struct call_context *p, struct headers *h) {
         if (h->grants[0]) add_header(h, "replog-grants", h->grants);
     }
     const char *awaited = rpc_call_metadata(p->call, "replog-awaited");
-    if (awaited && h->n < RPC_MAX_HEADERS) add_header(h, "replog-awaited", awaited);
+    if (awaited) add_header(h, "replog-awaited", awaited);
+    if (server_takes_large(p->call)) add_header(h, "replog-large", "yes");
 }
 
 static void send_locked(struct call_context *p, uint64_t now_ms) {

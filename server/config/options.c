@@ -18,6 +18,7 @@
 #include "server/config/ini_file.h"
 #include "server/config/path_value.h"
 #include "record/levels.h"
+#include "rpc/rpc.h"
 #include "server/config/addresses.h"
 
 enum kind {
@@ -169,8 +170,8 @@ static const struct spec specs[] = {
     {"max_readers", KIND_NUMBER, AT(max_readers), 0, 1, 65536, "N", NULL,
      "concurrent reads of the log, such as 'replog read'; default: three quarters\n"
      "                              of max_connections, at least 256"},
-    {"max_message_bytes", KIND_SIZE, AT(max_message_bytes), 0, 64 * KIB, 4160 * KIB, "SIZE",
-     "4160K", "size of one message of a client"},
+    {"max_message_bytes", KIND_SIZE, AT(max_message_bytes), 0, 64 * KIB, RPC_MAX_MESSAGE_BYTES,
+     "SIZE", "13M", "size of one message of a client"},
     {"max_metadata_bytes", KIND_SIZE, AT(max_metadata_bytes), 0, 4 * KIB, 64 * KIB, "SIZE", "16K",
      "size of the metadata of one call"},
     {"handshake_ms", KIND_DURATION, AT(handshake_ms), 0, 100, 600000, "DURATION", "120000",

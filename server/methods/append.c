@@ -93,7 +93,8 @@ struct appends {
     /* Count the bytes of appends in flight. Those with ACK level ALL wait while any member is
      * unreachable. They have their own gate, so that they do not delay other appends. */
     struct gate gate, gate_all;
-    struct mutex lock; /* taken before the lock of a stream */
+    struct gate gate_large; /* likewise for blocks above BLOCK_MAX_BYTES: two of 8 MiB fill it */
+    struct mutex lock;      /* taken before the lock of a stream */
     LIST_HEAD(, append_stream) streams;
     uint64_t n_streams;
     _Atomic uint64_t max_streams, max_parked_bytes;
@@ -112,6 +113,7 @@ replog_status appends_start(struct server *s, replog_error *err) {
     }
     gate_init(&all->gate, 0);
     gate_init(&all->gate_all, 0);
+    gate_init(&all->gate_large, REPLOG_MAX_LARGE_BATCH_BYTES);
     s->appends = all;
     appends_set_limit(s);
     mutex_init(&s->appends->lock);
@@ -131,11 +133,11 @@ void appends_set_limit(struct server *s) {
 
 uint64_t appends_inflight_bytes(struct server *s) {
     return atomic_load(&s->appends->gate.inflight) + atomic_load(&s->appends->gate_all.inflight) +
-           pace_parked_bytes(s->appends->pace);
+           atomic_load(&s->appends->gate_large.inflight) + pace_parked_bytes(s->appends->pace);
 }
 
-struct gate *appends_gate(struct server *s) {
-    return &s->appends->gate;
+struct gate *appends_gate(struct server *s, bool is_oversized) {
+    return is_oversized ? &s->appends->gate_large : &s->appends->gate;
 }
 
 struct pace *appends_pace(struct server *s) {
@@ -285,7 +287,9 @@ static bool keep_conditions(struct append *a, struct slice request, struct slice
  * one that counts the append. */
 static inline replog_status submit(struct append *a, const struct core_event *ev,
                                    struct rpc_call *call, struct gate **gate, replog_error *err) {
-    *gate = a->gate = ev->append.ack == ACK_ALL ? &a->s->appends->gate_all : &a->s->appends->gate;
+    *gate = a->gate = ev->append.ack == ACK_ALL
+                          ? &a->s->appends->gate_all
+                          : appends_gate(a->s, ev->append.block->size_bytes > BLOCK_MAX_BYTES);
     gate_enter(a->gate, a->bytes); /* first, because the replica may complete the append at once */
     replog_status st = server_ask(a->s, &a->request, ev, call, err);
     if (st != REPLOG_OK) gate_leave(a->gate, a->bytes);
@@ -349,7 +353,10 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
     replog_status st =
         is_named ? scope_check(call, (struct slice){bytes, size_bytes}, &log, err) : REPLOG_OK;
     if (st != REPLOG_OK) return st;
-    st = append_decode_named(bytes, size_bytes, is_named ? &log : NULL, a->block, &q, &block, err);
+    bool may_be_large =
+        size_bytes > REPLOG_MAX_BATCH_RECORDS && log.size_bytes && server_takes_large(call);
+    st = (may_be_large ? append_decode_large : append_decode_named)(
+        bytes, size_bytes, is_named ? &log : NULL, a->block, &q, &block, err);
     a->block = block.blob;
     if (st != REPLOG_OK) return st;
     a->bytes = block.blob->size_bytes;

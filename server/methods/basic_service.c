@@ -50,6 +50,9 @@ static void get_run(struct task *task) {
     replog_error err;
     replog_status st =
         replica_get(u->s->replica, slice_of_text(u->log), u->time_us, u->key, &value, &found, &err);
+    if (st == REPLOG_OK && value.size_bytes > REPLOG_MAX_VALUE_BYTES &&
+        !server_takes_large(u->call))
+        st = server_lacks_large("seq", found.seq, &err);
     if (st != REPLOG_OK) {
         unary_fail(u, &err);
     } else {

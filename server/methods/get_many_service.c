@@ -11,6 +11,8 @@
 enum { FEW_KEYS = 256, FEW_BYTES = REPLOG_MAX_KEY_BYTES };
 
 struct progress {
+    struct rpc_call *call;
+    unsigned limit_bytes; /* of the values; a large one raises it */
     struct pb_reader keys;
     struct key_filter filter;
     struct buffer reply;
@@ -27,11 +29,15 @@ static replog_status take_value(void *user, struct slice value, uint64_t seq, re
     const struct key_version key = key_filter_apply(&p->filter, seq, &value);
     p->n_keys++;
     p->value_bytes += value.size_bytes;
-    if (p->value_bytes > REPLOG_MAX_GET_BYTES)
+    if (value.size_bytes > REPLOG_MAX_VALUE_BYTES) {
+        if (!server_takes_large(p->call)) return server_lacks_large("seq", key.seq, err);
+        p->limit_bytes = REPLOG_MAX_LARGE_BATCH_BYTES;
+    }
+    if (p->value_bytes > p->limit_bytes)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the values of the first %zu keys have %zu bytes, limit %u: ask for fewer "
                          "keys, or use a scan",
-                         p->n_keys, p->value_bytes, REPLOG_MAX_GET_BYTES);
+                         p->n_keys, p->value_bytes, p->limit_bytes);
     get_many_encode_value(&p->reply, value, key.seq);
     for (; key.expires_us && p->n_expiries < p->n_keys; p->n_expiries++)
         get_many_encode_expiry(&p->reply, p->n_expiries + 1 == p->n_keys ? key.expires_us : 0);
@@ -40,7 +46,9 @@ static replog_status take_value(void *user, struct slice value, uint64_t seq, re
 
 static void read_values(struct task *task) {
     struct unary *u = unary_of_task(task);
-    struct progress p = {.keys = u->items.size_bytes ? pb_read(u->items.data, u->items.size_bytes)
+    struct progress p = {.call = u->call,
+                         .limit_bytes = REPLOG_MAX_GET_BYTES,
+                         .keys = u->items.size_bytes ? pb_read(u->items.data, u->items.size_bytes)
                                                      : pb_read(u->key.data, u->key.size_bytes),
                          .filter.now_us = u->time_us};
     const struct store_lookup lookup = {.next = next_key, .take = take_value, .user = &p};

@@ -36,6 +36,10 @@ static replog_status export_page(const struct unary *u, uint64_t *offset, struct
     if (!status)
         status = compaction_export(store, &log, offset, max_bytes ? max_bytes : KEPT_PAGE_BYTES,
                                    u->change.marks_replaced, kept, err);
+    if (!status &&
+        kept_largest_value((struct slice){kept->data, kept->size_bytes}) > REPLOG_MAX_VALUE_BYTES &&
+        !server_takes_large(u->call))
+        return server_lacks_large("or after offset", u->change.from_offset, err);
     /* A log that was deleted meanwhile would seem to have no further records. */
     return status ? status : history_refresh(store, &log, err);
 }
@@ -81,8 +85,9 @@ static void imported(struct replica_request *request, const struct replica_reply
 static void import_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
     struct unary *u = unary_new(call, (struct slice){0}, imported);
     if (!take_request(u, bytes, size_bytes)) return;
-    if (size_bytes > REPLOG_MAX_BATCH_BYTES || u->change.mark.records > REPLOG_MAX_FIRST_OFFSET ||
-        !log_record_is_import(&u->change))
+    bool is_large = kept_largest_value(u->change.kept) > REPLOG_MAX_VALUE_BYTES;
+    if (size_bytes > (is_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES) ||
+        u->change.mark.records > REPLOG_MAX_FIRST_OFFSET || !log_record_is_import(&u->change))
         unary_refuse(
             u, REPLOG_INVALID_ARGUMENT,
             "the records are malformed, above 3 MiB, or outside of the offsets: pass on one reply of ExportKept");

@@ -33,7 +33,7 @@ struct live_group {
     struct buffer records;
     uint64_t first_seq;
     replog_record last;
-    bool is_in_round, is_in_block, has_extras;
+    bool is_in_round, is_in_block, has_extras, is_large;
     struct live_group *next_in_round, *next_in_block;
 };
 
@@ -255,6 +255,7 @@ static void encode_last(struct round *round, struct live_group *g, const struct 
     if (g->records.failed) return;
     read_encode_of_block(&g->records, &g->last, &b->header, b->offset, ends_batch);
     g->has_extras |= (b->header.flags & BLOCK_EXTRAS) != 0;
+    g->is_large |= (b->header.flags & BLOCK_LARGE) != 0;
     round->size_bytes += g->records.size_bytes - before_bytes;
 }
 
@@ -372,7 +373,8 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
         const struct read_outlet *o = &r->out;
         next = r->next;
         if (o->next_seq >= round->end_seq || o->ask.since_us > round->time_us) continue;
-        if (!records || o->next_seq > g->first_seq || o->ask.since_us) {
+        if (!records || o->next_seq > g->first_seq || o->ask.since_us ||
+            (g->is_large && !o->ask.takes_large)) {
             hand_back_locked(l, r);
             continue;
         }
@@ -382,7 +384,7 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
             (void)send_locked(l, r, records, round->end_seq);
     }
     blob_unref(records);
-    g->is_in_round = g->has_extras = false;
+    g->is_in_round = g->has_extras = g->is_large = false;
     remove_if_empty_locked(l, g);
 }
 

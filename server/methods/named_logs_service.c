@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "record/given.h"
+#include "record/large.h"
 #include "record/topic_names.h"
 #include "replica/log_figures.h"
 #include "server/call/access.h"
@@ -46,6 +46,7 @@ bool logs_lack_space(struct unary *u, const char *what) {
 static void describe(const struct named_log *log, uint64_t now_ms, struct listed_log *out) {
     log_describe(log, now_ms, &out->info.base);
     out->topic[TOPIC_COMPRESSION] = log->state.topic[TOPIC_COMPRESSION];
+    out->max_value_bytes = large_limit_bytes(given_list(log->given));
 }
 
 static void changed(struct replica_request *request, const struct replica_reply *reply) {
@@ -85,6 +86,13 @@ static void change(struct rpc_call *call, const uint8_t *bytes, size_t size_byte
     bool is_forced;
     struct unary *u = take_change(unary_new(call, (struct slice){0}, changed),
                                   (struct slice){bytes, size_bytes}, what, &is_forced);
+    uint8_t list[GIVEN_MAX_BYTES];
+    if (u && u->change.max_message_bytes) {
+        uint64_t limit = u->change.max_message_bytes;
+        log_record_set_topic(&u->change, TOPIC_MAX_BATCH_BYTES, limit + 1);
+        if (what == LOG_SET || limit > LARGE_ABOVE_BYTES)
+            u->change.given = large_change(limit, list);
+    }
     if (u && u->change.given.size_bytes) { /* must outlive the message */
         buffer_append(&u->items, u->change.given.data, u->change.given.size_bytes);
         u->change.given.data = u->items.data;
@@ -156,6 +164,9 @@ static void previewed(struct replica_request *request, const struct replica_repl
     struct named_log log = *found;
     log_state_set(&log.state, &u->change);
     describe(&log, reply->read_index.now_ms, &t.log);
+    if (u->change.max_message_bytes)
+        t.log.max_value_bytes = large_limit_bytes(
+            large_change(u->change.max_message_bytes, (uint8_t[GIVEN_MAX_BYTES]){0}));
     trim_point_prepare(&log.state, log.consumers, reply->read_index.ages, reply->read_index.now_ms,
                        &t.point);
     buffer_append(&u->items, &t, sizeof t);
@@ -182,6 +193,7 @@ struct listed {
     uint64_t upto_bytes;
     struct timer_figures timers;
     uint64_t slowest_seq;
+    uint32_t max_value_bytes;
     uint64_t time_us;          /* of the cluster */
     uint64_t unmeasured_bytes; /* held_at_most, until info.held_bytes is set */
 };
@@ -244,7 +256,9 @@ static void measure_all(struct task *task) {
             unary_fail(u, &err);
             return;
         }
-        struct listed_log log = {.info = logs[i].info, .timers = logs[i].timers};
+        struct listed_log log = {.info = logs[i].info,
+                                 .timers = logs[i].timers,
+                                 .max_value_bytes = logs[i].max_value_bytes};
         memcpy(log.topic, logs[i].log.topic, sizeof log.topic);
         log.unstable_records = logs[i].log.end.records - log_state_stable_offset(&logs[i].log);
         list_logs_encode(&out, &log);
@@ -302,6 +316,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
                              .upto_bytes = point.upto_bytes,
                              .timers = {log->state.timers.n, log->state.timers.bytes, 0},
                              .slowest_seq = log_slowest_seq(log),
+                             .max_value_bytes = large_limit_bytes(given_list(log->given)),
                              .time_us = reply->read_index.time_us};
         log_describe(log, reply->read_index.now_ms, &one.info.base);
         one.unmeasured_bytes = held_at_most(&one);

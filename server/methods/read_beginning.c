@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "base/error.h"
+#include "server/call/calls.h"
 #include "server/methods/services.h"
 
 bool read_needs_index(const struct server *s, const struct read_request *ask) {
@@ -36,6 +37,15 @@ replog_status read_check_consumer(const char *name, const struct consumer *posit
                         name, position->next_seq);
 }
 
+replog_status read_check_large(const struct read_outlet *o, const struct source_block *b,
+                               replog_error *err) {
+    uint64_t seq = b->header.timestamp_us < o->ask.since_us
+                       ? 0
+                       : read_find_large(b->bytes, &b->header, &o->ask, o->next_seq, o->to_seq);
+    return seq ? server_lacks_large("offset", b->offset + seq - b->header.first_seq, err)
+               : REPLOG_OK;
+}
+
 replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
                                size_t share_bytes, size_t search_bytes, struct buffer *chunk,
                                replog_error *err) {
@@ -46,6 +56,11 @@ replog_status read_gather_kept(struct read_source *source, struct read_outlet *o
     while (!status && chunk->size_bytes < share_bytes && searched_bytes < search_bytes &&
            !(status = read_source_next_kept(source, &b, err)) && !b.is_end) {
         if (b.offset < *offset) continue;
+        const struct block_header one = {.flags = BLOCK_LARGE, .n_records = 1, .first_seq = 1};
+        if (read_find_large(b.bytes, &one, &o->ask, 1, 1)) {
+            status = server_lacks_large("offset", b.offset, err);
+            break;
+        }
         o->has_extras |= read_encode_kept(chunk, b.bytes + BLOCK_HEADER_BYTES, b.offset,
                                           b.header.timestamp_us, &o->ask);
         searched_bytes += b.header.length;

@@ -21,5 +21,8 @@ replog_status read_check_consumer(const char *name, const struct consumer *posit
 replog_status read_gather_kept(struct read_source *source, struct read_outlet *o,
                                size_t share_bytes, size_t search_bytes, struct buffer *chunk,
                                replog_error *err);
+/* Fails if the read would get a value from the block that its caller cannot take. */
+replog_status read_check_large(const struct read_outlet *o, const struct source_block *b,
+                               replog_error *err);
 
 #endif

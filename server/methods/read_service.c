@@ -457,12 +457,13 @@ static replog_status gather(struct read *r, uint64_t readable, struct read_pass 
             b = (struct source_block){.last_seq = readable, .is_end = true};
             read_source_pause(&r->source);
         }
+        if (b.bytes && (st = read_check_large(o, &b, err))) break;
         if (b.bytes)
             add_block(r, &b, pass);
         else
             pass_gap(r, b.last_seq);
     }
-    *is_end = b.is_end;
+    *is_end = b.is_end && st == REPLOG_OK;
     r->moved_ms = clock_mono_ms();
     stats_add(&o->s->stats.read_searched_bytes, pass->searched_bytes - before_bytes);
     return st;
@@ -682,6 +683,7 @@ static struct read *read_new(struct server *s, struct rpc_call *call,
     r->live.handed_back = handed_back;
     r->s = r->live.out.s = s;
     r->live.out.ask = *ask;
+    r->live.out.ask.takes_large = server_takes_large(call);
     r->live.asks_for_quiet = rpc_call_metadata(call, "replog-quiet") != NULL;
     r->is_repeated = server_find_awaited(call, &r->awaited_seq);
     r->repeats_search = r->awaited_seq && ask->since_us;

@@ -34,7 +34,7 @@ struct question {
 struct scan {
     struct server *s;
     uint64_t hold_id;
-    bool is_stale, is_reversed;
+    bool is_stale, is_reversed, takes_large;
     char log[REPLOG_MAX_NAME_BYTES + 1]; /* empty: the default log */
     struct question hold, index;
     uint64_t deadline_ms; /* of both; 0: the default */
@@ -224,6 +224,8 @@ static replog_status add_pairs(struct scan *scan, struct buffer *reply, replog_e
             hidden_bytes += entry.key.size_bytes + entry.value.size_bytes;
             continue;
         }
+        if (value.size_bytes > REPLOG_MAX_VALUE_BYTES && !scan->takes_large)
+            return server_lacks_large("seq", found.seq, err);
         scan_encode_pair(reply, &(struct get_reply){key, value, found.seq, found.expires_us});
         if (--scan->n_left == 0) status = REPLOG_NOT_FOUND;
     }
@@ -311,6 +313,7 @@ static struct scan *scan_new(struct server *s, struct rpc_call *call,
                           .hold_id = random_u64() | 1,
                           .is_stale = request->stale,
                           .is_reversed = request->reverse,
+                          .takes_large = server_takes_large(call),
                           .n_left = request->limit ? request->limit : UINT64_MAX,
                           .filter.now_us = replica_time_us(s->replica),
                           .started_ms = clock_mono_ms(),

@@ -40,7 +40,7 @@ void appends_free(struct server *s);
 void appends_drain(struct server *s);
 uint64_t appends_inflight_bytes(struct server *s);
 /* Return the limits that appends share with the batches of the Kafka port. */
-struct gate *appends_gate(struct server *s);
+struct gate *appends_gate(struct server *s, bool is_oversized);
 struct pace *appends_pace(struct server *s);
 struct pace_entry;
 struct pace_flow;

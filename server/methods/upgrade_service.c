@@ -17,7 +17,7 @@ static void upgraded(struct replica_request *request, const struct replica_reply
                               .begins_packing = reply->upgrade.begins_packing};
     (void)snprintf(r.member_version, sizeof r.member_version, "%s", level_info(r.level)->since);
     (void)snprintf(r.backup_version, sizeof r.backup_version, "%s",
-                   level_info(level_to_copy(r.level, true))->since);
+                   level_info(level_to_copy(r.level, true, false))->since);
     for (uint32_t level = r.previous_level + 1; level <= r.level; level++)
         (void)snprintf(r.features[r.n_features++], sizeof r.features[0], "%s",
                        level_info(level)->features);

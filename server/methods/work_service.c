@@ -101,6 +101,7 @@ static void work_message(struct rpc_call *call, const uint8_t *bytes, size_t siz
     if (q.reason_bytes) copy_reasons(r);
     memcpy(r->worker, q.worker, sizeof r->worker);
     r->take = q.take;
+    r->takes_large = server_takes_large(call);
     r->wait_ms = q.wait_ms;
     ask(u);
 }

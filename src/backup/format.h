@@ -44,6 +44,8 @@ enum backup_type {
     BACKUP_LEVEL = 5
 };
 enum { BACKUP_HEADER_BYTES = 20, BACKUP_MAX_ITEM_BYTES = 16 << 20 };
+_Static_assert(BLOCK_MAX_LARGE_BYTES + (2 << 20) < BACKUP_MAX_ITEM_BYTES,
+               "an item takes any block");
 
 /* ---- Writing: each function appends one item. */
 
@@ -51,7 +53,7 @@ enum { BACKUP_HEADER_BYTES = 20, BACKUP_MAX_ITEM_BYTES = 16 << 20 };
 void backup_announce_block(struct buffer *out, const uint8_t *bytes, const struct block_header *h);
 /* Appends BEGIN. `level` is the feature level of the cluster. */
 void backup_put_begin(struct buffer *out, uint64_t cluster_id, uint64_t now_us, struct wal_pos base,
-                      uint32_t level, bool packs);
+                      uint32_t level, bool packs, bool large);
 /* Begins an ENTRIES item. Add entries with seed_add_entry, then call backup_end_entries with the
  * result of this call. */
 size_t backup_begin_entries(struct buffer *out);

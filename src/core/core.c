@@ -657,6 +657,8 @@ void core_view(const struct core *c, struct replica_view *out) {
                                        .term = out->term,
                                        .packs = core_packs(c),
                                        .may_pack = core_pledge(c) >= LEVEL_PACKS,
+                                       .large = core_takes_large(c),
+                                       .may_enlarge = core_pledge(c) >= LEVEL_LARGE,
                                        .leader = out->leader,
                                        .level = members_committed(c)->config.level,
                                        .lacks_space = c->space.blocks_appends,

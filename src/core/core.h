@@ -65,12 +65,13 @@ struct topics_view {
     bool takes_batches;    /* CORE_EV_PREPARE_BATCHES would succeed */
     bool leads;
     uint64_t term;
-    bool packs;           /* as in the committed CONFIG */
-    bool may_pack;        /* this member has pledged LEVEL_PACKS */
-    uint64_t leader;      /* its id; 0: unknown */
-    uint32_t level;       /* as in the committed CONFIG */
-    bool supports_epochs; /* all members support LEVEL_EPOCHS */
-    bool lacks_space;     /* appends are refused for full disks */
+    bool packs;              /* as in the committed CONFIG */
+    bool may_pack;           /* this member has pledged LEVEL_PACKS */
+    bool large, may_enlarge; /* likewise for BLOCK_LARGE and LEVEL_LARGE */
+    uint64_t leader;         /* its id; 0: unknown */
+    uint32_t level;          /* as in the committed CONFIG */
+    bool supports_epochs;    /* all members support LEVEL_EPOCHS */
+    bool lacks_space;        /* appends are refused for full disks */
 };
 
 /* A copy of the core's state, for other threads. */

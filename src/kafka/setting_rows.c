@@ -4,7 +4,7 @@
 
 #define NEVER         "9223372036854775807"
 #define ANY_TIME      "replog accepts records with any time"
-#define FIXED_SIZE    "the limit of a record's value is always 1 MiB"
+#define FIXED_SIZE    "the limit of a record's value is 1 MiB, or follows max.message.bytes"
 #define NO_OLD_FORMAT "replog serves no client for Kafka before 0.11"
 #define NO_SHARING    "replog has no share groups"
 #define NO_THROTTLE   "replog does not throttle the replication of a topic"

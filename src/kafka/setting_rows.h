@@ -19,6 +19,7 @@ enum setting {
     SETTINGS_OF_LOGS, /* each partition stores the settings above; the rest have no effect */
     SETTING_MIN_COPIES = SETTINGS_OF_LOGS,
     SETTING_REMOTE,
+    SETTING_RECORD_BYTES = 23,
     SETTINGS_USUAL = 37, /* Kafka 4 lacks the rest, so only a given one is reported */
     SETTING_VIEW = 40,   /* replog's own. With the policy "compact", it is the opposite of no_kv */
     SETTINGS

@@ -13,11 +13,10 @@
 
 enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* the uncompacted end of a log */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
-enum { KAFKA_BATCH_BYTES = REPLOG_MAX_VALUE_BYTES + 12 }; /* Kafka's default: every value fits */
 /* The replication factor is a given text, but no setting of Kafka. Version 0.7 stores and copies
  * every number of the list, and changes only those of its settings. */
 enum { GIVEN_FACTOR = GIVEN_NUMBERS - 1 };
-_Static_assert(+SETTINGS <= +GIVEN_FACTOR, "each setting has a number and a bit");
+_Static_assert(+SETTINGS <= +GIVEN_LARGE, "each setting has a number and a bit");
 
 /* ---- Texts. The value of a word is its index. */
 
@@ -244,8 +243,8 @@ const char *settings_caveat(const struct settings *s, enum setting i) {
     if ((i == SETTING_POLICY || i == SETTING_MAX_LAG_MS) &&
         v[SETTING_POLICY] == (COMPACTS | DELETES))
         return "a topic with both policies only deletes, and is not compacted";
-    if (i == SETTING_MAX_BYTES && v[i] > KAFKA_BATCH_BYTES)
-        return "the limit of a record's value stays 1 MiB, and that of a batch 3 MiB";
+    if (i == SETTING_MAX_BYTES && v[i] > REPLOG_MAX_LARGE_BATCH_BYTES)
+        return "the limit of a record's value is 10 MiB, and that of a batch 12 MiB";
     if (i == SETTING_MIN_COPIES && v[i] > majority(s)) return "a single member keeps one copy";
     return setting_rows[i].caveat;
 }
@@ -321,6 +320,7 @@ void settings_add_given(struct settings *s, struct slice list) {
     struct given given = {0};
     (void)given_decode(list, &given);
     s->changed = 0;
+    s->is_large = given.texts[GIVEN_LARGE].data;
     for (enum setting i = 0; i < SETTINGS; i++) {
         struct setting_text t = settings_text(given.texts[i]);
         int64_t value;
@@ -355,8 +355,9 @@ struct slice settings_to_copy(struct slice source, struct slice target,
     struct given copied = {0}, own = {0};
     (void)given_decode(source, &copied);
     (void)given_decode(target, &own);
-    for (unsigned number = 0; number < GIVEN_FACTOR; number++)
+    for (unsigned number = 0; number < GIVEN_LARGE; number++)
         if (own.texts[number].data) return (struct slice){0};
+    if (own.texts[GIVEN_LARGE].data) copied.texts[GIVEN_LARGE] = (struct slice){0};
     if (own.texts[GIVEN_FACTOR].data) copied.texts[GIVEN_FACTOR] = (struct slice){0};
     return given_encode(&copied, 0, out);
 }
@@ -416,14 +417,27 @@ struct log_record settings_change(const struct settings *s, const struct setting
     return record;
 }
 
+uint64_t settings_large_bytes(const struct settings *s) {
+    bool is_set = settings_has(s->own, SETTING_MAX_BYTES) || settings_inherit(s, SETTING_MAX_BYTES);
+    return is_set && s->values[SETTING_MAX_BYTES] > LARGE_ABOVE_BYTES
+               ? (uint64_t)s->values[SETTING_MAX_BYTES]
+               : 0;
+}
+
 struct slice settings_given(const struct settings *s, enum log_change change,
                             uint8_t out[GIVEN_MAX_BYTES]) {
     struct given given = {0};
+    struct large_text room;
+    uint64_t changed = s->changed;
+    if (settings_has(changed, SETTING_MAX_BYTES)) {
+        large_put(&given, settings_large_bytes(s), &room);
+        changed |= BIT(GIVEN_LARGE);
+    }
     for (enum setting i = 0; i < SETTINGS; i++)
         if (settings_has(s->changed, i) && (settings_has(s->own, i) || inherits_codec(s, i)))
             given.texts[i] = slice_of_text(s->texts[i].text);
     char factor[24];
     (void)snprintf(factor, sizeof factor, "%zu", s->factor);
     if (s->factor) given.texts[GIVEN_FACTOR] = slice_of_text(factor);
-    return given_encode(&given, change == LOG_CREATE ? 0 : s->changed, out);
+    return given_encode(&given, change == LOG_CREATE ? 0 : changed, out);
 }

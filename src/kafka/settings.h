@@ -5,7 +5,7 @@
 #define KAFKA_SETTINGS_H
 
 #include "kafka/setting_rows.h"
-#include "record/given.h"
+#include "record/large.h"
 
 struct setting_text {
     char text[GIVEN_TEXT_BYTES + 1];
@@ -21,6 +21,7 @@ struct settings {
     uint64_t changed;            /* the settings that the next LOG record sets */
     uint64_t ignored;            /* the settings with an invalid edit, which version 0.6 accepted */
     unsigned n_voters, n_partitions;
+    bool is_large; /* partition 0 takes large values */
     size_t factor; /* the replication factor that the next LOG record sets; 0: none */
     uint64_t shortest_ms, longest_ms; /* of the retain_ms of the partitions; UINT64_MAX: no limit */
     int64_t values[SETTINGS];
@@ -72,6 +73,8 @@ const char *settings_caveat(const struct settings *s, enum setting i);
 struct log_record settings_record(const struct settings *s);
 /* Returns that record as a SET for a topic that had the settings `before`. */
 struct log_record settings_change(const struct settings *s, const struct settings *before);
+/* Returns max.message.bytes if it asks for large values, otherwise 0. */
+uint64_t settings_large_bytes(const struct settings *s);
 /* Returns the `given` for the record of partition 0, in `out`. */
 struct slice settings_given(const struct settings *s, enum log_change change,
                             uint8_t out[GIVEN_MAX_BYTES]);

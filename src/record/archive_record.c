@@ -43,7 +43,7 @@ static bool is_sound_add(const struct archive_record *r) {
     uint64_t seq = r->add.after_seq;
     for (const struct archive_piece *p = r->pieces; p < r->pieces + r->n; p++) {
         if (p->first_seq <= seq || p->last_seq < p->first_seq) return false;
-        if (p->part.bytes < BLOCK_HEADER_BYTES || p->part.bytes > 2ull * BLOCK_MAX_BYTES)
+        if (p->part.bytes < BLOCK_HEADER_BYTES || p->part.bytes > 2ull * BLOCK_MAX_LARGE_BYTES)
             return false;
         seq = p->last_seq;
     }

@@ -24,11 +24,22 @@ enum {
     AT_CHAIN = BLOCK_CHAIN_OFFSET,
     VERSION = 1,
     FIRST_BYTES = 176, /* initial space for records */
-    ALL_FLAGS = 2 * BLOCK_TXN - 1,
+    ALL_FLAGS = 2 * BLOCK_LARGE - 1,
     KEY_BITS = 17,
     KEY_MASK = (1 << KEY_BITS) - 1,
     MAX_RECORDS = REPLOG_MAX_BATCH_RECORDS + 1 /* a full batch and its COMMIT */
 };
+
+struct limits {
+    uint32_t value_bytes, n_records, batch_bytes, block_bytes;
+};
+
+static struct limits limits_of(bool is_large) {
+    return is_large ? (struct limits){REPLOG_MAX_LARGE_VALUE_BYTES, REPLOG_MAX_LARGE_BATCH_RECORDS,
+                                      REPLOG_MAX_LARGE_BATCH_BYTES, BLOCK_MAX_LARGE_BYTES}
+                    : (struct limits){REPLOG_MAX_VALUE_BYTES, REPLOG_MAX_BATCH_RECORDS,
+                                      REPLOG_MAX_BATCH_BYTES, BLOCK_MAX_BYTES};
+}
 
 static const uint8_t magic[4] = {'R', 'L', 'B', '1'};
 
@@ -66,7 +77,7 @@ void block_begin(struct block_builder *b) {
 }
 
 void block_begin_sized(struct block_builder *b, size_t expected_bytes, struct blob *spare) {
-    size_t most = BLOCK_MAX_BYTES - BLOCK_HEADER_BYTES;
+    size_t most = BLOCK_MAX_LARGE_BYTES - BLOCK_HEADER_BYTES;
     if (expected_bytes > most) expected_bytes = most;
     size_t need = BLOCK_HEADER_BYTES + expected_bytes;
     bool fits = spare && spare->capacity >= need && blob_is_ours(spare);
@@ -113,7 +124,25 @@ static inline bool put_record(struct block_builder *b, uint8_t op, struct slice 
     return true;
 }
 
-static inline replog_status check_user_record(const struct block_builder *b, replog_op op,
+/* Decides about a record that exceeds a usual limit, alone or with its batch. */
+__attribute__((noinline)) static replog_status enlarge(struct block_builder *b, size_t value_bytes,
+                                                       size_t payload_bytes, replog_error *err) {
+    const struct limits most = limits_of(b->may_be_large);
+    if (value_bytes > most.value_bytes)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "value is %zu bytes, limit %" PRIu32,
+                         value_bytes, most.value_bytes);
+    if (b->n_records >= most.n_records)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "batch has more than %" PRIu32 " records: split it", most.n_records);
+    if (payload_bytes > most.batch_bytes)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "batch is at least %zu bytes, limit %" PRIu32 ": split it", payload_bytes,
+                         most.batch_bytes);
+    b->flags |= BLOCK_LARGE;
+    return REPLOG_OK;
+}
+
+static inline replog_status check_user_record(struct block_builder *b, replog_op op,
                                               struct slice key, struct slice value,
                                               size_t more_bytes, replog_error *err) {
     if (op != REPLOG_OP_PUT && op != REPLOG_OP_DELETE)
@@ -122,23 +151,16 @@ static inline replog_status check_user_record(const struct block_builder *b, rep
     if (key.size_bytes > REPLOG_MAX_KEY_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "key is %zu bytes, limit %u", key.size_bytes,
                          REPLOG_MAX_KEY_BYTES);
-    if (value.size_bytes > REPLOG_MAX_VALUE_BYTES)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "value is %zu bytes, limit %u",
-                         value.size_bytes, REPLOG_MAX_VALUE_BYTES);
     if (op == REPLOG_OP_DELETE && value.size_bytes)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "DELETE has a value of %zu bytes, but takes none", value.size_bytes);
     if (op == REPLOG_OP_DELETE && !key.size_bytes)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "a DELETE needs a key");
-    if (b->n_records >= REPLOG_MAX_BATCH_RECORDS)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "batch has more than %u records: split it",
-                         REPLOG_MAX_BATCH_RECORDS);
     size_t payload = b->payload_bytes + BLOCK_RECORD_HEADER_BYTES + key.size_bytes +
                      value.size_bytes + more_bytes;
-    if (payload > REPLOG_MAX_BATCH_BYTES)
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "batch is at least %zu bytes, limit %u: split it", payload,
-                         REPLOG_MAX_BATCH_BYTES);
+    if (value.size_bytes > REPLOG_MAX_VALUE_BYTES || b->n_records >= REPLOG_MAX_BATCH_RECORDS ||
+        payload > REPLOG_MAX_BATCH_BYTES)
+        return enlarge(b, value.size_bytes, payload, err);
     return REPLOG_OK;
 }
 
@@ -252,7 +274,7 @@ struct blob *block_finish(struct block_builder *b, uint32_t *n_records, uint16_t
         blob = b->blob;
         b->blob = NULL;
         *n_records = b->n_records;
-        *flags = b->flags;
+        *flags = b->flags | (blob->size_bytes > BLOCK_MAX_BYTES ? BLOCK_LARGE : 0);
     }
     block_builder_free(b);
     return blob;
@@ -308,12 +330,13 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
     read_header(bytes, &h);
     if (h.flags & ~(unsigned)ALL_FLAGS)
         return error_set(err, REPLOG_DATA_LOSS, "unknown block flags %#x", (unsigned)h.flags);
-    if (h.length < BLOCK_HEADER_BYTES + BLOCK_RECORD_HEADER_BYTES || h.length > BLOCK_MAX_BYTES)
+    const struct limits most = limits_of(h.flags & BLOCK_LARGE);
+    if (h.length < BLOCK_HEADER_BYTES + BLOCK_RECORD_HEADER_BYTES || h.length > most.block_bytes)
         return error_set(err, REPLOG_DATA_LOSS, "block length %" PRIu32 " is outside %d to %d",
                          h.length, BLOCK_HEADER_BYTES + BLOCK_RECORD_HEADER_BYTES,
-                         (int)BLOCK_MAX_BYTES);
+                         (int)most.block_bytes);
     uint32_t room = (h.length - BLOCK_HEADER_BYTES) / BLOCK_RECORD_HEADER_BYTES;
-    if (h.n_records == 0 || h.n_records > MAX_RECORDS ||
+    if (h.n_records == 0 || h.n_records > most.n_records + 1 ||
         (h.n_records > room && !(h.flags & BLOCK_PACKED)))
         return error_set(err, REPLOG_DATA_LOSS,
                          "invalid record count %" PRIu32 " in a block of %" PRIu32 " bytes",
@@ -325,9 +348,13 @@ replog_status block_peek(const uint8_t *bytes, size_t available, struct block_he
 }
 
 /* Returns true if a record with this op may have these lengths. */
-static inline bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes) {
-    if (key_bytes > REPLOG_MAX_KEY_BYTES || value_bytes > REPLOG_MAX_VALUE_BYTES)
+static inline bool record_is_sound(uint8_t op, uint32_t key_bytes, uint32_t value_bytes,
+                                   bool is_large) {
+    if (key_bytes > REPLOG_MAX_KEY_BYTES) return false;
+    if (value_bytes > REPLOG_MAX_VALUE_BYTES) {
+        if (op == REPLOG_OP_PUT) return is_large && value_bytes <= REPLOG_MAX_LARGE_VALUE_BYTES;
         return (op == REPLOG_OP_CARRY || op == REPLOG_OP_LOG) && key_bytes == 0; /* have records */
+    }
     if (op == REPLOG_OP_PUT) return true;
     if (op == REPLOG_OP_DELETE) return key_bytes > 0 && value_bytes == 0;
     if (op == REPLOG_OP_COMMIT) return key_bytes == 0 && value_bytes == 0;
@@ -383,8 +410,8 @@ static bool take_extras(struct cursor *c, uint8_t op, unsigned flags, uint32_t k
 }
 
 /* Checks and passes the n records of a block or a part. Sets *implied to their flags. */
-static inline replog_status take_records(struct cursor *c, uint32_t n, uint16_t *implied,
-                                         replog_error *err) {
+static inline replog_status take_records(struct cursor *c, uint32_t n, bool is_large,
+                                         uint16_t *implied, replog_error *err) {
     uint16_t flags = 0;
     for (uint32_t i = 0; i < n; i++) {
         const uint8_t *head = cursor_bytes(c, BLOCK_RECORD_HEADER_BYTES);
@@ -393,7 +420,7 @@ static inline replog_status take_records(struct cursor *c, uint32_t n, uint16_t 
         uint32_t key_bytes = get_u24(head + 1) & KEY_MASK, value_bytes = get_u32(head + 4);
         unsigned extras = get_u24(head + 1) >> KEY_BITS;
         cursor_bytes(c, (size_t)key_bytes + value_bytes);
-        if (c->failed || !record_is_sound(op, key_bytes, value_bytes) ||
+        if (c->failed || !record_is_sound(op, key_bytes, value_bytes, is_large) ||
             (extras && !take_extras(c, op, extras, key_bytes, value_bytes)))
             return malformed(err, i, n, op, key_bytes, value_bytes);
         if (op == REPLOG_OP_COMMIT && (i == 0 || i != n - 1))
@@ -416,11 +443,11 @@ struct cursor block_table_of(const uint8_t *bytes, const struct block_header *h)
     return (struct cursor){.data = bytes + end - after - size_bytes, .size_bytes = size_bytes};
 }
 
-static bool take_part(struct cursor *c, const struct part *p) {
+static bool take_part(struct cursor *c, const struct part *p, bool is_large) {
     size_t begin = c->offset;
     uint16_t flags = BLOCK_BATCH;
     if (part_enters_log(p) || part_sets_timer(p)) {
-        if (take_records(c, p->n_records, &flags, NULL) != REPLOG_OK) return false;
+        if (take_records(c, p->n_records, is_large, &flags, NULL) != REPLOG_OK) return false;
     } else if (p->n_records != 1 || cursor_u64(c) != REPLOG_OP_COMMIT) {
         return false;
     }
@@ -432,13 +459,13 @@ static bool take_part(struct cursor *c, const struct part *p) {
 bool block_part_is_valid(const struct part *part) {
     struct cursor c = {.data = part->records.data, .size_bytes = part->records.size_bytes};
     return part->n_records <= MAX_RECORDS && c.size_bytes <= REPLOG_MAX_BATCH_BYTES &&
-           take_part(&c, part);
+           take_part(&c, part, false);
 }
 
 bool block_is_user_record(struct slice bytes) {
     struct cursor c = {.data = bytes.data, .size_bytes = bytes.size_bytes};
-    return take_records(&c, 1, &(uint16_t){0}, NULL) == REPLOG_OK && c.offset == c.size_bytes &&
-           is_user_op(bytes.data[0]);
+    return take_records(&c, 1, true, &(uint16_t){0}, NULL) == REPLOG_OK &&
+           c.offset == c.size_bytes && is_user_op(bytes.data[0]);
 }
 
 /* Does the same as take_records for all parts of a block, and passes their table. */
@@ -446,11 +473,13 @@ static replog_status take_parts(struct cursor *c, const struct block_header *h, 
                                 replog_error *err) {
     struct cursor table = block_table_of(c->data, h);
     bool ok = (h->flags & BLOCK_LOG) && c->data[h->length - 1] == 0;
+    const bool is_large = h->flags & BLOCK_LARGE;
     uint64_t n_records = 0;
     struct part p;
     *implied = BLOCK_PARTS;
     for (unsigned n = 0; ok && part_decode(&table, &p); n++) {
-        ok = n < REPLOG_MAX_PARTS && name_is_valid(p.log) && take_part(c, &p);
+        ok = (is_large ? n == 0 && !part_has_timer(&p) : n < REPLOG_MAX_PARTS) &&
+             name_is_valid(p.log) && take_part(c, &p, is_large);
         n_records += p.n_records;
         *implied |= p.flags | block_flags_of_row(&p);
     }
@@ -467,7 +496,8 @@ static replog_status take_packed(struct cursor *c, const struct block_header *h,
     const struct packing p = head ? packing_decode(head) : (struct packing){0};
     uint16_t own = (h->flags & (BLOCK_KEYED | BLOCK_EXTRAS)) | (h->n_records > 1 ? BLOCK_BATCH : 0);
     bool ok = head && head[0] == PACKING_MARK && p.flags < 2 * PACKING_PRIVATE &&
-              p.plain_bytes <= REPLOG_MAX_BATCH_BYTES + BLOCK_RECORD_HEADER_BYTES &&
+              p.plain_bytes <=
+                  limits_of(h->flags & BLOCK_LARGE).batch_bytes + BLOCK_RECORD_HEADER_BYTES &&
               p.batch.size_bytes >= PACKING_LEAST_BATCH_BYTES &&
               cursor_bytes(c, p.batch.size_bytes);
     *implied = own | BLOCK_PACKED | BLOCK_LOG;
@@ -489,12 +519,15 @@ static replog_status check_records(const uint8_t *bytes, const struct block_head
                                    replog_error *err) {
     struct cursor c = {.data = bytes, .size_bytes = h->length, .offset = BLOCK_HEADER_BYTES};
     uint16_t flags = 0;
-    replog_status status = h->flags & BLOCK_PACKED  ? take_packed(&c, h, &flags, err)
-                           : h->flags & BLOCK_PARTS ? take_parts(&c, h, &flags, err)
-                                                    : take_records(&c, h->n_records, &flags, err);
+    replog_status status =
+        h->flags & BLOCK_PACKED ? take_packed(&c, h, &flags, err)
+        : h->flags & BLOCK_PARTS
+            ? take_parts(&c, h, &flags, err)
+            : take_records(&c, h->n_records, h->flags & BLOCK_LARGE, &flags, err);
     if (status) return status;
     if (block_txn(h) && !h->session && !(flags & (BLOCK_PARTS | BLOCK_CONTROL))) flags |= BLOCK_TXN;
-    if (flags & (BLOCK_EXTRAS | BLOCK_TXN)) flags |= BLOCK_LOG;
+    if (!(flags & BLOCK_TTL)) flags |= h->flags & BLOCK_LARGE;
+    if (flags & (BLOCK_EXTRAS | BLOCK_TXN | BLOCK_LARGE)) flags |= BLOCK_LOG;
     if (h->flags & BLOCK_JOB) {
         if ((flags & BLOCK_CONTROL) || !take_job(&c, h->flags))
             return error_set(err, REPLOG_DATA_LOSS, "the job of the block is malformed");
@@ -540,7 +573,7 @@ replog_status block_check(const uint8_t *bytes, size_t available, struct block_h
 struct extras block_extras_of(const replog_record *record) {
     unsigned flags = get_u24(record->key - BLOCK_RECORD_HEADER_BYTES + 1) >> KEY_BITS;
     struct cursor c = {.data = record->key + record->key_bytes + record->value_bytes,
-                       .size_bytes = BLOCK_MAX_BYTES};
+                       .size_bytes = BLOCK_MAX_LARGE_BYTES};
     return extras_decode(&c, flags);
 }
 
@@ -576,4 +609,12 @@ bool block_next(const uint8_t *bytes, const struct block_header *header, struct 
     record->seq = header->first_seq + at->index++;
     record->term = header->term;
     return true;
+}
+
+size_t block_largest_value(const uint8_t *bytes, const struct block_header *header) {
+    size_t value_bytes = 0;
+    replog_record r;
+    for (struct block_walk at = {0}; block_next(bytes, header, &at, &r);)
+        value_bytes = max_u64(value_bytes, r.value_bytes);
+    return value_bytes;
 }

@@ -63,7 +63,9 @@ enum {
     BLOCK_MAX_APPEND_BYTES = BLOCK_HEADER_BYTES + (int)REPLOG_MAX_BATCH_BYTES +
                              BLOCK_RECORD_HEADER_BYTES + BLOCK_JOB_BYTES +
                              3 * (int)REPLOG_MAX_NAME_BYTES + 1,
-    BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 512 /* for a CARRY or SETTLE of such a block */
+    BLOCK_MAX_BYTES = BLOCK_MAX_APPEND_BYTES + 512, /* for a CARRY or SETTLE of such a block */
+    BLOCK_MAX_LARGE_BYTES =
+        BLOCK_MAX_BYTES - (int)REPLOG_MAX_BATCH_BYTES + (int)REPLOG_MAX_LARGE_BATCH_BYTES
 };
 
 enum block_flag {
@@ -80,7 +82,10 @@ enum block_flag {
      * the plain block, but a log without a key-value view gets no BLOCK_KEYED. */
     BLOCK_PACKED = 512,
     /* Has a part of a transaction. In the store, where blocks have no parts: see block_txn. */
-    BLOCK_TXN = 1024
+    BLOCK_TXN = 1024,
+    /* Has the limits REPLOG_MAX_LARGE_* instead of the usual ones. Only with BLOCK_LOG, without
+     * timers, with at most one part, and after a CONFIG with `large`. */
+    BLOCK_LARGE = 2048
 };
 
 /* Returns the flags that a part sets in its block, apart from those of its records. */
@@ -133,6 +138,7 @@ struct block_builder {
     struct blob *blob; /* space for the header, then the records that were added; NULL: out of
                           memory */
     bool failed;
+    bool may_be_large; /* set by the owner: a record beyond a usual limit sets BLOCK_LARGE */
     uint32_t n_records;
     uint16_t flags;
     size_t payload_bytes; /* size that is checked against REPLOG_MAX_BATCH_BYTES */
@@ -192,7 +198,7 @@ replog_status block_check(const uint8_t *bytes, size_t available, struct block_h
 /* Returns true if the records of a part are valid, and match its other fields. */
 bool block_part_is_valid(const struct part *part);
 
-/* Returns true if the bytes are exactly one valid PUT or DELETE. */
+/* Returns true if the bytes are exactly one valid PUT or DELETE, which may be large. */
 bool block_is_user_record(struct slice bytes);
 
 /* Returns the name at the end of a block, sealed or not, that has BLOCK_LOG. */
@@ -223,6 +229,8 @@ struct block_walk {
  * *at must be zero at the first call. The block must not be packed. */
 bool block_next(const uint8_t *bytes, const struct block_header *header, struct block_walk *at,
                 replog_record *record);
+/* Returns the size of the largest value in a plain block, sealed or not. */
+size_t block_largest_value(const uint8_t *bytes, const struct block_header *header);
 /* Decodes the valid record at `head`, except for its seq and term. Returns its size. */
 size_t block_read_record(const uint8_t *head, replog_record *record);
 /* Returns the extras of a record from one of these functions, whose key points into its block. */

@@ -84,7 +84,7 @@ bool parts_next(const uint8_t *bytes, const struct block_header *h, struct part_
     if (h->flags & BLOCK_PARTS) {
         if (at->records.index == 0) at->table = block_table_of(bytes, h);
         if (!part_decode(&at->table, part)) return false;
-        part->flags |= h->flags & BLOCK_PACKED;
+        part->flags |= h->flags & (BLOCK_PACKED | BLOCK_LARGE);
     } else {
         *part = (struct part){.flags = h->flags,
                               .n_records = h->n_records,

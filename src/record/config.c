@@ -12,6 +12,7 @@
 #define IS_ADOPTION UINT32_C(0x40000000)
 #define WITH_LEVEL  UINT32_C(0x20000000)
 #define PACKS       UINT32_C(0x10000000)
+#define LARGE       UINT32_C(0x08000000)
 
 static bool has_states(const struct config *config) {
     for (uint32_t i = 0; i < config->n_members; i++) {
@@ -24,7 +25,8 @@ void config_encode(const struct config *config, struct buffer *out) {
     bool with_states = has_states(config);
     buffer_u32(out, config->n_members | (with_states ? WITH_STATES : 0) |
                         (config->is_adoption ? IS_ADOPTION : 0) |
-                        (config->level > 1 ? WITH_LEVEL : 0) | (config->packs ? PACKS : 0));
+                        (config->level > 1 ? WITH_LEVEL : 0) | (config->packs ? PACKS : 0) |
+                        (config->large ? LARGE : 0));
     for (uint32_t i = 0; i < config->n_members; i++) {
         const struct config_member *member = &config->members[i];
         size_t length = strnlen(member->address, CONFIG_MAX_ADDRESS);
@@ -76,9 +78,11 @@ static bool decode_states(struct cursor *c, struct config *config) {
 replog_status config_decode(struct slice value, struct config *config, replog_error *err) {
     struct cursor c = {.data = value.data, .size_bytes = value.size_bytes};
     uint32_t first = cursor_u32(&c);
-    struct config decoded = {.n_members = first & ~(WITH_STATES | IS_ADOPTION | WITH_LEVEL | PACKS),
+    struct config decoded = {.n_members =
+                                 first & ~(WITH_STATES | IS_ADOPTION | WITH_LEVEL | PACKS | LARGE),
                              .is_adoption = first & IS_ADOPTION,
-                             .packs = first & PACKS};
+                             .packs = first & PACKS,
+                             .large = first & LARGE};
     if (c.failed || decoded.n_members > CONFIG_MAX_MEMBERS)
         return error_set(err, REPLOG_DATA_LOSS,
                          "CONFIG of %zu bytes has %" PRIu32 " members, limit %d", value.size_bytes,
@@ -98,9 +102,10 @@ replog_status config_decode(struct slice value, struct config *config, replog_er
                          "the CONFIG has feature level %" PRIu32
                          ", and this program supports levels up to %" PRIu32,
                          decoded.level, level_newest());
-    if (decoded.packs && decoded.level < LEVEL_PACKS)
+    if ((decoded.packs && decoded.level < LEVEL_PACKS) ||
+        (decoded.large && decoded.level < LEVEL_LARGE))
         return error_set(err, REPLOG_DATA_LOSS,
-                         "the CONFIG permits packed blocks below their level");
+                         "the CONFIG permits packed or large blocks below their level");
     if (c.offset != c.size_bytes)
         return error_set(err, REPLOG_DATA_LOSS, "%zu bytes follow the last member of the CONFIG",
                          c.size_bytes - c.offset);

@@ -4,7 +4,7 @@
  *     0     4  number of members. The highest bit is set if states follow, and the second highest
  *              if this is the first CONFIG of a new cluster that has adopted an older log. It ends
  *              all sessions. The third highest is set if a feature level above 1 is in force,
- *              and the fourth highest for `packs`
+ *              the fourth highest for `packs`, and the fifth highest for `large`
  *     4        for each member, ascending by id:
  *     0     8    id, not 0
  *     8     8    incarnation of its directory
@@ -53,6 +53,7 @@ struct config {
     struct config_member members[CONFIG_MAX_MEMBERS]; /* ascending by id, then by incarnation */
     bool is_adoption; /* a new cluster begins here with the log of another one */
     bool packs;       /* blocks may be packed from here on. It needs LEVEL_PACKS, and never ends */
+    bool large;       /* likewise for BLOCK_LARGE, which needs LEVEL_LARGE */
     uint32_t level;   /* feature level from here on (levels.h); 0 means 1 */
 };
 

@@ -2,7 +2,7 @@
  *
  * A dead letter *returns* as the job that it was, with its old seq and time. The log may have
  * dropped that seq, so WORK records bring a copy of the letter into the store. A letter can exceed
- * the limit of a value, and therefore has up to two pieces.
+ * the limit of a value, and therefore has pieces. Only one with a large value has more than two.
  *
  *   struct job_letters  its fields (8 each)
  *   piece               seq of the job (8), index (1), size (4), bytes
@@ -33,7 +33,10 @@ void job_letters_encode(const struct job_letters *l, struct buffer *out);
 struct job_letters job_letters_decode(struct cursor *c);
 
 /* Only the last piece of a letter is smaller than LETTER_PIECE_BYTES. It may be empty. */
-enum { LETTER_PIECE_BYTES = 640 << 10, LETTER_PIECES = 2 };
+enum { LETTER_PIECE_BYTES = 640 << 10, LETTER_PIECES = 17 };
+_Static_assert(REPLOG_MAX_KEY_BYTES + REPLOG_MAX_LARGE_VALUE_BYTES + 2 * REPLOG_MAX_HEADERS_BYTES <
+                   LETTER_PIECES * LETTER_PIECE_BYTES,
+               "each letter fits");
 struct letter_piece {
     uint64_t seq;
     uint8_t index;

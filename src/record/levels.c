@@ -68,9 +68,10 @@ static const struct level levels[] = {
     [LEVEL_TXNS] = {"0.7.0", RISES_ON_DEMAND, REPLOG_OP_ARCHIVE, TXNS_FLAGS, MANY_SESSIONS,
                     "transactions of the Kafka port",
                     "the first transactional id, or copy of a partition with aborted records"},
-    [LEVEL_0_8] = {"0.8.0", RISES_ON_DEMAND, (replog_op)LEVEL_LAST_OP, LAST_FLAGS, MANY_SESSIONS,
-                   "compacted topics without a key-value view, and faster moves to the archive",
-                   "the first such topic"},
+    [LEVEL_0_8] =
+        {"0.8.0", RISES_ON_DEMAND, (replog_op)LEVEL_LAST_OP, LAST_FLAGS, MANY_SESSIONS,
+         "compacted topics without a view, a change to `compact`, large records, and faster moves to the archive",
+         "the first such topic, change or record"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", RISES_AT_ONCE, (replog_op)LEVEL_TEST_OP, LAST_FLAGS, 8,
                     REPLOG_MAX_INFLIGHT, false, "test records", "the upgrade of the last member"},
@@ -112,8 +113,9 @@ bool level_has_same_blocks(const struct level *a, const struct level *b) {
     return a->last_op == b->last_op && a->block_flags == b->block_flags;
 }
 
-uint32_t level_to_copy(uint32_t level, bool packs) {
+uint32_t level_to_copy(uint32_t level, bool packs, bool large) {
     while (level > 1 && level_has_same_blocks(level_info(level - 1), level_info(level))) level--;
+    if (large && level < LEVEL_LARGE) return LEVEL_LARGE;
     return packs && level < LEVEL_PACKS ? LEVEL_PACKS : level;
 }
 

@@ -61,6 +61,7 @@ enum {
     LEVEL_NO_VIEW = 16,  /* compacted logs with no_kv */
     LEVEL_PLANS = 16,    /* several PLANs of the archive are open at once */
     LEVEL_NEW_POLICY = 16, /* LOG_BEGINS_COMPACTION */
+    LEVEL_LARGE = 16,      /* a CONFIG may have `large`, which no level implies either */
     LEVEL_LAST = LEVEL_0_8,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };
@@ -82,8 +83,9 @@ enum level_trigger {
 struct level {
     const char *since; /* the first version of replog that supports it */
     enum level_trigger trigger;
-    replog_op last_op;         /* the highest record type that it permits */
-    uint16_t block_flags;      /* that it permits (block.h). BLOCK_PACKED needs `packs` instead */
+    replog_op last_op; /* the highest record type that it permits */
+    uint16_t
+        block_flags; /* that it permits (block.h). BLOCK_PACKED and BLOCK_LARGE need a flag of the CONFIG instead */
     size_t max_sessions;       /* sessions without a name that the store keeps */
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */
@@ -108,8 +110,8 @@ const struct level *level_info(uint32_t level);
 /* Returns true if two levels permit the same record types and block flags. */
 bool level_has_same_blocks(const struct level *a, const struct level *b);
 /* Returns the lowest level whose programs can check and copy the blocks of `level`: the first one
- * with the same blocks. `packs` is that of the CONFIG. */
-uint32_t level_to_copy(uint32_t level, bool packs);
+ * with the same blocks. `packs` and `large` are those of the CONFIG. */
+uint32_t level_to_copy(uint32_t level, bool packs, bool large);
 
 /* The form in files: the level (4), and the first version of replog that supports it, padded with
  * zeros (20). So an older version can report which one is necessary. */

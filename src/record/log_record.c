@@ -63,6 +63,16 @@ bool kept_record_take(struct slice *kept, struct kept_record *r) {
     return kept_record_next(kept, &r->offset, &stored) && kept_record_decode(stored, r);
 }
 
+size_t kept_largest_value(struct slice kept) {
+    size_t value_bytes = 0;
+    replog_record r;
+    for (struct kept_record k; kept_record_take(&kept, &k);) {
+        (void)block_read_record(k.bytes.data, &r);
+        value_bytes = max_u64(value_bytes, r.value_bytes);
+    }
+    return value_bytes;
+}
+
 void kept_entry_encode_slab(const struct kept_entry *g, struct buffer *out) {
     buffer_u64(out, g->last_offset);
     buffer_u32(out, (uint32_t)(SLAB_HEAD_BYTES + g->rows.size_bytes + g->batches.size_bytes));

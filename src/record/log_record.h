@@ -112,8 +112,9 @@ struct log_record {
     unsigned flags;
     uint64_t id, retain_ms, retain_bytes, seq;
     struct log_mark mark;
-    unsigned topic_mask; /* has the bit 1 << setting for each one that the record sets */
-    bool marks_replaced; /* only in a request of ExportKept */
+    unsigned topic_mask;        /* has the bit 1 << setting for each one that the record sets */
+    bool marks_replaced;        /* only in a request of ExportKept */
+    uint32_t max_message_bytes; /* only in a request of CreateLog or SetLog */
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t from_offset;
     uint64_t n_forgotten; /* the number of transactions in a TRIM; set by the decoder */
@@ -147,6 +148,8 @@ bool kept_record_next(struct slice *kept, uint64_t *offset, struct slice *stored
 bool kept_record_decode(struct slice stored, struct kept_record *record);
 /* Does both for a list without removals. Returns false at its end, or at a malformed record. */
 bool kept_record_take(struct slice *kept, struct kept_record *record);
+/* Returns the size of the largest value in such a list. */
+size_t kept_largest_value(struct slice kept);
 /* Returns true if the records of an IMPORT are valid, and ascend within its offsets. */
 bool log_record_is_import(const struct log_record *record);
 

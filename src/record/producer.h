@@ -5,6 +5,7 @@
  *   ends_with_txn (1 bit)
  *   for each batch, the newest first: first offset (8), number of records (2; 0: no batch)
  *
+ * The highest ten bits of log_id have two further bits of each number of records, for BLOCK_LARGE.
  * All integers are little-endian. */
 #ifndef RECORD_PRODUCER_H
 #define RECORD_PRODUCER_H
@@ -23,7 +24,8 @@ struct producer {
     uint64_t offsets[PRODUCER_BATCHES];
     uint32_t slot; /* its place in the store, which the leader chooses */
     uint32_t next_sequence;
-    uint16_t epoch, counts[PRODUCER_BATCHES];
+    uint32_t counts[PRODUCER_BATCHES];
+    uint16_t epoch;
     bool ends_with_txn; /* its epoch ends with the transaction of its newest batch (KIP-890) */
 };
 
@@ -31,7 +33,8 @@ struct producer {
 struct producer_batch {
     uint64_t producer_id;
     uint32_t first_sequence;
-    uint16_t epoch, n_records;
+    uint16_t epoch;
+    uint32_t n_records;
 };
 
 /* Returns true if `sequence` is later than `other`. */

@@ -29,8 +29,7 @@
 struct rpc_call;
 
 enum {
-    RPC_MAX_MESSAGE_BYTES = 4 * 1024 * 1024 + 65536, /* larger messages fail with
-                                                        RESOURCE_EXHAUSTED */
+    RPC_MAX_MESSAGE_BYTES = 13 * 1024 * 1024, /* larger messages fail with RESOURCE_EXHAUSTED */
     RPC_MAX_METADATA_BYTES = 16 * 1024, /* of all headers of a call, each with 32 bytes more */
     RPC_MAX_CALLS = 1024,               /* concurrent calls of one connection */
     RPC_MAX_PRIVILEGED_CALLS = 32768,   /* the same for members, which forward those of clients */
@@ -342,7 +341,7 @@ struct rpc_call *rpc_start(struct rpc_channel *channel, const char *path, uint32
 struct rpc_header {
     const char *name, *value;
 };
-enum { RPC_MAX_HEADERS = 4 };
+enum { RPC_MAX_HEADERS = 7 };
 /* Does the same with n entries of metadata, at most RPC_MAX_HEADERS. They are copied. */
 struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, uint32_t timeout_ms,
                                 const struct rpc_handlers *handlers, void *user,

@@ -190,6 +190,7 @@ void manifest_adopt(struct manifest *manifest, uint64_t cluster_id, const struct
     if (manifest->level < config->level) manifest->level = config->level;
     manifest->config.level = manifest->level;
     manifest->config.packs = manifest->level >= LEVEL_PACKS; /* the old cluster may have packed */
+    manifest->config.large = manifest->level >= LEVEL_LARGE;
     manifest->adopted_seq = tail_seq;
     manifest->vote_id = vote_id;
 }

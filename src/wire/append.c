@@ -233,9 +233,10 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
     return append_decode_named(bytes, size_bytes, NULL, spare, request, block, err);
 }
 
-replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                  struct blob *spare, struct append_request *request,
-                                  struct append_block *block, replog_error *err) {
+static inline replog_status decode(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                   bool may_be_large, struct blob *spare,
+                                   struct append_request *request, struct append_block *block,
+                                   replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
     struct record_sink sink = {.log = log ? *log : (struct slice){0}};
     *request = (struct append_request){0};
@@ -243,6 +244,7 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     /* The overhead of a record is slightly larger in a block than in the message. The estimate is
      * too low only for very short records; the block then grows. */
     block_begin_sized(&sink.block, size_bytes + size_bytes / 8 + 64, spare);
+    sink.block.may_be_large = may_be_large;
     replog_status status = decode_fields(&r, log != NULL, &sink, request, err);
     struct block_job job;
     request->has_later_field |= sink.has_later_field;
@@ -268,6 +270,18 @@ replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const
     return status;
 }
 
+replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                  struct blob *spare, struct append_request *request,
+                                  struct append_block *block, replog_error *err) {
+    return decode(bytes, size_bytes, log, false, spare, request, block, err);
+}
+
+replog_status append_decode_large(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                  struct blob *spare, struct append_request *request,
+                                  struct append_block *block, replog_error *err) {
+    return decode(bytes, size_bytes, log, true, spare, request, block, err);
+}
+
 /* ---- AppendReply */
 
 /* The reasons from REJECTED_NO_LOG on. */
@@ -290,6 +304,12 @@ static bool has_no_seqs(uint32_t condition) {
 
 replog_status append_describe_rejection(uint32_t condition, uint64_t actual_seq,
                                         replog_error *err) {
+    if (condition == REJECTED_NO_KV && actual_seq)
+        return error_caused(
+            err, REPLOG_INVALID_ARGUMENT, REPLOG_CAUSE_LARGE_VALUE,
+            "a value is too large for this log, limit %" PRIu64
+            " bytes: split it, or use 'replog log set --max-message-bytes'; nothing was appended",
+            actual_seq);
     if (has_no_seqs(condition)) {
         uint32_t i = condition - REJECTED_NO_LOG;
         return error_caused(err, reasons[i].status, reasons[i].cause, "%s; nothing was appended",
@@ -311,6 +331,7 @@ void append_encode_reply(struct buffer *out, const struct append_reply *reply) {
     if (has_no_seqs(reply->failed_condition)) {
         pb_put_varint(out, PB_APPEND_REPLY_SEQUENCE, reply->sequence);
         pb_put_varint(out, reasons[reply->failed_condition - REJECTED_NO_LOG].field, true);
+        pb_put_varint(out, PB_APPEND_REPLY_ACTUAL_SEQ, reply->actual_seq);
         return;
     }
     pb_put_varint(out, PB_APPEND_REPLY_FIRST_SEQ, r->first_seq);

@@ -69,6 +69,10 @@ replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, str
 replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
                                   struct blob *spare, struct append_request *request,
                                   struct append_block *block, replog_error *err);
+/* Does the same for a named log, and permits BLOCK_LARGE. */
+replog_status append_decode_large(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
+                                  struct blob *spare, struct append_request *request,
+                                  struct append_block *block, replog_error *err);
 /* Returns true if the request may be sent again after an unknown outcome, because its session and
  * sequence prevent a second append. */
 bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes);

@@ -62,8 +62,8 @@ static void encode_info(struct buffer *out, uint32_t number, const struct listed
         .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
         .archived_bytes = all->archived_bytes, .timers = log->timers.n,
         .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms,
-        .unstable_records = log->unstable_records, .n_topic_settings = count_settings(log->topic),
-        .topic_settings = (uint64_t *)log->topic,
+        .unstable_records = log->unstable_records, .max_value_bytes = log->max_value_bytes,
+        .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic,
         .compression = (Replog__V1__Compression)(log->topic[TOPIC_COMPRESSION] + 1));
 #define PUT(field) m.field = info->field;
     NUMBERS(PUT)
@@ -84,6 +84,7 @@ static bool decode_listed(const struct pb_field *field, struct listed_log *log) 
                                 .archived_bytes = m->archived_bytes};
     log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
     log->unstable_records = m->unstable_records;
+    log->max_value_bytes = m->max_value_bytes ? m->max_value_bytes : REPLOG_MAX_VALUE_BYTES;
     for (size_t i = 0; i < PASSED_SETTINGS; i++)
         log->topic[i] = i < m->n_topic_settings ? m->topic_settings[i] : 0;
     log->topic[TOPIC_COMPRESSION] = m->compression ? (uint32_t)m->compression - 1 : TOPIC_AS_SENT;
@@ -108,13 +109,15 @@ void change_log_encode_request(struct buffer *out, const struct log_record *r, b
         MESSAGE_PACK(out, create_log_request, .retain_ms = r->retain_ms,
                      .retain_bytes = r->retain_bytes, .no_kv = (r->flags & LOG_NO_KV) != 0,
                      .first_offset = r->mark.records, .n_topic_settings = count_settings(r->topic),
-                     .topic_settings = (uint64_t *)r->topic, .compression = compression_field(r));
+                     .topic_settings = (uint64_t *)r->topic, .compression = compression_field(r),
+                     .max_message_bytes = r->max_message_bytes);
     if (r->change == LOG_DELETE) MESSAGE_PACK(out, delete_log_request, .id = r->id, .force = force);
     if (r->change != LOG_SET) return;
     Replog__V1__SetLogRequest m =
         MESSAGE(set_log_request, .retain_ms = r->retain_ms, .retain_bytes = r->retain_bytes,
                 .id = r->id, .last_partition = r->topic[TOPIC_LAST_PARTITION],
                 .start_offset = r->topic[TOPIC_START_OFFSET], .compression = compression_field(r),
+                .max_message_bytes = r->max_message_bytes,
                 .given_settings = {r->given.size_bytes, (uint8_t *)r->given.data});
     if (r->flags & LOG_SETS_MS)
         m.time_limit_case = REPLOG__V1__SET_LOG_REQUEST__TIME_LIMIT_RETAIN_MS;
@@ -140,6 +143,7 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
             log_record_set_topic(r, (enum topic_setting)i, m->topic_settings[i]);
         is_known = m->n_topic_settings <= PASSED_SETTINGS;
         take_compression(r, m->compression);
+        r->max_message_bytes = m->max_message_bytes;
     } else if (change == LOG_SET) {
         const Replog__V1__SetLogRequest *m = MESSAGE_UNPACK(&u, set_log_request, bytes, size_bytes);
         r->retain_ms = m->retain_ms;
@@ -153,6 +157,7 @@ bool change_log_decode_request(const uint8_t *bytes, size_t size_bytes, enum log
             log_record_set_topic(r, TOPIC_START_OFFSET, m->start_offset);
         }
         take_compression(r, m->compression);
+        r->max_message_bytes = m->max_message_bytes;
     } else {
         const Replog__V1__DeleteLogRequest *m =
             MESSAGE_UNPACK(&u, delete_log_request, bytes, size_bytes);
@@ -170,6 +175,9 @@ replog_status change_log_check(const struct log_record *r, replog_error *err) {
     if (r->topic[TOPIC_COMPRESSION] > TOPIC_ZSTD)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the compression is unknown: use lz4, zstd or none");
+    if (r->max_message_bytes > INT32_MAX || (r->max_message_bytes && r->given.size_bytes))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "max_message_bytes must be below 2 GiB, and excludes given_settings");
     if (!given_is_valid(r->given))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "given_settings is malformed: pass on those of ListLogs");

@@ -19,6 +19,7 @@ struct listed_log {
     struct timer_figures timers;
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t unstable_records; /* from the first record of an open transaction to the end */
+    uint32_t max_value_bytes;
 };
 /* Returns the name of a value of TOPIC_COMPRESSION for users, such as "none"; or "unknown". */
 const char *log_compression_name(uint64_t compression);

@@ -275,15 +275,36 @@ size_t read_encode_block(struct buffer *out, const uint8_t *block,
     replog_record record, last;
     size_t n = 0;
     bool is_cut = false; /* the batch continues after to_seq */
-    while (!is_cut && block_next(block, header, &at, &record)) {
+    const bool divides = (header->flags & BLOCK_LARGE) && !request->takes_large;
+    struct block_walk begin = {BLOCK_HEADER_BYTES, 0}; /* of the present batch, if it divides */
+    bool has_ended = false;
+    for (struct block_walk before = begin; !is_cut && block_next(block, header, &at, &record);
+         before = at) {
+        if (divides && read_is_plain(&record) &&
+            (at.offset - begin.offset > REPLOG_MAX_BATCH_BYTES ||
+             at.index - begin.index > REPLOG_MAX_BATCH_RECORDS)) {
+            begin = before;
+            has_ended = true;
+        }
         if (record.seq < from_seq || !is_wanted(request, &record)) continue;
         is_cut = record.seq > to_seq;
         if (is_cut) break;
-        if (n++ > 0) read_encode_of_block(out, &last, header, first_offset, false);
+        if (n++ > 0) read_encode_of_block(out, &last, header, first_offset, has_ended);
+        has_ended = false;
         last = record;
     }
     if (n > 0) read_encode_of_block(out, &last, header, first_offset, !is_cut);
     return n;
+}
+
+uint64_t read_find_large(const uint8_t *block, const struct block_header *header,
+                         const struct read_request *request, uint64_t from_seq, uint64_t to_seq) {
+    replog_record r;
+    if (!(header->flags & BLOCK_LARGE) || request->takes_large) return 0;
+    for (struct block_walk at = {0}; block_next(block, header, &at, &r) && r.seq <= to_seq;)
+        if (r.seq >= from_seq && r.value_bytes > REPLOG_MAX_VALUE_BYTES && is_wanted(request, &r))
+            return r.seq;
+    return 0;
 }
 
 bool read_encode_kept(struct buffer *out, const uint8_t *record, uint64_t offset, uint64_t time_us,

@@ -14,6 +14,7 @@ struct read_request {
     bool follow, markers, local, kept;
     uint64_t since_us; /* 0: no limit */
     bool from_end, has_from_offset;
+    bool takes_large; /* from the metadata of the call; not encoded */
     uint64_t from_offset;
     uint64_t cluster_id;     /* of the cluster from which from_seq comes; 0: no check */
     uint64_t log_id;         /* the id that the named log must have; 0: no check */
@@ -49,9 +50,13 @@ void read_encode_of_block(struct buffer *out, const replog_record *r,
                           bool ends_batch);
 /* Appends the records of a checked block with a seq in [from_seq, to_seq], and the key prefix of
  * the request. Includes control records only if request->markers is set. Returns the number of
- * records. */
+ * records. Without takes_large, a block with BLOCK_LARGE appears as several batches within the usual
+ * limits. */
 size_t read_encode_block(struct buffer *out, const uint8_t *block,
                          const struct block_header *header, uint64_t first_offset,
+                         const struct read_request *request, uint64_t from_seq, uint64_t to_seq);
+/* Returns the seq of the first such record whose value the caller cannot take, or 0. */
+uint64_t read_find_large(const uint8_t *block, const struct block_header *header,
                          const struct read_request *request, uint64_t from_seq, uint64_t to_seq);
 /* Appends a kept record, given as in its block, if it has the key prefix of the request. Returns
  * true if it has appended extras. */

@@ -124,6 +124,13 @@ static void end_batch(struct block_builder *b, bool is_batch) {
     if (is_batch || b->n_records > 1) block_add_control(b, REPLOG_OP_COMMIT, (struct slice){0});
 }
 
+static replog_status refuse_large(replog_error *err) {
+    return error_set(
+        err, REPLOG_INVALID_ARGUMENT,
+        "with timers, TTLs or several logs, the limit of a value is %u bytes, and that of a batch %u: append large records by themselves",
+        REPLOG_MAX_VALUE_BYTES, REPLOG_MAX_BATCH_BYTES);
+}
+
 static replog_status join_parts(struct record_sink *s, bool is_batch, const struct block_job *job,
                                 struct append_block *block, replog_error *err) {
     struct parts_builder all = {0};
@@ -131,6 +138,7 @@ static replog_status join_parts(struct record_sink *s, bool is_batch, const stru
     for (struct routed_records *r = s->parts; r < s->parts + s->n_parts; r++) {
         end_batch(&r->block, is_batch || s->n_parts > 1);
         if (r->block.failed) return error_no_memory(err, "a block");
+        if (r->block.flags & BLOCK_LARGE) return refuse_large(err);
         size_bytes += r->block.blob->size_bytes + r->route.log.size_bytes;
     }
     block_begin_sized(&all.block, size_bytes, NULL);
@@ -157,6 +165,7 @@ replog_status record_sink_finish(struct record_sink *s, bool is_batch, const str
         b = &s->parts->block;
         log = s->parts->route.log;
     }
+    if ((b->flags & BLOCK_LARGE) && (b->flags & BLOCK_TTL)) return refuse_large(err);
     end_batch(b, is_batch);
     if (job) block_set_job(b, job);
     if (log.size_bytes) block_set_log(b, log);

@@ -219,7 +219,8 @@ def real_kafka(t):
           "-c", path).ok()
     background(t, "kafka", *clients.java(), "kafka.Kafka", path)
     wait(lambda: Connection(port).metadata()[0], 60, "Kafka", 0.5)
-    return Confluent(types.SimpleNamespace(nodes=[types.SimpleNamespace(kafka_port=port)]))
+    return Confluent(types.SimpleNamespace(nodes=[types.SimpleNamespace(host="127.0.0.1",
+                                                                        kafka_port=port)]))
 
 
 def test_mirror_maker_copies_topics_and_translates_positions(t):

@@ -171,6 +171,7 @@ static void submit(char **items) {
     CHECK(batch && n_appends < MAX_APPENDS);
     struct append *append = &appends[n_appends++];
     *append = (struct append){0};
+    if (option(items, "large_values")) replog_batch_take_large(batch);
     const char *ack = option(items, "ack");
     if (ack)
         options.ack = *ack == 'a'   ? REPLOG_ACK_ALL
@@ -552,6 +553,11 @@ static void show_compression(const char *name) {
         printf(" %s", compressions[compression]);
 }
 
+static void show_value_limit(const char *name) {
+    uint32_t limit;
+    if (answer(replog_get_log_max_value_bytes(client, name, 0, &limit, &err))) printf(" %u", limit);
+}
+
 static void create_log(char **words) {
     const replog_log_settings settings = {.retain_ms = number(option(words + 1, "retain_ms")),
                                           .retain_bytes = number(option(words + 1, "retain_bytes")),
@@ -567,7 +573,10 @@ static void create_log(char **words) {
 static void set_log(char **words) {
     const char *ms = option(words + 1, "retain_ms"), *bytes = option(words + 1, "retain_bytes");
     const char *codec = option(words + 1, "compression");
-    if (codec)
+    uint32_t limit = (uint32_t)number(option(words + 1, "max_message_bytes"));
+    if (limit)
+        answer(replog_set_log_max_message_bytes(client, *words, limit, 0, NULL, &err));
+    else if (codec)
         answer(replog_set_log_compression(client, *words, compression_of(codec), 0, NULL, &err));
     else
         answer(replog_set_log(client, *words, ms ? &(uint64_t){number(ms)} : NULL,
@@ -611,6 +620,7 @@ static void run(char *line) {
     if (strcmp(name, "cancel-timer") == 0) cancel_timer(words[0]);
     if (strcmp(name, "log-timers") == 0) count_timers(words[0]);
     if (strcmp(name, "log-compression") == 0) show_compression(words[0]);
+    if (strcmp(name, "log-limit") == 0) show_value_limit(words[0]);
     if (strcmp(name, "poll-batch") == 0) poll_record(words + 1);
     if (strcmp(name, "next-batch") == 0) next_batch(words);
     if (strcmp(name, "scan") == 0) scan(words);
@@ -663,6 +673,7 @@ int main(int argc, char **argv) {
         printf("error %s %s\n", replog_status_name(status), err.text);
         return 1;
     }
+    if (option(argv, "large_values")) replog_client_take_large(owner);
     client = owner;
     extras = replog_extras_new();
     last_extras = replog_extras_new();

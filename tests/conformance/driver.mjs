@@ -15,9 +15,9 @@ const settings = (words) => Object.fromEntries(words.map((word) => word.split(/=
 const given = settings(process.argv.slice(3));
 const tls = { ca: given.tls_ca, cert: given.tls_cert, key: given.tls_key };
 const optional = (word) => Number(word) || undefined;
-const logSettings = ({ retain_ms: ms, retain_bytes: size, compression }) =>
+const logSettings = ({ retain_ms: ms, retain_bytes: size, compression, max_message_bytes: limit }) =>
   ({ retainMs: ms && BigInt(ms), retainBytes: size && BigInt(size),
-    ...compression && { compression } });
+    ...compression && { compression }, ...limit && { maxMessageBytes: Number(limit) } });
 let client;
 try {
   client = new Client(process.argv[2], {
@@ -219,9 +219,11 @@ const commands = {
     return [pairs.asOfSeq];
   },
   producer(...words) {
-    const { max_bytes: size, batch_bytes: limit, timeout_ms: ms } = settings(words);
+    const { max_bytes: size, batch_bytes: limit, timeout_ms: ms, large_values: large } =
+      settings(words);
     producer = log.producer(
-      { maxBytes: optional(size), batchBytes: optional(limit), timeoutMs: optional(ms) });
+      { maxBytes: optional(size), batchBytes: optional(limit), timeoutMs: optional(ms),
+        largeValues: !!large });
   },
   async send(...words) {
     const { count, silent } = settings(words);
@@ -359,6 +361,7 @@ const commands = {
       print("timer", t.seq, t.dueUs, t.kind, t.records, t.bytes, hex(t.key));
   },
   "cancel-timer": async (seq) => [Number(await log.cancelTimer(BigInt(seq)))],
+  "log-limit": async (name) => [(await client.logs(name))[0].maxValueBytes],
   "log-compression": async (name) => [(await client.logs(name))[0].compression],
   async "log-timers"(name) {
     const info = (await client.logs(name)).find((l) => l.name === name);

@@ -441,6 +441,9 @@ class Commands(JobCommands):
     def cancel_timer(self, seq: str) -> Words:
         return [int(self.log.cancel_timer(int(seq)))]
 
+    def log_limit(self, name: str) -> Words:
+        return [self.client.logs(name)[0].max_value_bytes]
+
     def log_compression(self, name: str) -> Words:
         return [self.client.logs(name)[0].compression]
 

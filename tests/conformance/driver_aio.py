@@ -102,6 +102,9 @@ class Commands(driver.JobCommands):
     async def cancel_timer(self, seq: str) -> Words:
         return [int(await self.log.cancel_timer(int(seq)))]
 
+    async def log_limit(self, name: str) -> Words:
+        return [(await self.client.logs(name))[0].max_value_bytes]
+
     async def log_compression(self, name: str) -> Words:
         return [(await self.client.logs(name))[0].compression]
 

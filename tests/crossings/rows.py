@@ -281,6 +281,29 @@ class Viewless(Compacted):
     LEVEL = 16
 
 
+class Large(Compacted):
+    """A kept record, a current value and a value of each protocol exceed 1 MiB."""
+
+    name, CODEC = "large", "lz4"
+    LOGS = [Log("images", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
+    SETTINGS = {**Compacted.SETTINGS, "max.message.bytes": str(10 << 20)}
+    LEVEL = 16
+    SIZE = (1 << 20) + 1
+    n_writes = 0
+
+    def write_history(self):
+        first = self.log.add(records("once", size=self.SIZE))
+        self.stage.kafka().write(self.topic, first, codec=LZ4)
+        super().write_history()
+
+    def write(self):
+        super().write()
+        self.n_writes += 1
+        if self.n_writes.bit_count() == 1:  # each check reads all records
+            append(self.client, self.log, records("native", size=self.SIZE))
+            self.producer.write(self.logs[1], records("produced", size=self.SIZE))
+
+
 class Committed(Compacted):
     """Each transaction changes keys of both partitions."""
 
@@ -440,5 +463,5 @@ class Groups(Topic):
                 0 if lags else 5, "`group list`")  # the leader drops void offsets once a second
 
 
-ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Committed, Aborted,
-        Open, Queue, Timers, Groups]
+ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Large, Committed,
+        Aborted, Open, Queue, Timers, Groups]

@@ -156,7 +156,8 @@ class Producer:
 
     def __init__(self, stage, user, codec="none"):
         self.client = confluent().Producer(
-            kafka_settings(stage, user, enable_idempotence=True, compression_type=codec))
+            kafka_settings(stage, user, enable_idempotence=True, compression_type=codec,
+                           message_max_bytes=12 << 20))
         self.sent, self.reports = [], {}
 
     def send(self, log, records):

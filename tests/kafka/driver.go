@@ -60,7 +60,7 @@ func main() {
 		Topic, Codec string
 		Group        string
 		Records      []record
-		Count        int
+		Count, Limit int
 		Lossy        bool
 	}
 	must(json.NewDecoder(os.Stdin).Decode(&job))
@@ -76,6 +76,7 @@ func main() {
 		"snappy": kgo.SnappyCompression(), "lz4": kgo.Lz4Compression(),
 		"zstd": kgo.ZstdCompression()}
 	add(job.Codec != "", kgo.ProducerBatchCompression(codecs[job.Codec]))
+	add(job.Limit > 0, kgo.ProducerBatchMaxBytes(int32(job.Limit)))
 	add(job.Count > 0, kgo.ConsumeTopics(job.Topic))
 	add(job.Group != "", kgo.ConsumerGroup(job.Group))
 	dial := func(_ context.Context, network, host string) (net.Conn, error) {

@@ -1,7 +1,7 @@
 """Controls a client library through its driver in tests/conformance. This is their protocol.
 
     DRIVER ENDPOINTS [session=NAME] [window=N] [timeout_ms=N] [fixed=1] [cluster=ID]
-                     [tls_ca=FILE] [tls_cert=FILE] [tls_key=FILE] [token=TOKEN]
+                     [tls_ca=FILE] [tls_cert=FILE] [tls_key=FILE] [token=TOKEN] [large_values=1]
 
 The driver opens one client, with fixed endpoints if fixed=1. If that fails, it prints an error line
 and exits with 1. It reads one command from each line of its input, then closes the client and exits
@@ -18,7 +18,7 @@ header; the VALUE "-" is null), time=MS (event time), ttl=MS, delay=MS, at=MS (d
 Both times may be 0 or negative. "if" takes only log, and "send" only h, time and ttl. A driver
 passes options on unchecked; a refusal by its library is INVALID_ARGUMENT and not-applied.
 
-submit ITEM... [ack=leader|quorum|all]
+submit ITEM... [ack=leader|quorum|all] [large_values=1]
     Waits for space in the window, and begins an append. Only "results" reports its failure.
 results
     Waits for the appends since the last "results". OUTCOME is applied, not-applied or unknown.
@@ -26,7 +26,7 @@ results
 outcome => ok OUTCOME of the previous command, which has failed
 cause => ok CAUSE of that command, or of the last failure in "results"; "-" if it has none
 session => ok LAST_SEQUENCE LAST_SEQ of the predecessor of the named session, which it opens
-producer [max_bytes=N] [batch_bytes=N] [timeout_ms=N]
+producer [max_bytes=N] [batch_bytes=N] [timeout_ms=N] [large_values=1]
     Opens the producer. An earlier one must be closed.
 send ITEM... [count=N] [silent=1]
     Sends each item as a record, up to the first error. "count" sends the only item N times, with
@@ -93,6 +93,8 @@ set-log NAME [retain_ms=N] [retain_bytes=N]
     Changes the given limits; 0 removes one.
 set-log NAME compression=CODEC
 log-compression NAME => ok CODEC
+set-log NAME max_message_bytes=N
+log-limit NAME => ok MAX_VALUE_BYTES
 delete-log NAME [force=1]
 logs [PREFIX] => log NAME ID RETAIN_MS RETAIN_BYTES NO_KV FIRST_SEQ LAST_SEQ RECORDS LAG
 log-timers NAME => ok TIMERS TIMER_BYTES TIMER_LATE_MS, from the list of logs

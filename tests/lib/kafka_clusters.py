@@ -44,7 +44,7 @@ def connect(c, tls=None):
 
 
 def bootstrap(c):
-    return ",".join(f"127.0.0.1:{node.kafka_port}" for node in c.nodes)
+    return ",".join(f"{node.host}:{node.kafka_port}" for node in c.nodes)
 
 
 def retried(c, request):

@@ -6,7 +6,7 @@ import struct
 from ctypes import byref, c_size_t
 
 GZIP, SNAPPY, LZ4, ZSTD = range(1, 5)
-MOST_BYTES = 4 << 20
+MOST_BYTES = 13 << 20
 snappy, lz4, zstd = map(ctypes.CDLL, ("libsnappy.so.1", "liblz4.so.1", "libzstd.so.1"))
 
 

@@ -8,6 +8,7 @@
 #include "base/array.h"
 #include "base/cause.h"
 #include "base/check.h"
+#include "sim_impl.h"
 #include "wire/request.h"
 
 void sim_caller_init(struct sim_caller *c, struct sim *sim, unsigned who) {
@@ -60,8 +61,12 @@ void sim_call_begin(struct sim_caller *c, uint64_t member, const char *path, uin
     c->is_over = false;
     c->path = path;
     c->member = member;
-    c->call = rpc_start_with(c->channels[member], path, timeout_ms, &handlers, c,
-                             &(struct rpc_header){"replog-bundles", "131072"}, c->asks_for_bundles);
+    struct rpc_header headers[2];
+    size_t n = 0;
+    if (c->asks_for_bundles) headers[n++] = (struct rpc_header){"replog-bundles", "131072"};
+    if (c->sim->has_large && !c->is_released)
+        headers[n++] = (struct rpc_header){"replog-large", "yes"};
+    c->call = rpc_start_with(c->channels[member], path, timeout_ms, &handlers, c, headers, n);
 }
 
 void sim_call_send(struct sim_caller *c, struct buffer *request, const char *log) {

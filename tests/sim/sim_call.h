@@ -17,6 +17,7 @@ struct sim_caller {
     const char *path;
     uint64_t member;
     bool asks_for_bundles; /* in the metadata of each call */
+    bool is_released;      /* its calls lack the header replog-large */
     /* Results */
     struct blob **replies;
     size_t n_replies, capacity;

@@ -139,6 +139,7 @@ static void begin_life(struct sim_client *c) {
     if (replog_client_open(list, &c->style.options, &c->lib, &err))
         sim_fail(c->sim, "[client] client %u: replog_client_open failed: %s", c->process.who,
                  err.text);
+    if (c->sim->has_large) replog_client_take_large(c->lib);
     for (unsigned log = 1; log <= SIM_N_LOGS; log++)
         CHECK(!replog_client_log(c->lib, sim_log_name(log), &c->logs[log], &err));
     sim_trace(c->sim, c->process.who, "life %" PRIu64 " at %s timeout=%u window=%u%s%s", c->life,
@@ -232,6 +233,7 @@ static void verifier_main(void *arg) {
     if (replog_client_open(list, &c->style.options, &c->lib, &err))
         sim_fail(c->sim, "[client] client %u: replog_client_open failed: %s", c->process.who,
                  err.text);
+    if (c->sim->has_large) replog_client_take_large(c->lib);
     sim_verify(c);
     end_life(c, false);
     c->finished = true;

@@ -42,6 +42,7 @@ replog_client *sim_tenant_open(struct sim_tenant *t, const replog_client_options
         n += snprintf(list + n, sizeof list - (size_t)n, "%s%s", n ? "," : "",
                       sim_rpc_client_address(id));
     CHECK(!replog_client_open(list, options, &client, NULL));
+    if (t->sim->has_large) replog_client_take_large(client);
     t->n_sessions++;
     return client;
 }
@@ -256,6 +257,7 @@ void sim_logs_main(void *arg) {
     sim_tenant_start(c, sim_logs_read, 200000);
     sim_tenant_start(c, sim_logs_consume, 400000);
     if (sim->has_txns) sim_tenant_start(c, sim_logs_read_view, 100000);
+    if (sim->has_large) sim_tenant_start(c, sim_logs_append_large, 1500000);
     if (sim->has_bulk) sim_tenant_start(c, sim_logs_produce, 400000);
     sim_thread_sleep(sim->healed_us - sim->now_us);
     struct sim_tenant t;

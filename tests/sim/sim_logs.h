@@ -28,6 +28,7 @@ struct sim_tenant {
     uint64_t pause_us; /* the longest time between two steps */
     bool scans;
     /* Appends */
+    unsigned n_large;
     uint64_t session, sequence, n_sessions; /* session 0: none is open */
 };
 
@@ -44,9 +45,10 @@ void sim_tenant_begin(struct sim_tenant *t, const char *path);
 replog_status sim_tenant_call(struct sim_tenant *t, const char *path, struct buffer *request,
                               unsigned log);
 
-/* Runs one step of a thread, like the next three. */
+/* Runs one step of a thread, like the next four. */
 void sim_logs_produce(struct sim_tenant *t);
 void sim_logs_append(struct sim_tenant *t);
+void sim_logs_append_large(struct sim_tenant *t);
 void sim_logs_read(struct sim_tenant *t);
 void sim_logs_consume(struct sim_tenant *t);
 /* Gets keys of the last log, whose view may have to wait for transactions. */

@@ -8,6 +8,7 @@
 #include "sim_impl.h"
 #include "sim_logs.h"
 #include "wire/bundle.h"
+#include "wire/logs.h"
 #include "wire/request.h"
 #include "wire/unary.h"
 
@@ -122,6 +123,30 @@ uint64_t sim_logs_append_one(struct sim_tenant *t, unsigned log, uint32_t value_
                                  .value_min = value_bytes,
                                  .value_max = value_bytes};
     return append_alone(t, &a, sim_oracle_append(t->sim, &a));
+}
+
+/* Few values suffice, and more would need larger disks than those of the simulator. */
+void sim_logs_append_large(struct sim_tenant *t) {
+    enum { MOST_LARGE = 2, LIMIT_BYTES = REPLOG_MAX_VALUE_BYTES + 4096 };
+    unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
+    if (t->n_large == MOST_LARGE || !sim_oracle_log(t->sim, log).id) return;
+    t->sim->wants_no_view = true;
+    if (!sim_tenant_one_in(t, 4)) {
+        struct buffer request = {0};
+        change_log_encode_request(
+            &request, &(struct log_record){.change = LOG_SET, .max_message_bytes = LIMIT_BYTES},
+            false);
+        (void)sim_tenant_call(t, SIM_LOGS("SetLog"), &request, log);
+    }
+    const struct sim_append a = {.lane.who = t->caller.who,
+                                 .ack = REPLOG_ACK_QUORUM,
+                                 .log = log,
+                                 .n_records = 1,
+                                 .percent_keyed = 100,
+                                 .value_min = REPLOG_MAX_VALUE_BYTES + 1,
+                                 .value_max = LIMIT_BYTES};
+    (void)append_alone(t, &a, sim_oracle_append(t->sim, &a));
+    t->n_large += !t->caller.is_not_applied;
 }
 
 /* ---- With a session */

@@ -103,6 +103,9 @@ static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
         bool has_extras = false;
         struct offset_base base = {0};
         for (struct read_record r; read_decode_record(&reply, &r);) {
+            if (t->caller.is_released && r.entry.value_bytes > REPLOG_MAX_VALUE_BYTES)
+                sim_fail(t->sim, "[large] a released reader gets the value at seq %" PRIu64,
+                         r.entry.seq);
             CHECK(ARRAY_GROW(details, read->n, details_capacity));
             read_complete_offset(&base, &r);
             details[read->n] = sim_details_of_reply(&r.details);
@@ -141,7 +144,9 @@ static void read_named(struct sim_tenant *t) {
     if (sim_tenant_one_in(t, 4))
         read.to = sim_tenant_pick(t, read.from ? read.from : 1, sim_oracle_log_end(t->sim) + 3);
     draw_offset(t, &read);
+    t->caller.is_released = t->sim->has_large && sim_tenant_one_in(t, 2);
     read_log(t, &read, sim_tenant_one_in(t, 4));
+    t->caller.is_released = false;
 }
 
 /* With markers, clients of version 0.3 take a gap in the default log for a loss, unless the

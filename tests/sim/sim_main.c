@@ -352,7 +352,8 @@ static int run_many(const struct sim_options *options, uint64_t from, uint64_t t
            t.counters.moved, t.counters.rewritten, t.counters.expired, t.counters.restores);
     print_timers(&t.counters);
     print_jobs(&t.counters);
-    printf(", %" PRIu64 " packed blocks", t.counters.packed);
+    printf(", %" PRIu64 " packed and %" PRIu64 " large blocks", t.counters.packed,
+           t.counters.large);
     printf(", %" PRIu64 " batches and %" PRIu64 " fetched records of Kafka's clients, %" PRIu64
            " blocks of their groups, %" PRIu64 " KEEP, %" PRIu64 " new policies",
            t.counters.batches, t.counters.fetched, t.counters.group_blocks, t.counters.keeps,

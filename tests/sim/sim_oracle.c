@@ -421,6 +421,10 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     if ((header->flags & BLOCK_PACKED) && !o->packs)
         sim_fail(sim, "[version] block %" PRIu64 " is packed before a CONFIG permits that",
                  header->first_seq);
+    if ((header->flags & BLOCK_LARGE) && !o->large)
+        sim_fail(sim, "[version] block %" PRIu64 " is large before a CONFIG permits that",
+                 header->first_seq);
+    sim_counters(sim)->large += (header->flags & BLOCK_LARGE) != 0;
     if (kafka_unpack(&plain_bytes, &plain, &o->unpacked, NULL) != REPLOG_OK)
         sim_fail(sim, "[whole-batch] block %" PRIu64 " cannot be unpacked", header->first_seq);
     sim_counters(sim)->packed += plain_bytes != bytes;

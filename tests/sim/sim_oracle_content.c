@@ -13,7 +13,7 @@ enum {
 
 static struct {
     uint8_t key[REPLOG_MAX_KEY_BYTES];
-    uint8_t value[REPLOG_MAX_VALUE_BYTES];
+    uint8_t value[2 * REPLOG_MAX_VALUE_BYTES];
     struct buffer headers;
 } scratch;
 

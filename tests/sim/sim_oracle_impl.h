@@ -121,6 +121,7 @@ struct oracle_log {
     uint64_t data_seq, bytes, records; /* of all that was appended */
     uint64_t first_offset;             /* which each count of its records includes */
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
+    uint64_t large_seq; /* of the first record that has permitted large values; 0: none has */
     bool compacts;
     uint64_t compacts_seq, view_seq; /* of the SET that has begun them; 0: the CREATE has */
     uint64_t trimmed_seq;            /* the log begins after it */
@@ -200,7 +201,7 @@ struct oracle {
     struct oracle_carry *carries;
     size_t n_carries, carries_capacity;
     uint32_t level;                 /* the feature level */
-    bool packs;                     /* as in the last CONFIG */
+    bool packs, large;              /* as in the last CONFIG */
     struct blob *unpacked;          /* the plain form of the packed block that is being committed */
     uint64_t n_counted;             /* records of the default log since LEVEL_WORK */
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */

@@ -7,6 +7,7 @@
 #include "kafka/groups/group_record.h"
 #include "record/log_record.h"
 #include "record/bookmark.h"
+#include "record/large.h"
 #include "sim_oracle_impl.h"
 
 /* The WAL adds the header of a group to a block, padding, and a page that confirms its sync.
@@ -132,6 +133,9 @@ struct oracle_log *oracle_log_of_part(struct oracle *o, const struct part *part)
     if (!log)
         sim_fail(o->sim, "[no-log] seq %" PRIu64 " is appended to log '%s', which does not exist",
                  part->first_seq, sim_log_name(name));
+    if ((part->flags & BLOCK_LARGE) && !log->large_seq &&
+        !(part->flags & BLOCK_JOB)) /* no dead letter */
+        sim_fail(o->sim, "[large] seq %" PRIu64 " is too large for its log", part->first_seq);
     return log;
 }
 
@@ -182,6 +186,11 @@ static const char *judge(struct oracle *o, uint32_t number, const struct rejecte
         const struct oracle_log *target = oracle_find_log(o, a[i].plan.log);
         if (r->condition == REJECTED_NO_LOG && may_lack(o, a[i].plan.log, a)) return NULL;
         if (p->log && !target) return "its log does not exist";
+        if (target && p->value_min > REPLOG_MAX_VALUE_BYTES)
+            return r->actual_seq == REPLOG_MAX_VALUE_BYTES &&
+                           (!target->large_seq || target->large_seq > a->after_seq)
+                       ? NULL
+                       : "its log takes large values";
         if (target && (target->no_kv || target->first_txn_seq) && oracle_has_ttl(o, number + i))
             return r->condition == REJECTED_NO_KV ? NULL : "it has a TTL in a log without keys";
     }
@@ -460,6 +469,8 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
             !begin_compaction(o, log, record->seq, &r))
             return;
         set_start(o, log, record->seq, &r);
+        if (!log->large_seq && large_limit_bytes(r.given) > REPLOG_MAX_VALUE_BYTES)
+            log->large_seq = record->seq;
     }
     if (r.change == LOG_SET && r.flags & LOG_SETS_MS) log->retain_ms = r.retain_ms;
     if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;

@@ -172,7 +172,10 @@ static void note_config(struct oracle *o, const replog_record *r) {
     o->level = config.level;
     if (o->packs && !config.packs)
         sim_fail(o->sim, "[version] the CONFIG at %" PRIu64 " forgets the packed blocks", r->seq);
+    if (o->large && !config.large)
+        sim_fail(o->sim, "[version] the CONFIG at %" PRIu64 " forgets the large blocks", r->seq);
     o->packs = config.packs;
+    o->large = config.large;
     if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
     for (uint32_t i = 0; i < config.n_members; i++)
         if (config.members[i].is_released) o->released_seq = UINT64_MAX;

@@ -30,6 +30,7 @@ static uint32_t level_of(const uint8_t *bytes, const struct block_header *h) {
     if (h->flags & BLOCK_PRODUCER) level = LEVEL_TOPICS;
     if (h->flags & BLOCK_PACKED) level = LEVEL_PACKS;
     if (h->flags & BLOCK_TXN) level = LEVEL_TXNS;
+    if (h->flags & BLOCK_LARGE) level = LEVEL_LARGE;
     if (config_find_in_block(bytes, h, &config) && config.level > level) level = config.level;
     while (h->flags & BLOCK_CONTROL && block_next(bytes, h, &walk, &r))
         if (level_of_record(&r) > level) level = level_of_record(&r);

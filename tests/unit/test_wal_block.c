@@ -331,11 +331,13 @@ static void older_programs_copy_only_blocks_that_they_know(void **state) {
         uint32_t to_copy, flags;
     } released[] = {{1, 7}, {2, 7}, {2, 7}, {4, 15}, {4, 15}, {6, 31}, {7, 31}};
     for (uint32_t i = 0; i < sizeof released / sizeof released[0]; i++) {
-        assert_int_equal(level_to_copy(i + 1, false), released[i].to_copy);
+        assert_int_equal(level_to_copy(i + 1, false, false), released[i].to_copy);
         assert_int_equal(level_info(i + 1)->block_flags, released[i].flags);
     }
-    assert_int_equal(level_to_copy(LEVEL_PACKS, false), LEVEL_TOPICS);
-    assert_int_equal(level_to_copy(LEVEL_PACKS, true), LEVEL_PACKS);
+    assert_int_equal(level_to_copy(LEVEL_PACKS, false, false), LEVEL_TOPICS);
+    assert_int_equal(level_to_copy(LEVEL_PACKS, true, false), LEVEL_PACKS);
+    assert_int_equal(level_to_copy(LEVEL_LARGE, true, false), LEVEL_TXNS);
+    assert_int_equal(level_to_copy(LEVEL_LARGE, true, true), LEVEL_LARGE);
     struct level next = *level_info(level_newest());
     next.block_flags |= 0x8000;
     assert_false(level_has_same_blocks(level_info(level_newest()), &next));

@@ -212,6 +212,7 @@ replog_status cli_open_client(const struct cli *cli, const replog_client_options
                               replog_client **client, replog_error *err) {
     const replog_client_options_v2 o = cli_client_options(cli, options);
     replog_status status = replog_client_open_v2(cli->endpoints, &o, client, err);
+    if (!status) replog_client_take_large(*client);
     if (!status && cli->log) client_use_log(*client, cli->log);
     return status;
 }

@@ -72,6 +72,7 @@ replog_status copy_connect_source(struct copy *c, const struct cli *cli) {
     c->from_options.timeout_ms = cli->timeout_ms;
     c->timeout_ms = cli->timeout_ms ? cli->timeout_ms : CLIENT_TIMEOUT_MS;
     replog_status status = replog_client_open(c->from, &c->from_options, &c->source, &c->err);
+    if (!status) replog_client_take_large(c->source);
     return copy_explain(c, c->source, status);
 }
 
@@ -178,6 +179,16 @@ static bool may_grow(const struct copy *c) {
            reply.packs;
 }
 
+/* Lets a target with the source's max.message.bytes take its large values. If that fails, the first
+ * such value has an error that tells what to do. */
+static void enlarge_target(struct copy *c) {
+    uint8_t list[GIVEN_MAX_BYTES];
+    if (c->value_bytes > c->found_value_bytes &&
+        c->topic[TOPIC_MAX_BATCH_BYTES] == c->found_topic[TOPIC_MAX_BATCH_BYTES])
+        (void)client_set_partition(c->target, &c->found, c->found_topic,
+                                   large_change(c->value_bytes, list), NULL);
+}
+
 /* Creates the target if necessary, and ends the appends of earlier runs. */
 static replog_status claim_target(struct copy *c) {
     replog_log_settings settings = c->original.settings;
@@ -213,6 +224,7 @@ static replog_status claim_target(struct copy *c) {
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
     if (status) return copy_explain(c, c->target, status);
     if (copy_timers_begin(c) || locate_target(c, offset)) return c->err.status;
+    enlarge_target(c);
     return copy_timers_check_target(c);
 }
 
@@ -659,6 +671,7 @@ static replog_status run_steps(struct copy *c, const struct cli *cli) {
 
 replog_status copy_run(struct copy *c, const struct cli *cli) {
     c->batch = replog_batch_new();
+    if (c->batch) replog_batch_take_large(c->batch);
     c->extras = replog_extras_new();
     mutex_init(&c->window.mu);
     cond_init(&c->window.answer);

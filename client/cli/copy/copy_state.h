@@ -79,12 +79,13 @@ struct copy {
     bool is_marked;        /* the target topic has its TOPICS_COPY_MARK */
     bool is_refused;       /* the target is not the beginning of a copy */
     replog_client *source, *target;
-    replog_log_info original, found;      /* source and target at the start of this run */
-    uint64_t topic[TOPIC_SETTINGS];       /* of the source */
-    uint64_t found_topic[TOPIC_SETTINGS]; /* of the target */
-    uint64_t unstable_records;            /* of `original`: an open transaction holds them back */
-    uint64_t found_records; /* the records of the source that the target had before this run */
-    bool has_gaps;          /* this run has appended hidden records */
+    replog_log_info original, found;         /* source and target at the start of this run */
+    uint64_t topic[TOPIC_SETTINGS];          /* of the source */
+    uint64_t found_topic[TOPIC_SETTINGS];    /* of the target */
+    uint32_t value_bytes, found_value_bytes; /* the limits of the source and the target */
+    uint64_t unstable_records; /* of `original`: an open transaction holds them back */
+    uint64_t found_records;    /* the records of the source that the target had before this run */
+    bool has_gaps;             /* this run has appended hidden records */
     struct partition partition, target_partition;
     bool imports;          /* the kept records of the source are copied */
     uint64_t kept_records; /* their number */

@@ -15,9 +15,9 @@
 #pragma GCC diagnostic ignored "-Woverlength-strings" /* gcc and clang have no such limit */
 const char help_log[] =
     "usage: replog log create NAME [--retain-ms T] [--retain-bytes SIZE] [--no-kv]\n"
-    "                         [--compression CODEC]\n"
+    "                         [--compression CODEC] [--max-message-bytes SIZE]\n"
     "       replog log set NAME [--retain-ms T] [--retain-bytes SIZE] [--dry-run]\n"
-    "                      [--compression CODEC]\n"
+    "                      [--compression CODEC] [--max-message-bytes SIZE]\n"
     "       replog log list [PREFIX]\n"
     "       replog log delete NAME [--force]\n"
     "       replog log copy [OPTION...]\n"
@@ -50,6 +50,9 @@ const char help_log[] =
     "                           later batches, and sizes count them as stored. After the\n"
     "                           first use, members and backups need version 0.7. Without\n"
     "                           the option, create accepts an existing log with any codec\n"
+    "      --max-message-bytes SIZE  permits values up to SIZE, from 1M, as in a new log, to\n"
+    "                           10M, and is max.message.bytes for Kafka's clients. After the\n"
+    "                           first large value, members and backups need version 0.8\n"
     "      --dry-run            prints what set would drop now, and changes nothing\n"
     "      --force              deletes the log although a consumer holds it\n"
     "\n"
@@ -59,6 +62,7 @@ const char help_log[] =
     "  retain_ms, retain_bytes  its retention; 0: no limit\n"
     "  no_kv                    true if it keeps no keys\n"
     "  compression              lz4, zstd or none; or uncompressed, as a topic may have it\n"
+    "  max_value_bytes          the limit of a value\n"
     "  first_seq                it has no record before this seq\n"
     "  last_seq                 its last PUT or DELETE; 0: there was none\n"
     "  records, bytes           its PUT and DELETE records, and their size with headers\n"
@@ -105,6 +109,7 @@ static void begin_json(struct buffer *b, const struct listed_log *listed) {
     } numbers[] = {{"id", log->id},
                    {"retain_ms", log->settings.retain_ms},
                    {"retain_bytes", log->settings.retain_bytes},
+                   {"max_value_bytes", listed->max_value_bytes},
                    {"first_seq", log->first_seq},
                    {"last_seq", log->last_seq},
                    {"records", log->records},
@@ -138,6 +143,13 @@ static void put_compression(struct buffer *b, const struct listed_log *log, bool
         buffer_printf(b, "; compression: %s", log_compression_name(log->topic[TOPIC_COMPRESSION]));
 }
 
+static void put_value_limit(struct buffer *b, const struct listed_log *log, bool shows_usual) {
+    char size[QUANTITY_BYTES];
+    if (log->max_value_bytes > REPLOG_MAX_VALUE_BYTES || shows_usual)
+        buffer_printf(b, "; values up to %s",
+                      quantity_format(log->max_value_bytes, UNIT_BYTES, size));
+}
+
 /* Prints the result of create, or of set if `created` is NULL. `drops` may be NULL. */
 static int print_changed(const struct log_cmd *cmd, const struct listed_log *log,
                          const bool *created, const struct drops *drops) {
@@ -151,6 +163,7 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
                       cmd->is_dry_run ? "would change" : state);
         put_settings(&line, &log->info.base.settings);
         put_compression(&line, log, cmd->record.topic_mask != 0);
+        put_value_limit(&line, log, cmd->record.max_message_bytes);
     }
     if (drops) drops_put(&line, drops, drops->total.log.info.base.records, false);
     if (cmd->cli->json) buffer_u8(&line, '}');
@@ -237,6 +250,7 @@ static int list_logs(const struct log_cmd *cmd) {
             put_timers(&line, &logs[i].timers);
             put_topic(&line, &logs[i]);
             put_compression(&line, &logs[i], false);
+            put_value_limit(&line, &logs[i], false);
         }
         if (!cli_print(&line)) break;
     }
@@ -283,7 +297,9 @@ static int print_set(const struct log_cmd *cmd, const struct listed_log *log,
     bool sets_retention = cmd->record.flags & (LOG_SETS_MS | LOG_SETS_BYTES);
     warn_of_topic(&p, is_known,
                   sets_retention ? "the others keep their retention. Use 'replog topic set'"
-                                 : "the others keep their compression. Use 'replog topic set'");
+                  : cmd->record.max_message_bytes
+                      ? "the others keep their limit. Use 'replog topic set'"
+                      : "the others keep their compression. Use 'replog topic set'");
     if (p.is_compacted && sets_retention)
         fprintf(
             stderr,
@@ -330,13 +346,14 @@ static const struct option own[] = {{"retain-ms", required_argument, NULL, 'm'},
                                     {"dry-run", no_argument, NULL, 'd'},
                                     {"force", no_argument, NULL, 'f'},
                                     {"compression", required_argument, NULL, 'c'},
+                                    {"max-message-bytes", required_argument, NULL, 'x'},
                                     {0}};
 
 static const char verb_names[] = "create set list delete copy";
 static const struct verb {
     const char *options; /* their letters */
     int (*run)(const struct log_cmd *cmd);
-} verbs[] = {{"mbnc", create_log}, {"mbdc", set_log}, {"", list_logs}, {"f", delete_log}, {0}};
+} verbs[] = {{"mbncx", create_log}, {"mbdcx", set_log}, {"", list_logs}, {"f", delete_log}, {0}};
 
 static bool take_limit(const char *name, enum quantity_unit unit, uint64_t plausible,
                        uint64_t *value) {
@@ -349,6 +366,15 @@ static bool take_compression(struct log_record *record) {
     uint64_t value;
     if (!cli_compression(optarg, &value)) return false;
     log_record_set_topic(record, TOPIC_COMPRESSION, value);
+    return true;
+}
+
+static bool take_message_bytes(struct log_record *record) {
+    uint64_t value;
+    if (!cli_quantity("--max-message-bytes", optarg, UNIT_BYTES, REPLOG_MAX_VALUE_BYTES,
+                      REPLOG_MAX_LARGE_BATCH_BYTES, &value))
+        return false;
+    record->max_message_bytes = (uint32_t)value;
     return true;
 }
 
@@ -366,6 +392,8 @@ static bool take_option(struct log_cmd *cmd, int option) {
         return true;
     case 'c':
         return take_compression(r);
+    case 'x':
+        return take_message_bytes(r);
     case 'd':
         return cmd->is_dry_run = true;
     case 'f':
@@ -396,8 +424,9 @@ int cmd_log(struct cli *cli, int argc, char **argv) {
     bool lists = verb->run == list_logs;
     if (n > 1) return cli_usage(NULL, "unexpected argument '%s'", argv[optind + 2]);
     if (n == 0 && !lists) return cli_usage(NULL, "%s needs the NAME of a log", word);
-    if (verb->run == set_log && !cmd.record.flags)
-        return cli_usage(NULL, "set needs --retain-ms, --retain-bytes or --compression");
+    if (verb->run == set_log && !cmd.record.flags && !cmd.record.max_message_bytes)
+        return cli_usage(
+            NULL, "set needs --retain-ms, --retain-bytes, --compression or --max-message-bytes");
     cmd.record.change = verb->run == set_log ? LOG_SET : LOG_CREATE;
     cmd.name = n ? argv[optind + 1] : "";
     char *star = lists && n ? strchr(argv[optind + 1], '*') : NULL;

@@ -390,7 +390,7 @@ static bool take_option(struct bench *b, int option) {
     struct bench_load *load = &b->load;
     switch (option) {
     case 's':
-        return cli_quantity("--size", optarg, UNIT_BYTES, 0, REPLOG_MAX_VALUE_BYTES,
+        return cli_quantity("--size", optarg, UNIT_BYTES, 0, REPLOG_MAX_LARGE_VALUE_BYTES,
                             &load->size_bytes);
     case 'b':
         return cli_number("--batch", optarg, 1, REPLOG_MAX_BATCH_RECORDS, &load->batch);

@@ -293,6 +293,8 @@ static bool prepare(struct run *r, replog_error *err) {
     r->counted = calloc(load->n_clients, sizeof *r->counted);
     r->plain = replog_batch_new();
     if (!r->value || !r->stamped || !r->slots || !r->counted || !r->plain) return false;
+    bool is_large = load->size_bytes > REPLOG_MAX_VALUE_BYTES;
+    if (is_large) replog_batch_take_large(r->plain);
     uint64_t state = 1;
     for (uint64_t i = 0; i < value_bytes; i++) r->value[i] = (char)('a' + rng_next(&state) % 26);
     if (load->json) write_json(r->value, value_bytes);
@@ -305,6 +307,7 @@ static bool prepare(struct run *r, replog_error *err) {
         if (!load->keyed && !load->tag && !load->varies) continue;
         slot->batch = replog_batch_new();
         if (!slot->batch) return false;
+        if (is_large) replog_batch_take_large(slot->batch);
     }
     return fill(r, &(struct slot){.batch = r->plain}, r->value, err);
 }

@@ -92,6 +92,7 @@ static int append_one(struct append_cmd *cmd, const char *key, const void *value
     if (failed) return failed;
     replog_batch *batch = replog_batch_new();
     if (!batch) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
+    if (cmd->cli->log) replog_batch_take_large(batch);
     replog_error err;
     replog_append_result result;
     replog_condition condition = {key, strlen(key), cmd->if_seq};
@@ -115,16 +116,18 @@ static int append_one(struct append_cmd *cmd, const char *key, const void *value
 }
 
 static int append_value_file(struct append_cmd *cmd, FILE *in) {
-    uint8_t *value = malloc(REPLOG_MAX_VALUE_BYTES + 1);
+    const unsigned limit_bytes =
+        cmd->cli->log ? REPLOG_MAX_LARGE_VALUE_BYTES : REPLOG_MAX_VALUE_BYTES;
+    uint8_t *value = malloc(limit_bytes + 1);
     if (!value) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
     replog_error err = {0};
-    size_t size_bytes = fread(value, 1, REPLOG_MAX_VALUE_BYTES + 1, in);
+    size_t size_bytes = fread(value, 1, limit_bytes + 1, in);
     if (ferror(in))
         (void)error_errno(&err, errno, "reading %s", cmd->value_file);
-    else if (size_bytes > REPLOG_MAX_VALUE_BYTES)
+    else if (size_bytes > limit_bytes)
         (void)error_set(&err, REPLOG_INVALID_ARGUMENT,
                         "--value-file %s exceeds the limit of %u bytes: split it", cmd->value_file,
-                        REPLOG_MAX_VALUE_BYTES);
+                        limit_bytes);
     int status = err.status ? cli_failed(err.status, err.text)
                             : append_one(cmd, cmd->key, value, size_bytes);
     free(value);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 
 #include "base/error.h"
+#include "client/lib/calls/batch.h"
 
 enum { EXAMINED_LINES = 5 }; /* a title and empty lines may precede a table */
 enum { PLACED_BATCH_BYTES = 256 << 10 };
@@ -30,8 +31,9 @@ static void warn_once(struct append_file *f, const char *text) {
 static replog_status send_batch(struct append_file *f, bool single, replog_error *err) {
     bool goes_on = f->send(f->user, f->batch, single, f->batch_last_line);
     if (goes_on && f->may_be_rejected && f->await) goes_on = f->await(f->user);
-    replog_batch_clear(f->batch);
-    f->in_exported_batch = f->may_be_rejected = f->has_conditions = f->has_timers = false;
+    client_batch_reset(f->batch);
+    f->in_exported_batch = f->is_large = f->may_be_rejected = f->has_conditions = f->has_timers =
+        false;
     f->split_records = 0;
     return goes_on ? REPLOG_OK : error_set(err, REPLOG_CANCELLED, "import was stopped");
 }
@@ -65,6 +67,25 @@ static replog_status note_log(struct append_file *f, replog_error *err) {
                : REPLOG_OK;
 }
 
+/* Gives the batch the large limits if the record of the current line needs them, and its log has
+ * them. An exported batch of usual values is atomic in any named log. */
+static void prepare_large(struct append_file *f, struct line_record r) {
+    size_t value_bytes = r.value ? r.value->size_bytes : 0;
+    bool is_usual = value_bytes <= REPLOG_MAX_VALUE_BYTES;
+    const char *log = f->parsed.log[0] ? f->parsed.log : f->defaults.log;
+    if (!log || !f->takes_large || f->has_timers ||
+        (is_usual && (f->is_large || client_batch_fits(f->batch,
+                                                       r.key.size_bytes + value_bytes +
+                                                           replog_extras_bytes(r.extras),
+                                                       REPLOG_MAX_BATCH_BYTES))))
+        return;
+    /* A placer has checked the value. */
+    if (!f->placer && !(is_usual && f->parsed.has_ends_batch) && !f->takes_large(f->user, log))
+        return;
+    replog_batch_take_large(f->batch);
+    f->is_large = f->may_be_rejected = true;
+}
+
 /* Adds the record of the current line to a batch, with its conditions. */
 static replog_status add_to(replog_batch *batch, const struct append_file *f, struct line_record r,
                             replog_error *err) {
@@ -86,6 +107,7 @@ static replog_status split_batch(struct append_file *f, struct line_record r, si
                                  replog_error *err) {
     const replog_error limit = *err;
     replog_batch *alone = replog_batch_new();
+    if (alone && f->is_large) replog_batch_take_large(alone);
     replog_status status = add_to(alone, f, r, err);
     replog_batch_free(alone);
     if (status) return status;
@@ -174,6 +196,7 @@ static replog_status add_placed(struct append_file *f, struct line_record r, rep
     if (replog_batch_bytes(f->batch) + size_bytes > PLACED_BATCH_BYTES ||
         add_to(f->batch, f, r, NULL)) {
         status = append_file_flush(f, err);
+        prepare_large(f, r);
         if (!status) status = add_to(f->batch, f, r, err);
     }
     if (status) return status;
@@ -193,6 +216,7 @@ static replog_status add_record(struct append_file *f, struct line_record r, rep
         return error_set(
             err, REPLOG_INVALID_ARGUMENT,
             "a line with \"if\" or \"log\" needs a whole batch, but a limit has split this one: lower --batch");
+    prepare_large(f, r);
     replog_status status = add_to(f->batch, f, r, err);
     if (status == REPLOG_INVALID_ARGUMENT && n_before && !f->in_exported_batch)
         status = split_batch(f, r, n_before, err);
@@ -485,14 +509,21 @@ static replog_status take_line(struct append_file *f, bool has_newline, replog_e
 }
 
 static replog_status extend_line(struct append_file *f, struct slice part, replog_error *err) {
-    if (f->text.size_bytes + part.size_bytes <= APPEND_MAX_LINE_BYTES) {
+    size_t size_bytes = f->text.size_bytes + part.size_bytes;
+    if (size_bytes > APPEND_MAX_LINE_BYTES && !f->has_long_lines && f->takes_large &&
+        f->lines >= f->skip_lines)
+        f->has_long_lines =
+            f->defaults.log ? f->takes_large(f->user, f->defaults.log) : f->format == APPEND_JSON;
+    int limit_bytes = f->has_long_lines ? APPEND_MAX_LARGE_LINE_BYTES : APPEND_MAX_LINE_BYTES;
+    if (size_bytes <= (size_t)limit_bytes) {
         buffer_append(&f->text, part.data, part.size_bytes);
     } else if (f->lines >= f->skip_lines) {
         if (!f->open_lines) note_refusal(f, f->lines + 1);
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "line %" PRIu64 ": longer than %d bytes: end each record with a newline; "
                          "the limit of a value is %u bytes",
-                         first_line(f) + 1, APPEND_MAX_LINE_BYTES, REPLOG_MAX_VALUE_BYTES);
+                         first_line(f) + 1, limit_bytes,
+                         f->has_long_lines ? REPLOG_MAX_LARGE_VALUE_BYTES : REPLOG_MAX_VALUE_BYTES);
     }
     return f->text.failed ? error_no_memory(err, "a line") : REPLOG_OK;
 }

@@ -11,7 +11,7 @@
 #include "client/cli/import/append_utf16.h"
 
 /* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
-enum { APPEND_MAX_LINE_BYTES = 7 * 1024 * 1024 };
+enum { APPEND_MAX_LINE_BYTES = 7 << 20, APPEND_MAX_LARGE_LINE_BYTES = 61 << 20 };
 
 enum append_format { APPEND_TSV, APPEND_JSON, APPEND_BYTES };
 
@@ -49,6 +49,8 @@ struct append_file {
     /* Waits for the outcome of all batches, and returns like `send`. It follows a batch that the
      * cluster may reject while it accepts the next ones, which would leave a gap. May be NULL. */
     bool (*await)(void *user);
+    /* Returns true if a named log takes large values. May be NULL. */
+    bool (*takes_large)(void *user, const char *log);
     /* Receives each warning once, and at most APPEND_MAX_WARNINGS about lines. May be NULL. */
     void (*warn)(const char *text);
     bool has_format; /* the user has chosen it: only compressed input causes advice */
@@ -71,6 +73,8 @@ struct append_file {
     bool in_skipped_batch; /* the last "ends_batch" of the skipped lines is false */
     bool is_skip_unclear;  /* a later skipped line is malformed, or lacks that field */
     bool may_be_rejected;  /* `batch` has a condition, or the first record or TTL of a log */
+    bool is_large;         /* `batch` has the large limits */
+    bool has_long_lines;   /* their limit is APPEND_MAX_LARGE_LINE_BYTES */
     bool has_conditions;   /* in `batch` */
     bool has_timers;       /* of single lines, which do not enter the log together anyway */
     struct json_t *warned; /* its keys are the warnings so far */

@@ -13,6 +13,7 @@
 #include "base/json.h"
 #include "client/lib/calls/client_state.h"
 #include "client/lib/appends/halt.h"
+#include "replog/logs.h"
 #include "client/lib/calls/probe.h"
 
 enum {
@@ -334,6 +335,14 @@ static int report(struct import *im, const replog_error *input_error, const char
     return report_failure(im, im->cause.status ? &im->cause : input_error, caveat);
 }
 
+/* If the limit is unknown, the append finds out. */
+static bool takes_large(void *user, const char *log) {
+    const struct import *im = user;
+    uint32_t limit_bytes = REPLOG_MAX_LARGE_VALUE_BYTES;
+    (void)replog_get_log_max_value_bytes(im->cli->client, log, 0, &limit_bytes, NULL);
+    return limit_bytes > REPLOG_MAX_VALUE_BYTES;
+}
+
 int import_run(struct cli *cli, const struct import_options *options, int fd) {
     /* wait_for_window limits the bytes instead, because a signal can end that wait. */
     int status = cli_connect(
@@ -354,6 +363,7 @@ int import_run(struct cli *cli, const struct import_options *options, int fd) {
                                .user = &im,
                                .send = send_batch,
                                .await = await_batches,
+                               .takes_large = takes_large,
                                .warn = print_warning,
                                .has_format = options->has_format};
     replog_error input_error = {0};

@@ -86,6 +86,7 @@ static replog_status check_record(const struct line_record *r, struct kafka_inta
     struct kafka_batches batch = {0};
     replog_record record;
     block_begin(&block);
+    block.may_be_large = rules->may_be_large;
     replog_status status =
         block_add_with(&block, r->value ? REPLOG_OP_PUT : REPLOG_OP_DELETE, r->key,
                        r->value ? *r->value : (struct slice){0}, &r->extras->draft->fields, err);
@@ -141,6 +142,8 @@ static replog_status place(struct placer *placer, struct line_record *r, replog_
     }
     if (status) return status;
     struct kafka_intake rules = kafka_intake_for(slice_of_text(t->name), t->first.topic);
+    rules.value_bytes = t->first.max_value_bytes;
+    rules.may_be_large = rules.value_bytes > REPLOG_MAX_VALUE_BYTES;
     r->extras = p->extras;
     placer->drops_times = rules.drops_times;
     if (rules.drops_times)

@@ -59,7 +59,7 @@ const char help_topic[] =
     "  delete.retention.ms     compaction keeps a tombstone for this time\n"
     "  compression.type        producer, gzip, snappy, lz4, zstd or uncompressed\n"
     "  message.timestamp.type  CreateTime or LogAppendTime\n"
-    "  max.message.bytes       limits a batch, up to 3M\n"
+    "  max.message.bytes       limits a batch, up to 12M. Above 1M, also a value, up to 10M\n"
     "\n"
     "JSON:\n"
     "create and set print one object.\n"

@@ -184,11 +184,20 @@ replog_status topic_describe(struct topic_cmd *cmd) {
     const struct settings s = summarize(cmd, name);
     rows_details(r, "settings", "setting", "SETTING\tVALUE\tSOURCE");
     for (size_t i = 0; i < given.configs.n; i++) print_setting(r, &s, &given.configs.items[i]);
-    uint64_t batch_bytes = min_u64((uint64_t)s.values[SETTING_MAX_BYTES], REPLOG_MAX_BATCH_BYTES);
+    const struct listed_log *first = catalog_partition(&cmd->catalog, name, 0);
+    uint32_t value_bytes = first ? first->max_value_bytes : REPLOG_MAX_VALUE_BYTES;
+    bool is_large = value_bytes > REPLOG_MAX_VALUE_BYTES;
+    if (first && !is_large && first->topic[TOPIC_MAX_BATCH_BYTES] > LARGE_ABOVE_BYTES + 1)
+        fprintf(
+            stderr,
+            "replog: warning: max.message.bytes is from version 0.7, and permits no value above 1 MiB: set it again with 'replog topic set'\n");
+    uint64_t batch_bytes =
+        min_u64((uint64_t)s.values[SETTING_MAX_BYTES],
+                is_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES);
     rows_details(r, "limits", "limit", "LIMIT\t>SIZE");
     print_limit(r, "batch", batch_bytes);
     print_limit(r, "key", REPLOG_MAX_KEY_BYTES);
-    print_limit(r, "value", REPLOG_MAX_VALUE_BYTES);
+    print_limit(r, "value", value_bytes);
     print_limit(r, "headers", REPLOG_MAX_HEADERS_BYTES);
     rows_details(r, "partitions", "partition", ">PARTITION\t>START\t>END\t>SIZE");
     for (uint64_t i = 0; i < n; i++)

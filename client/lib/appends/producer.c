@@ -39,7 +39,7 @@ struct gathered {
     struct callback *callbacks; /* one for each record */
     size_t n, capacity, n_without_callback;
     uint64_t size_bytes; /* counts towards max_bytes */
-    bool is_sent, has_result;
+    bool is_sent, has_result, is_large;
     uint64_t first_seq;
     replog_error error;
 };
@@ -194,6 +194,8 @@ static bool begin_batch_locked(replog_producer *p, const struct record *r) {
                                     .deadline_ms = clock_mono_ms() + p->options.timeout_ms,
                                     .timeout_ms = p->options.timeout_ms,
                                     .fn = on_result};
+    b->is_large = r->value.size_bytes > REPLOG_MAX_VALUE_BYTES;
+    if (b->item.records && b->is_large) replog_batch_take_large(b->item.records);
     if (!b->item.records || !gather_locked(b, r)) {
         free_batch(b);
         return false;
@@ -220,7 +222,9 @@ static replog_status take_locked(replog_producer *p, const struct record *r, rep
                          delay);
     }
     const replog_batch *open = p->last ? p->last->item.records : NULL;
-    bool fits = open && client_batch_fits(open, content_bytes(r), p->options.batch_bytes);
+    /* A large value travels alone, because its log may refuse it. */
+    bool fits = open && !p->last->is_large && r->value.size_bytes <= REPLOG_MAX_VALUE_BYTES &&
+                client_batch_fits(open, content_bytes(r), p->options.batch_bytes);
     if (fits ? gather_locked(p->last, r) : begin_batch_locked(p, r)) return REPLOG_OK;
     return error_no_memory(err, "a record");
 }
@@ -248,9 +252,11 @@ static replog_status measure_extras(const replog_producer *p, struct record *r, 
 
 static replog_status send_record(replog_producer *p, struct record *r, replog_error *err) {
     replog_client *c = p->client;
+    bool is_large = r->value.size_bytes > REPLOG_MAX_VALUE_BYTES && c->takes_large && p->log[0] &&
+                    !replog_extras_ttl(r->extras);
     replog_status status = client_is_inherited(c)
                                ? client_inherited_error(c, err)
-                               : client_check_record(r->op, r->key, r->value, err);
+                               : client_check_record(r->op, r->key, r->value, is_large, err);
     if (!status && !client_extras_are_empty(r->extras)) status = measure_extras(p, r, err);
     if (status) return not_taken(status, err);
     mutex_lock(&c->mu);

@@ -70,7 +70,7 @@ static void reject(struct client_append *a, uint32_t condition, uint64_t actual_
     replog_error err;
     replog_status status = append_describe_rejection(condition, actual_seq, &err);
     refuse(a, status, replog_error_cause(&err), err.text);
-    a->actual_seq = actual_seq;
+    if (status == REPLOG_ABORTED) a->actual_seq = actual_seq;
 }
 
 /* Notes that the first append without a reply has one. */
@@ -97,15 +97,16 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
     return true;
 }
 
-/* Handles the refusal of an Append call whose condition did not hold, or whose log is missing or
- * keeps no keys. It has used its number, unless the cluster has never had a named log. The next
+/* Handles the refusal of an Append call whose condition did not hold, or whose log is missing, keeps
+ * no keys or takes no such value. It has used its number, unless the cluster has never had a named log. The next
  * append then finds a gap, and gets a new session; and an earlier attempt may still arrive after
  * the first log was created. */
 static bool rejected_locked(struct client_lane *lane, const struct client_call *call) {
     struct client_append *a = first_unanswered_locked(lane);
     if (!a || !call->is_not_applied) return false;
-    bool lacks_keys = call->cause.code == REPLOG_CAUSE_NO_KV;
-    bool is_for_log = a->has_log && (lacks_keys || call->cause.code == REPLOG_CAUSE_NO_LOG);
+    bool is_unfit =
+        call->cause.code == REPLOG_CAUSE_NO_KV || call->cause.code == REPLOG_CAUSE_LARGE_VALUE;
+    bool is_for_log = a->has_log && (is_unfit || call->cause.code == REPLOG_CAUSE_NO_LOG);
     if (call->status != REPLOG_ABORTED && !is_for_log) return false;
     if (a->outcome_unknown && call->status == REPLOG_NOT_FOUND)
         fail_like(a, call, REPLOG_OUTCOME_UNKNOWN, "");

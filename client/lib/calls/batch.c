@@ -24,6 +24,7 @@ struct replog_batch {
     uint32_t n_conditions;
     uint32_t n_named; /* records and conditions that name their logs */
     bool has_extras;
+    bool takes_large;
     struct batch_part *parts; /* none until a record has a route */
     size_t n_parts, parts_capacity;
     replog_extras *copy; /* for extras that were received; NULL before the first ones */
@@ -58,11 +59,24 @@ void replog_batch_clear(replog_batch *batch) {
     batch->has_extras = false;
 }
 
+void client_batch_reset(replog_batch *b) {
+    replog_batch_clear(b);
+    b->takes_large = false;
+}
+
 size_t replog_batch_count(const replog_batch *batch) {
     return batch->count;
 }
 size_t replog_batch_bytes(const replog_batch *batch) {
     return batch->payload_bytes;
+}
+
+void replog_batch_take_large(replog_batch *batch) {
+    batch->takes_large = true;
+}
+
+static inline unsigned max_bytes(const replog_batch *b) {
+    return b->takes_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES;
 }
 
 bool client_batch_has_extras(const replog_batch *b) {
@@ -72,7 +86,9 @@ bool client_batch_has_extras(const replog_batch *b) {
 /* ---- Records */
 
 replog_status client_check_record(replog_op op, struct slice key, struct slice value,
-                                  replog_error *err) {
+                                  bool takes_large, replog_error *err) {
+    const unsigned value_bytes =
+        takes_large ? REPLOG_MAX_LARGE_VALUE_BYTES : REPLOG_MAX_VALUE_BYTES;
     if (op == REPLOG_OP_DELETE && key.size_bytes == 0) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "DELETE needs a key");
     }
@@ -80,9 +96,9 @@ replog_status client_check_record(replog_op op, struct slice key, struct slice v
         return error_set(err, REPLOG_INVALID_ARGUMENT, "key has %zu bytes, limit %u",
                          key.size_bytes, REPLOG_MAX_KEY_BYTES);
     }
-    if (value.size_bytes > REPLOG_MAX_VALUE_BYTES) {
+    if (value.size_bytes > value_bytes) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "value has %zu bytes, limit %u",
-                         value.size_bytes, REPLOG_MAX_VALUE_BYTES);
+                         value.size_bytes, value_bytes);
     }
     return REPLOG_OK;
 }
@@ -92,12 +108,13 @@ bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_by
            b->payload_bytes + size_bytes + RECORD_OVERHEAD_BYTES <= limit_bytes;
 }
 
-static replog_status too_large(size_t size_bytes, bool has_more, replog_error *err) {
+static replog_status too_large(const replog_batch *b, size_t size_bytes, bool has_more,
+                               replog_error *err) {
     return error_set(
         err, REPLOG_INVALID_ARGUMENT,
         "batch has %zu bytes (keys, values, %sand %d for each record), limit %u: split it",
         size_bytes, has_more ? "headers, times, names of logs, " : "", RECORD_OVERHEAD_BYTES,
-        REPLOG_MAX_BATCH_BYTES);
+        max_bytes(b));
 }
 
 /* Removes the bytes from `before` on, for which the memory has not sufficed. */
@@ -114,12 +131,12 @@ static inline replog_status add_record(replog_batch *b, replog_op op, struct sli
                                        replog_error *err) {
     size_t size_bytes = key.size_bytes + value.size_bytes + more_bytes + RECORD_OVERHEAD_BYTES;
     size_t before = b->bytes.size_bytes;
-    if (b->count >= REPLOG_MAX_BATCH_RECORDS) {
+    if (b->count >= (b->takes_large ? REPLOG_MAX_LARGE_BATCH_RECORDS : REPLOG_MAX_BATCH_RECORDS)) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "batch is full, limit %u records: split it",
-                         REPLOG_MAX_BATCH_RECORDS);
+                         b->count);
     }
-    if (b->payload_bytes + size_bytes > REPLOG_MAX_BATCH_BYTES)
-        return too_large(b->payload_bytes + size_bytes, more_bytes || b->has_extras, err);
+    if (b->payload_bytes + size_bytes > max_bytes(b))
+        return too_large(b, b->payload_bytes + size_bytes, more_bytes || b->has_extras, err);
     write_record_encode(&b->bytes, op, key, value, more);
     if (b->bytes.failed) return take_back(b, before, size_bytes, err);
     b->count++;
@@ -203,7 +220,7 @@ static replog_status add_with(replog_batch *b, replog_op op, struct slice key, s
 
 replog_status client_batch_add(replog_batch *b, replog_op op, struct slice key, struct slice value,
                                const replog_extras *extras, replog_error *err) {
-    replog_status status = client_check_record(op, key, value, err);
+    replog_status status = client_check_record(op, key, value, b->takes_large, err);
     if (status) return status;
     if (b->n_parts || !client_extras_are_empty(extras))
         return add_with(b, op, key, value, extras, err);
@@ -254,13 +271,13 @@ replog_status replog_batch_add_condition(replog_batch *b, const char *log,
     const struct slice key = {condition->key, condition->key_bytes};
     const struct slice name = slice_of_text(log ? log : "");
     size_t size_bytes = key.size_bytes + name.size_bytes, before = b->bytes.size_bytes;
-    replog_status status = client_check_record(REPLOG_OP_PUT, key, (struct slice){0}, err);
+    replog_status status = client_check_record(REPLOG_OP_PUT, key, (struct slice){0}, false, err);
     if (!status && log) status = client_check_log_name(log, err);
     if (status) return status;
     if (b->n_conditions == REPLOG_MAX_CONDITIONS)
         return too_many_conditions(b->n_conditions + 1, err);
-    if (b->payload_bytes + size_bytes > REPLOG_MAX_BATCH_BYTES)
-        return too_large(b->payload_bytes + size_bytes, log || b->has_extras, err);
+    if (b->payload_bytes + size_bytes > max_bytes(b))
+        return too_large(b, b->payload_bytes + size_bytes, log || b->has_extras, err);
     append_encode_condition_of(&b->bytes, name, key, condition->seq);
     if (b->bytes.failed) return take_back(b, before, size_bytes, err);
     b->payload_bytes += size_bytes;
@@ -310,10 +327,10 @@ replog_status client_batch_check(const replog_batch *batch, const replog_append_
     if (*n_conditions > REPLOG_MAX_CONDITIONS) return too_many_conditions(*n_conditions, err);
     size_t size_bytes = batch->payload_bytes;
     for (uint32_t i = 0; o && i < o->n_conditions; i++) size_bytes += o->conditions[i].key_bytes;
-    if (size_bytes > REPLOG_MAX_BATCH_BYTES) {
+    if (size_bytes > max_bytes(batch)) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "batch and the keys of its conditions have %zu bytes, limit %u",
-                         size_bytes, REPLOG_MAX_BATCH_BYTES);
+                         size_bytes, max_bytes(batch));
     }
     if (o && *n_conditions > 0 && o->ack == REPLOG_ACK_LEADER) {
         return error_set(err, REPLOG_INVALID_ARGUMENT,

@@ -7,7 +7,9 @@
 
 /* Returns INVALID_ARGUMENT unless a batch may have this record. */
 replog_status client_check_record(replog_op op, struct slice key, struct slice value,
-                                  replog_error *err);
+                                  bool takes_large, replog_error *err);
+/* Clears a batch, and undoes replog_batch_take_large. */
+void client_batch_reset(replog_batch *b);
 /* Returns true if a batch stays within limit_bytes with one more record of this size. */
 bool client_batch_fits(const replog_batch *b, size_t size_bytes, size_t limit_bytes);
 /* Implements replog_batch_put_with and replog_batch_delete_with. */

@@ -124,8 +124,11 @@ struct client_call *client_call_start(replog_client *c, struct client_lane *lane
     struct rpc_channel *channel =
         client_channel_locked(c, endpoint, is_work ? PATH_WORK : PATH_MAIN);
     call->forwards = client_forwards_locked(c);
-    struct rpc_header headers[2] = {{"replog-forward", call->forwards ? "brief" : "no"}};
+    struct rpc_header headers[3] = {{"replog-forward", call->forwards ? "brief" : "no"}};
     size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
+    if (c->takes_large || kind == CALL_STREAM ||
+        kind == CALL_APPEND) /* a batch has its own limits */
+        headers[n_headers++] = (struct rpc_header){"replog-large", "yes"};
     mutex_unlock(&c->mu);
     char path[96];
     const char *service = *method == '/'        ? ""

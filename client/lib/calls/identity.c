@@ -38,6 +38,10 @@ bool client_is_foreign(replog_cause cause) {
     return cause == REPLOG_CAUSE_OTHER_CLUSTER || cause == REPLOG_CAUSE_NO_CLUSTER;
 }
 
+void replog_client_take_large(replog_client *client) {
+    client_of(client)->takes_large = true;
+}
+
 uint64_t replog_client_cluster_id(replog_client *client) {
     replog_client *c = client_of(client);
     if (client_is_inherited(c)) return 0;

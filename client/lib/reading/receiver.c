@@ -143,9 +143,10 @@ static void start_locked(struct client_receiver *r) {
     struct rpc_call *rpc = NULL;
     if (call && channel && !message.failed) {
         *call = (struct receiver_call){.client = c, .receiver = r, .refs = 2, .endpoint = endpoint};
-        struct rpc_header headers[3] = {{"replog-forward", forwards_locked(r) ? "brief" : "no"}};
+        struct rpc_header headers[4] = {{"replog-forward", forwards_locked(r) ? "brief" : "no"}};
         size_t n_headers = 1 + client_cluster_header_locked(c, &headers[1]);
         if (r->log[0]) headers[n_headers++] = (struct rpc_header){"replog-awaited", awaited};
+        if (c->takes_large) headers[n_headers++] = (struct rpc_header){"replog-large", "yes"};
         mutex_unlock(&c->mu);
         rpc = rpc_start_with(channel, path, 0, &handlers, call, headers, n_headers);
         if (rpc) {

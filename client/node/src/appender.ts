@@ -52,6 +52,12 @@ function concernsExtras(error: ReplogError): boolean {
 function resultOf({ log = "", jobSeq = 0n }: Pending, reply: Replies["AppendStream"]) {
   if (reply.noLog) return noLog(log);
   if (reply.noLease) return new LeaseLost(jobSeq);
+  if (reply.noKv && reply.actualSeq) {
+    return new ReplogError("INVALID_ARGUMENT",
+      `a value is too large for log ${log}, limit ${reply.actualSeq} bytes: split it, or raise `
+        + "maxMessageBytes with setLog",
+      "not-applied", { code: "large-value" });
+  }
   if (reply.noKv) {
     return new ReplogError("FAILED_PRECONDITION",
       `log ${log} keeps no keys (noKv): use only a condition with an empty key, and no ttlMs; `

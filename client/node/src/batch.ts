@@ -7,7 +7,9 @@ import type { Ack, Bytes, Condition, DeleteOptions, Write, WriteOptions } from "
 import type { Submission } from "./window.js";
 import { bytes, encode, type JobLease, sizeOf, validateUint64 } from "./wire.js";
 
-const MAX_VALUE_BYTES = 2 ** 20;
+export const MAX_VALUE_BYTES = 2 ** 20;
+const MAX_LARGE_VALUE_BYTES = 10 * 2 ** 20;
+const MAX_LARGE_BATCH_BYTES = 12 * 2 ** 20; // of a batch with such a value
 export const MAX_BATCH_BYTES = 3 * 2 ** 20;
 export const MAX_WRITES = 65535;
 const MAX_CONDITIONS = 64;
@@ -40,8 +42,9 @@ export function del(key: Bytes, options?: DeleteOptions | number): Write {
 }
 
 /** Validates a write, and measures it. */
-export function sized(isDelete: boolean, key: Bytes, value: Bytes): SizedWrite {
-  const keyBytes = sizeOf("key", key), valueBytes = sizeOf("value", value, MAX_VALUE_BYTES);
+export function sized(isDelete: boolean, key: Bytes, value: Bytes, takesLarge = false): SizedWrite {
+  const keyBytes = sizeOf("key", key);
+  const valueBytes = sizeOf("value", value, takesLarge ? MAX_LARGE_VALUE_BYTES : MAX_VALUE_BYTES);
   // A refusal by the server could end a named session: it proves nothing about earlier attempts.
   validate(!isDelete || (keyBytes && !valueBytes), "a delete needs a key, and has no value");
   return { isDelete, key, keyBytes, value, valueBytes, extras: undefined };
@@ -76,17 +79,19 @@ export class BatchEncoder {
     validateAmount(writes.length, "writes", MAX_WRITES);
     validateAmount(required.length, "conditions", MAX_CONDITIONS);
     const records: SizedWrite[] = [], routes = this.#routes(writes, required);
-    let countedBytes = 0, encodedBytes = 0;
+    const isNamed = !!(routes ?? this).log;
+    let countedBytes = 0, encodedBytes = 0, limitBytes = MAX_BATCH_BYTES;
     for (const write of writes) {
       const { op, key, value } = write ?? {};
       if (op !== "PUT" && op !== "DELETE")
         throw invalid(`op is ${op}: create writes with put() or del()`);
-      const record = sized(op === "DELETE", key, value);
+      const record = sized(op === "DELETE", key, value, isNamed);
+      if (record.valueBytes > MAX_VALUE_BYTES) limitBytes = MAX_LARGE_BATCH_BYTES;
       if (routes) {
         const { writeOptions = {} } = write;
         addExtras(record, writeOptions, !!routes.log, routes.addWrite(writeOptions));
         countedBytes += record.extras?.countedBytes ?? 0;
-        validateAmount(countedBytes, "bytes or more", MAX_BATCH_BYTES); // bounds the copied headers
+        validateAmount(countedBytes, "bytes or more", MAX_LARGE_BATCH_BYTES); // bounds the copies
       }
       records.push(record);
       countedBytes += record.keyBytes + record.valueBytes + RECORD_OVERHEAD_BYTES;
@@ -98,12 +103,16 @@ export class BatchEncoder {
       validateAmount(routes.parts, "parts (writes with the same log and time)", MAX_PARTS);
       validateAmount(writes.length + routes.parts - 1, "writes and further parts", MAX_WRITES);
       countedBytes += routes.countedBytes;
+      validate(limitBytes === MAX_BATCH_BYTES
+        || !(routes.countedBytes || writes.some((write) => write.writeOptions?.ttlMs)),
+      `with timers, TTLs or several logs, a value has the limit ${MAX_VALUE_BYTES}: split it`);
     }
-    validateAmount(countedBytes, "bytes", MAX_BATCH_BYTES);
+    validateAmount(countedBytes, "bytes", limitBytes);
     const { log } = routes ?? this;
     const head = conditions.length || job || log !== this.log
       ? this.#head(ack, { conditions, job, log }) : this.#plainHead(ack);
-    validateAmount(head.length + encodedBytes, "bytes with the names of logs", MAX_BODY_BYTES);
+    validateAmount(head.length + encodedBytes, "bytes with the names of logs",
+      MAX_BODY_BYTES + limitBytes - MAX_BATCH_BYTES);
     const body = Buffer.allocUnsafe(head.length + encodedBytes);
     body.set(head);
     let at = head.length;

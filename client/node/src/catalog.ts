@@ -1,4 +1,5 @@
 /** Looks up named logs, and converts their settings. */
+import { MAX_VALUE_BYTES } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { shown, validate } from "./errors.js";
 import type { Compression, LogInfo } from "./types.js";
@@ -14,10 +15,19 @@ export function compressionField(compression: Compression | undefined): string |
   return `COMPRESSION_${compression.toUpperCase()}`;
 }
 
+export function validateMessageBytes(sizeBytes: number | undefined): void {
+  validate(sizeBytes === undefined
+    || (Number.isInteger(sizeBytes) && sizeBytes > 0 && sizeBytes < 2 ** 31),
+  `maxMessageBytes is ${shown(sizeBytes)}: use a number of bytes, such as 10 * 2 ** 20`);
+}
+
 export function toLogInfo(raw: RawLogInfo): LogInfo {
   const name = typeof raw.compression === "string"
     ? raw.compression.replace("COMPRESSION_", "").toLowerCase() : "unknown";
-  return { ...raw, compression: name === "unspecified" ? "none" : name as Compression };
+  return {
+    ...raw, compression: name === "unspecified" ? "none" : name as Compression,
+    maxValueBytes: raw.maxValueBytes || MAX_VALUE_BYTES,
+  };
 }
 
 /** Returns the logs of all pages. */

@@ -5,7 +5,7 @@ const CODES = [
   "no-log", "no-consumer", "no-key", "no-job", "no-kv", "not-parked", "condition-failed",
   "lease-lost", "consumer-moved", "no-cluster", "other-cluster", "foreign-position",
   "session-ended", "sequence-gap", "message-too-large", "too-many-readers", "truncated",
-  "unknown-field", "old-members", "member-removed", "no-timer", "open-transaction",
+  "unknown-field", "old-members", "member-removed", "no-timer", "open-transaction", "large-value",
 ] as const;
 
 // For members up to version 0.4: a copy of the frozen table in src/base/cause_phrases.c. A row has

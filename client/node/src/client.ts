@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { Appender } from "./appender.js";
-import { compressionField, findLog, listLogs, toLogInfo } from "./catalog.js";
+import { compressionField, findLog, listLogs, toLogInfo, validateMessageBytes } from "./catalog.js";
 import { Cluster } from "./cluster.js";
 import { parseEndpoints } from "./endpoints.js";
 import { expected, noLog, positive, ReplogError, validate, validateName } from "./errors.js";
@@ -67,22 +67,26 @@ export class Client extends Log {
    */
   async createLog(name: string, options: LogOptions = {}): Promise<LogInfo> {
     validateName("log name", name);
-    const { retainMs, retainBytes, noKv, compression: codec } = checked("createLog", options);
+    const { retainMs, retainBytes, noKv, compression: codec, maxMessageBytes } =
+      checked("createLog", options);
+    validateMessageBytes(maxMessageBytes);
     validateUint64({ retainMs, retainBytes });
     const compression = compressionField(codec);
-    const request = { log: name, retainMs, retainBytes, noKv, compression };
+    const request = { log: name, retainMs, retainBytes, noKv, compression, maxMessageBytes };
     return toLogInfo((await this.#shared.cluster.unary("CreateLog", request)).info);
   }
 
   /** Changes the given settings of a log. 0n removes a limit. */
   async setLog(name: string, settings: LogSettings): Promise<LogInfo> {
     validateName("log name", name);
-    const { retainMs, retainBytes, compression: codec } = checked("setLog", settings);
+    const { retainMs, retainBytes, compression: codec, maxMessageBytes } =
+      checked("setLog", settings);
+    validateMessageBytes(maxMessageBytes);
     validateUint64({ retainMs, retainBytes });
     const compression = compressionField(codec);
-    validate([retainMs, retainBytes, compression].some((value) => value !== undefined),
-      "setLog has nothing to change: pass retainMs, retainBytes or compression");
-    const request = { log: name, retainMs, retainBytes, compression };
+    validate([retainMs, retainBytes, compression, maxMessageBytes].some((v) => v !== undefined),
+      "setLog has nothing to change: pass retainMs, retainBytes, compression or maxMessageBytes");
+    const request = { log: name, retainMs, retainBytes, compression, maxMessageBytes };
     return toLogInfo((await this.#shared.cluster.unary("SetLog", request)).info);
   }
 

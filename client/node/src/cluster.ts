@@ -121,6 +121,7 @@ export class Cluster {
     if (this.options.token) metadata.set("authorization", `Bearer ${this.options.token}`);
     const forwards = this.forwards || (isRead && this.members.length === 1);
     metadata.set("replog-forward", forwards ? "brief" : "no");
+    metadata.set("replog-large", "yes");
     if (isRead && service === "Logs") metadata.set("replog-awaited", `${awaitedSeq}`);
     if (isQuiet) metadata.set("replog-quiet", "yes");
     if (method === "AppendStream") metadata.set("replog-bundles", `${BUNDLE_BYTES}`);

@@ -18,7 +18,7 @@ const KNOWN = {
   }),
   tls: names<Tls>({ ca: 1, cert: 1, key: 1 }),
   append: names<AppendOptions>({ ack: 1, conditions: 1, timeoutMs: 1 }),
-  producer: names<ProducerOptions>({ maxBytes: 1, batchBytes: 1, timeoutMs: 1 }),
+  producer: names<ProducerOptions>({ maxBytes: 1, batchBytes: 1, timeoutMs: 1, largeValues: 1 }),
   put: names<WriteOptions>({ headers: 1, eventTimeMs: 1, ttlMs: 1, delayMs: 1, at: 1, log: 1 }),
   del: names<DeleteOptions>({ headers: 1, eventTimeMs: 1, delayMs: 1, at: 1, log: 1 }),
   send: names<SendOptions>({ headers: 1, eventTimeMs: 1, ttlMs: 1 }),
@@ -46,13 +46,15 @@ const KNOWN = {
   release: names<ReleaseOptions>({ delayMs: 1 }),
   retryDeadLetters: ["fromSeq", "toSeq"],
   commitPosition: ["seek"],
-  createLog: names<LogOptions>({ retainMs: 1, retainBytes: 1, noKv: 1, compression: 1 }),
-  setLog: names<LogSettings>({ retainMs: 1, retainBytes: 1, compression: 1 }),
+  createLog: names<LogOptions>({
+    retainMs: 1, retainBytes: 1, noKv: 1, compression: 1, maxMessageBytes: 1,
+  }),
+  setLog: names<LogSettings>({ retainMs: 1, retainBytes: 1, compression: 1, maxMessageBytes: 1 }),
   deleteLog: ["force"],
 };
 
 const FLAGS = ["fixedEndpoints", "stale", "reverse", "fromEnd", "follow", "hold", "shared",
-  "ordered", "seek", "noKv", "force", "retry", "handleSignals", "kept"];
+  "ordered", "seek", "noKv", "force", "retry", "handleSignals", "kept", "largeValues"];
 const TEXTS = ["sessionName", "consumer", "token"];
 
 /** Checks the options whose values no other function checks. Allows values of a clear meaning. */

@@ -1,5 +1,5 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { MAX_BATCH_BYTES, MAX_WRITES, sized } from "./batch.js";
+import { MAX_BATCH_BYTES, MAX_VALUE_BYTES, MAX_WRITES, sized } from "./batch.js";
 import { expected, invalid, positive, ReplogError, typeOf } from "./errors.js";
 import { watchRecords } from "./exit.js";
 import { addExtras, copyOf } from "./extras.js";
@@ -67,6 +67,7 @@ export class Producer {
   readonly #maxBytes: number;
   readonly #batchBytes: number;
   readonly #timeoutMs: number;
+  readonly #takesLarge: boolean;
   readonly #unreported: Unreported;
   readonly #waiters = new Waiters();
   readonly #inFlight: Batch[] = [];
@@ -88,7 +89,10 @@ export class Producer {
     const { maxBytes = 16 * 2 ** 20, batchBytes = 256 * 2 ** 10, timeoutMs = 120000 } = options;
     this.#outlet = outlet;
     this.#maxBytes = positive("maxBytes", maxBytes, Number.MAX_SAFE_INTEGER);
-    this.#batchBytes = positive("batchBytes", batchBytes, MAX_BATCH_BYTES) - HEADER_BYTES;
+    this.#takesLarge = !!options.largeValues && outlet.isNamed;
+    // A large value travels alone, because its log may refuse it.
+    this.#batchBytes = Math.min(positive("batchBytes", batchBytes, MAX_BATCH_BYTES) - HEADER_BYTES,
+      this.#takesLarge ? MAX_VALUE_BYTES : Infinity);
     this.#timeoutMs = positive("timeoutMs", timeoutMs);
     this.#unreported = new Unreported(outlet.name);
   }
@@ -115,7 +119,8 @@ export class Producer {
       this.#unreported.check();
       if (this.#isClosed) throw new ReplogError("CANCELLED", "producer was closed");
       this.#outlet.checkOpen();
-      write = sized(value === null, key === null ? "" : key, value === null ? "" : value);
+      write = sized(value === null, key === null ? "" : key, value === null ? "" : value,
+        this.#takesLarge && !(options as SendOptions | undefined)?.ttlMs);
       if (typeof options === "function" && onDone === undefined) onDone = options;
       else if (options !== undefined)
         addExtras(write, checkedPlain("send", options as SendOptions), this.#outlet.isNamed);

@@ -117,6 +117,8 @@ export interface ProducerOptions {
   batchBytes?: number;
   /** The limit of a wait for space, and that of the append of a batch. Default: 120,000. */
   timeoutMs?: number;
+  /** `send` takes values up to 10 MiB, which their log may still refuse. */
+  largeValues?: boolean;
 }
 
 /** The place of a batch in the log. */
@@ -401,6 +403,8 @@ export type Compression = "none" | "uncompressed" | "lz4" | "zstd";
 export interface LogSettings extends Retention {
   /** Without it, a new log has "none", and an existing log keeps its own. Needs version 0.7. */
   compression?: Compression;
+  /** Permits values up to this size, from 1 MiB to 10 MiB. Needs version 0.8. */
+  maxMessageBytes?: number;
 }
 
 /** The settings of a new log. By default, it keeps all records and keys. */
@@ -410,7 +414,7 @@ export interface LogOptions extends LogSettings {
 }
 
 /** A named log, with its settings and its size. */
-export interface LogInfo extends Required<LogOptions> {
+export interface LogInfo extends Required<Omit<LogOptions, "maxMessageBytes">> {
   name: string;
   /** The seq at which it was created. No other log ever has this id. */
   id: bigint;
@@ -448,4 +452,6 @@ export interface LogInfo extends Required<LogOptions> {
   timerBytes: bigint;
   /** For how long the first one has been due. Only from `logs`. */
   timerLateMs: bigint;
+  /** The limit of a value. */
+  maxValueBytes: number;
 }

@@ -15,6 +15,7 @@ from ._records import encode_put, encode_records
 Ack = Literal["leader", "quorum", "all"]
 ACKS = {"leader": pb.LEADER, "quorum": pb.QUORUM, "all": pb.ALL}
 MAX_KEY_BYTES, MAX_VALUE_BYTES, MAX_BATCH_BYTES = 64 << 10, 1 << 20, 3 << 20
+MAX_LARGE_VALUE_BYTES, MAX_LARGE_BATCH_BYTES = 10 << 20, 12 << 20  # if a batch has such a value
 MAX_RECORDS = 65535
 MAX_PARTS, PART_BYTES = 64, 40
 MAX_REQUEST_BYTES = (4 << 20) - 1024  # leaves room for the fields of the session
@@ -127,15 +128,21 @@ def check_size(name: str, size: int, unit: str, limit: int) -> None:
         raise ReplogError("INVALID_ARGUMENT", f"{name} has {size} {unit}, limit {limit}: split it")
 
 
-def check_record(key: bytes, value: bytes | None) -> int:
+def check_record(key: bytes, value: bytes | None, takes_large: bool = False) -> int:
     """Returns the size of a key and its value, or raises "INVALID_ARGUMENT"."""
     if value is None and not key:
         raise ReplogError("INVALID_ARGUMENT", "a delete needs a key")
     key_bytes, value_bytes = len(key), len(value or b"")
     if key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES:
         check_size("key", key_bytes, "bytes", MAX_KEY_BYTES)
-        check_size("value", value_bytes, "bytes", MAX_VALUE_BYTES)
+        check_size("value", value_bytes, "bytes",
+                   MAX_LARGE_VALUE_BYTES if takes_large else MAX_VALUE_BYTES)
     return key_bytes + value_bytes
+
+
+def _batch_limit(values: Iterable[bytes | None]) -> int:
+    is_large = any(value and len(value) > MAX_VALUE_BYTES for value in values)
+    return MAX_LARGE_BATCH_BYTES if is_large else MAX_BATCH_BYTES
 
 
 def name_of(log: str | Handle | None, core: object) -> str:
@@ -166,7 +173,8 @@ def _guard(condition: Condition, core: object) -> pb.Condition:
 
 
 def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
-           job: pb.JobLease | None, core: object) -> tuple[Options, bytes]:
+           job: pb.JobLease | None, core: object,
+           takes_large: bool = False) -> tuple[Options, bytes]:
     """Returns the options and the encoded records of a batch, or raises "INVALID_ARGUMENT".
 
     The server has the same checks. However, its refusal of a repeated append proves nothing about
@@ -184,13 +192,14 @@ def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], a
     for write in writes:
         if type(write) is not Write:
             if isinstance(write, WriteWithOptions):
-                return _encode_parts(log, writes, _guards(conditions, ack, core), ack, job, core)
+                return _encode_parts(log, writes, _guards(conditions, ack, core), ack, job, core,
+                                     takes_large)
             if not isinstance(write, Write):
                 raise _not_a_write()
         key, value = write.key, write.value
         if type(key) is not bytes or type(value) is not bytes:  # `len` may not count bytes
             key, value = to_bytes(key), None if value is None else to_bytes(value)
-        size_bytes += check_record(key, value) + 8
+        size_bytes += check_record(key, value, takes_large and log != "") + 8
         records.append((key, value))
     if conditions == () and ack == "quorum" and job is None:
         options = plain_options(log)
@@ -198,20 +207,21 @@ def encode(log: str, writes: Sequence[Write], conditions: Sequence[Condition], a
         guards = _guards(conditions, ack, core)
         for guard in guards:
             if guard.log:
-                return _encode_parts(log, writes, guards, ack, job, core)
+                return _encode_parts(log, writes, guards, ack, job, core, takes_large)
             size_bytes += check_record(guard.key, b"")
         options = _options(log, guards, ack, job)
     if len(writes) > MAX_RECORDS or size_bytes > MAX_BATCH_BYTES:
         check_size("batch", len(writes), "records", MAX_RECORDS)
-        check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
+        check_size("batch", size_bytes, "bytes", _batch_limit(value for _, value in records))
     return options, encode_records(records)
 
 
 def _encode_parts(log: str, writes: Sequence[Write], guards: list[pb.Condition], ack: Ack,
-                  job: pb.JobLease | None, core: object) -> tuple[Options, bytes]:
+                  job: pb.JobLease | None, core: object,
+                  takes_large: bool) -> tuple[Options, bytes]:
     """Is `encode` for a batch in which a write or a condition has options."""
     parts: dict[tuple[str, int, int], None] = {}  # the log, the delay and the due time of each
-    records, request_log = [], log
+    records, request_log, values, has_ttl = [], log, [], False
     size_bytes = sum(check_record(guard.key, b"") for guard in guards)
     for write in writes:
         if not isinstance(write, Write):
@@ -221,7 +231,9 @@ def _encode_parts(log: str, writes: Sequence[Write], guards: list[pb.Condition],
             extras, name = write.extras, name_of(write.log, core) or log
         request_log = request_log or name
         key, value = to_bytes(write.key), None if write.value is None else to_bytes(write.value)
-        size_bytes += check_record(key, value) + 8 + extras.size_bytes
+        size_bytes += check_record(key, value, takes_large) + 8 + extras.size_bytes
+        values.append(value)
+        has_ttl |= extras.ttl_ms > 0
         parts[name, extras.delay_ms, extras.at_ms] = None
         records.append(extras.encode(key, value, "" if name == request_log else name))
     names = dict.fromkeys([part[0] for part in parts] + [guard.log or log for guard in guards])
@@ -230,14 +242,19 @@ def _encode_parts(log: str, writes: Sequence[Write], guards: list[pb.Condition],
                           "a named log: append to client.log(name), or give each write and "
                           "condition its log")
     check_size("batch", len(parts), "parts (writes with the same log and time)", MAX_PARTS)
-    if len(parts) > 1 or any(delay_ms or at_ms for _, delay_ms, at_ms in parts):
+    limit_bytes = _batch_limit(values)
+    has_parts = len(parts) > 1 or any(delay_ms or at_ms for _, delay_ms, at_ms in parts)
+    if limit_bytes > MAX_BATCH_BYTES and (has_parts or has_ttl):
+        check_size("with timers, TTLs or several logs, a value",
+                   max(len(value or b"") for value in values), "bytes", MAX_VALUE_BYTES)
+    if has_parts:
         size_bytes += sum(PART_BYTES + len(part[0]) for part in parts)
     check_size("batch", len(writes) + len(parts) - 1, "records with one for each further part",
                MAX_RECORDS)
-    check_size("batch", size_bytes, "bytes", MAX_BATCH_BYTES)
+    check_size("batch", size_bytes, "bytes", limit_bytes)
     options, encoded = _options(request_log, guards, ack, job), b"".join(records)
     check_size("batch", len(options.encoded) + len(encoded),
-               "bytes with the options of each write", MAX_REQUEST_BYTES)
+               "bytes with the options of each write", MAX_REQUEST_BYTES + limit_bytes - MAX_BATCH_BYTES)
     return options._replace(log=" or ".join(names), needs_0_6=True), encoded
 
 

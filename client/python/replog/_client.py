@@ -49,33 +49,38 @@ class Log:
                 or the window stayed full, or "DEADLINE_EXCEEDED". Check `outcome` before a retry.
         """
         self._core.check_may_wait("append")
-        return self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout).result()
+        return self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout,
+                           large_values=True).result()
 
     def submit(self, *writes: Write, conditions: Sequence[Condition] = (), ack: Ack = "quorum",
-               timeout: float | None = None) -> Future[Appended]:
+               timeout: float | None = None, large_values: bool = False) -> Future[Appended]:
         """Begins an `append`, and waits only for space in the window.
 
         Batches enter the log in the order of the calls. A failed one does not stop later ones.
         An invalid batch, a window that stays full and a closed client raise an error here. The
         future has all other errors, and cannot be cancelled. Its callbacks run on a thread of the
         client and must not block. They may call `submit`, which then does not wait for space.
+        With `large_values`, it leaves values from 1 MiB to 10 MiB to the limit of their log.
         """
         future: Future[Appended]
-        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout,
+                                         takes_large=large_values)
         if rest:
             run(rest)
         return future
 
     def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
-                 timeout: float = 120) -> Producer:
+                 timeout: float = 120, large_values: bool = False) -> Producer:
         """Returns a `Producer` for a stream of records, without a call to the cluster.
 
         Args:
             max_bytes: The limit of the records without a result, with 64 bytes more for each.
             batch_bytes: The limit of a batch. A record above either limit is sent alone.
             timeout: The limit in seconds for each batch with its retries, and for a `send`.
+            large_values: `send` takes values up to 10 MiB, which their log may still refuse.
         """
-        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout,
+                                   large_values)
 
     def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends of the client, to any log, have succeeded or failed.
@@ -355,21 +360,25 @@ class Client(Log):
 
     def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
                    no_kv: bool = False, compression: str | None = None,
+                   max_message_bytes: int | None = None,
                    timeout: float | None = None) -> LogInfo:
         """Creates a named log, or returns the existing one if it has the same settings.
 
         `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ. The first log of
         an upgraded cluster needs all members, or raises "FAILED_PRECONDITION".
         Without `compression`, a new log has "none", and an existing log may have any.
+        `max_message_bytes` permits values up to that size, from 1 MiB to 10 MiB.
         """
         return run(self._core.create_log(name, retain_ms, retain_bytes, no_kv, compression,
-                                         timeout))
+                                         max_message_bytes, timeout))
 
     def set_log(self, name: str, *, retain_ms: int | None = None,
                 retain_bytes: int | None = None, compression: str | None = None,
+                max_message_bytes: int | None = None,
                 timeout: float | None = None) -> LogInfo:
         """Changes the settings of a named log. None keeps a setting, and 0 removes a limit."""
-        return run(self._core.set_log(name, retain_ms, retain_bytes, compression, timeout))
+        return run(self._core.set_log(name, retain_ms, retain_bytes, compression,
+                                      max_message_bytes, timeout))
 
     def delete_log(self, name: str, *, force: bool = False, timeout: float | None = None) -> None:
         """Deletes a named log with its records, keys and consumers.

@@ -12,7 +12,7 @@ from time import monotonic, sleep
 from typing import Any, NamedTuple, TypeVar
 
 from . import replog_pb2 as pb
-from ._batch import MAX_BATCH_BYTES, Ack, Condition, Write, check_size, encode
+from ._batch import MAX_BATCH_BYTES, MAX_VALUE_BYTES, Ack, Condition, Write, check_size, encode
 from ._checks import (check_named, checked_count, checked_name, checked_number, checked_real,
                       checked_s, message, shown, to_bytes)
 from ._commits import Commits
@@ -85,9 +85,10 @@ class Core:
 
     def submit(self, log: str, writes: Sequence[Write], conditions: Sequence[Condition], ack: Ack,
                timeout: float | None, job: pb.JobLease | None = None,
-               patient_until: Callable[[], float] | None = None) -> tuple[Any, Rest | None]:
+               patient_until: Callable[[], float] | None = None,
+               takes_large: bool = True) -> tuple[Any, Rest | None]:
         """Returns the future of the append, and a coroutine if the caller has to wait first."""
-        options, records = encode(log, writes, conditions, ack, job, self)
+        options, records = encode(log, writes, conditions, ack, job, self, takes_large)
         timeout_s = self._limit_s(timeout)
         is_for_all = ack == "all" and not self._name
         window = (self._lanes.get(is_for_all) or self._lane(is_for_all)).window
@@ -108,13 +109,13 @@ class Core:
             await self.deliver(may_wait=True)
 
     def producer(self, kind: type[AnyProducer], log: str, max_bytes: int, batch_bytes: int,
-                 timeout: float) -> AnyProducer:
+                 timeout: float, large_values: bool) -> AnyProducer:
         self._members.check()
         with self._lock:
             if self._members.closed.is_set():
                 raise closed_error()
             producer = kind(self._members, self._lane(False).window, log, max_bytes, batch_bytes,
-                            timeout, self._in_callback,
+                            timeout, large_values, self._in_callback,
                             partial(self.deliver, may_wait=True) if self._is_late else None)
             self._producers.add(producer)
             return producer
@@ -380,10 +381,12 @@ class Core:
         return Truncation(reply.requested, reply.first_seq, holders)
 
     async def create_log(self, name: str, retain_ms: int, retain_bytes: int, no_kv: bool,
-                         compression: str | None, timeout: float | None) -> LogInfo:
+                         compression: str | None, max_message_bytes: int | None,
+                         timeout: float | None) -> LogInfo:
         request = message(
             pb.CreateLogRequest, log=checked_name(name),
             compression=_checked_compression(compression),
+            max_message_bytes=_checked_message_bytes(max_message_bytes),
             retain_ms=checked_number("retain_ms", retain_ms),
             retain_bytes=checked_number("retain_bytes", retain_bytes), no_kv=no_kv)
         reply = await self._members.call("CreateLog", request, pb.CreateLogReply,
@@ -391,9 +394,11 @@ class Core:
         return _log_info(reply.info)
 
     async def set_log(self, name: str, retain_ms: int | None, retain_bytes: int | None,
-                      compression: str | None, timeout: float | None) -> LogInfo:
+                      compression: str | None, max_message_bytes: int | None,
+                      timeout: float | None) -> LogInfo:
         request = pb.SetLogRequest(log=checked_name(name),
-                                   compression=_checked_compression(compression))
+                                   compression=_checked_compression(compression),
+                                   max_message_bytes=_checked_message_bytes(max_message_bytes))
         if retain_ms is not None:
             request.retain_ms = checked_number("retain_ms", retain_ms)
         if retain_bytes is not None:
@@ -665,7 +670,12 @@ def _log_info(info: pb.LogInfo) -> LogInfo:
     fields = {field.name: getattr(info, field.name) for field in dataclasses.fields(LogInfo)}
     names = {number: name for name, number in COMPRESSIONS.items()}
     fields["compression"] = names.get(info.compression or pb.COMPRESSION_NONE, "unknown")
+    fields["max_value_bytes"] = info.max_value_bytes or MAX_VALUE_BYTES
     return LogInfo(**fields)
+
+
+def _checked_message_bytes(size_bytes: int | None) -> int:
+    return 0 if size_bytes is None else checked_number("max_message_bytes", size_bytes, 1, bits=31)
 
 
 def _checked_compression(name: str | None) -> "pb.Compression":

@@ -214,7 +214,8 @@ class Members:
             limit_s = min(CHOICE_S, choice_s if timeout_s is None else timeout_s / 2)
             await self._choose_near(start + limit_s)
             timeout_s = timeout_s and timeout_s - (monotonic() - start)
-        metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no")]
+        metadata = [*self._metadata, ("replog-forward", "brief" if forward else "no"),
+                    ("replog-large", "yes")]
         if method == "AppendStream":
             metadata.append(("replog-bundles", str(BUNDLE_BYTES)))
         if is_named and method in ("Read", "Scan"):

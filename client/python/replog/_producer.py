@@ -16,7 +16,7 @@ from itertools import takewhile
 from time import monotonic
 from typing import Any, NamedTuple, Self
 
-from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, check_record, plain_options
+from ._batch import MAX_BATCH_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES, check_record, plain_options
 from ._checks import check_named, checked_number, checked_s, checked_size, shown, to_bytes
 from ._errors import ReplogError, closed_error, copy_of
 from ._exit import Loss, is_failing_exit, report_losses, warn, watch_thread
@@ -123,13 +123,16 @@ class BaseProducer:
     """
 
     def __init__(self, members: Members, window: Window, log: str, max_bytes: int, batch_bytes: int,
-                 timeout_s: float, in_callback: Callable[[], bool],
+                 timeout_s: float, large_values: bool, in_callback: Callable[[], bool],
                  after_send: Work | None) -> None:
         self._members, self._window, self._changed = members, window, window.changed
         self._log, self._name = log, f"producer of log {log}" if log else "producer"
         self._max_bytes = checked_number("max_bytes", max_bytes, 1)
         self._batch_bytes = checked_size("batch_bytes", batch_bytes, MAX_BATCH_BYTES) - HEADER_BYTES
         self._timeout_s = checked_s(timeout_s)
+        self._takes_large = bool(large_values and log)
+        if self._takes_large:  # a large value travels alone, because its log may refuse it
+            self._batch_bytes = min(self._batch_bytes, MAX_VALUE_BYTES)
         self._in_callback, self._after_send = in_callback, after_send
         self._waiting: OrderedDict[Latch, _Record] = OrderedDict()  # for space
         self._gathered: deque[_Gathered] = deque()
@@ -154,7 +157,8 @@ class BaseProducer:
         if type(value) is not bytes and value is not None:
             value = to_bytes(value, "value")
         if value is None or (size_bytes := len(key) + len(value)) > MAX_KEY_BYTES:
-            size_bytes = check_record(key, value)
+            size_bytes = check_record(key, value,
+                                      self._takes_large and not (extras and extras.ttl_ms))
         if extras is not None and extras.size_bytes:
             check_named(self._log, "a producer with headers, event_time_ms or ttl")
             key, value = extras.encode(key, value), None

@@ -462,6 +462,10 @@ def _result_of(append: Append, reply: pb.AppendReply) -> Appended | ReplogError:
         return no_log_error(append.log)
     if reply.no_lease:
         return lease_lost_error(pb.AppendRequest.FromString(append.body).job.seq)
+    if reply.no_kv and reply.actual_seq:
+        return ReplogError("INVALID_ARGUMENT", f"a value is too large for log {append.log}, limit "
+                           f"{reply.actual_seq} bytes: split it, or raise max_message_bytes with "
+                           "set_log", cause="large-value")
     if reply.no_kv:
         return ReplogError("FAILED_PRECONDITION", f"log {append.log} was created with no_kv, and "
                                                   "keeps no keys: use a condition without a key, "

@@ -340,6 +340,7 @@ class LogInfo:
         timer_late_ms: The time for which the first one has been due.
         compression: "lz4" or "zstd": the leader compresses new batches. "none": it stores them as
             they arrive. "uncompressed": it also decompresses those of Kafka's producers.
+        max_value_bytes: The limit of a value. `max_message_bytes` raises it, up to 10 MiB.
     """
 
     name: str
@@ -365,3 +366,4 @@ class LogInfo:
     timer_bytes: int = 0
     timer_late_ms: int = 0
     compression: str = "none"
+    max_value_bytes: int = 1 << 20

@@ -281,25 +281,29 @@ class Log:
 
         If it is cancelled, the outcome is unknown: the batch enters the log once, or not at all.
         """
-        return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout))
+        return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout,
+                                        large_values=True))
 
     @copies_conditions
     async def submit(self, *writes: Write, conditions: Sequence[Condition] = (),
-                     ack: Ack = "quorum", timeout: float | None = None) -> asyncio.Future[Appended]:
+                     ack: Ack = "quorum", timeout: float | None = None,
+                     large_values: bool = False) -> asyncio.Future[Appended]:
         """Begins an `append`, and waits only for space in the window.
 
         Batches enter the log in the order of the calls. Cancelling the future does not stop one.
         """
         future: asyncio.Future[Appended]
-        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout,
+                                         takes_large=large_values)
         if rest:
             await rest
         return future
 
     def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
-                 timeout: float = 120) -> Producer:
+                 timeout: float = 120, large_values: bool = False) -> Producer:
         """Returns a `Producer` for a stream of records, without a call to the cluster."""
-        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout,
+                                   large_values)
 
     async def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends have succeeded or failed."""
@@ -468,16 +472,19 @@ class Client(Log):
 
     async def create_log(self, name: str, *, retain_ms: int = 0, retain_bytes: int = 0,
                          no_kv: bool = False, compression: str | None = None,
+                         max_message_bytes: int | None = None,
                          timeout: float | None = None) -> LogInfo:
         """Creates a named log, or returns the existing one if it has the same settings."""
         return await self._core.create_log(name, retain_ms, retain_bytes, no_kv, compression,
-                                           timeout)
+                                           max_message_bytes, timeout)
 
     async def set_log(self, name: str, *, retain_ms: int | None = None,
                       retain_bytes: int | None = None, compression: str | None = None,
+                      max_message_bytes: int | None = None,
                       timeout: float | None = None) -> LogInfo:
         """Changes the settings of a named log. None keeps a setting, and 0 removes a limit."""
-        return await self._core.set_log(name, retain_ms, retain_bytes, compression, timeout)
+        return await self._core.set_log(name, retain_ms, retain_bytes, compression,
+                                        max_message_bytes, timeout)
 
     async def delete_log(self, name: str, *, force: bool = False,
                          timeout: float | None = None) -> None:

@@ -387,10 +387,11 @@ class CreateLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ..., created: bool = ...) -> None: ...
 
 class CreateLogRequest(_message.Message):
-    __slots__ = ["compression", "first_offset", "log", "no_kv", "retain_bytes", "retain_ms", "topic_settings"]
+    __slots__ = ["compression", "first_offset", "log", "max_message_bytes", "no_kv", "retain_bytes", "retain_ms", "topic_settings"]
     COMPRESSION_FIELD_NUMBER: _ClassVar[int]
     FIRST_OFFSET_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
@@ -398,11 +399,12 @@ class CreateLogRequest(_message.Message):
     compression: Compression
     first_offset: int
     log: str
+    max_message_bytes: int
     no_kv: bool
     retain_bytes: int
     retain_ms: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_offset: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., max_message_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class DeleteConsumerReply(_message.Message):
     __slots__ = ["prepared_seq"]
@@ -735,7 +737,7 @@ class ListTimersRequest(_message.Message):
     def __init__(self, from_page: _Optional[bytes] = ..., limit: _Optional[int] = ..., with_content: bool = ..., log: _Optional[str] = ...) -> None: ...
 
 class LogInfo(_message.Message):
-    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings", "unstable_records"]
+    __slots__ = ["appended_bytes", "appended_records", "archived_bytes", "bytes", "bytes_per_s", "compression", "consumers", "first_seq", "held_bytes", "id", "key_bytes", "lag", "last_seq", "lost_consumers", "max_value_bytes", "name", "no_kv", "records", "records_per_s", "retain_bytes", "retain_ms", "timer_bytes", "timer_late_ms", "timers", "topic_settings", "unstable_records"]
     APPENDED_BYTES_FIELD_NUMBER: _ClassVar[int]
     APPENDED_RECORDS_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_BYTES_FIELD_NUMBER: _ClassVar[int]
@@ -750,6 +752,7 @@ class LogInfo(_message.Message):
     LAG_FIELD_NUMBER: _ClassVar[int]
     LAST_SEQ_FIELD_NUMBER: _ClassVar[int]
     LOST_CONSUMERS_FIELD_NUMBER: _ClassVar[int]
+    MAX_VALUE_BYTES_FIELD_NUMBER: _ClassVar[int]
     NAME_FIELD_NUMBER: _ClassVar[int]
     NO_KV_FIELD_NUMBER: _ClassVar[int]
     RECORDS_FIELD_NUMBER: _ClassVar[int]
@@ -775,6 +778,7 @@ class LogInfo(_message.Message):
     lag: int
     last_seq: int
     lost_consumers: int
+    max_value_bytes: int
     name: str
     no_kv: bool
     records: int
@@ -786,7 +790,7 @@ class LogInfo(_message.Message):
     timers: int
     topic_settings: _containers.RepeatedScalarFieldContainer[int]
     unstable_records: int
-    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., unstable_records: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., id: _Optional[int] = ..., retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., no_kv: bool = ..., first_seq: _Optional[int] = ..., last_seq: _Optional[int] = ..., records: _Optional[int] = ..., bytes: _Optional[int] = ..., appended_records: _Optional[int] = ..., appended_bytes: _Optional[int] = ..., records_per_s: _Optional[int] = ..., bytes_per_s: _Optional[int] = ..., consumers: _Optional[int] = ..., lag: _Optional[int] = ..., lost_consumers: _Optional[int] = ..., key_bytes: _Optional[int] = ..., held_bytes: _Optional[int] = ..., archived_bytes: _Optional[int] = ..., timers: _Optional[int] = ..., timer_bytes: _Optional[int] = ..., timer_late_ms: _Optional[int] = ..., topic_settings: _Optional[_Iterable[int]] = ..., compression: _Optional[_Union[Compression, str]] = ..., unstable_records: _Optional[int] = ..., max_value_bytes: _Optional[int] = ...) -> None: ...
 
 class LostLease(_message.Message):
     __slots__ = ["finished", "seq", "token"]
@@ -1207,12 +1211,13 @@ class SetLogReply(_message.Message):
     def __init__(self, info: _Optional[_Union[LogInfo, _Mapping]] = ...) -> None: ...
 
 class SetLogRequest(_message.Message):
-    __slots__ = ["compression", "given_settings", "id", "last_partition", "log", "retain_bytes", "retain_ms", "start_offset"]
+    __slots__ = ["compression", "given_settings", "id", "last_partition", "log", "max_message_bytes", "retain_bytes", "retain_ms", "start_offset"]
     COMPRESSION_FIELD_NUMBER: _ClassVar[int]
     GIVEN_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     ID_FIELD_NUMBER: _ClassVar[int]
     LAST_PARTITION_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
+    MAX_MESSAGE_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_BYTES_FIELD_NUMBER: _ClassVar[int]
     RETAIN_MS_FIELD_NUMBER: _ClassVar[int]
     START_OFFSET_FIELD_NUMBER: _ClassVar[int]
@@ -1221,10 +1226,11 @@ class SetLogRequest(_message.Message):
     id: int
     last_partition: int
     log: str
+    max_message_bytes: int
     retain_bytes: int
     retain_ms: int
     start_offset: int
-    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., compression: _Optional[_Union[Compression, str]] = ..., given_settings: _Optional[bytes] = ..., log: _Optional[str] = ...) -> None: ...
+    def __init__(self, retain_ms: _Optional[int] = ..., retain_bytes: _Optional[int] = ..., id: _Optional[int] = ..., last_partition: _Optional[int] = ..., start_offset: _Optional[int] = ..., compression: _Optional[_Union[Compression, str]] = ..., given_settings: _Optional[bytes] = ..., max_message_bytes: _Optional[int] = ..., log: _Optional[str] = ...) -> None: ...
 
 class SkipJobReply(_message.Message):
     __slots__ = ["skipped"]

@@ -50,14 +50,18 @@ int64_t configs_source(const struct settings *s, enum setting i) {
     return settings_inherit(s, i) ? SOURCE_MEMBER : SOURCE_DEFAULT;
 }
 
-bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor) {
-    return i == SETTING_MIN_COPIES && !settings_has(s->own, i) && factor > 0 &&
-           factor < (size_t)s->values[i];
+size_t configs_own_default(const struct settings *s, enum setting i, size_t factor) {
+    if (settings_has(s->own, i)) return 0;
+    if (i == SETTING_RECORD_BYTES && s->is_large)
+        return REPLOG_MAX_KEY_BYTES + REPLOG_MAX_HEADERS_BYTES +
+               min_u64((uint64_t)s->values[SETTING_MAX_BYTES], REPLOG_MAX_LARGE_VALUE_BYTES);
+    return i == SETTING_MIN_COPIES && factor < (size_t)s->values[i] ? factor : 0;
 }
 
 struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
                           enum setting i, size_t factor) {
-    if (configs_follows_factor(s, i, factor)) return request_text(r, "%zu", factor);
+    size_t own_default = configs_own_default(s, i, factor);
+    if (own_default) return request_text(r, "%zu", own_default);
     return settings_has(s->own, i) ? request_text(r, "%s", s->texts[i].text)
                                    : slice_of_text(usual->texts[i].text);
 }
@@ -78,6 +82,7 @@ static bool needs_upgrade(const struct topics_view *view, const struct settings 
                           enum setting i) {
     if (view->supports_epochs && (view->level < LEVEL_TOPICS || view->may_pack)) return false;
     if (i == SETTING_COMPRESSION) return !view->packs && s->values[i] != TOPIC_AS_SENT;
+    if (i == SETTING_MAX_BYTES) return view->level < LEVEL_EPOCHS && settings_large_bytes(s);
     return i >= SETTINGS_OF_LOGS && view->level < LEVEL_EPOCHS && settings_has(s->own, i);
 }
 
@@ -85,6 +90,9 @@ void configs_plan(struct request *r, struct plan *plan, const struct settings *s
     const struct topics_view view = replica_topics(r->s->replica);
     uint8_t list[GIVEN_MAX_BYTES];
     plan->last.given = request_copy(r, settings_given(s, plan->last.change, list));
+    if (settings_has(s->changed, SETTING_MAX_BYTES) &&
+        (settings_large_bytes(s) || plan->last.change == LOG_SET))
+        plan->record.given = request_copy(r, large_change(settings_large_bytes(s), list));
     for (enum setting i = 0; i < SETTINGS && !is_quiet; i++) {
         if (!settings_has(s->changed | s->ignored, i)) continue;
         const char *caveat = settings_caveat(s, i);

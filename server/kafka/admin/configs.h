@@ -19,9 +19,10 @@ void configs_read(struct request *r, const struct topic_log *first, struct setti
 uint64_t configs_make_room(struct request *r, size_t n_topics);
 /* Returns the origin of a value, as in DescribeConfigs. */
 int64_t configs_source(const struct settings *s, enum setting i);
-/* Returns true for a default of min.insync.replicas above the topic's replication factor. The topic
- * then reports that factor instead, or tools would find too few of its replicas in sync. */
-bool configs_follows_factor(const struct settings *s, enum setting i, size_t factor);
+/* Returns the default that a topic reports instead of the member's, or 0. min.insync.replicas is at
+ * most its replication factor, or tools would find too few of its replicas in sync. The limit of a
+ * record follows that of a large value. */
+size_t configs_own_default(const struct settings *s, enum setting i, size_t factor);
 /* Returns the text of a setting, which lives as long as the request and `usual`. */
 struct slice configs_text(struct request *r, const struct settings *s, const struct settings *usual,
                           enum setting i, size_t factor);

@@ -57,7 +57,7 @@ static void describe_topic(struct describing *x, struct plan *plan) {
              is_asked = x->in->configuration_keys.n && i < SETTINGS_USUAL;
         if (!(is_own || is_asked || settings_has(x->listed, i)) || !is_wanted(x->in, row->name))
             continue;
-        bool differs = is_own || configs_follows_factor(&s, i, factor);
+        bool differs = is_own || configs_own_default(&s, i, factor);
         struct kafka_synonym *chain =
             differs ? kafka_allocate(&x->r->arena, 2, sizeof *chain) : &x->defaults[i];
         if (!chain) return;

@@ -52,6 +52,9 @@ struct produce {
     size_t n_record_errors;
     bool has_indexed;
     bool wants_packs, packs;          /* a batch is worth packing; the cluster permits that */
+    bool wants_large, large;          /* likewise for BLOCK_LARGE */
+    bool may_enlarge;                 /* any topic may have such blocks */
+    bool is_oversized;                /* the next batch was, when it was decoded last */
     struct replica_request *question; /* CORE_EV_PREPARE_BATCHES; NULL: none was asked */
     struct txn_caller caller; /* of its transactional batches; without a name: there are none */
     uint64_t txn;             /* from the coordinator, like the next two fields */
@@ -156,7 +159,7 @@ static void appended(struct replica_request *request, const struct replica_reply
         (void)snprintf(b->text, sizeof b->text, "%.199s", reply->error.text);
         out->error_message = slice_of_text(b->text);
     }
-    gate_leave(appends_gate(b->r->s), b->size_bytes);
+    gate_leave(appends_gate(b->r->s, b->size_bytes > BLOCK_MAX_BYTES), b->size_bytes);
     request_answered(b->r);
 }
 
@@ -220,6 +223,8 @@ static struct batch *decode(struct request *r, struct partition *p) {
     intake.invalid = &invalid;
     intake.packs = x->packs;
     intake.no_kv = log->no_kv;
+    intake.value_bytes = log->value_bytes;
+    intake.may_be_large = x->may_enlarge || log->value_bytes > REPLOG_MAX_VALUE_BYTES;
     intake.txn = txn_of(x, in->records);
     enum kafka_error error = kafka_batch_take(in->records, &intake);
     if (log->id) list_invalid(r, p, &invalid);
@@ -295,6 +300,8 @@ static void leave(struct request *r) {
 
 /* ---- The request */
 
+static step_fn prepare;
+
 static enum step submit_next(struct request *r) {
     struct produce *x = r->state;
     struct connection *c = r->c;
@@ -307,23 +314,32 @@ static enum step submit_next(struct request *r) {
     }
     r->due_ms = x->deadline_ms;
     if (c->now_ms < x->retry_ms) r->due_ms = x->retry_ms;
-    if (c->now_ms < x->retry_ms || gate_ticket_waits(&c->request_ticket, appends_gate(r->s)))
-        return STEP_WAIT;
+    const struct kafka_produce_partition *in = x->list.items[x->next].in;
+    struct gate *gate =
+        appends_gate(r->s, x->is_oversized || in->records.size_bytes > BLOCK_MAX_BYTES);
+    if (c->now_ms < x->retry_ms || gate_ticket_waits(&c->request_ticket, gate)) return STEP_WAIT;
     if (!x->held) x->held = decode(r, &x->list.items[x->next]);
+    x->is_oversized = x->held && x->held->size_bytes > BLOCK_MAX_BYTES;
     if (!x->held) return STEP_AGAIN;
+    if ((x->held->flags & BLOCK_LARGE) && !x->large) {
+        drop_held(r);
+        x->wants_large = true;
+        return request_continue(r, prepare);
+    }
     if (is_paced(r, x)) {
         if (atomic_load(&x->pacing) != PACE_NEEDED) return STEP_WAIT;
         drop_held(r); /* the pace is full; keep only the frame, which is smaller than a block */
         x->retry_ms = c->now_ms + RETRY_MS;
         return STEP_AGAIN;
     }
-    if (!gate_try_enter(appends_gate(r->s), x->held->size_bytes)) {
+    if (!gate_try_enter(appends_gate(r->s, x->is_oversized), x->held->size_bytes)) {
         drop_held(r); /* other threads have filled the gate, and the core would refuse the batch */
         return STEP_AGAIN;
     }
     submit(r, x->held);
     atomic_store(&x->pacing, PACE_NEEDED);
     x->held = NULL;
+    x->is_oversized = false;
     x->next++;
     return STEP_AGAIN;
 }
@@ -377,6 +393,8 @@ static enum step find_logs(struct request *r) {
         const struct topics_view view = replica_topics(r->s->replica);
         r->topics = topics_acquire(r->c->port, view.logs_version);
         x->packs |= view.packs;
+        x->large = view.large;
+        x->may_enlarge = view.may_enlarge;
         x->has_indexed = true;
         if (!r->topics || lacks_a_log(r))
             return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, find_logs);
@@ -401,13 +419,13 @@ static void prepared(struct replica_request *request, const struct replica_reply
     request_answered(q->r);
 }
 
-static step_fn prepare;
-
 /* Waits for some time for a member that may be about to lead, or to raise the feature level. */
 static enum step check_prepared(struct request *r) {
     struct produce *x = r->state;
     const struct preparing *q = (const struct preparing *)(const void *)x->question;
     x->packs = q->packs;
+    x->large = x->wants_large && r->refusal.status == REPLOG_OK;
+    if (x->large) return request_continue(r, submit_next);
     if (r->refusal.status == REPLOG_OK) return request_continue(r, find_logs);
     if (r->refusal.status == REPLOG_FAILED_PRECONDITION)
         return refuse_rest(r, KAFKA_POLICY_VIOLATION, r->refusal.text);
@@ -433,8 +451,9 @@ static enum step prepare(struct request *r) {
     x->question = &q->request;
     q->request.done = prepared;
     q->r = r;
-    const struct core_event event = {.type = CORE_EV_PREPARE_BATCHES,
-                                     .prepare.wants_packs = x->wants_packs};
+    const struct core_event event = {
+        .type = CORE_EV_PREPARE_BATCHES,
+        .prepare = {.wants_packs = x->wants_packs, .wants_large = x->wants_large}};
     (void)request_ask(r, &q->request, &event, 0);
     return request_await(r, check_prepared);
 }

@@ -35,14 +35,16 @@ static struct topics *make_copy(const struct log_table *table) {
     char *name = (char *)&t->by_id[n];
     for (size_t i = 0; i < n; i++) {
         const struct log_state *s = &log_table_at(table, i)->state;
-        t->logs[i] = (struct topic_log){name,
-                                        s->id,
-                                        s->retain_ms,
-                                        s->retain_bytes,
-                                        {0},
-                                        s->no_kv,
-                                        log_table_at(table, i)->epochs,
-                                        blob_ref(log_table_at(table, i)->given)};
+        t->logs[i] =
+            (struct topic_log){name,
+                               s->id,
+                               s->retain_ms,
+                               s->retain_bytes,
+                               {0},
+                               s->no_kv,
+                               log_table_at(table, i)->epochs,
+                               blob_ref(log_table_at(table, i)->given),
+                               large_limit_bytes(given_list(log_table_at(table, i)->given))};
         t->by_id[i] = &t->logs[i];
         memcpy(t->logs[i].topic, s->topic, sizeof s->topic);
         name = stpcpy(name, s->name) + 1;

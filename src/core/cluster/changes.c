@@ -265,6 +265,7 @@ static void advance(struct core *c, struct core_effects *fx) {
     }
     bool is_rise = next.level > current->config.level;
     bool begins_packing = next.packs && !current->config.packs;
+    bool begins_large = next.large && !current->config.large;
     uint64_t seq = append_config(c, &next, fx);
     if (!seq) return;
     c->changes.end_due = false;
@@ -274,6 +275,8 @@ static void advance(struct core *c, struct core_effects *fx) {
                   log_u64("feature_level", next.level));
     else if (begins_packing)
         log_event(c->options.log, LOG_INFO, "packing_began", log_u64("seq", seq));
+    else if (begins_large)
+        log_event(c->options.log, LOG_INFO, "large_blocks_began", log_u64("seq", seq));
     else
         log_members(c, seq);
 }

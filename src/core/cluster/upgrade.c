@@ -272,6 +272,24 @@ enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w,
     return GATE_WAIT;
 }
 
+enum upgrade_gate upgrade_gate_large(struct core *c, uint64_t token, const struct wait *w,
+                                     struct core_effects *fx) {
+    if (core_takes_large(c)) return GATE_OPEN;
+    enum upgrade_gate gate =
+        upgrade_gate(c, LEVEL_LARGE, "the first large record or batch", token, w, fx);
+    if (gate != GATE_OPEN) return gate;
+    c->upgrade.large_ms = c->now_ms + DEMAND_MS;
+    if (w) return GATE_WAIT;
+    fx_refuse(c, fx, token, REPLOG_UNAVAILABLE, "the members prepare for large records: retry");
+    return GATE_REFUSED;
+}
+
+static bool begin_large(const struct core *c, struct config *next) {
+    if (next->level < LEVEL_LARGE || next->large || c->now_ms >= c->upgrade.large_ms) return false;
+    next->large = true;
+    return true;
+}
+
 /* Sets `packs` in the CONFIG if its level permits that, and a request waits for it. */
 static bool begin_packing(const struct core *c, struct config *next) {
     if (next->level < LEVEL_PACKS || next->packs || c->now_ms >= c->upgrade.packs_ms) return false;
@@ -288,7 +306,7 @@ static bool must_repeat_config(struct core *c, const struct config *config) {
 
 bool upgrade_raise(struct core *c, struct config *next) {
     struct upgrade *u = &c->upgrade;
-    if (begin_packing(c, next) || must_repeat_config(c, next)) return true;
+    if (begin_packing(c, next) || begin_large(c, next) || must_repeat_config(c, next)) return true;
     bool is_stored;
     uint32_t demanded = c->now_ms < u->demanded_ms ? u->demanded : 0;
     uint32_t level = level_next(level_of(next), demanded);

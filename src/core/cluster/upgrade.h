@@ -48,6 +48,9 @@ bool upgrade_is_due(const struct core *c);
 bool upgrade_invite_packs(struct core *c);
 /* Does the same as upgrade_gate, for a log with a compression. */
 enum upgrade_gate upgrade_gate_packs(struct core *c, const struct wait *w, struct core_effects *fx);
+/* Works like upgrade_gate, for `large` in the CONFIG. */
+enum upgrade_gate upgrade_gate_large(struct core *c, uint64_t token, const struct wait *w,
+                                     struct core_effects *fx);
 
 /* Carries out CORE_EV_UPGRADE. */
 void upgrade_request(struct core *c, const struct core_event *event, struct core_effects *fx);

@@ -196,6 +196,7 @@ struct work_request {
     uint64_t letters_log_id;
     uint64_t mark_seq; /* the seq after `letters`; 0: letters before them may not be retried yet */
     bool is_again;     /* see RetryDeadLettersRequest */
+    bool takes_large;  /* the caller takes large values */
     uint32_t take, wait_ms; /* WORK_LEASES, like `leases`; see WorkRequest of proto/replog.proto */
     char worker[REPLOG_MAX_WORKER_BYTES + 1]; /* unique within the event's `owner`; may be empty */
     /* Returns false once nobody waits for the reply. Called within a turn, and must not block. */
@@ -373,6 +374,7 @@ struct core_event {
         struct align_time_request align_time;
         struct {
             bool wants_packs;    /* it also fails while packed blocks are being permitted */
+            bool wants_large;    /* it needs `large` in the CONFIG */
             uint32_t level;      /* that it needs beyond LEVEL_TOPICS; 0: none */
             const char *feature; /* a constant text, as for upgrade_gate */
         } prepare;

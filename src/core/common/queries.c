@@ -158,6 +158,10 @@ uint32_t core_pledge(const struct core *c) {
     return c->pledging.saved < c->options.max_level ? c->pledging.saved : c->options.max_level;
 }
 
+bool core_takes_large(const struct core *c) {
+    return members_committed(c)->config.large;
+}
+
 bool core_packs(const struct core *c) {
     return members_committed(c)->config.packs;
 }

@@ -142,6 +142,7 @@ struct upgrade {
     uint64_t demanded_ms; /* until then, a request waits for a level that is on demand */
     uint32_t demanded;    /* the highest level that such a request needs */
     uint64_t packs_ms;    /* until then, a request waits for `packs` in the CONFIG */
+    uint64_t large_ms;    /* likewise for `large` */
     uint32_t sent;        /* level_needed in the last hello to all */
     uint64_t old_seq; /* end of the log when a member without LEVEL_MEMBERS was last connected */
     uint64_t test_ms, test_seq; /* of the last record of LEVEL_TEST */
@@ -273,8 +274,9 @@ struct local_log {
     uint64_t logged_ms;      /* write_since_ms of the last write that was logged as slow */
     uint64_t synced_seq;     /* with --sync none: durable up to here */
     uint64_t sync_requested_seq;
-    uint64_t loaded_commit_seq;     /* an earlier process knew that the log is committed to here */
-    uint64_t pending_bytes;         /* size of the uncommitted blocks */
+    uint64_t loaded_commit_seq; /* an earlier process knew that the log is committed to here */
+    uint64_t pending_bytes;     /* size of the uncommitted blocks */
+    uint64_t large_seq; /* of the last block above BLOCK_MAX_BYTES that this member has proposed */
     struct session_table *sessions; /* the sessions as of the end of the log */
     struct recent_ends ends;        /* sessions that were used after ends.old_seq are in use */
     uint64_t last_data_seq; /* of the default log's last PUT or DELETE; 0: it has had none */

@@ -71,6 +71,7 @@ static void append(struct core *c, struct job_queue *q, struct named_log *log,
     uint32_t n_records;
     uint16_t flags;
     block_begin(&b);
+    b.may_be_large = true; /* whatever the limit of the dead-letter log */
     replog_status status = block_add_with(&b, r->op, (struct slice){r->key, r->key_bytes},
                                           (struct slice){r->value, r->value_bytes}, &extras, NULL);
     CHECK_MEMORY(status == REPLOG_OK);

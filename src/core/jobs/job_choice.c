@@ -73,6 +73,12 @@ struct job_record *job_choice_lease(struct job_window *w, struct job_taker *take
                                     struct job_time now) {
     struct job *job = taker->is_full ? NULL : choose(w, taker, now.ms);
     if (!job) return NULL;
+    if (job->record->record.value_bytes > REPLOG_MAX_VALUE_BYTES && !taker->takes_large) {
+        taker->large_seq = job->state.seq;
+        job_window_place(w, job);
+        job_state_encode(&job->state, NULL, &w->changes); /* it may just have been opened */
+        return NULL;
+    }
     taker->is_full = is_single(w, job, taker);
     taker->n_taken++;
     return job_lease_give(w, job, taker, now);

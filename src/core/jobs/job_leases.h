@@ -32,8 +32,10 @@ struct job_taker {
     uint64_t token;
     uint64_t answer_ms;  /* it gets the leases by this time; job_lease_begin follows then */
     bool is_unconfirmed; /* its program has not just asked for jobs */
-    uint32_t n_taken;    /* for job_choice.c, like the next field */
+    bool takes_large;
+    uint32_t n_taken; /* for job_choice.c, like the next fields */
     bool is_full;
+    uint64_t large_seq; /* of the next job, if the taker cannot take its value */
 };
 /* Leases a job that is ready. Returns its record, which the caller owns. */
 struct job_record *job_lease_give(struct job_window *w, struct job *job,

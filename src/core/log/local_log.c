@@ -300,6 +300,7 @@ static uint64_t append_block(struct core *c, struct blob *block, uint32_t n_reco
         return 0;
     }
     l->pending_bytes += h.length;
+    if (h.length > BLOCK_MAX_BYTES) l->large_seq = last_seq;
     l->appends++;
     l->appended_bytes += h.length;
     bool has_config = c->members.current.seq == last_seq;

@@ -20,7 +20,7 @@
 
 enum {
     /* limit of received blocks that are not durable: more than the largest configurable window */
-    MAX_WINDOW_BYTES = (256 << 20) + PEER_MAX_BLOCK_BYTES + BLOCK_MAX_BYTES
+    MAX_WINDOW_BYTES = (256 << 20) + PEER_MAX_BLOCK_BYTES + BLOCK_MAX_LARGE_BYTES
 };
 /* Plausible limits for the elections and records that this member can have missed. */
 static const uint64_t MAX_TERMS_AHEAD = (uint64_t)1 << 32, MAX_SEQS_AHEAD = (uint64_t)1 << 48;

@@ -25,6 +25,7 @@ enum {
      * without an owner have REPLOG_MAX_NAMES to themselves. */
     MAX_NAMES_OF_OWNER = 256,
     MAX_OWNED_NAMES = 4096,
+    LARGE_ROOM_BYTES = 3 * BLOCK_MAX_LARGE_BYTES, /* that large blocks add to these limits */
     UNWRITTEN_TIMES = 4 /* limit of the log that is not written yet, in pending_bytes */
 };
 
@@ -173,6 +174,8 @@ static void expire(struct core *c, struct core_effects *fx) {
 /* Limits the log that is not written yet, because it stays in memory. */
 static void check_disk(struct core *c) {
     uint64_t limit_bytes = UNWRITTEN_TIMES * c->options.pending_bytes;
+    if (core_is_leader(c) && c->log.large_seq > raft_persisted(c->raft))
+        limit_bytes += LARGE_ROOM_BYTES;
     c->admission.is_disk_behind =
         core_is_leader(c) && local_log_bytes_above(c, raft_persisted(c->raft)) > limit_bytes;
 }
@@ -238,7 +241,23 @@ bool admission_has_space(struct core *c, uint64_t token, uint64_t size_bytes, bo
                   c->space.full, c->space.blocks_deletes ? "" : ", delete keys");
         return false;
     }
+    /* Space is measured only now and then, and a large block can exceed a small reserve. */
+    if (size_bytes > BLOCK_MAX_BYTES && c->reseed.spare_bytes &&
+        size_bytes > c->reseed.spare_bytes) {
+        fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
+                  "the leader's disk has no room for %" PRIu64 " bytes: free some space",
+                  size_bytes);
+        return false;
+    }
     return admission_has_memory(c, token, size_bytes, fx);
+}
+
+/* Large blocks have room of their own, so that they do not keep the others out. */
+static uint64_t waiting_limit(const struct core *c, uint64_t size_bytes) {
+    uint64_t limit_bytes = c->options.pending_bytes;
+    if (size_bytes > BLOCK_MAX_BYTES) return limit_bytes + LARGE_ROOM_BYTES;
+    return c->log.large_seq > raft_commit(c->raft) ? 2 * limit_bytes + LARGE_ROOM_BYTES
+                                                   : limit_bytes;
 }
 
 bool admission_has_memory(struct core *c, uint64_t token, uint64_t size_bytes,
@@ -250,11 +269,11 @@ bool admission_has_memory(struct core *c, uint64_t token, uint64_t size_bytes,
     }
     uint64_t waiting = waiting_bytes(c);
     if (n_pending(c) >= MAX_PENDING ||
-        (waiting && waiting + size_bytes > c->options.pending_bytes)) {
+        (waiting && waiting + size_bytes > waiting_limit(c, size_bytes))) {
         fx_refuse(c, fx, token, REPLOG_RESOURCE_EXHAUSTED,
                   "%" PRIu64 " bytes of appends wait for their commit (limit %" PRIu64
                   "): retry later",
-                  waiting, c->options.pending_bytes);
+                  waiting, waiting_limit(c, size_bytes));
         return false;
     }
     return true;
@@ -426,7 +445,7 @@ static bool is_for_another(struct core *c, const struct core_event *event,
 static bool is_accepted(struct core *c, const struct core_append *a, struct named_log **log,
                         struct rejected_record *rejected) {
     *log = a->flags & BLOCK_LOG ? catalog_find(c, core_append_log(a)) : NULL;
-    if (targets_apply_to(a)) rejected->condition = targets_rejection(c, a);
+    if (targets_apply_to(a)) *rejected = targets_rejection(c, a);
     if (rejected->condition) return false;
     if (!*log && (a->flags & (BLOCK_LOG | BLOCK_PARTS)) == BLOCK_LOG)
         rejected->condition = REJECTED_NO_LOG;

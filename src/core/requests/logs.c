@@ -34,9 +34,11 @@
 #include "core/checkpoint/checkpoint.h"
 #include "core/checkpoint/space.h"
 #include "core/retention/trimmer.h"
+#include "record/large.h"
 #include "record/topic_names.h"
 
 enum { EPOCHS_MS = 3000, COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
+enum { NATIVE_BITS = COMPRESSION_BIT | 1 << TOPIC_MAX_BATCH_BYTES }; /* that any log may set */
 
 /* ---- Requests */
 
@@ -94,6 +96,9 @@ static bool may_import(struct core *c, const struct core_event *event, struct co
     const struct log_record *record = event->log.record;
     if (upgrade_gate(c, LEVEL_IMPORTS, "the first copy of a compacted partition", event->token,
                      NULL, fx) != GATE_OPEN)
+        return false;
+    if (kept_largest_value(record->kept) > REPLOG_MAX_VALUE_BYTES &&
+        upgrade_gate_large(c, event->token, NULL, fx) != GATE_OPEN)
         return false;
     struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
     if (!log || log->state.id != record->id) {
@@ -158,17 +163,17 @@ static bool may_compact(struct core *c, const struct core_event *event, struct c
     return false;
 }
 
-/* Sets the id in a SET whose only setting of a topic is the compression. Returns false, after
- * failing the request, if a SET would compress a missing log, or hide records that are to come. */
+/* Sets the id in a SET whose only settings of a topic are NATIVE_BITS. Returns false, after
+ * failing the request, if such a SET concerns a missing log, or a SET would hide records that are to come. */
 static bool may_set(struct core *c, const struct core_event *event, struct log_record *record,
                     struct core_effects *fx) {
     const struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
     if ((record->flags & LOG_BEGINS_COMPACTION) && !may_compact(c, event, fx)) return false;
-    if (record->topic_mask & COMPRESSION_BIT) {
+    if ((record->topic_mask & COMPRESSION_BIT) || record->max_message_bytes) {
         /* A DELETE that is not committed yet is no reason for a refusal. */
         const struct named_log *stored =
             log_table_find(c->catalog.table, slice_of_text(event->log.name));
-        if (stored && !record->id && record->topic_mask == COMPRESSION_BIT)
+        if (stored && !record->id && !(record->topic_mask & ~(unsigned)NATIVE_BITS))
             record->id = stored->state.id;
         if (!stored || stored->state.id != record->id) {
             reads_refuse(c, event,
@@ -273,6 +278,7 @@ static uint32_t needed_level(const struct wait *w) {
     if (w->log.record.flags & LOG_BEGINS_COMPACTION) return LEVEL_NEW_POLICY;
     if ((w->log.record.flags & LOG_NO_KV) && w->log.record.topic[TOPIC_POLICY] == TOPIC_COMPACTS)
         return LEVEL_NO_VIEW;
+    if (w->log.record.max_message_bytes > LARGE_ABOVE_BYTES) return LEVEL_EPOCHS;
     if ((w->log.record.flags & LOG_OF_TOPIC) && !is_only_compression(w)) return LEVEL_TOPICS;
     return w->log.record.mark.records ? LEVEL_EXTRAS : LEVEL_LOGS;
 }
@@ -392,6 +398,7 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
                           : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
                           : w->log.record.flags & LOG_BEGINS_COMPACTION
                               ? "a change to the policy compact"
+                          : level == LEVEL_EPOCHS  ? "a log with large values"
                           : level == LEVEL_NO_VIEW ? "a compacted topic without a view"
                                                    : BATCHES_FEATURE;
     enum upgrade_gate gate = upgrade_gate(c, level, feature, w->token, w, fx);

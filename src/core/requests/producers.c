@@ -79,6 +79,8 @@ void producers_prepare(struct core *c, const struct core_event *event, struct co
     if (event->prepare.level && upgrade_gate(c, event->prepare.level, event->prepare.feature,
                                              event->token, NULL, fx) != GATE_OPEN)
         return;
+    if (event->prepare.wants_large && upgrade_gate_large(c, event->token, NULL, fx) != GATE_OPEN)
+        return;
     bool is_invited = event->prepare.wants_packs && upgrade_invite_packs(c);
     if (is_invited && !c->producers.packs_ms) c->producers.packs_ms = c->now_ms + PACKS_MS;
     if (is_invited && c->now_ms < c->producers.packs_ms)

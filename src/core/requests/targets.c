@@ -4,18 +4,24 @@
 #include <inttypes.h>
 
 #include "core/common/effects.h"
+#include "core/common/queries.h"
 #include "core/log/catalog.h"
+#include "record/large.h"
 
-uint32_t targets_rejection(struct core *c, const struct core_append *a) {
+struct rejected_record targets_rejection(struct core *c, const struct core_append *a) {
     const struct block_header h = core_append_header(a);
     struct part part;
     for (struct part_walk at = {0}; parts_next(a->block->data, &h, &at, &part);) {
         const struct named_log *log = catalog_find(c, part.log);
-        if (!log) return REJECTED_NO_LOG;
+        if (!log) return (struct rejected_record){.condition = REJECTED_NO_LOG};
         if ((part.flags & BLOCK_TTL) && (log->state.no_kv || catalog_has_had_txns(log)))
-            return REJECTED_NO_KV;
+            return (struct rejected_record){.condition = REJECTED_NO_KV};
+        if (!(part.flags & BLOCK_LARGE)) continue;
+        uint32_t limit_bytes = large_limit_bytes(given_list(log->given));
+        if (block_largest_value(a->block->data, &h) > limit_bytes)
+            return (struct rejected_record){.condition = REJECTED_NO_KV, .actual_seq = limit_bytes};
     }
-    return 0;
+    return (struct rejected_record){0};
 }
 
 static uint32_t needed_level(const struct core_append *a) {
@@ -23,16 +29,19 @@ static uint32_t needed_level(const struct core_append *a) {
 }
 
 bool targets_lack_level(struct core *c, const struct core_append *a) {
-    return !upgrade_has_level(c, needed_level(a)) && !targets_rejection(c, a);
+    bool is_permitted =
+        a->flags & BLOCK_LARGE ? core_takes_large(c) : upgrade_has_level(c, needed_level(a));
+    return !is_permitted && !targets_rejection(c, a).condition;
 }
 
 bool targets_invite(struct core *c, const struct core_append *a) {
     return (a->flags & BLOCK_TTL) && !upgrade_has_level(c, LEVEL_EXPIRIES) &&
-           !targets_rejection(c, a) && upgrade_invite(c, LEVEL_EXPIRIES);
+           !targets_rejection(c, a).condition && upgrade_invite(c, LEVEL_EXPIRIES);
 }
 
 enum upgrade_gate targets_gate(struct core *c, const struct core_event *event, const struct wait *w,
                                struct core_effects *fx) {
+    if (event->append.flags & BLOCK_LARGE) return upgrade_gate_large(c, event->token, w, fx);
     uint32_t level = needed_level(&event->append);
     return upgrade_gate(c, level,
                         level == LEVEL_TXNS

@@ -1,14 +1,14 @@
-/* targets.h: checks the logs of an append that has extras or parts. For a leader that is ready. */
+/* targets.h: checks the logs of an append that has extras or parts, or is large. For a leader that is ready. */
 #ifndef CORE_REQUESTS_TARGETS_H
 #define CORE_REQUESTS_TARGETS_H
 
 #include "core/cluster/upgrade.h"
 
 static inline bool targets_apply_to(const struct core_append *a) {
-    return a->flags & (BLOCK_EXTRAS | BLOCK_PARTS);
+    return a->flags & (BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_LARGE);
 }
-/* Returns REJECTED_NO_LOG or REJECTED_NO_KV if a part cannot enter its log, otherwise 0. */
-uint32_t targets_rejection(struct core *c, const struct core_append *a);
+/* Returns REJECTED_NO_LOG or REJECTED_NO_KV if a part cannot enter its log, otherwise zeros. */
+struct rejected_record targets_rejection(struct core *c, const struct core_append *a);
 /* Returns true if the append needs a higher level. An append that will be rejected does not. */
 bool targets_lack_level(struct core *c, const struct core_append *a);
 /* Has the cluster raised to LEVEL_EXPIRIES for a TTL, if possible. Returns true while that is

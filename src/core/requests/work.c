@@ -21,6 +21,7 @@
 #include "core/jobs/job_choice.h"
 #include "core/jobs/job_orders.h"
 #include "core/requests/reads.h"
+#include "record/large.h"
 #include "record/levels.h"
 
 enum {
@@ -44,6 +45,7 @@ struct work_wait {
     const char *obstacle; /* why it cannot be applied yet; NULL: it can */
     bool is_applied;      /* the window has its changes, except for `take` */
     size_t reply_bytes;
+    uint64_t large_seq;    /* see struct job_taker */
     uint64_t seq, context; /* its answer waits for this commit, and for this read index; 0: none */
     replog_status status;
     replog_cause cause;
@@ -318,6 +320,7 @@ static void take(struct core *c, struct job_queue *q, struct work_wait *w,
     struct job_taker taker = {.worker = w->worker,
                               .token = tail_end(&c->log.tail).seq + 1,
                               .answer_ms = w->deadline_ms,
+                              .takes_large = r->takes_large,
                               .is_unconfirmed = r->n_leases || now.ms >= w->started_ms + STALE_MS};
     while (taker.n_taken < r->take && w->reply_bytes < REPLY_BYTES &&
            (job = job_choice_lease(&q->window, &taker, now))) {
@@ -328,6 +331,7 @@ static void take(struct core *c, struct job_queue *q, struct work_wait *w,
         w->reply_bytes += job_record_bytes(job);
     }
     c->work.reply_bytes += w->reply_bytes;
+    w->large_seq = taker.large_seq;
 }
 
 /* Returns true if a worker has to ask again, to show that its program can begin a job. A passed
@@ -348,7 +352,10 @@ static bool offer(struct core *c, struct job_queue *q, struct work_wait *w, bool
     if (must_ask_again(q, w) || ((sweeps || may_get) && !has_caller(w))) return true;
     job_queues_note_worker(c, q);
     if (may_get) take(c, q, w, fx);
-    if (r->jobs) return true;
+    if (!r->jobs && w->large_seq && !changes_jobs(r))
+        SET_CAUSED(w, REPLOG_FAILED_PRECONDITION, REPLOG_CAUSE_LARGE_VALUE,
+                   "the job with seq %" PRIu64 " " LARGE_REFUSAL, w->large_seq);
+    if (r->jobs || w->large_seq) return true;
     if (job_choice_bars(&q->window, w->worker, c->now_ms))
         return is_over || c->now_ms >= w->until_ms;
     q->is_starved = true;

@@ -29,8 +29,10 @@ enum {
 };
 
 _Static_assert(RECORD_BYTES + 4 * SLAB_BYTES + LOG_RECORD_BYTES + REPLOG_MAX_KEY_BYTES +
-                       2 * REPLOG_MAX_VALUE_BYTES <
-                   BLOCK_MAX_BYTES,
+                           2 * REPLOG_MAX_VALUE_BYTES <
+                       BLOCK_MAX_BYTES &&
+                   REPLOG_MAX_LARGE_VALUE_BYTES - REPLOG_MAX_VALUE_BYTES <=
+                       BLOCK_MAX_LARGE_BYTES - BLOCK_MAX_BYTES,
                "a KEEP has room for one more slab, which ends with the largest record");
 
 bool compactor_may_search(struct core *c) {

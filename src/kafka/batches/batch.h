@@ -46,6 +46,8 @@ struct kafka_intake {
     struct slice log;
     bool drops_times, needs_keys;
     uint64_t refused_bytes; /* a batch must be smaller; 0: no limit */
+    uint32_t value_bytes;   /* the limit of a value; 0: REPLOG_MAX_VALUE_BYTES */
+    bool may_be_large;      /* the block may have BLOCK_LARGE */
     bool packs;             /* the block may be packed, according to these settings of its log: */
     bool no_kv;
     enum topic_compression compression;

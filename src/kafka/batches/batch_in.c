@@ -38,6 +38,12 @@ __attribute__((format(printf, 3, 4))) static enum kafka_error refuse(struct kafk
     return error;
 }
 
+static enum kafka_error refuse_size(struct kafka_intake *in, struct slice batch, uint64_t limit) {
+    return refuse(in, KAFKA_MESSAGE_TOO_LARGE,
+                  "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
+                  batch.size_bytes, (unsigned long long)limit);
+}
+
 /* ---- Records */
 
 bool kafka_batch_wants_packs(struct slice batch) {
@@ -60,11 +66,13 @@ struct decoder {
     struct block_builder block;
     int64_t latest_ms;
     bool has_rejected, is_listed; /* a record; all such records are in in->invalid */
+    bool is_value_refused;
 };
 
 static void begin_block(struct decoder *d, size_t size_bytes) {
     block_begin_sized(
         &d->block, size_bytes + PART_MAX_ROW_BYTES + PRODUCER_BYTES + d->in->log.size_bytes, NULL);
+    d->block.may_be_large = d->in->may_be_large;
 }
 
 /* Lists a record that is invalid by itself. The first one explains the error. */
@@ -72,6 +80,18 @@ static void reject(struct decoder *d, uint32_t index, const char *text) {
     if (!d->has_rejected) (void)refuse(d->in, KAFKA_INVALID_RECORD, "%.199s", text);
     d->has_rejected = true;
     if (d->in->invalid) buffer_u32(d->in->invalid, index);
+}
+
+static enum kafka_error refuse_value(struct decoder *d, size_t value_bytes) {
+    bool is_large = d->in->value_bytes > REPLOG_MAX_VALUE_BYTES;
+    (void)error_set(
+        &d->records.why, REPLOG_INVALID_ARGUMENT, "value is %zu bytes, limit %u%s", value_bytes,
+        is_large ? d->in->value_bytes : REPLOG_MAX_VALUE_BYTES,
+        is_large
+            ? ""
+            : ": for up to 10 MiB, set max.message.bytes of the topic, also if it is large already");
+    d->is_value_refused = true;
+    return KAFKA_MESSAGE_TOO_LARGE;
 }
 
 /* Checks the records, and copies them into d->block, or only counts them there. */
@@ -87,6 +107,8 @@ static enum kafka_error take_records(struct decoder *d, bool copies) {
         else if (!r.key.data && d->in->needs_keys)
             reject(d, i, "a compacted topic needs a key in each record");
         if (d->has_rejected) continue;
+        if (r.value.size_bytes > REPLOG_MAX_VALUE_BYTES && r.value.size_bytes > d->in->value_bytes)
+            return refuse_value(d, r.value.size_bytes);
         kafka_note_flaw(&all->flaw, KAFKA_UNUSUAL, r.delta != i);
         if (r.extras.time_ms > d->latest_ms) d->latest_ms = r.extras.time_ms;
         if ((copies ? block_add_with : block_count_with)(&d->block, r.op, r.key, r.value, &r.extras,
@@ -124,12 +146,15 @@ static enum kafka_error fill_block(struct decoder *d) {
     enum kafka_codec sent = kafka_batch_codec(d->batch),
                      codec = kafka_codec_for(in->compression, sent);
     uint32_t n = d->records.n_left;
+    const size_t packed_bytes = PACKING_HEAD_BYTES + d->batch.size_bytes;
     enum kafka_error error;
-    if (in->packs && codec == sent && (sent || d->batch.size_bytes >= LEAST_KEPT_BYTES) &&
-        PACKING_HEAD_BYTES + d->batch.size_bytes <= REPLOG_MAX_BATCH_BYTES) {
+    if (in->packs && codec == sent && (sent || d->batch.size_bytes >= LEAST_KEPT_BYTES)) {
         error = take_records(d, false);
-        if (!error && !d->records.flaw) keep_batch(d);
-        if (error || !d->records.flaw) return error;
+        bool is_kept = !d->records.flaw &&
+                       packed_bytes <= (d->block.flags & BLOCK_LARGE ? REPLOG_MAX_LARGE_BATCH_BYTES
+                                                                     : REPLOG_MAX_BATCH_BYTES);
+        if (!error && is_kept) keep_batch(d);
+        if (error || is_kept) return error;
         d->records.bytes.offset = 0;
         d->records.n_left = n;
     }
@@ -146,6 +171,9 @@ static enum kafka_error fill_block(struct decoder *d) {
 
 static enum kafka_error finish_block(struct decoder *d) {
     struct kafka_intake *in = d->in;
+    if ((d->block.flags & BLOCK_LARGE) && !in->refused_bytes &&
+        d->batch.size_bytes > REPLOG_MAX_BATCH_BYTES)
+        return refuse_size(in, d->batch, REPLOG_MAX_BATCH_BYTES);
     if (d->block.flags & BLOCK_PACKED)
         d->block.flags = block_packed_flags(d->block.flags, in->no_kv);
     if (kafka_get(d->batch.data + KAFKA_AT_PRODUCER, 8) >= 0) {
@@ -162,12 +190,12 @@ static enum kafka_error finish_block(struct decoder *d) {
 static enum kafka_error check_header(struct slice batch, struct kafka_intake *in) {
     const uint8_t *h = batch.data;
     if (in->refused_bytes && batch.size_bytes >= in->refused_bytes)
-        return refuse(in, KAFKA_MESSAGE_TOO_LARGE,
-                      "the batch has %zu bytes, limit %llu (max.message.bytes): split it",
-                      batch.size_bytes, (unsigned long long)in->refused_bytes - 1);
-    if (batch.size_bytes > LARGEST_BATCH_BYTES)
+        return refuse_size(in, batch, in->refused_bytes - 1);
+    bool is_large = in->may_be_large && in->refused_bytes;
+    if (batch.size_bytes > (is_large ? KAFKA_MAX_LARGE_BYTES : LARGEST_BATCH_BYTES))
         return refuse(in, KAFKA_MESSAGE_TOO_LARGE, "the batch has %zu bytes, limit %u: split it",
-                      batch.size_bytes, REPLOG_MAX_BATCH_BYTES);
+                      batch.size_bytes,
+                      is_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES);
     if (batch.size_bytes > KAFKA_AT_MAGIC && h[KAFKA_AT_MAGIC] != 2)
         return refuse(in, KAFKA_INVALID_RECORD,
                       "the batch has format %u, and only 2 is supported: use a client for Kafka "
@@ -197,7 +225,7 @@ static enum kafka_error check_header(struct slice batch, struct kafka_intake *in
     if (id >= 0 && (epoch < 0 || sequence < 0))
         return refuse(in, KAFKA_INVALID_RECORD, "the batch has a producer, but no sequence");
     in->numbers =
-        (struct producer_batch){(uint64_t)id, (uint32_t)sequence, (uint16_t)epoch, (uint16_t)n};
+        (struct producer_batch){(uint64_t)id, (uint32_t)sequence, (uint16_t)epoch, (uint32_t)n};
     return KAFKA_OK;
 }
 
@@ -215,7 +243,11 @@ enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *in) {
     enum kafka_error error = check_header(batch, in);
     if (error) return error;
     struct decoder d = {
-        .in = in, .batch = batch, .records.drops_times = in->drops_times, .latest_ms = INT64_MIN};
+        .in = in,
+        .batch = batch,
+        .records = {.drops_times = in->drops_times, .may_be_large = in->may_be_large},
+        .block.may_be_large = in->may_be_large,
+        .latest_ms = INT64_MIN};
     error = kafka_records_open(&d.records, batch);
     if (kafka_batch_codec(batch)) in->inflated_bytes = d.records.bytes.size_bytes;
     if (!error && d.records.flaw >= KAFKA_INVALID) {
@@ -225,7 +257,12 @@ enum kafka_error kafka_batch_take(struct slice batch, struct kafka_intake *in) {
     } else if (!error && !(error = fill_block(&d))) {
         error = finish_block(&d);
     } else if (!d.is_listed) {
-        (void)refuse(in, error, "%.199s", d.records.why.text);
+        bool lacks_upgrade = error == KAFKA_MESSAGE_TOO_LARGE && !in->may_be_large &&
+                             !d.is_value_refused &&
+                             (d.records.bytes.size_bytes > REPLOG_MAX_BATCH_BYTES / 2 ||
+                              d.block.n_records == REPLOG_MAX_BATCH_RECORDS);
+        (void)refuse(in, error, "%.150s%s", d.records.why.text,
+                     lacks_upgrade ? ", or run 'replog upgrade' for up to 12 MiB" : "");
         if (in->invalid) buffer_clear(in->invalid);
     }
     block_builder_free(&d.block);

@@ -10,7 +10,7 @@
 #include "kafka/codec.h"
 #include "kafka/batches/zstd_frames.h"
 
-enum { LIMIT = KAFKA_MAX_INFLATED_BYTES, ZSTD_LEVEL = 1 };
+enum { ZSTD_LEVEL = 1 };
 enum {
     GZIP_MAGIC = 0x8b1f,
     GZIP_AT_FLAGS = 3,
@@ -33,7 +33,9 @@ static void note_unusual(struct kafka_inflated *out, bool is_unusual) {
 
 /* As in Kafka, gzip and LZ4 may have padding: bytes after a frame that begin no further one. */
 static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out) {
-    z_stream z = {.next_in = in.data, .avail_in = (uInt)in.size_bytes, .avail_out = LIMIT};
+    z_stream z = {.next_in = in.data,
+                  .avail_in = (uInt)in.size_bytes,
+                  .avail_out = kafka_inflated_limit(out)};
     z.next_out = out->data;
     if (inflateInit2(&z, 16 + MAX_WBITS) != Z_OK) return KAFKA_STORAGE_ERROR;
     int result = inflate(&z, Z_FINISH);
@@ -42,7 +44,7 @@ static enum kafka_error inflate_gzip(struct slice in, struct kafka_inflated *out
     while (result == Z_STREAM_END && z.avail_in >= 2 && get_u16(z.next_in) == GZIP_MAGIC &&
            inflateReset(&z) == Z_OK)
         result = inflate(&z, Z_FINISH); /* a further member */
-    out->size_bytes = LIMIT - z.avail_out;
+    out->size_bytes = kafka_inflated_limit(out) - z.avail_out;
     (void)inflateEnd(&z);
     if (result == Z_STREAM_END) return KAFKA_OK;
     if (result == Z_MEM_ERROR) return KAFKA_STORAGE_ERROR;
@@ -54,7 +56,7 @@ static enum kafka_error add_snappy(struct slice in, struct kafka_inflated *out) 
     size_t n;
     if (snappy_uncompressed_length((const char *)in.data, in.size_bytes, &n) != SNAPPY_OK)
         return KAFKA_CORRUPT_MESSAGE;
-    if (n > LIMIT - out->size_bytes) return KAFKA_MESSAGE_TOO_LARGE;
+    if (n > kafka_inflated_limit(out) - out->size_bytes) return KAFKA_MESSAGE_TOO_LARGE;
     if (snappy_uncompress((const char *)in.data, in.size_bytes, (char *)out->data + out->size_bytes,
                           &n))
         return KAFKA_CORRUPT_MESSAGE;
@@ -141,7 +143,7 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
         return KAFKA_STORAGE_ERROR;
     const struct slice whole = in;
     for (size_t taken = 1; in.size_bytes > 0 && taken > 0 && !LZ4F_isError(result);) {
-        size_t written = LIMIT - out->size_bytes;
+        size_t written = kafka_inflated_limit(out) - out->size_bytes;
         if (result == 0 && !begins_lz4_frame(in)) break;
         taken = in.size_bytes;
         result = LZ4F_decompress(context, out->data + out->size_bytes, &written, in.data, &taken,
@@ -152,13 +154,14 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
     (void)LZ4F_freeDecompressionContext(context);
     if (result == 0 && !out->is_checked) check_lz4(whole, out);
     if (result == 0) return KAFKA_OK;
-    return out->size_bytes == LIMIT ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_CORRUPT_MESSAGE;
+    return out->size_bytes == kafka_inflated_limit(out) ? KAFKA_MESSAGE_TOO_LARGE
+                                                        : KAFKA_CORRUPT_MESSAGE;
 }
 
 /* In a single pass, the output is the window. So a frame cannot demand memory. */
 static enum kafka_error inflate_zstd(struct slice in, struct kafka_inflated *out) {
     if (!out->is_checked) return zstd_frames_decode(in, out);
-    size_t result = ZSTD_decompress(out->data, LIMIT, in.data, in.size_bytes);
+    size_t result = ZSTD_decompress(out->data, kafka_inflated_limit(out), in.data, in.size_bytes);
     ZSTD_ErrorCode code = ZSTD_getErrorCode(result);
     if (code == ZSTD_error_dstSize_tooSmall) return KAFKA_MESSAGE_TOO_LARGE;
     if (code == ZSTD_error_memory_allocation) return KAFKA_STORAGE_ERROR;

@@ -6,7 +6,7 @@
 #include "kafka/errors.h"
 
 enum kafka_codec { KAFKA_PLAIN, KAFKA_GZIP, KAFKA_SNAPPY, KAFKA_LZ4, KAFKA_ZSTD };
-enum { KAFKA_MAX_INFLATED_BYTES = 4 << 20 };
+enum { KAFKA_MAX_INFLATED_BYTES = 4 << 20, KAFKA_MAX_LARGE_BYTES = 16 << 20 };
 
 /* The faults of bytes that can be decoded nevertheless, from the least to the worst. */
 enum kafka_flaw {
@@ -20,12 +20,16 @@ static inline void kafka_note_flaw(enum kafka_flaw *worst, enum kafka_flaw flaw,
 }
 
 struct kafka_inflated {
-    uint8_t *data;   /* has room for KAFKA_MAX_INFLATED_BYTES */
+    uint8_t *data;   /* has room for kafka_inflated_limit */
     bool is_checked; /* the input is known to be sound, which permits a faster decoder */
+    bool is_large;
     size_t size_bytes;
     enum kafka_flaw flaw;
 };
-/* Fills *out, in which the caller sets only the first two fields. Trusts no size in the input.
+static inline unsigned kafka_inflated_limit(const struct kafka_inflated *out) {
+    return out->is_large ? KAFKA_MAX_LARGE_BYTES : KAFKA_MAX_INFLATED_BYTES;
+}
+/* Fills *out, in which the caller sets only the first three fields. Trusts no size in the input.
  * Returns CORRUPT_MESSAGE, MESSAGE_TOO_LARGE, UNSUPPORTED_COMPRESSION_TYPE, or STORAGE_ERROR if out
  * of memory. */
 enum kafka_error kafka_inflate(enum kafka_codec codec, struct slice in, struct kafka_inflated *out);

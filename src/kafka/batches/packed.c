@@ -26,9 +26,11 @@ static struct packing compress_records(const struct block_builder *plain, enum k
     const struct block_header h = {.n_records = plain->n_records};
     struct kafka_batches b = {.is_single = true};
     struct block_walk at = {0};
+    size_t limit_bytes =
+        plain->flags & BLOCK_LARGE ? KAFKA_MAX_LARGE_BYTES : KAFKA_MAX_INFLATED_BYTES;
     if (buffer_extend(&b.bytes, plain->blob->size_bytes)) b.bytes.size_bytes = 0;
     for (replog_record r; block_next(plain->blob->data, &h, &at, &r) && r.op != REPLOG_OP_COMMIT;)
-        out->failed |= !kafka_batches_add(&b, &r, r.seq, 0, KAFKA_MAX_INFLATED_BYTES);
+        out->failed |= !kafka_batches_add(&b, &r, r.seq, 0, limit_bytes);
     kafka_batches_finish(&b);
     if (!out->failed)
         kafka_batch_compress((struct slice){b.bytes.data, b.bytes.size_bytes}, codec, out);
@@ -85,9 +87,11 @@ replog_status kafka_unpack_judging(const uint8_t **bytes, struct block_header *h
     const uint8_t *end = p.batch.data + p.batch.size_bytes;
     const struct slice trailers = {end, h->length - (size_t)(end - *bytes)};
     struct kafka_records records = {.is_stored = true,
-                                    .is_checked = !kafka_is_unchecked(*bytes, h)};
+                                    .is_checked = !kafka_is_unchecked(*bytes, h),
+                                    .may_be_large = h->flags & BLOCK_LARGE};
     struct block_builder b;
     block_begin_sized(&b, p.plain_bytes + trailers.size_bytes, *plain);
+    b.may_be_large = records.may_be_large;
     enum kafka_error error = kafka_records_open(&records, p.batch);
     if (!error) error = kafka_records_add(&records, &b);
     kafka_records_close(&records);

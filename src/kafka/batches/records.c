@@ -18,18 +18,31 @@ enum kafka_error kafka_records_error(const struct kafka_records *r) {
     return r->why.status == REPLOG_INVALID_ARGUMENT ? KAFKA_MESSAGE_TOO_LARGE : KAFKA_STORAGE_ERROR;
 }
 
+static enum kafka_error inflate_into(enum kafka_codec codec, struct slice packed,
+                                     struct kafka_inflated *out) {
+    out->data = malloc(kafka_inflated_limit(out));
+    return out->data ? kafka_inflate(codec, packed, out) : KAFKA_STORAGE_ERROR;
+}
+
 static enum kafka_error decompress(struct kafka_records *r, enum kafka_codec codec) {
     const struct slice packed = {r->bytes.data, r->bytes.size_bytes};
-    struct kafka_inflated out = {.data = malloc(KAFKA_MAX_INFLATED_BYTES),
-                                 .is_checked = r->is_checked};
-    enum kafka_error error = out.data ? kafka_inflate(codec, packed, &out) : KAFKA_STORAGE_ERROR;
+    struct kafka_inflated out = {.is_checked = r->is_checked,
+                                 .is_large = r->may_be_large &&
+                                             packed.size_bytes > KAFKA_MAX_INFLATED_BYTES};
+    enum kafka_error error = inflate_into(codec, packed, &out);
+    if (error == KAFKA_MESSAGE_TOO_LARGE && r->may_be_large && !out.is_large) {
+        free(out.data);
+        out = (struct kafka_inflated){.is_checked = r->is_checked, .is_large = true};
+        error = inflate_into(codec, packed, &out);
+    }
     r->bytes.data = r->inflated = out.data;
-    r->bytes.size_bytes = error ? KAFKA_MAX_INFLATED_BYTES : out.size_bytes;
+    r->bytes.size_bytes = error ? kafka_inflated_limit(&out) : out.size_bytes;
     r->flaw = out.flaw;
     if (error == KAFKA_MESSAGE_TOO_LARGE)
         (void)error_set(&r->why, REPLOG_INVALID_ARGUMENT,
-                        "the batch has over %d bytes without compression, limit %u: split it",
-                        KAFKA_MAX_INFLATED_BYTES, REPLOG_MAX_BATCH_BYTES);
+                        "the batch has over %u bytes without compression, limit %u: split it",
+                        kafka_inflated_limit(&out),
+                        out.is_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES);
     else if (error)
         (void)error_set(&r->why, REPLOG_DATA_LOSS, "the batch cannot be decompressed with codec %d",
                         (int)codec);

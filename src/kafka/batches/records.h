@@ -13,11 +13,12 @@ struct kafka_record {
     int64_t delta;        /* of its offset */
 };
 
-/* Set the first three fields as needed, and leave the rest zero. */
+/* Set the first four fields as needed, and leave the rest zero. */
 struct kafka_records {
     bool is_stored;   /* replog has written the attributes, which show the records without a time */
     bool drops_times; /* no record gets an event time */
     bool is_checked;  /* as in struct kafka_inflated */
+    bool may_be_large;    /* likewise, but only a batch that needs it gets the larger buffer */
     enum kafka_flaw flaw; /* of the bytes so far */
     uint32_t n_left;
     struct cursor bytes; /* without compression */

@@ -347,7 +347,7 @@ static bool take_literals(struct decoder *d, struct cursor *c) {
 /* Returns the place for n further bytes of the output, or NULL. */
 static uint8_t *extend(struct decoder *d, size_t n) {
     struct kafka_inflated *out = d->out;
-    d->is_too_large = n > KAFKA_MAX_INFLATED_BYTES - out->size_bytes;
+    d->is_too_large = n > kafka_inflated_limit(out) - out->size_bytes;
     if (d->is_too_large) return NULL;
     out->size_bytes += n;
     return out->data + out->size_bytes - n;
@@ -394,7 +394,7 @@ static bool run_sequences(struct decoder *d, struct bits b, size_t n) {
     const struct fse_row *match = first_row(&t[MATCH_LENGTHS], &b);
     uint64_t recent[3] = {d->offsets[0], d->offsets[1], d->offsets[2]}, farthest = 0;
     uint8_t *first = d->first, *to = d->out->data + d->out->size_bytes;
-    const uint8_t *end = d->out->data + KAFKA_MAX_INFLATED_BYTES;
+    const uint8_t *end = d->out->data + kafka_inflated_limit(d->out);
     struct slice literals = d->literals;
     for (;;) {
         uint64_t value = offset->value + take_bits(&b, offset->n_extra);

@@ -10,7 +10,7 @@ void backup_source_begin(struct backup_source *s, struct wal_pos base) {
     s->pos = base;
     s->limit_seq = replica_readable_seq(s->replica);
     backup_put_begin(&s->bytes, wal_identity(wal).cluster_id, clock_wall_us(), base, wal_level(wal),
-                     replica_topics(s->replica).packs);
+                     replica_topics(s->replica).packs, replica_topics(s->replica).large);
 }
 
 replog_status backup_source_add_blocks(struct backup_source *s, size_t max_bytes,

@@ -368,11 +368,14 @@ static replog_status send_message(struct streams *s, struct outbound *out, struc
     return rpc_send(out->call, pieces, n);
 }
 
+_Static_assert(BLOCK_MAX_LARGE_BYTES + (64 << 10) < RPC_MAX_MESSAGE_BYTES,
+               "members accept any block");
+
 void streams_send(struct streams *s, struct core_effect *fx) {
     struct outbound *out = find_outbound(s, fx->send.peer);
     if (out && out->call) {
         replog_status status = send_message(s, out, &fx->send.msg);
-        size_t limit = 2 * (size_t)s->options.window_bytes + (4u << 20);
+        size_t limit = 2 * (size_t)s->options.window_bytes + RPC_MAX_MESSAGE_BYTES;
         bool full = status == REPLOG_RESOURCE_EXHAUSTED && rpc_queued_bytes(out->call) > limit;
         if (full || status == REPLOG_INTERNAL) {
             log_problem(s->options.inbox->io->log, LOG_WARN,

@@ -154,9 +154,11 @@ static enum kafka_error add_slab(struct kept_list *list, const struct kept_entry
                         .next_offset = slab->first_offset};
     struct slice rest = slab->batches;
     block_begin_sized(&d.block, rest.size_bytes, NULL);
+    d.block.may_be_large = true;
     enum kafka_error error = d.block.failed ? KAFKA_STORAGE_ERROR : KAFKA_OK;
     for (struct kept_batch batch; !error && kept_slab_next_batch(&rest, &batch);) {
-        struct kafka_records records = {.is_stored = true, .is_checked = true};
+        struct kafka_records records = {
+            .is_stored = true, .is_checked = true, .may_be_large = true};
         error = kafka_records_open(&records, batch.bytes);
         while (!error && records.n_left) error = add_record(&d, &batch, &records, list);
         kafka_records_close(&records);
