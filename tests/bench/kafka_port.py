@@ -46,6 +46,7 @@ ROLLING = {f"{name}, {role}": (name, role) for role in ("producer", "consumer")
 JOINING = {"until it is settled": "settled_ms",
            "longest pause of a partition that stays": "pause_ms",
            "the same without a join": "usual_pause_ms"}
+NEIGHBOURS = {"1 MiB": 1, "8 MiB": 8}
 QUARTERS = tuple(f"{what} in quarter {i}" for what in ("memory", "disk") for i in (1, 2, 3, 4))
 
 
@@ -134,6 +135,24 @@ def latency(size: int, s: systems.Peer) -> Iterator[float]:
     new_topic(s)
     yield s.run(8 * s.o.scale, "--readers", 1, "--rate", 1000, "--keyed", "--size", size,
                 "--warmup", math.ceil(3 * s.o.scale))["reader_p99_us"] / 1000
+
+
+def large(s: systems.Peer) -> Iterator[float]:
+    new_topic(s, 1, "--large")
+    yield 8 * s.run(10 * s.o.scale, "--large", "--clients", 8, "--size", 8 * MIB,
+                    "--warmup", math.ceil(3 * s.o.scale))["records_per_s"]
+
+
+def neighbours(s: systems.Peer) -> Iterator[tuple[str, float]]:
+    """Eight producers send 40 MiB a second to the partition that also gets the small records."""
+    for part, mib in NEIGHBOURS.items():
+        new_topic(s, 1, "--large")
+        load = s.members.begin("large", s.command(
+            "--large", "--clients", 8, "--size", mib * MIB, "--rate", 40 // mib, "--seconds", 600))
+        report = s.run(15 * s.o.scale, "--rate", 200, "--size", 100, "--warmup", 2)
+        load.check()
+        s.members.group.stop(load.process)
+        yield part, report["p99_us"] / 1000
 
 
 def printed(s: systems.Peer, name: str) -> list[str]:
@@ -391,6 +410,10 @@ ROWS = {
     **{f"latency-{size}": Row(f"p99 from producer to consumer at 1,000 records a second, {text}",
                               " ms", partial(latency, size), (Goal(0.5, FSYNC, is_upper=True),))
        for size, text in SIZES.items()},
+    "large": Row("records of 8 MiB", " MiB/s", large, (Goal(1, FSYNC),)),
+    "neighbours": Row("p99 of small records among those of {}", " ms", neighbours,
+                      (Goal(2, is_upper=True, parts=("8 MiB",), base="1 MiB"),), tuple(NEIGHBOURS),
+                      kinds=(Replog, KafkaFsync)),
     "crowd": Row("memory of a member with 1,000 connections and 10,000 partitions", " MiB", crowd,
                  (Goal(300, is_upper=True),), kinds=ALONE),
     "group": Row("a group of 8 reads 100 partitions and commits, 1 KiB", "/s", group_backlog,

@@ -95,6 +95,7 @@ TABLES = (
         "bytes-lz4", "bytes-zstd", "link-lz4", "link-zstd", "spread")),
     Published("kafka-costs", [brokers.GROUP], kafka_rows(
         "no-view-time", "compacted-time", "search", "idle", "frozen")),
+    Published("kafka-large", [brokers.GROUP], kafka_rows("large", "neighbours")),
     Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "streams-no-view", "streams",

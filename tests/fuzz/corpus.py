@@ -494,6 +494,8 @@ def programs(corpus):
                               "1=127.0.0.1:7401,2=h:7402, 3=[::1]:3,", "64M", "18446744073709551615", "1G", "100m",
                               "99999999H", "5u", "w%C3%A4hr %25 %0A", "2 127.0.0.1:7402", "localhost:0", ":1", "::1"]):
         corpus.add("text", str(i), text.encode())
+    corpus.add("text", "defaults", b"num.partitions=6, log.retention.hours=1,cleanup.policy=compact,"
+               b"delete, max.message.bytes=10M, auto.create.topics.enable=false")
     for i in range(24):
         life = bytes(draw.choice([5, 6, 7, 13, 37, 69, 133, 4, 4, 0, 2, 10, 1, 9, 3, 29, 61]) if k % 2 == 0
                      else draw.randrange(256) for k in range(draw.randrange(8, 60)))

@@ -54,7 +54,7 @@ static void check_options(const struct options *o) {
     within(o->pending_bytes, 4 << 20, 256 << 20);
     within(o->max_connections, 8, 65536);
     within(o->max_readers, 1, 65536);
-    within(o->max_message_bytes, 64 << 10, 4160 << 10);
+    within(o->max_message_bytes, 64 << 10, 13 << 20);
     within((uint64_t)o->sync, 0, 2);
     within((uint64_t)o->log_level, LOG_DEBUG, LOG_ERROR);
     CHECK(o->reserve_bytes > 0);

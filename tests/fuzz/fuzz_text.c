@@ -1,10 +1,11 @@
 /* Tests the parsers of small texts: addresses and lists of them on client and server, sizes, gRPC
- * timeouts and percent-encoded messages, the location of an archive, and the replies of S3.
+ * timeouts and percent-encoded messages, the location of an archive, the replies of S3, and topic_defaults.
  * Each parser gets the whole input. */
 #include "archive/folders.h"
 #include "base/parsers/time_text.h"
 #include "fuzz.h"
 #include "client/lib/calls/endpoints.h"
+#include "kafka/topic_defaults.h"
 #include "rpc/net/grpc_text.h"
 #include "rpc/rpc.h"
 #include "base/parsers/number.h"
@@ -150,6 +151,15 @@ static void archive(const uint8_t *bytes, size_t size_bytes, const char *text) {
     if (location_open(text, "", &objects, &err) == REPLOG_OK) objects->ops->close(objects);
 }
 
+static void defaults(const char *text) {
+    static struct topic_defaults d;
+    replog_error err = {0};
+    if (topic_defaults_parse(text, &d, &err))
+        CHECK(err.status == REPLOG_INVALID_ARGUMENT && err.text[0]);
+    else
+        CHECK(d.n_partitions >= 1 && d.n_partitions <= REPLOG_MAX_LOGS && (*text || !d.id));
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     char *text = fuzz_text(data, size_bytes);
     uint8_t *bytes = fuzz_exact(data, size_bytes);
@@ -158,6 +168,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     addresses(text);
     clusters(text);
     folders(text);
+    defaults(text);
     grpc(bytes, size_bytes, text);
     archive(bytes, size_bytes, text);
     free(bytes);

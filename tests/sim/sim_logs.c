@@ -222,7 +222,7 @@ static void fill_wal(struct sim_tenant *t) {
 
 /* Waits until the logs and the WALs are as short as they should be. */
 static void verify_retention(struct sim *sim) {
-    uint64_t until_us = sim->now_us + SETTLES_US, least_bytes = UINT64_MAX;
+    uint64_t until_us = sim->now_us + SETTLES_US, least_bytes = UINT64_MAX, laps = 0;
     while (sim_logs_must_settle(sim) && (sim_oracle_untrimmed_log(sim) || find_long_wal(sim))) {
         uint64_t id = find_long_wal(sim);
         uint64_t bytes = id ? sim_oracle_named_bytes(sim, wal_base(sim_node_wal(sim, id)).seq) : 0;
@@ -230,6 +230,8 @@ static void verify_retention(struct sim *sim) {
             until_us = sim->now_us + SETTLES_US;
             least_bytes = bytes;
         }
+        if (sim_counters(sim)->laps > laps) until_us = sim->now_us + SETTLES_US; /* a tiny table */
+        laps = sim_counters(sim)->laps;
         bool is_late = sim->now_us > until_us;
         if (is_late && sim_oracle_untrimmed_log(sim))
             sim_fail(sim, "[retention] the faults have ended, but log '%s' is not trimmed",

@@ -121,7 +121,8 @@ struct oracle_log {
     uint64_t data_seq, bytes, records; /* of all that was appended */
     uint64_t first_offset;             /* which each count of its records includes */
     uint64_t start_offset, start_seq;  /* of the last DeleteRecords that has raised it */
-    uint64_t large_seq; /* of the first record that has permitted large values; 0: none has */
+    uint64_t large_seq;    /* of the first record that has permitted large values; 0: none has */
+    uint64_t clean_offset; /* the highest one of its KEEP records */
     bool compacts;
     uint64_t compacts_seq, view_seq; /* of the SET that has begun them; 0: the CREATE has */
     uint64_t trimmed_seq;            /* the log begins after it */

@@ -476,6 +476,10 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     if (r.change == LOG_SET && r.flags & LOG_SETS_BYTES) log->retain_bytes = r.retain_bytes;
     if (r.change == LOG_TRUNCATE && r.seq > log->drop_upto) log->drop_upto = r.seq;
     if (r.change == LOG_SETTLE && r.id == log->id) oracle_settle(o, log, &r);
+    if (r.change == LOG_KEEP && r.id == log->id && r.mark.records > log->clean_offset) {
+        log->clean_offset = r.mark.records;
+        sim_counters(o->sim)->laps++;
+    }
     if (r.change == LOG_KEEP && r.id == log->id) oracle_keep(o, log, record->seq, r.kept);
     if (r.change == LOG_TRIM && r.id == log->id) trim(o, log, record->seq, &r);
     if (r.change == LOG_DELETE && r.id == log->id) delete_log(o, log, record->seq);

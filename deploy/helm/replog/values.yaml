@@ -74,6 +74,7 @@ monitoring:
 
 # Further settings from `replogd --help`, such as log_format: json. A change restarts the members.
 # Write sizes like 1.5G, and durations like 1h30m. A member checks their range when it starts.
+# For new topics: topic_defaults: "num.partitions=6, retention.ms=30d"
 settings: {}
 
 # No limit for the processor: a throttled leader misses its heartbeats.

@@ -21,8 +21,11 @@ var (
 	isCompacted = flag.Bool("compacted", false, "Kafka: new topics are compacted")
 	noView      = flag.Bool("no-view", false, "replog: they have no key-value view")
 	lagMs       = flag.String("lag-ms", "", "Kafka: their max.compaction.lag.ms")
+	isLarge     = flag.Bool("large", false, "Kafka: new topics and producers take batches of 12 MiB")
 	retentionMs = flag.String("retention-ms", "", "Kafka: retention.ms of new topics")
 )
+
+const largeBytes = 12 << 20
 
 // A log is a topic, and workers are a share group.
 type kafka struct {
@@ -31,6 +34,9 @@ type kafka struct {
 }
 
 func dialKafka(options ...kgo.Opt) *kgo.Client {
+	if *isLarge {
+		options = append(options, kgo.ProducerBatchMaxBytes(largeBytes))
+	}
 	return must(kgo.NewClient(append(options, kgo.SeedBrokers(servers...),
 		kgo.MetadataMinAge(attempt), kgo.RetryBackoffFn(func(int) time.Duration { return attempt }))...))
 }
@@ -42,6 +48,9 @@ func newKafka() system {
 	settings := map[string]*string{}
 	if *isCompacted {
 		settings["cleanup.policy"] = kadm.StringPtr("compact")
+	}
+	if *isLarge {
+		settings["max.message.bytes"] = kadm.StringPtr(strconv.Itoa(largeBytes))
 	}
 	if *noView {
 		settings["replog.kv.view"] = kadm.StringPtr("false")

@@ -24,7 +24,7 @@ const (
 	patience   = 3 * time.Minute        // until a cluster serves
 	attempt    = 250 * time.Millisecond // of an append with --failover
 	connecting = 32                     // clients that connect at the same time
-	poolBytes  = 8 << 20                // from which the values are cut
+	poolBytes  = 16 << 20                // from which the values are cut
 )
 
 var (
@@ -220,7 +220,7 @@ func appends(s system) {
 		}
 	}
 	if *rate > 0 {
-		openLoad(s, func(values [][]byte) { send(0, values) })
+		openLoad(s, func(values [][]byte) { send(rand.Intn(*nClients), values) })
 	} else {
 		closedLoad(*nClients**inflight, func(i int) { send(i%*nClients, values(*batch)) })
 	}
