@@ -24,7 +24,7 @@ const (
 	patience   = 3 * time.Minute        // until a cluster serves
 	attempt    = 250 * time.Millisecond // of an append with --failover
 	connecting = 32                     // clients that connect at the same time
-	poolBytes  = 16 << 20                // from which the values are cut
+	poolBytes  = 16 << 20               // from which the values are cut
 )
 
 var (
