@@ -662,6 +662,8 @@ void core_view(const struct core *c, struct replica_view *out) {
                                        .leader = out->leader,
                                        .level = members_committed(c)->config.level,
                                        .lacks_space = c->space.blocks_appends,
+                                       .supports_large = upgrade_has_level(c, LEVEL_LARGE) ||
+                                                         upgrade_is_supported(c, LEVEL_LARGE),
                                        .supports_epochs = upgrade_is_supported(c, LEVEL_EPOCHS)};
     out->n_address_changes = c->contacts.n_address_changes;
     for (unsigned i = 0; i < c->n_peers; i++) out->n_waiting += core_is_waiting(&c->peers[i]);

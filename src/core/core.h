@@ -70,6 +70,7 @@ struct topics_view {
     bool large, may_enlarge; /* likewise for BLOCK_LARGE and LEVEL_LARGE */
     uint64_t leader;         /* its id; 0: unknown */
     uint32_t level;          /* as in the committed CONFIG */
+    bool supports_large;     /* the cluster has LEVEL_LARGE, or all members support it */
     bool supports_epochs;    /* all members support LEVEL_EPOCHS */
     bool lacks_space;        /* appends are refused for full disks */
 };

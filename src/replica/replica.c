@@ -25,7 +25,8 @@
 #include "wal/repair.h"
 #include "replica/fetch/seed_shelf.h"
 
-enum { INBOX_BYTES = 16 << 20, TRANSFER_LOOK_MS = 10, MARK_MS = 3000, PATH_BYTES = 4096 };
+enum { INBOX_BYTES = (16 << 20) + 2 * BLOCK_MAX_LARGE_BYTES };
+enum { TRANSFER_LOOK_MS = 10, MARK_MS = 3000, PATH_BYTES = 4096 };
 
 /* ---- Publishing */
 

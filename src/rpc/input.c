@@ -5,7 +5,10 @@
  * A message that arrived whole is delivered from the receive buffer. Everything else is copied to
  * `pending`: incomplete messages, and messages for a call that is paused or whose reply queue is
  * full. The memory limits count these copies. Bytes that cannot be delivered are not returned to
- * the stream's flow-control window, so the peer stops sending. */
+ * the stream's flow-control window, so the peer stops sending.
+ *
+ * A server reserves the memory of a large message at its beginning, from a limit of its own. So an
+ * upload that has begun can end, and takes no room from usual messages. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,6 +21,8 @@ enum {
     PENDING_STEP_BYTES = 1 << 20, /* a buffer doubles up to this size, and then grows by it */
     PENDING_FIRST_BYTES = 512,
     ARRIVING_MS = 50,
+    LARGE_BYTES = 4160 << 10,            /* a larger message is a large one */
+    LARGE_TIMES = 4,                     /* their limit, as a multiple of max_total */
     CONNECTION_RESERVE_BYTES = 64 * 1024 /* available to each connection, even if the total limit is
                                             reached */
 };
@@ -73,8 +78,39 @@ static bool budget_take(struct rpc_call *call, size_t more) {
     return true;
 }
 
+/* Returns the part of a call's buffer that counts for the limits of usual messages. */
+static size_t usual_part(const struct rpc_call *call, size_t capacity) {
+    return capacity - min_u64(capacity, call->large_bytes);
+}
+
+static size_t message_size(const uint8_t *p) {
+    return (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
+}
+
+/* Reserves room for the first pending message, if it is large. Returns false if there is none. */
+static bool reserve_large(struct rpc_call *call) {
+    const struct rpc_conn_limits *limits = &call->conn->limits;
+    if (!limits->pool || pending_bytes(call) < MESSAGE_PREFIX_BYTES) return true;
+    size_t size = message_size(call->pending + call->pending_at);
+    if (size <= LARGE_BYTES || size <= call->large_bytes || size > limits->max_message_bytes)
+        return true;
+    if (!call->large_pool) call->large_pool = limits->pool;
+    size_t more = size - call->large_bytes, before = usual_part(call, call->pending_capacity);
+    if (atomic_fetch_add(&call->large_pool->large_bytes, more) + more >
+        LARGE_TIMES * limits->max_total) {
+        atomic_fetch_sub(&call->large_pool->large_bytes, more);
+        return false;
+    }
+    call->large_bytes = size;
+    budget_give_back(call, before - usual_part(call, call->pending_capacity));
+    return true;
+}
+
 void input_drop(struct rpc_call *call) {
-    budget_give_back(call, call->pending_capacity);
+    budget_give_back(call, usual_part(call, call->pending_capacity));
+    if (call->large_pool) atomic_fetch_sub(&call->large_pool->large_bytes, call->large_bytes);
+    call->large_pool = NULL;
+    call->large_bytes = 0;
     free(call->pending);
     call->pending = NULL;
     call->pending_at = call->pending_size = call->pending_capacity = 0;
@@ -93,10 +129,11 @@ static replog_status append_pending(struct rpc_call *call, const uint8_t *data, 
     size_t need = pending_bytes(call) + n;
     if (call->pending_size + n > call->pending_capacity) compact_pending(call);
     if (need > call->pending_capacity) {
+        if (!reserve_large(call)) return REPLOG_RESOURCE_EXHAUSTED;
         size_t capacity = call->pending_capacity ? call->pending_capacity : PENDING_FIRST_BYTES;
         while (capacity < need)
             capacity += capacity < PENDING_STEP_BYTES ? capacity : PENDING_STEP_BYTES;
-        size_t more = capacity - call->pending_capacity;
+        size_t more = usual_part(call, capacity) - usual_part(call, call->pending_capacity);
         if (!budget_take(call, more)) return REPLOG_RESOURCE_EXHAUSTED;
         uint8_t *bytes = realloc(call->pending, capacity);
         if (!bytes) {
@@ -142,10 +179,6 @@ static void fail_for_room(struct rpc_call *call, replog_status status) {
 }
 
 /* ---- Messages */
-
-static size_t message_size(const uint8_t *p) {
-    return (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
-}
 
 static bool is_blocked(const struct rpc_call *call) {
     return atomic_load(&call->paused) > 0 ||

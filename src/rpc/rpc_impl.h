@@ -63,6 +63,7 @@ struct rpc_input {
 struct input_pool {
     _Atomic uint64_t bytes;
     _Atomic uint64_t limited_bytes; /* those beyond the reserve of each connection */
+    _Atomic uint64_t large_bytes;   /* reserved for large messages, and not part of the others */
 };
 struct rpc_conn_limits {
     size_t send_queue_bytes; /* limit of the send queue of one call */
@@ -328,6 +329,8 @@ struct rpc_call {
     /* Accessed only by the thread that delivers. */
     uint8_t *pending; /* bytes not delivered yet: [pending_at, pending_size) */
     size_t pending_at, pending_size, pending_capacity;
+    size_t large_bytes; /* of that capacity, or reserved for it in large_pool */
+    struct input_pool *large_pool;
     uint64_t arriving_ms, reported_ms; /* of the incomplete message; 0: there is none */
     size_t held_bytes;   /* received, and not returned to the stream's flow-control window */
     size_t credit_bytes; /* delivered, and to be returned to that window */

@@ -438,7 +438,8 @@ void rpc_server_stats(struct rpc_server *server, struct rpc_stats *stats) {
     stats->bytes_in = atomic_load(&server->bytes_in);
     stats->bytes_out = atomic_load(&server->bytes_out);
     stats->buffered_bytes = 0;
-    for (int i = 0; i < N_POOLS; i++) stats->buffered_bytes += server->pools[i].bytes;
+    for (int i = 0; i < N_POOLS; i++)
+        stats->buffered_bytes += server->pools[i].bytes + server->pools[i].large_bytes;
     stats->protocol_errors = atomic_load(&server->protocol_errors);
 }
 

@@ -410,7 +410,7 @@ ROWS = {
     **{f"latency-{size}": Row(f"p99 from producer to consumer at 1,000 records a second, {text}",
                               " ms", partial(latency, size), (Goal(0.5, FSYNC, is_upper=True),))
        for size, text in SIZES.items()},
-    "large": Row("records of 8 MiB", " MiB/s", large, (Goal(1, FSYNC),)),
+    "large": Row("bytes a second in records of 8 MiB", " MiB", large, (Goal(1, FSYNC),)),
     "neighbours": Row("p99 of small records among those of {}", " ms", neighbours,
                       (Goal(2, is_upper=True, parts=("8 MiB",), base="1 MiB"),), tuple(NEIGHBOURS),
                       kinds=(Replog, KafkaFsync)),

@@ -89,6 +89,19 @@ def test_the_command_line_writes_exports_and_copies_them(t):
     c.cli("log", "set", "none", "--max-message-bytes", "2M").fails("NOT_FOUND")
 
 
+def test_a_copy_stops_at_a_refused_value_and_continues_there(t):
+    c, wanted = kafka_cluster(t), ["1", "2", text(2 * MIB), "3", "4"]
+    c.cli("log", "create", "a", "--max-message-bytes", "2M").ok()
+    c.cli("--log", "a", "append", "--file", "-", stdin="\n".join(wanted).encode()).ok()
+    c.cli("log", "set", "a", "--max-message-bytes", "1M").ok()
+    command = "log", "copy", "b", "--from", c.endpoints, "--from-log", "a"
+    c.cli(*command).fails("--max-message-bytes")
+    equal(values(c, "b"), wanted[:2], "the records before it")
+    c.cli("log", "set", "b", "--max-message-bytes", "2M").ok()
+    c.cli(*command).ok()
+    sound(values(c, "b") == wanted, "the records")
+
+
 def test_a_caller_without_the_header_gets_neither_the_value_nor_a_gap(t):
     c = kafka_cluster(t)
     jobs = new_queue(c, attempts=1)
@@ -211,6 +224,7 @@ def test_they_pass_the_archive(t):
 def test_they_need_the_level_of_0_8(t):
     c = kafka_cluster(t, 1, ["--feature-level", "15"])
     k = connect(c).create("a", **LARGE).create("b")
+    check("max.message.bytes" in c[1].log().partition("kafka_setting_not_enforced")[2], "a warning")
     put(c, "a", "k", text(2 * MIB)).fails("FAILED_PRECONDITION")
     equal([produce(k, "a", 2 * MIB), produce(k, "b", *[MIB] * 4), produce(k, "a", 1)],
           [wire.POLICY, TOO_LARGE, 0], "the errors")

@@ -1,5 +1,6 @@
 """Tests the change of a topic's policy from delete to compact."""
 
+import concurrent.futures
 import os
 
 import archives
@@ -95,6 +96,18 @@ def test_a_repetition_completes_an_interrupted_change(t):
     equal(k.settings("a")[1]["cleanup.policy"], "compact", "the policy")
     equal({(x["retain_ms"], x["no_kv"]) for x in c.cli("log", "list", "a").ok().json},
           {(3_600_000, False)}, "the partitions")
+
+
+def test_no_concurrent_change_undoes_it(t):
+    c = kafka_cluster(t)
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for topic in map(str, range(30)):
+            ks = connect(c).create(topic, 4), connect(c)
+            errors = [pool.submit(k.set, topic, cleanup_policy=policy)
+                      for k, policy in zip(ks, ("compact", "delete"))]
+            equal(errors[0].result(), 0, "the change")
+            errors[1].result()
+    equal({x["compacted"] for x in c.cli("log", "list").ok().json}, {True}, "the partitions")
 
 
 def test_the_change_needs_the_level_of_0_8(t):

@@ -103,6 +103,8 @@ replog_status copy_send_batch(struct copy *c, bool single) {
     c->appended_records += replog_batch_count(c->batch);
     replog_batch_clear(c->batch);
     c->timed_ms = 0;
+    /* The target may reject a large value, and would then take the next batches. */
+    if (size_bytes > REPLOG_MAX_VALUE_BYTES && copy_await_answers(c, 0)) return c->err.status;
     replog_log_info log;
     if (w->sent == 1 || clock_mono_ms() >= c->next_check_ms) return copy_check_target(c, &log);
     return copy_await_answers(c, REPLOG_MAX_INFLIGHT - 1);

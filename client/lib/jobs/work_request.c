@@ -15,7 +15,8 @@ enum {
     LAST_REPLY_MS = 200, /* a stop cancels no younger call: its reply may have a job */
     /* for the largest job on a slow link. Giving up its reply would use up an attempt */
     TRANSIT_MS = (REPLOG_MAX_KEY_BYTES + REPLOG_MAX_VALUE_BYTES + REPLOG_MAX_HEADERS_BYTES) /
-                 WORK_MIN_BYTES_PER_MS
+                 WORK_MIN_BYTES_PER_MS,
+    LARGE_TRANSIT_MS = REPLOG_MAX_LARGE_BATCH_BYTES / WORK_MIN_BYTES_PER_MS
 };
 
 replog_status worker_enter(replog_worker *w, const char *function, replog_error *err) {
@@ -50,7 +51,7 @@ static struct client_call *attempt_locked(replog_worker *w, struct worker_reques
         r->n_leases && !r->is_for_next ? left_ms : (uint64_t)ask.wait_ms + c->timeout_ms;
     /* If the reply with the next job was too slow, another job would delay this one, too. */
     if (!r->n_leases || (!w->is_stopped && !w->is_slow && !r->is_in_doubt)) ask.take = r->take;
-    if (ask.take && r->is_patient) timeout_ms += TRANSIT_MS;
+    if (ask.take && r->is_patient) timeout_ms += c->takes_large ? LARGE_TRANSIT_MS : TRANSIT_MS;
     struct client_call *call =
         worker_call_locked(w, CALL_WORK, &ask, r->leases, (uint32_t)MIN(timeout_ms, UINT32_MAX));
     if (!call) return NULL;

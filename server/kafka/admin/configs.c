@@ -98,6 +98,8 @@ void configs_plan(struct request *r, struct plan *plan, const struct settings *s
         const char *caveat = settings_caveat(s, i);
         if (!caveat && needs_upgrade(&view, s, i))
             caveat = "the cluster cannot store it yet: run 'replog upgrade', and set it again";
+        if (!caveat && i == SETTING_MAX_BYTES && settings_large_bytes(s) && !view.supports_large)
+            caveat = "values above 1 MiB need all members, with version 0.8 and no feature_level";
         if (caveat) configs_warn(r, plan, setting_rows[i].name, caveat);
     }
 }

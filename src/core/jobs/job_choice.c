@@ -75,8 +75,7 @@ struct job_record *job_choice_lease(struct job_window *w, struct job_taker *take
     if (!job) return NULL;
     if (job->record->record.value_bytes > REPLOG_MAX_VALUE_BYTES && !taker->takes_large) {
         taker->large_seq = job->state.seq;
-        job_window_place(w, job);
-        job_state_encode(&job->state, NULL, &w->changes); /* it may just have been opened */
+        job_window_save(w, job); /* it may just have been opened */
         return NULL;
     }
     taker->is_full = is_single(w, job, taker);

@@ -173,6 +173,7 @@ const struct log_proposed *catalog_proposed(struct core *c, struct named_log *lo
 
 void catalog_propose_change(struct named_log *log, const struct log_record *record, uint64_t seq) {
     if (record->change == LOG_SET) log->leader.proposed.changed_seq = seq;
+    if (record->flags & LOG_BEGINS_COMPACTION) log->leader.proposed.compacts = true;
     if (record->change == LOG_DELETE) log->leader.proposed.is_deleted = true;
     if (record->change != LOG_IMPORT || record->id != log->state.id ||
         !log_state_takes_import(&log->state, record))

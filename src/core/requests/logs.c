@@ -163,12 +163,26 @@ static bool may_compact(struct core *c, const struct core_event *event, struct c
     return false;
 }
 
+/* Returns true for a SET that was planned before another one changed the policy to "compact". */
+static bool ends_compaction(struct core *c, struct named_log *log, const struct log_record *r) {
+    return (r->topic_mask & 1u << TOPIC_POLICY) && r->topic[TOPIC_POLICY] != TOPIC_COMPACTS &&
+           r->id == log->state.id &&
+           (log_state_compacts(&log->state) || catalog_proposed(c, log)->compacts);
+}
+
 /* Sets the id in a SET whose only settings of a topic are NATIVE_BITS. Returns false, after
  * failing the request, if such a SET concerns a missing log, or a SET would hide records that are to come. */
 static bool may_set(struct core *c, const struct core_event *event, struct log_record *record,
                     struct core_effects *fx) {
-    const struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
+    struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
     if ((record->flags & LOG_BEGINS_COMPACTION) && !may_compact(c, event, fx)) return false;
+    if (log && ends_compaction(c, log, record)) {
+        fx_refuse(
+            c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+            "another request has made log %s compacted, which is final: repeat the change without cleanup.policy",
+            log->state.name);
+        return false;
+    }
     if ((record->topic_mask & COMPRESSION_BIT) || record->max_message_bytes) {
         /* A DELETE that is not committed yet is no reason for a refusal. */
         const struct named_log *stored =

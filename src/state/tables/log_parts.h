@@ -17,6 +17,7 @@ struct log_proposed {
     uint64_t end_offset;  /* the offset after data_seq; only valid if data_seq is set */
     uint64_t wake_us;     /* no timer is due earlier, except timers of the running round */
     bool is_deleted, has_txns;
+    bool compacts; /* a SET begins its compaction */
 };
 
 /* The results of the last searches for the log's trim point.
