@@ -71,7 +71,8 @@ check_format() {
 # warnings that clang may not know.
 tidy() {
     xargs -r -P 2 -n 2 clang-tidy -p "$build" --quiet --extra-arg=-Wno-unknown-warning-option "$@" \
-        --extra-arg=-I"$PWD" --extra-arg=-I"$(realpath "$build")/proto/gen" 2>/dev/null |
+        --extra-arg=-I{"$PWD","$PWD/src","$PWD/include"} \
+        --extra-arg=-I"$(realpath "$build")/proto/gen" 2>/dev/null |
         sed -n '/: \(error\|warning\): /p'
 }
 

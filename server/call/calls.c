@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "record/large.h"
+#include "record/given.h"
 #include "base/error.h"
 #include "rpc/call_cause.h"
 #include "server/call/access.h"

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "record/large.h"
+#include "record/given.h"
 #include "record/topic_names.h"
 #include "replica/log_figures.h"
 #include "server/call/access.h"

@@ -5,7 +5,7 @@
 #define KAFKA_SETTINGS_H
 
 #include "kafka/setting_rows.h"
-#include "record/large.h"
+#include "record/given.h"
 
 struct setting_text {
     char text[GIVEN_TEXT_BYTES + 1];

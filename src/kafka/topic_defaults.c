@@ -57,7 +57,7 @@ static replog_status take_item(struct topic_defaults *d, struct slice item, uint
     replog_error why;
     if (i == ITEMS)
         return REFUSE("\"%s\" is no setting of a topic, nor " DEFAULTS_PARTITIONS
-                      " or " DEFAULTS_CREATES,
+                      " or " DEFAULTS_CREATES ": use names such as retention.ms=168h",
                       name.text);
     if (*seen >> i & 1) return REFUSE("%s is given twice", name.text);
     *seen |= UINT64_C(1) << i;
@@ -100,7 +100,10 @@ replog_status topic_defaults_parse(const char *text, struct topic_defaults *d, r
     }
     for (enum setting i = 0; i < SETTINGS; i++) {
         /* The number of voters is not known yet. */
-        const char *caveat = i == SETTING_MIN_COPIES ? NULL : settings_caveat(&d->settings, i);
+        const char *caveat = i != SETTING_MIN_COPIES ? settings_caveat(&d->settings, i)
+                             : d->settings.values[i] > 2
+                                 ? "it is ignored while a majority of the voters is smaller"
+                                 : NULL;
         if (caveat)
             (void)error_set(&d->doubt, REPLOG_INVALID_ARGUMENT, "%s is not enforced: %s",
                             setting_rows[i].name, caveat);

@@ -84,8 +84,8 @@ struct level {
     const char *since; /* the first version of replog that supports it */
     enum level_trigger trigger;
     replog_op last_op; /* the highest record type that it permits */
-    uint16_t
-        block_flags; /* that it permits (block.h). BLOCK_PACKED and BLOCK_LARGE need a flag of the CONFIG instead */
+    /* The flags that it permits (block.h), except for those that need a flag of the CONFIG. */
+    uint16_t block_flags;
     size_t max_sessions;       /* sessions without a name that the store keeps */
     size_t mean_results;       /* it keeps up to max_sessions times this number of their results */
     bool spares_used_sessions; /* a leader refuses requests that would evict a session in use */

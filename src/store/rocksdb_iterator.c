@@ -86,10 +86,11 @@ static void follow(const struct rocks_iterator *it, bool has_ended) {
     }
 }
 
-/* Other values are also left by calls whose failure RocksDB expects. */
+/* Other values are also left by calls whose failure RocksDB expects. ENOMEM is no sign
+ * either: glibc leaves it after a large allocation that has succeeded in its second heap. */
 static bool is_failed_read(int errnum) {
-    return errnum == EIO || errnum == EMFILE || errnum == ENFILE || errnum == ENOMEM ||
-           errnum == EBADMSG || errnum == EUCLEAN || errnum == ESTALE || errnum == ETIMEDOUT;
+    return errnum == EIO || errnum == EMFILE || errnum == ENFILE || errnum == EBADMSG ||
+           errnum == EUCLEAN || errnum == ESTALE || errnum == ETIMEDOUT;
 }
 
 /* Completes a move of the main iterator, before which errno was 0. */

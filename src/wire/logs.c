@@ -175,9 +175,10 @@ replog_status change_log_check(const struct log_record *r, replog_error *err) {
     if (r->topic[TOPIC_COMPRESSION] > TOPIC_ZSTD)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the compression is unknown: use lz4, zstd or none");
-    if (r->max_message_bytes > INT32_MAX || (r->max_message_bytes && r->given.size_bytes))
+    if (r->max_message_bytes && (r->max_message_bytes < REPLOG_MAX_VALUE_BYTES ||
+                                 r->max_message_bytes > INT32_MAX || r->given.size_bytes))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "max_message_bytes must be below 2 GiB, and excludes given_settings");
+                         "max_message_bytes takes 1 MiB to 2 GiB, and excludes given_settings");
     if (!given_is_valid(r->given))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "given_settings is malformed: pass on those of ListLogs");

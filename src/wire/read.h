@@ -50,8 +50,8 @@ void read_encode_of_block(struct buffer *out, const replog_record *r,
                           bool ends_batch);
 /* Appends the records of a checked block with a seq in [from_seq, to_seq], and the key prefix of
  * the request. Includes control records only if request->markers is set. Returns the number of
- * records. Without takes_large, a block with BLOCK_LARGE appears as several batches within the usual
- * limits. */
+ * records. Without takes_large, a block with BLOCK_LARGE appears as several batches within the
+ * usual limits. */
 size_t read_encode_block(struct buffer *out, const uint8_t *block,
                          const struct block_header *header, uint64_t first_offset,
                          const struct read_request *request, uint64_t from_seq, uint64_t to_seq);

@@ -157,12 +157,12 @@ def test_each_table_keeps_its_machine_and_names_only_its_peers(t):
         return re.search(f"run.sh {table}` on (.*)", page)[1]
 
     versions = "replog 9.0, Kafka 4.4.0, NATS 2.1.3, etcd 3.7.4."
-    for table in ("kafka-rates", "kafka-links"):
+    for table in ("kafka-rates", "kafka-large"):
         page, _ = publish(t, f"slow. {versions}", table, [1, 2, 3])
     equal(source("kafka-rates"), "slow. replog 9.0, Kafka 4.4.0.", "the first table")
-    equal(source("kafka-links"), "the same machine and versions.", "the second table")
+    equal(source("kafka-large"), "the same machine and versions.", "the second table")
     page, _ = publish(t, f"fast. {versions}", "kafka-rates", [1, 2, 3])
-    equal(source("kafka-links"), "slow. replog 9.0, Kafka 4.4.0.", "after the first has changed")
+    equal(source("kafka-large"), "slow. replog 9.0, Kafka 4.4.0.", "after the first has changed")
 
 
 def test_a_goal_compares_its_own_part_with_a_peer_or_another_part(t):

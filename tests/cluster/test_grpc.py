@@ -161,7 +161,7 @@ def test_bad_input_gets_the_right_code_and_a_sentence(t):
     fails(lambda: s.Get(s.pb.GetRequest(key=b"absent"), timeout=T), "NOT_FOUND")
     raw = s.channel.unary_unary("/replog.v1.Log/Append", lambda x: x, lambda x: x)
     fails(lambda: raw(b"\xff\xff\xff not protobuf", timeout=T), bad + "|INTERNAL")
-    fails(lambda: raw(b"\x00" * (5 << 20), timeout=T), "RESOURCE_EXHAUSTED")
+    fails(lambda: raw(b"\x00" * (14 << 20), timeout=T), "RESOURCE_EXHAUSTED")
     for path in ("/replog.v1.Log/Nothing", "/replog.v1.Nothing/Append", "/x"):
         fails(lambda: s.channel.unary_unary(path, lambda x: x, lambda x: x)(b"", timeout=T),
               "UNIMPLEMENTED")

@@ -64,8 +64,7 @@ def test_a_plain_log_in_a_compacted_topic_gets_no_setting_of_the_compaction(t):
     check("this partition is not" in done.text, str(done))
     equal(k.settings("a")[1], {"cleanup.policy": "compact,delete", "retention.ms": "86400000"},
           "the settings")
-    equal(k.set("a", cleanup_policy="compact", max_compaction_lag_ms=1), INVALID_CONFIG,
-          "the change")
+    equal(k.set("a", max_compaction_lag_ms=1), INVALID_CONFIG, "the change")
 
 
 def test_a_setting_without_a_value_is_refused(t):

@@ -60,8 +60,8 @@ def test_invalid_batches_and_those_beyond_the_limits(t):
     check_refused(k, "a", {
         "a large key": (wire.TOO_LARGE, zipped(Record(bytes(64 * KIB + 1), b""))),
         "a large value": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB + 1)))),
-        "a large batch": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB)), 3)),
-        "many records": (wire.TOO_LARGE, zipped(Record(), 65536)),
+        "a large batch": (wire.TOO_LARGE, zipped(Record(None, bytes(MIB)), 12)),
+        "many records": (wire.TOO_LARGE, zipped(Record(), 262144)),
         "a wrong CRC": (wire.CORRUPT, good[:-2] + b"?\0"),
         "half a batch": (wire.CORRUPT, good[:-1]),
         "no batch": (wire.CORRUPT, None),
@@ -91,7 +91,7 @@ def test_names_counts_and_settings_of_topics(t):
         got, text = k.try_create(topic, partitions, **settings)
         sound(got == error and words in text, f"{topic}, {partitions}, {settings}: {got}, {text}")
     equal(k.topics(["a/b"], True), {"a/b": (wire.INVALID_TOPIC, 0)}, "a name in Metadata")
-    equal([k.set(longest, retention_ms=1, **more) for more in ({"cleanup_policy": "compact"},
+    equal([k.set(longest, retention_ms=1, **more) for more in ({"cleanup_policy": "shrink"},
                                                                {"colour": "red"})],
           [wire.INVALID_CONFIG] * 2, "the changes")
     equal((k.topics(), k.settings(longest)), ({longest: (0, 2)}, (0, {})), "the topics afterwards")

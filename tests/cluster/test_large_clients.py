@@ -24,8 +24,8 @@ def with_java(c, topic, values):
         return c.test.run(*clients.java(), f"org.apache.kafka.tools.{name}", "--bootstrap-server",
                           bootstrap(c), "--topic", topic, *args, stdin=stdin, timeout=300).ok().out
 
-    settings = drivers.properties(c.test, "producer", max_request_size=LIMIT, acks="all", retries=99,
-                                  enable_idempotence="true", request_timeout_ms=30000)
+    settings = drivers.properties(c.test, "producer", max_request_size=LIMIT, acks="all",
+                                  retries=99, enable_idempotence="true", request_timeout_ms=30000)
     tool("ConsoleProducer", "--producer.config", settings, stdin=b"\n".join(values))
     return tool("consumer.ConsoleConsumer", "--partition", "0", "--offset", "earliest",
                 "--max-messages", str(len(values))).split()
@@ -97,8 +97,8 @@ def test_100_producers_and_100_consumers_cause_no_election(t, port):
     def commands(i):
         if port == "native":
             head = t.replog, "-e", c.endpoints, "--timeout", "300s", "--log", f"a#{i}" if i else "a"
-            return (*head, "read", "--follow", "--count", "1"), (*head, "append", "", "--value-file",
-                                                                  path)
+            return ((*head, "read", "--follow", "--count", "1"),
+                    (*head, "append", "", "--value-file", path))
         place = "-t", "a", "-p", str(i), "-m", "60", "-X", f"message.max.bytes={LIMIT}"
         return (kcat_command(c, "-C", *place, "-o", "beginning", "-c", "1", "-q", "-f", "%S"),
                 kcat_command(c, "-P", *place, "-X", "enable.idempotence=true", path))

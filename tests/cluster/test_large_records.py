@@ -89,16 +89,12 @@ def test_the_command_line_writes_exports_and_copies_them(t):
     c.cli("log", "set", "none", "--max-message-bytes", "2M").fails("NOT_FOUND")
 
 
-def test_a_copy_stops_at_a_refused_value_and_continues_there(t):
-    c, wanted = kafka_cluster(t), ["1", "2", text(2 * MIB), "3", "4"]
+def test_a_copy_takes_values_above_the_present_limit(t):
+    c, wanted = kafka_cluster(t), ["1", "2", text(MIB + 1), "3", text(2 * MIB), "4"]
     c.cli("log", "create", "a", "--max-message-bytes", "2M").ok()
     c.cli("--log", "a", "append", "--file", "-", stdin="\n".join(wanted).encode()).ok()
     c.cli("log", "set", "a", "--max-message-bytes", "1M").ok()
-    command = "log", "copy", "b", "--from", c.endpoints, "--from-log", "a"
-    c.cli(*command).fails("--max-message-bytes")
-    equal(values(c, "b"), wanted[:2], "the records before it")
-    c.cli("log", "set", "b", "--max-message-bytes", "2M").ok()
-    c.cli(*command).ok()
+    c.cli("log", "copy", "b", "--from", c.endpoints, "--from-log", "a").ok()
     sound(values(c, "b") == wanted, "the records")
 
 
@@ -116,7 +112,8 @@ def test_a_caller_without_the_header_gets_neither_the_value_nor_a_gap(t):
     equal((got, trailers_of(error)["replog-cause"]), ([first], "large-value"), "the read")
     equal(logs.seqs("q", from_seq=last), [last], "a read after it")
     equal(logs.seqs("q", key_prefix=b"next"), [last], "a read of other keys")
-    for method, fields in ("Get", {"key": b"large"}), ("GetMany", {"keys": [b"large"]}), ("Scan", {}):
+    for method, fields in (("Get", {"key": b"large"}), ("GetMany", {"keys": [b"large"]}),
+                           ("Scan", {})):
         fails(lambda: logs.open(method, log="q", **fields), "FAILED_PRECONDITION", "above 1 MiB")
     fails(lambda: logs.put("q", b"k", bytes(MIB + 1)), "INVALID_ARGUMENT")
     equal(jobs.finish(1), [first], "the first job")
@@ -150,6 +147,7 @@ def test_a_batch_may_unpack_to_12_mib_in_any_topic(t):
     for topic, count, size in ("a", 9000, 1000), ("b", 70_000, 0):
         k.write(topic, [Record(None, bytes(size), offset=i) for i in range(count)], codec=ZSTD)
         equal(consumed(c, topic, "-f", "%S ").split(), [str(size)] * count, "the records")
+        equal(len(c.cli("topic", "consume", topic).ok().json), count, "the lines of topic consume")
         read = logs.read(topic)
         ends = [0, *(r.offset + 1 for r in read if r.ends_batch)]
         equal(([r.offset for r in read], ends[-1]), (list(range(count)), count), "the offsets")

@@ -68,7 +68,8 @@ def test_the_first_use_creates_no_topic_if_that_is_turned_off(t):
     k = connect(c)
     equal(k.topics(["typo"], True), {"typo": (wire.UNKNOWN_TOPIC, 0)}, "the first use")
     equal(k.create("made").topics(), {"made": (0, 1)}, "the topics")
-    equal(with_source(k, "1", MEMBER, kind=BROKER), {"auto.create.topics.enable": "false"}, "broker")
+    equal(with_source(k, "1", MEMBER, kind=BROKER), {"auto.create.topics.enable": "false"},
+          "the broker")
 
 
 def test_the_status_warns_while_members_disagree(t):

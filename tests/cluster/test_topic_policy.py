@@ -72,6 +72,19 @@ def test_dropped_records_stay_deleted_also_in_a_copy(t):
         equal([r.offset for r in read_isolated(k, topic, offset=2)], [2, 4, 5, 7], "the records")
 
 
+def test_deleted_records_go_before_the_change(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a")
+    c.cli("--log", "a", "consumer", "create", "holder", "--hold").ok()
+    write(k, "a", "old=1")
+    k.write("a", [Record(b"new", b"1", offset=1)])
+    equal(k.cut("a", 1), (0, 1), "DeleteRecords")
+    c.cli("topic", "set", "a", *COMPACT).fails("deleted records")
+    c.cli("--log", "a", "consumer", "delete", "holder").ok()
+    wait(lambda: c.cli("topic", "set", "a", *COMPACT).rc == 0, 30, "the change", 0.5)
+    equal(pairs(c, "a"), {"new": "1"}, "the view")
+
+
 def test_a_log_keeps_its_view_unless_that_has_keys_of_dropped_records(t):
     c = kafka_cluster(t)
     k = connect(c)
@@ -79,7 +92,8 @@ def test_a_log_keeps_its_view_unless_that_has_keys_of_dropped_records(t):
         c.cli("log", "create", log).ok()
         write(k, log, "=1 a=1 a=2 z=1")
     trim(c, "cut")
-    c.cli("topic", "set", "cut", *COMPACT).fails("has dropped records")
+    for options in (), ("--dry-run",):
+        c.cli("topic", "set", "cut", *COMPACT, *options).fails("has dropped records")
     c.cli("topic", "set", "whole", *COMPACT, "--config", "replog.kv.view=false").fails("has a view")
     c.cli("topic", "set", "whole", *COMPACT).ok()
     trim(c, "whole")

@@ -75,8 +75,11 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
         size_t at = fuzz_u16(&f) % kept.size_bytes;
         kept.data[at] = fuzz_u8(&f);
     }
-    compaction_apply(&batch, 1, 2,
-                     kept_entries_cut(&(struct slice){kept.data, kept.size_bytes}, 1));
+    const struct log_record keep = {
+        .change = LOG_KEEP,
+        .id = 1,
+        .kept = kept_entries_cut(&(struct slice){kept.data, kept.size_bytes}, 1)};
+    compaction_apply(&batch, 2, &keep);
     kept_list_clear(&list);
     if (decode(&kept, &list)) encode(&list, &kept);
     store_batch_free(&batch);

@@ -1,6 +1,6 @@
 /* Tests the parsers of small texts: addresses and lists of them on client and server, sizes, gRPC
- * timeouts and percent-encoded messages, the location of an archive, the replies of S3, and topic_defaults.
- * Each parser gets the whole input. */
+ * timeouts and percent-encoded messages, the location of an archive, the replies of S3, and
+ * topic_defaults. Each parser gets the whole input. */
 #include "archive/folders.h"
 #include "base/parsers/time_text.h"
 #include "fuzz.h"

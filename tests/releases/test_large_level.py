@@ -32,7 +32,8 @@ def no_large_value_reaches_the_programs_of(t, old):
     read = old_c.cli("--log", "a", "read").fails("FAILED_PRECONDITION", "offset 1")
     equal([r["key"] for r in read.json], ["small"], "the records before it")
     old_c.cli("backup", path).fails("0.8")
-    equal(len(restored(t, path, "restored")[0].cli("--log", "a", "read").ok().json), 1, "the backup")
+    copy = restored(t, path, "restored")[0]
+    equal(len(copy.cli("--log", "a", "read").ok().json), 1, "the records of the backup")
     equal(produce(c, "b", [Record(None, bytes(1000))] * 9000), 0, "a large batch")
     equal(len(old_c.cli("--log", "b", "read").ok().json), 9000, "its records")
     old_c.cli("log", "copy", "copy", "--from", c.endpoints, "--from-log", "b").ok()

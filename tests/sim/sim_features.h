@@ -38,7 +38,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_STORE_ROT] = has[SIM_LOGS] && seed % 29 % 3 == 1;
     has[SIM_COMPACTION] = has[SIM_KAFKA] && seed % 13 > 0;
     has[SIM_NO_VIEW] = has[SIM_COMPACTION] && seed % 8 < 4; /* both kinds meet the archive */
-    has[SIM_NEW_POLICY] = has[SIM_COMPACTION] && seed % 31 % 2 == 0;
+    has[SIM_NEW_POLICY] = has[SIM_COMPACTION] && seed % 31 % 3 > 0;
     has[SIM_LARGE] = has[SIM_LOGS] && seed % 37 < 7;
 }
 

@@ -211,10 +211,13 @@ static replog_status set_aside(void *ctx, const char *path, replog_error *err) {
     if (!(m->damage & (SIM_DISK_DAMAGED | SIM_OLD_COPY | SIM_VOTE_COPY_DAMAGED)))
         sim_fail(m->sim, "[rot] member %" PRIu64 " gives up its log, but its disk is not damaged",
                  m->id);
+    if (disk_mem_is_off(m->disk.mem)) return error_set(err, REPLOG_UNAVAILABLE, "the power is off");
+    disk_mem_observe(m->disk.mem, true); /* replogd does this in one step */
     keep_identity(m->io.disk, path);
     hidden_log_remove_files(m->io.disk, path);
     sim_member_wiped(m);
     replog_status status = m->io.disk->sync_dir(m->io.disk->ctx, path, err);
+    disk_mem_observe(m->disk.mem, false);
     if (status != REPLOG_OK) sim_member_damaged(m, SIM_DISK_DAMAGED); /* some files may be back */
     return status;
 }

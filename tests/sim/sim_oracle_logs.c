@@ -7,7 +7,7 @@
 #include "kafka/groups/group_record.h"
 #include "record/log_record.h"
 #include "record/bookmark.h"
-#include "record/large.h"
+#include "record/given.h"
 #include "sim_oracle_impl.h"
 
 /* The WAL adds the header of a group to a block, padding, and a page that confirms its sync.

@@ -67,7 +67,7 @@ class Stock(unittest.TestCase):
         self.assertEqual(e.code(), grpc.StatusCode.INVALID_ARGUMENT)
 
     def test_too_large(self):
-        e = self.failure(self.unary("Append"), b"x" * (5 << 20), timeout=10)
+        e = self.failure(self.unary("Append"), b"x" * (14 << 20), timeout=10)
         self.assertEqual(e.code(), grpc.StatusCode.RESOURCE_EXHAUSTED)
         self.assertIn("limit", e.details())
 

@@ -314,8 +314,10 @@ static void retention_by_time_does_not_depend_on_wall_clocks(void **state) {
     (void)state;
     uint64_t normal = records_left(0);
     assert_true(normal > 50 && normal < 150);
-    assert_int_equal(records_left(10 * YEAR_S), normal);
-    assert_int_equal(records_left(-10 * YEAR_S), normal);
+    /* Messages about the clocks shift the last trim by a moment, and a record follows each 100
+     * ms. */
+    assert_in_range(records_left(10 * YEAR_S), normal - 1, normal + 1);
+    assert_in_range(records_left(-10 * YEAR_S), normal - 1, normal + 1);
 }
 
 /* The time could never return from the future. */

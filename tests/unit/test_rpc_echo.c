@@ -282,7 +282,7 @@ static void test_too_large(void **state) {
     blob_unref(blob);
     wait_closed(&s);
     assert_int_equal(s.status, REPLOG_RESOURCE_EXHAUSTED);
-    assert_non_null(strstr(s.text, "limit 4259840"));
+    assert_non_null(strstr(s.text, "limit 13631488"));
     assert_int_equal(rpc_send(call, &piece, 0), REPLOG_CANCELLED);
     rpc_call_unref(call);
 }

@@ -158,7 +158,8 @@ static bool is_suspect(struct run_place place) {
     return false;
 }
 
-/* Writes a file with one run for each of `n` places from `first` on, `step` apart. Frees the first runs of the second log, as a trim does. */
+/* Writes a file with one run for each of `n` places from `first` on, `step` apart. Frees the first
+ * runs of the second log, as a trim does. */
 static void seal(struct store_batch *batch, unsigned file, unsigned first, unsigned step,
                  unsigned n) {
     const struct run_dir run_dir = run_dir_of(disk_posix(), old_dir);

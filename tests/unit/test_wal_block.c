@@ -320,7 +320,8 @@ static void the_newest_level_lists_exactly_the_known_flags(void **state) {
         block_seal(blob->data, &h);
         bool is_known = block_peek(blob->data, blob->size_bytes, &seen, NULL) == REPLOG_OK;
         assert_int_equal(is_known,
-                         ((level_info(level_newest())->block_flags | BLOCK_PACKED) & h.flags) != 0);
+                         ((level_info(level_newest())->block_flags | BLOCK_PACKED | BLOCK_LARGE) &
+                          h.flags) != 0);
     }
     blob_unref(blob);
 }

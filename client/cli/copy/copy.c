@@ -179,16 +179,6 @@ static bool may_grow(const struct copy *c) {
            reply.packs;
 }
 
-/* Lets a target with the source's max.message.bytes take its large values. If that fails, the first
- * such value has an error that tells what to do. */
-static void enlarge_target(struct copy *c) {
-    uint8_t list[GIVEN_MAX_BYTES];
-    if (c->value_bytes > c->found_value_bytes &&
-        c->topic[TOPIC_MAX_BATCH_BYTES] == c->found_topic[TOPIC_MAX_BATCH_BYTES])
-        (void)client_set_partition(c->target, &c->found, c->found_topic,
-                                   large_change(c->value_bytes, list), NULL);
-}
-
 /* Creates the target if necessary, and ends the appends of earlier runs. */
 static replog_status claim_target(struct copy *c) {
     replog_log_settings settings = c->original.settings;
@@ -224,7 +214,8 @@ static replog_status claim_target(struct copy *c) {
     if (!status) status = replog_get_session(c->target, 0, &c->session, &c->err);
     if (status) return copy_explain(c, c->target, status);
     if (copy_timers_begin(c) || locate_target(c, offset)) return c->err.status;
-    enlarge_target(c);
+    if (c->topic[TOPIC_MAX_BATCH_BYTES] == c->found_topic[TOPIC_MAX_BATCH_BYTES])
+        copy_permit_values(c, c->value_bytes);
     return copy_timers_check_target(c);
 }
 

@@ -4,6 +4,7 @@
 
 #include "base/error.h"
 #include "client/lib/calls/batch.h"
+#include "record/given.h"
 #include "client/lib/appends/halt.h"
 
 enum {
@@ -11,8 +12,17 @@ enum {
     CHECK_MS = 500          /* interval of the search for other writers */
 };
 
+void copy_permit_values(struct copy *c, size_t value_bytes) {
+    uint8_t list[GIVEN_MAX_BYTES];
+    if (value_bytes <= c->found_value_bytes) return;
+    const struct slice change = large_change(max_u64(value_bytes, LARGE_ABOVE_BYTES + 1), list);
+    if (!client_set_partition(c->target, &c->found, c->found_topic, change, NULL))
+        c->found_value_bytes = (uint32_t)value_bytes;
+}
+
 replog_status copy_add_record(struct copy *c, const replog_entry *e, const replog_extras *extras,
                               uint64_t expires_us) {
+    copy_permit_values(c, e->value_bytes); /* the source may have values above its present limit */
     if (expires_us || replog_extras_ttl(extras)) {
         if (extras != c->extras && replog_extras_copy(c->extras, extras, &c->err))
             return c->err.status;

@@ -16,5 +16,7 @@ replog_status copy_await_answers(struct copy *c, uint64_t appends);
 /* Completes all appends, and checks that the target got no others, unless its timers may have
  * fired. Returns its state in *log. */
 replog_status copy_check_target(struct copy *c, replog_log_info *log);
+/* Raises the target's limit of a value. If that fails, the append of the value reports it. */
+void copy_permit_values(struct copy *c, size_t value_bytes);
 
 #endif

@@ -512,8 +512,7 @@ static replog_status extend_line(struct append_file *f, struct slice part, replo
     size_t size_bytes = f->text.size_bytes + part.size_bytes;
     if (size_bytes > APPEND_MAX_LINE_BYTES && !f->has_long_lines && f->takes_large &&
         f->lines >= f->skip_lines)
-        f->has_long_lines =
-            f->defaults.log ? f->takes_large(f->user, f->defaults.log) : f->format == APPEND_JSON;
+        f->has_long_lines = f->defaults.log && f->takes_large(f->user, f->defaults.log);
     int limit_bytes = f->has_long_lines ? APPEND_MAX_LARGE_LINE_BYTES : APPEND_MAX_LINE_BYTES;
     if (size_bytes <= (size_t)limit_bytes) {
         buffer_append(&f->text, part.data, part.size_bytes);

@@ -216,13 +216,43 @@ static replog_status alter(struct topic_cmd *cmd) {
                                                 &(struct kafka_incremental_alter_configs_reply){0});
 }
 
+/* Warns of a change to the policy "compact". A dry run also checks the partitions, which the leader
+ * does only for a real change. */
+static replog_status check_new_policy(struct topic_cmd *cmd, uint64_t n) {
+    bool compacts = false, changes = false;
+    for (const struct kafka_alterable_config *e = cmd->edits; e < cmd->edits + cmd->n_edits; e++)
+        compacts |= settings_find(e->name) == SETTING_POLICY && e->config_operation == EDIT_SET &&
+                    strcmp(settings_text(e->value).text, "compact") == 0;
+    if (!compacts) return REPLOG_OK;
+    if (!cmd->catalog.logs && catalog_load(&cmd->catalog, &cmd->k, cmd->name))
+        return cmd->k.err.status;
+    for (uint64_t i = 0; i < n; i++) {
+        const struct listed_log *log =
+            catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
+        if (!log || log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) continue;
+        const replog_log_info *info = &log->info.base;
+        changes = true;
+        if (cmd->is_dry_run && (log->info.archived_bytes ||
+                                (!info->settings.no_kv && info->appended_bytes > info->bytes)))
+            return kafka_call_fail(
+                &cmd->k, REPLOG_FAILED_PRECONDITION,
+                "log %s has records in the archive, or has a view and has dropped records: create a compacted topic instead",
+                info->name);
+    }
+    if (changes)
+        fprintf(
+            stderr,
+            "replog: warning: the policy compact is final, and drops all records without a key\n");
+    return REPLOG_OK;
+}
+
 /* The settings change first, so that the new partitions begin with them. */
 replog_status topic_set(struct topic_cmd *cmd) {
     struct kafka_metadata_topic topic;
     struct drops drops = {cmd->cli, .is_dry_run = cmd->is_dry_run};
     uint64_t n_records = 0;
     if (check_values(cmd) || catalog_ask(&cmd->k, cmd->name, &topic) ||
-        (cmd->n_partitions && check_whole(cmd)))
+        (cmd->n_partitions && check_whole(cmd)) || check_new_policy(cmd, topic.partitions.n))
         return cmd->k.err.status;
     bool widens = cmd->n_partitions && cmd->n_partitions != topic.partitions.n;
     replog_status status = widens && cmd->n_edits ? widen(cmd, true) : REPLOG_OK;

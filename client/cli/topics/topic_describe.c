@@ -186,8 +186,13 @@ replog_status topic_describe(struct topic_cmd *cmd) {
     for (size_t i = 0; i < given.configs.n; i++) print_setting(r, &s, &given.configs.items[i]);
     const struct listed_log *first = catalog_partition(&cmd->catalog, name, 0);
     uint32_t value_bytes = first ? first->max_value_bytes : REPLOG_MAX_VALUE_BYTES;
+    for (uint64_t i = 1; i < n; i++) {
+        const struct listed_log *log = catalog_partition(&cmd->catalog, name, i);
+        if (log && log->max_value_bytes < value_bytes) value_bytes = log->max_value_bytes;
+    }
     bool is_large = value_bytes > REPLOG_MAX_VALUE_BYTES;
-    if (first && !is_large && first->topic[TOPIC_MAX_BATCH_BYTES] > LARGE_ABOVE_BYTES + 1)
+    if (first && first->max_value_bytes == REPLOG_MAX_VALUE_BYTES &&
+        first->topic[TOPIC_MAX_BATCH_BYTES] > LARGE_ABOVE_BYTES + 1)
         fprintf(
             stderr,
             "replog: warning: max.message.bytes is from version 0.7, and permits no value above 1 MiB: set it again with 'replog topic set'\n");

@@ -97,10 +97,10 @@ static bool answer_locked(struct client_lane *lane, const uint8_t *bytes, size_t
     return true;
 }
 
-/* Handles the refusal of an Append call whose condition did not hold, or whose log is missing, keeps
- * no keys or takes no such value. It has used its number, unless the cluster has never had a named log. The next
- * append then finds a gap, and gets a new session; and an earlier attempt may still arrive after
- * the first log was created. */
+/* Handles the refusal of an Append call whose condition did not hold, or whose log is missing,
+ * keeps no keys or takes no such value. It has used its number, unless the cluster has never had a
+ * named log. The next append then finds a gap, and gets a new session; and an earlier attempt may
+ * still arrive after the first log was created. */
 static bool rejected_locked(struct client_lane *lane, const struct client_call *call) {
     struct client_append *a = first_unanswered_locked(lane);
     if (!a || !call->is_not_applied) return false;

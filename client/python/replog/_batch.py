@@ -135,6 +135,10 @@ def check_record(key: bytes, value: bytes | None, takes_large: bool = False) -> 
     key_bytes, value_bytes = len(key), len(value or b"")
     if key_bytes > MAX_KEY_BYTES or value_bytes > MAX_VALUE_BYTES:
         check_size("key", key_bytes, "bytes", MAX_KEY_BYTES)
+        if not takes_large and value_bytes <= MAX_LARGE_VALUE_BYTES:
+            raise ReplogError("INVALID_ARGUMENT", f"value has {value_bytes} bytes, limit "
+                              f"{MAX_VALUE_BYTES}: split it, or use a log with max_message_bytes, "
+                              "and large_values=True in submit or producer")
         check_size("value", value_bytes, "bytes",
                    MAX_LARGE_VALUE_BYTES if takes_large else MAX_VALUE_BYTES)
     return key_bytes + value_bytes

@@ -14,7 +14,7 @@ struct topic_log {
     bool no_kv;
     struct epochs epochs;
     struct blob *given;   /* see record/given.h */
-    uint32_t value_bytes; /* see record/large.h */
+    uint32_t value_bytes; /* see record/given.h */
 };
 /* All named logs, sorted by their names. A copy never changes. */
 struct topics {

@@ -52,7 +52,8 @@ void members_set_address(struct core *c, uint64_t incarnation, const char *addre
 void members_added(struct core *c, uint64_t seq, const struct config *config) {
     struct members *m = &c->members;
     if (seq > 0 && seq <= m->current.seq) return; /* known already */
-    /* A CONFIG that raises the level, or sets one of its flags, keeps the members and their roles. */
+    /* A CONFIG that raises the level, or sets one of its flags, keeps the members and their
+     * roles. */
     bool is_rise =
         m->changed_seq &&
         (config->level > m->current.config.level || config->packs > m->current.config.packs ||

@@ -64,7 +64,7 @@ bool core_can_spare_store(struct core *c, const struct core_peer *p);
 uint32_t core_pledge(const struct core *c);
 /* Returns true if blocks may be packed. */
 bool core_packs(const struct core *c);
-/* Likewise for `large`. */
+/* Returns true if blocks may be large. */
 bool core_takes_large(const struct core *c);
 
 #endif

@@ -9,8 +9,8 @@
  *   packs.
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
- * - A SET that begins the compaction needs LEVEL_NEW_POLICY. The leader checks all partitions of the
- *   topic for each of them, so that a refusal leaves the topic whole.
+ * - A SET that begins the compaction needs LEVEL_NEW_POLICY. The leader checks all partitions of
+ *   the   topic for each of them, so that a refusal leaves the topic whole.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
  * - The leader also decides about an IMPORT, because it moves the offsets of later appends.
  * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the leader's store has
@@ -34,7 +34,7 @@
 #include "core/checkpoint/checkpoint.h"
 #include "core/checkpoint/space.h"
 #include "core/retention/trimmer.h"
-#include "record/large.h"
+#include "record/given.h"
 #include "record/topic_names.h"
 
 enum { EPOCHS_MS = 3000, COMPRESSION_BIT = 1 << TOPIC_COMPRESSION };
@@ -150,6 +150,14 @@ static bool may_compact(struct core *c, const struct core_event *event, struct c
             continue;
         if (s->no_kv && !(event->log.record->flags & LOG_NO_KV))
             view_bytes += log_state_local_bytes(s);
+        if (s->drop_upto &&
+            !core_is_trimmed(c, log, s->drop_upto)) { /* compaction would keep them */
+            fx_refuse(
+                c, fx, event->token, REPLOG_FAILED_PRECONDITION,
+                "log %s has not dropped its deleted records yet: repeat the change in 15 s, and check its consumers",
+                s->name);
+            return false;
+        }
         if (!log_state_prevents_compaction(s)) continue;
         refuse_compaction(c, event->token, s, fx);
         return false;
@@ -171,7 +179,8 @@ static bool ends_compaction(struct core *c, struct named_log *log, const struct 
 }
 
 /* Sets the id in a SET whose only settings of a topic are NATIVE_BITS. Returns false, after
- * failing the request, if such a SET concerns a missing log, or a SET would hide records that are to come. */
+ * failing the request, if such a SET concerns a missing log, or a SET would hide records that are
+ * to come. */
 static bool may_set(struct core *c, const struct core_event *event, struct log_record *record,
                     struct core_effects *fx) {
     struct named_log *log = catalog_find(c, slice_of_text(event->log.name));
@@ -336,7 +345,7 @@ static void refuse(struct core *c, const struct wait *w, struct core_effects *fx
     else if (w->log.verdict == LOG_DIFFERS)
         fx_refuse(
             c, fx, w->token, REPLOG_ALREADY_EXISTS,
-            "log %s exists with other settings: 'replog log set' changes the retention and the compression; no_kv never changes",
+            "log %s exists with other settings: 'replog log set' changes the retention, the compression and the limit of a message; no_kv never changes",
             w->name);
     else if (w->log.verdict == LOG_COLLIDES)
         fx_refuse(c, fx, w->token, REPLOG_INVALID_ARGUMENT,

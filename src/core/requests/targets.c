@@ -6,7 +6,7 @@
 #include "core/common/effects.h"
 #include "core/common/queries.h"
 #include "core/log/catalog.h"
-#include "record/large.h"
+#include "record/given.h"
 
 struct rejected_record targets_rejection(struct core *c, const struct core_append *a) {
     const struct block_header h = core_append_header(a);

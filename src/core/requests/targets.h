@@ -1,4 +1,5 @@
-/* targets.h: checks the logs of an append that has extras or parts, or is large. For a leader that is ready. */
+/* targets.h: checks the logs of an append that has extras or parts, or is large. For a leader that
+ * is ready. */
 #ifndef CORE_REQUESTS_TARGETS_H
 #define CORE_REQUESTS_TARGETS_H
 

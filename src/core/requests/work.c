@@ -21,7 +21,7 @@
 #include "core/jobs/job_choice.h"
 #include "core/jobs/job_orders.h"
 #include "core/requests/reads.h"
-#include "record/large.h"
+#include "record/given.h"
 #include "record/levels.h"
 
 enum {

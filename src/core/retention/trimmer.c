@@ -243,8 +243,8 @@ void trimmer_tick(struct core *c, struct core_effects *fx) {
 
 /* ---- Appending the TRIM records */
 
-/* Returns the log that was searched. NULL: the log was deleted, or its retention or policy has changed since
- * the search began, or an uncommitted SET will change them. */
+/* Returns the log that was searched. NULL: the log was deleted, or its retention or policy has
+ * changed since the search began, or an uncommitted SET will change them. */
 static struct named_log *find_unchanged(struct core *c, const struct log_state *asked) {
     if (asked->id == 0) return log_table_default(c->catalog.table);
     struct named_log *log = catalog_find(c, slice_of_text(asked->name));

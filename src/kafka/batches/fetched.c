@@ -12,7 +12,7 @@ enum kafka_error kafka_fetched_visit(struct slice batches, uint64_t *offset, uin
         int64_t attributes = kafka_get(h + KAFKA_AT_ATTRIBUTES, 2);
         if (size_bytes < KAFKA_BATCH_HEADER_BYTES || size_bytes > batches.size_bytes)
             return KAFKA_CORRUPT_MESSAGE;
-        struct kafka_records all = {0};
+        struct kafka_records all = {.may_be_large = true};
         struct kafka_record r;
         bool has_records = !(attributes & KAFKA_CONTROL) && kafka_get(h + KAFKA_AT_COUNT, 4),
              goes_on = true;
