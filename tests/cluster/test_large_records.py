@@ -162,6 +162,15 @@ def test_a_batch_may_unpack_to_12_mib_in_any_topic(t):
     check(c[1].memory_kib("VmHWM") < 400 << 10 or os.getenv("ASAN_OPTIONS"), "the memory")
 
 
+def test_a_search_by_time_passes_a_large_kept_record(t):
+    c = kafka_cluster(t)
+    k = connect(c).create("a", cleanup_policy="compact", **LARGE)
+    k.write("a", [Record(b"%d" % i, random.randbytes(size), (), wire.PAST + i, i)
+                  for i, size in enumerate((1, 1, MIB + 1, 1))])
+    trim(c, "a")
+    equal([k.offset("a", wire.PAST + i) for i in range(4)], [(0, i) for i in range(4)], "offsets")
+
+
 def test_they_pass_transactions_compaction_and_copies(t):
     c = kafka_cluster(t, 3, calm=True)
     k, old, new = connect(c), bytes(10 * MIB), b"\1" * (10 * MIB)

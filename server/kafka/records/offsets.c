@@ -91,6 +91,8 @@ static enum read_result search_time(struct request *r, struct partition *p) {
     else if (result == READ_OK)
         result = reader_seek_time(&reader, x->offset, x->time_ms, &x->end_offset);
     while (result == READ_OK && (result = reader_next(&reader, &block)) == READ_OK) {
+        /* A slab begins before the offset. A step that ended there would never get further. */
+        if (reader.source.kept.scan && block.offset < x->offset) continue;
         bool is_older = !block.is_aborted && (block.header.flags & BLOCK_PACKED) &&
                         kafka_latest_ms(block.bytes, &block.header) < x->time_ms;
         if (!is_older && !block.is_aborted &&
