@@ -17,7 +17,7 @@ from slow_tests import SLOW, slow_seconds
 from steps import Steps
 
 # The sums of the tests' seconds, and of their processor time. Three or four tests run at once.
-BUDGETS = {"cluster": (1300, 480), "crossings": (300, 140), "releases": (430, 220)}
+BUDGETS = {"cluster": (1300, 480), "crossings": (80, 36), "releases": (430, 220)}
 LANGUAGE = re.compile(r"_in_(c|python|aio|node)$")
 HEADER = """\
 # The tests that tests/run.sh leaves to --long because of their time, with their seconds.
