@@ -120,6 +120,7 @@ def put_back(saved, directory):
 
 
 CRASHES = [-number for number in verdict.CRASH_SIGNALS]
+SETPRIV = shutil.which("setpriv")
 _children = set()  # that run, or have crashed
 
 
@@ -127,7 +128,13 @@ def spawn(argv, **kwargs):
     """Starts a child process that the kernel kills when this process ends."""
     _children.difference_update([p for p in list(_children)
                                  if p.returncode not in (None, *CRASHES)])
-    process = subprocess.Popen(argv, preexec_fn=die_with_parent, **kwargs)
+    # With preexec_fn, Python code runs after fork(), and can wait for ever for a lock of another
+    # thread. But a preloaded library in `env` is not meant for setpriv.
+    if kwargs.get("env") is None and SETPRIV and shutil.which(argv[0]):
+        process = subprocess.Popen([SETPRIV, "--pdeathsig", "KILL", *argv], **kwargs)
+        process.args = argv
+    else:
+        process = subprocess.Popen(argv, preexec_fn=die_with_parent, **kwargs)
     _children.add(process)
     return process
 
