@@ -55,7 +55,7 @@ def test_a_topic_is_administered_without_the_port(t):
         check("replog topic set" in run("log set a#1 --retain-ms 90d").ok().text, "the advice")
         run("topic set a --partitions 3 --config retention.ms=30d").ok()
         equal(retentions(), [30] * 3, "the partitions after set")
-    result = run("topic set a --reset retention.ms --config max.message.bytes=9M",
+    result = run("topic set a --reset retention.ms --config max.message.bytes=99M",
                  "--config", "segment.ms=1h").ok()
     check("max.message.bytes is not enforced" in result.text, f"no warning: {result}")
     run("--log a#2 append k v").ok()
@@ -64,7 +64,7 @@ def test_a_topic_is_administered_without_the_port(t):
     (shown,) = run("topic describe a").ok().json
     check({("retention.ms", "604800000", "default"), ("segment.ms", "3600000", "ignored")}
           <= set(columns(shown["settings"], "name value source")), f"the settings: {shown}")
-    equal(shown["limits"][0], {"name": "batch", "bytes": 3 << 20}, "the limit in effect")
+    equal(shown["limits"][0], {"name": "batch", "bytes": 12 << 20}, "the limit in effect")
     equal([(p["end"], p["bytes"] > 0) for p in shown["partitions"]][1:], [(0, False), (1, True)],
           "the partitions")
     equal(columns(shown["readers"], "name kind lag partition"),

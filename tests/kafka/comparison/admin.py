@@ -137,9 +137,13 @@ class Settings(Sequence):
         twice = {} if api == "AlterConfigs" else {"topic twice": {}}  # Kafka would never reply
         case, odd = self.case(api, ODD_RESOURCES | twice | {
             case: {"configs": given} for case, given in oddities.items()})
-        self.ask(api, case, validate_only=one_of(0, 0, 0, 1), resources=listed(
-            case, {"resource_type": TOPIC, "resource_name": "a", "configs": usual} | odd))
-        self.show(case, "a")
+        name = f"t{len(self.pair.topics)}" if case == "compaction" else "a"  # that change is final
+        if name != "a":
+            self.ask("CreateTopics", "usual", timeout_ms=TIMEOUT_MS, topics=[new_topic(name)])
+        resource = {"resource_type": TOPIC, "resource_name": name, "configs": usual}
+        self.ask(api, case, validate_only=one_of(0, 0, 0, 1),
+                 resources=listed(case, resource | odd))
+        self.show(case, name)
 
     def replace(self):
         self.change("AlterConfigs", configs(some_settings()), ODD_SETTINGS)
