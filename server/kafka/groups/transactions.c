@@ -269,7 +269,10 @@ static enum kafka_error judge_repetition(const struct request *r, const struct t
                                          enum kafka_error error, enum txn_outcome_kind wanted) {
     const struct kafka_end_txn_request *in = r->in;
     bool raises = r->version >= END_RAISES_VERSION;
-    if (!error) return !raises && x->stored.outcome == wanted ? KAFKA_OK : KAFKA_INVALID_TXN_STATE;
+    bool is_own = x && txn_state_of(&x->stored) != TXN_EMPTY; /* otherwise of the previous epoch */
+    if (!error)
+        return !raises && is_own && x->stored.outcome == wanted ? KAFKA_OK
+                                                                : KAFKA_INVALID_TXN_STATE;
     if (!is_previous(x, TXN_CALLER(in)) || x->stored.outcome == TXN_NO_OUTCOME) return error;
     if (x->stored.outcome == TXN_TIMED_OUT) return raises && !in->committed ? KAFKA_OK : error;
     return x->stored.outcome == wanted ? KAFKA_OK : KAFKA_INVALID_TXN_STATE;
