@@ -66,7 +66,8 @@ static enum kafka_error describe(struct request *r, const struct consumer_group 
     }
     out->group_state = slice_of_text(group_state_name(consumer_group_state(g)));
     out->group_epoch = g->stored.epoch;
-    out->assignment_epoch = g->stored.assignment_epoch;
+    /* A group without members has nothing left to assign. */
+    out->assignment_epoch = g->n_members ? g->stored.assignment_epoch : g->stored.epoch;
     out->assignor_name = slice_of_text(assignor_name(consumer_group_assignor(g)));
     out->authorized_operations =
         rights_operations(r, in->include_authorized_operations, RESOURCE_GROUP, out->group_id);
