@@ -87,7 +87,7 @@ static size_t message_size(const uint8_t *p) {
     return (size_t)p[1] << 24 | (size_t)p[2] << 16 | (size_t)p[3] << 8 | p[4];
 }
 
-/* Reserves room for the first pending message, if it is large. Returns false if there is none. */
+/* Reserves room for the first pending message, if it is large. Returns false at the limit. */
 static bool reserve_large(struct rpc_call *call) {
     const struct rpc_conn_limits *limits = &call->conn->limits;
     if (!limits->pool || pending_bytes(call) < MESSAGE_PREFIX_BYTES) return true;
