@@ -116,8 +116,7 @@ TABLES = (
             ("extras", "1,000,000 timers that are due at once, against batches of 100",
              "per second", "timers, of a million that are due at once"))]),
     Published("large-stores", ["repairs"], [
-        Row("", repairs.TABLE, row, [*repairs.SIZES][:2 if i < 6 else 1])
-        for i, row in enumerate(repairs.ROWS)], rounds=1),
+        Row("", repairs.TABLE, row, [*repairs.SIZES]) for row in repairs.ROWS], rounds=1),
     THREADS)
 
 

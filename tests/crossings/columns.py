@@ -7,6 +7,7 @@ import shutil
 
 import archives
 import cells
+from clocks import set_clock
 from damage import flip_runs, flip_table
 from harness import equal, free_port, wait
 from http_port import metric
@@ -244,6 +245,23 @@ def _restart_in_turn(x):
         x.each("check")
         x.stage.lead(node)
         x.go_on()
+
+
+def align_time(x):
+    """All clocks jump ahead, by less than any session or lease lasts, and the time follows."""
+    def offset_ms():
+        return x.stage.c.status()["clocks_offset_ms"]
+
+    for node in x.stage.c.nodes:
+        set_clock(node, 0)
+    x.begin()
+    with x.traffic():
+        for node in x.stage.c.nodes:
+            set_clock(node, 4)
+        wait(lambda: offset_ms() > 3000, 10, "the difference", 0.1)
+        equal(x.stage.cli("align-time", "--yes").ok().json[0]["action"], "step", "the action")
+        wait(lambda: abs(offset_ms()) < 1000, 10, "the step", 0.1)
+    x.cross()
 
 
 def read_at_followers(x):

@@ -142,6 +142,10 @@ TABLE = {
         "default keyed compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
+    columns.align_time: {
+        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open": cells.all_clients_go_on,
+    },
     columns.read_at_followers: {
         "default keyed compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,

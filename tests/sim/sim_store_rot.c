@@ -276,9 +276,18 @@ void sim_store_rot_check_aside(struct sim_member *m) {
     sim_member_damaged(m, SIM_STORE_WIPED);
 }
 
+/* A member without a store counts for no majority, so it keeps a damaged table while it is needed. */
+static bool is_needed(const struct sim_member *m) {
+    uint64_t n_others = 0;
+    for (uint64_t id = 1; id <= m->sim->n_nodes; id++)
+        n_others += id != m->id && !sim_member(m->sim, id)->lost;
+    return 2 * n_others <= m->sim->n_nodes;
+}
+
 static uint64_t find_damaged(const struct sim *sim) {
     for (uint64_t id = 1; id <= sim->n_nodes; id++) {
         const struct sim_member *m = sim_member(sim, id);
+        if (m->disk.rotten_share && is_needed(m)) continue;
         if (!m->excused && (is_damaged(m) || (m->running && replica_is_damaged(m->replica))))
             return id;
     }

@@ -60,10 +60,11 @@ void watch_check_repaired(struct sim *sim) {
     }
 }
 
-/* Returns true if nothing but damage excuses the member, and another one has all that it needs. */
+/* Returns true if nothing but damage excuses the member, and another one has all that it needs. An
+ * emptied directory waits for `member replace`, with or without damage. */
 static bool must_recover(const struct sim_member *m) {
     return m->excused && m->damage & SIM_DISK_DAMAGED && !m->lost && !m->leaving &&
-           !(m->damage & SIM_OLD_COPY) && sim_is_spare(m->sim, m);
+           !(m->damage & (SIM_OLD_COPY | SIM_DISK_WIPED)) && sim_is_spare(m->sim, m);
 }
 
 static bool has_recovered(const struct sim_member *m, uint64_t seq) {
