@@ -89,17 +89,18 @@ TABLES = (
     Published("kafka-clients", [brokers.GROUP], kafka_rows(
         "java-1024", "java-1024-wide", "latency-1024", "group", "commits", "crowd", "pause")),
     Published("kafka-rates", [brokers.GROUP], kafka_rows(
-        "librdkafka-100", "librdkafka-1024", "lz4", "zstd", "prepared-lz4", "prepared-zstd",
+        "librdkafka-100", "librdkafka-1024", "lz4", "zstd", "prepared-lz4", "prepared-zstd")),
+    Published("kafka-backlogs", [brokers.GROUP], kafka_rows(
         "backlog-100", "backlog-1024", "backlog-lz4", "backlog-zstd")),
+    Published("kafka-compacted", [brokers.GROUP], kafka_rows(
+        "no-view-time", "compacted-time", "streams-no-view", "streams")),
     Published("kafka-links", [brokers.GROUP], kafka_rows(
         "bytes-lz4", "bytes-zstd", "link-lz4", "link-zstd", "spread")),
-    Published("kafka-costs", [brokers.GROUP], kafka_rows(
-        "no-view-time", "compacted-time", "search", "idle", "frozen")),
+    Published("kafka-costs", [brokers.GROUP], kafka_rows("search", "idle", "frozen")),
     Published("kafka-large", [brokers.GROUP], kafka_rows("large", "neighbours")),
     Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
-        "transactions-16", "transactions-1", "commit-latency", "streams-no-view", "streams",
-        "aborted")),
+        "transactions-16", "transactions-1", "commit-latency", "aborted")),
     Published("trial-start", ["trial"], [
         Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [
