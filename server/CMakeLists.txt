@@ -16,7 +16,7 @@ add_custom_command(OUTPUT ${page_table}
 add_library(replog_server STATIC ${server_sources} ${page_table})
 target_include_directories(replog_server PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(replog_server
-  PUBLIC replog_backup replog_kafka replog_replica replog_rpc replog_store replog_wal replog_base
+  PUBLIC replog_access replog_backup replog_kafka replog_replica replog_rpc replog_store replog_wal replog_base
          replog_proto
          PkgConfig::CURL PkgConfig::EXPAT PkgConfig::JANSSON PkgConfig::MICROHTTPD ZLIB::ZLIB
          PkgConfig::PCRE2 OpenSSL::Crypto Threads::Threads

@@ -15,7 +15,7 @@ static bool is_member(void *user, const struct rpc_identity *identity, const cha
 
 replog_status certificates_open(struct server *s, replog_error *err) {
     const struct options *o = &s->options;
-    if (!o->tls_cert[0]) return REPLOG_OK;
+    if (!o->tls_cert[0]) return o->plaintext_logins[0] ? access_start(s, err) : REPLOG_OK;
     const struct config_member *self = config_find(&o->cluster, o->id);
     const char *address = self ? self->address : o->listen;
     const struct rpc_tls_options options = {.cert = o->tls_cert,

@@ -2,31 +2,18 @@
 #include "rpc/tls.h"
 #include "server/call/access.h"
 #include "server/call/limits.h"
-#include "server/call/scope.h"
 #include "server/notify.h"
 #include "server/retention.h"
 #include "server/server.h"
 #include "server/kafka/port.h"
 #include "server/methods/services.h"
-#include "server/methods/table.h"
-
-static void check_call(void *user, struct rpc_call *call) {
-    struct rpc_permission permission = {0};
-    const char *path = rpc_call_path(call);
-    access_permit(user, call, path, methods_find(path), &permission);
-    if (permission.status == REPLOG_PERMISSION_DENIED ||
-        permission.status == REPLOG_UNAUTHENTICATED)
-        rpc_abort(call, permission.status, permission.text);
-    else
-        scope_review(call);
-}
 
 void server_reload_access(struct server *s, bool always) {
     bool has_changed = access_reload(s, always);
     replica_set_access_file_invalid(s->replica, access_is_invalid(s));
     if (!has_changed) return;
     rpc_tls_units_changed(s->tls);
-    rpc_server_each_call(s->rpc, check_call, s);
+    services_review_calls(s);
 }
 
 static void apply(struct server *s) {

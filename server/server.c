@@ -23,6 +23,7 @@
 #include "server/http/http.h"
 #include "server/inventory/meter.h"
 #include "server/call/limits.h"
+#include "server/methods/logins.h"
 #include "server/call/needs.h"
 #include "server/certificates.h"
 #include "server/cores.h"
@@ -89,6 +90,7 @@ static void on_log_changed(void *user, uint64_t id) {
 static void on_tick(void *user) {
     forward_tick(user);
     appends_tick(user);
+    logins_tick(user);
     kafka_tick(user);
 }
 
@@ -276,6 +278,7 @@ static void on_call(void *user, const struct rpc_call *call, const char *path,
     struct server *s = user;
     const struct method *method = methods_find(path);
     if (s->access) access_permit(s, call, path, method, permission);
+    if (permission->is_deferred) permission->is_deferred = logins_defer(s, call);
     permission->is_reader = method && (method->flags & METHOD_FOLLOWS);
     bool has_credentials =
         s->access && (rpc_call_identity(call) || rpc_call_metadata(call, "authorization"));
@@ -301,7 +304,9 @@ static replog_status start_rpc(struct server *s, replog_error *err) {
                                          .permit = on_call,
                                          .user = s,
                                          .tls = s->tls,
-                                         .tls_is_optional = s->options.insecure,
+                                         .tls_is_optional =
+                                             s->options.insecure ||
+                                             options_take_passwords(&s->options, OPTIONS_OWN_PORT),
                                          .descriptor_files = files,
                                          .n_descriptor_files = 2};
     return rpc_server_start(&options, list.services, N_SERVICES, &s->rpc, err);
@@ -439,6 +444,7 @@ replog_status server_start(struct server *s, replog_error *err) {
     /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
+    if (status == REPLOG_OK) status = logins_start(s, services_review_calls, err);
     if (status == REPLOG_OK) status = kafka_start(s, kafka_transport(s), err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && s->options.trial) status = start_trial(s, err);
@@ -468,6 +474,7 @@ void server_stop(struct server *s) {
     appends_drain(s);
     forward_drain(s);
     reads_drain(s);
+    logins_stop(s);
     kafka_drain(s, DRAIN_MS);
     rpc_server_drain(s->rpc, DRAIN_MS);
     archiver_drain(s->archiver, UPLOAD_MS);

@@ -42,6 +42,10 @@ static const char usage[] =
     "  work        runs a command for each job of a shared consumer\n"
     "  timer       lists and cancels records for later, and shows when keys expire\n"
     "\n"
+    "Users and rights:\n"
+    "  user        sets, deletes and lists the users with a password\n"
+    "  acl         permits and denies access to topics, groups and named logs\n"
+    "\n"
     "Setting up and changing a cluster:\n"
     "  dev         runs a local cluster in the foreground\n"
     "  init        creates the cluster, once, from the members that --cluster names\n"
@@ -96,7 +100,7 @@ static const char usage_options[] =
     "  REPLOG_TLS_CA      default of --tls-ca\n"
     "  REPLOG_TLS_CERT    default of --tls-cert\n"
     "  REPLOG_TLS_KEY     default of --tls-key\n"
-    "  REPLOG_TOKEN       a bearer token, instead of a certificate\n"
+    "  REPLOG_TOKEN       a bearer token or USER:PASSWORD, instead of a certificate\n"
     "\n"
     "exit status:\n"
     "  0  done\n"
@@ -115,6 +119,8 @@ static const struct command commands[] = {
     {"topic", cmd_topic, help_topic, WHOLE_CLUSTER},
     {"group", cmd_group, help_group, WHOLE_CLUSTER},
     {"transaction", cmd_transaction, help_transaction, WHOLE_CLUSTER},
+    {"user", cmd_user, help_user, WHOLE_CLUSTER},
+    {"acl", cmd_acl, help_acl, WHOLE_CLUSTER},
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
     {"truncate", cmd_truncate, help_truncate, ONE_LOG},

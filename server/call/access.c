@@ -6,18 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "base/error.h"
-#include "base/thread.h"
 #include "record/topic_names.h"
-
-struct access {
-    struct mutex lock;          /* guards the next two fields, and is never held for long */
-    struct access_rules *rules; /* never NULL */
-    bool trusts_anonymous;
-    _Atomic uint64_t version; /* from 1; rises under the lock when one of the two changes */
-    struct stat file;         /* when it was read; only for the main thread */
-    bool is_invalid;          /* the last reload has failed; likewise */
-};
+#include "server/call/access_impl.h"
 
 static bool is_same_file(const struct stat *a, const struct stat *b) {
     return a->st_dev == b->st_dev && a->st_ino == b->st_ino && a->st_size == b->st_size &&
@@ -47,6 +39,14 @@ static void free_rules(struct access_rules *rules) {
     free(rules);
 }
 
+bool access_has_tls(const struct server *s) {
+    return s->access && (s->options.tls_cert[0] || !s->options.plaintext_logins[0]);
+}
+
+static bool trusts_anonymous(const struct server *s) {
+    return s->options.insecure || !access_has_tls(s);
+}
+
 replog_status access_start(struct server *s, replog_error *err) {
     struct access *a = calloc(1, sizeof *a);
     if (!a) return error_no_memory(err, "the access rules");
@@ -55,10 +55,12 @@ replog_status access_start(struct server *s, replog_error *err) {
         free(a);
         return err->status;
     }
-    a->trusts_anonymous = s->options.insecure;
+    s->access = a;
+    a->trusts_anonymous = trusts_anonymous(s);
+    a->stored.needs_trust = access_has_tls(s);
+    a->takes_passwords = options_take_passwords(&s->options, OPTIONS_OWN_PORT);
     a->version = 1;
     mutex_init(&a->lock);
-    s->access = a;
     return REPLOG_OK;
 }
 
@@ -66,6 +68,7 @@ void access_free(struct server *s) {
     if (!s->access) return;
     mutex_destroy(&s->access->lock);
     free_rules(s->access->rules);
+    rights_unref(s->access->stored.rights);
     free(s->access);
     s->access = NULL;
 }
@@ -101,8 +104,8 @@ bool access_reload(struct server *s, bool always) {
     struct access *a = s->access;
     if (!a) return false;
     mutex_lock(&a->lock);
-    bool has_changed = a->trusts_anonymous != s->options.insecure;
-    a->trusts_anonymous = s->options.insecure;
+    bool has_changed = a->trusts_anonymous != trusts_anonymous(s);
+    a->trusts_anonymous = trusts_anonymous(s);
     if (has_changed) a->version++;
     mutex_unlock(&a->lock);
     return reload(s, always) || has_changed;
@@ -121,25 +124,102 @@ bool access_is_member(struct server *s, const struct rpc_identity *identity) {
     return caller.role == ROLE_MEMBER;
 }
 
+bool access_file_names(struct server *s, const char *name, char grants[GRANTS_BYTES]) {
+    if (!s->access) return false;
+    mutex_lock(&s->access->lock);
+    const char *found = access_rules_find(s->access->rules, name);
+    (void)snprintf(grants, GRANTS_BYTES, "%s", found ? found : "");
+    mutex_unlock(&s->access->lock);
+    return found != NULL;
+}
+
+/* ---- The stored rights in force */
+
+static void judge_doubt_locked(struct access *a) {
+    struct stored_rights *stored = &a->stored;
+    bool matters = rights_count(stored->rights) > 0 || (stored->may_exist && !stored->is_loaded);
+    bool is_doubtful = matters && clock_mono_ms() >= a->valid_ms;
+    a->doubt_ms = matters && !is_doubtful ? a->valid_ms : 0;
+    if (stored->is_doubtful != is_doubtful) a->version++;
+    stored->is_doubtful = is_doubtful;
+}
+
+/* The clock decides, because a process may have stood still, without any tick. */
+static bool has_lapsed(const struct access *a) {
+    uint64_t doubt_ms = a->doubt_ms;
+    return doubt_ms && clock_mono_ms() >= doubt_ms;
+}
+
+void access_lock(struct access *a) {
+    mutex_lock(&a->lock);
+    if (has_lapsed(a)) judge_doubt_locked(a);
+}
+
+uint64_t access_version(struct server *s) {
+    struct access *a = s->access;
+    if (a && has_lapsed(a)) {
+        access_lock(a);
+        mutex_unlock(&a->lock);
+    }
+    return a ? a->version : 1;
+}
+
+void access_adopt(struct access *a, struct rights *rights, bool may_exist, uint64_t valid_ms) {
+    struct stored_rights *stored = &a->stored;
+    struct rights *old = NULL;
+    mutex_lock(&a->lock);
+    if (rights && (!stored->rights || rights->seq > stored->rights->seq)) {
+        old = stored->rights;
+        stored->rights = rights_ref(rights);
+        a->version++;
+    }
+    stored->may_exist = may_exist;
+    stored->is_loaded |= valid_ms != 0;
+    a->valid_ms = max_u64(a->valid_ms, valid_ms);
+    judge_doubt_locked(a);
+    mutex_unlock(&a->lock);
+    rights_unref(old);
+}
+
+struct access_figures access_figures(struct server *s) {
+    access_lock(s->access);
+    const struct stored_rights *stored = &s->access->stored;
+    const struct rights *t = stored->rights;
+    const struct access_figures figures = {t ? t->n_users : 0, t ? t->n_acls : 0,
+                                           t && stored->needs_trust ? t->n_unconfirmed : 0,
+                                           stored->is_doubtful};
+    mutex_unlock(&s->access->lock);
+    return figures;
+}
+
 /* ---- Calls */
 
+/* Without TLS, credentials count only at a port that the operator has named. */
 static struct access_request request_of(const struct access *a, const struct rpc_call *call,
                                         const char *path, const struct method *method) {
+    bool has_logins = a->stored.needs_trust || a->takes_passwords;
     return (struct access_request){.path = path,
                                    .method = method,
                                    .identity = rpc_call_identity(call),
-                                   .authorization = rpc_call_metadata(call, "authorization"),
+                                   .authorization =
+                                       has_logins ? rpc_call_metadata(call, "authorization") : NULL,
+                                   .is_plain = !rpc_call_is_encrypted(call),
+                                   .takes_passwords = a->takes_passwords,
+                                   .stored = &a->stored,
+                                   .peer = rpc_call_peer(call),
                                    .forwarded_by = rpc_call_metadata(call, "replog-forwarded"),
                                    .forwarded_caller = rpc_call_metadata(call, "replog-caller"),
                                    .trusts_anonymous = a->trusts_anonymous};
 }
 
 static void log_denial(struct server *s, const struct rpc_call *call, const char *text) {
+    stats_add(&s->stats.denials, 1);
     log_problem(&s->log, LOG_WARN, "call_denied",
                 log_object(log_client("address", rpc_call_peer(call))), log_text("error", text));
 }
 
 void access_log_anonymous(struct server *s, const char *address) {
+    if (!access_has_tls(s)) return;
     log_problem(&s->log, LOG_WARN, "anonymous_call", log_object(log_client("address", address)),
                 log_text("consequence", "fails without the setting insecure"));
 }
@@ -147,7 +227,7 @@ void access_log_anonymous(struct server *s, const char *address) {
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission) {
     struct access *a = s->access;
-    mutex_lock(&a->lock);
+    access_lock(a);
     const struct access_request request = request_of(a, call, path, method);
     access_decide(a->rules, &request, permission);
     mutex_unlock(&a->lock);
@@ -159,8 +239,7 @@ void access_permit(struct server *s, const struct rpc_call *call, const char *pa
         access_log_anonymous(s, rpc_call_peer(call));
 }
 
-/* Identifies the other side of the call, which may be a member that forwards it. */
-static replog_status identify_locked(const struct access *a, const struct rpc_call *call,
+replog_status access_identify_locked(const struct access *a, const struct rpc_call *call,
                                      struct access_caller *caller, replog_error *err) {
     const struct access_request request = request_of(a, call, "", NULL);
     return access_identify(a->rules, &request, caller, err);
@@ -204,7 +283,7 @@ static replog_status renew_locked(const struct access *a, const struct rpc_call 
                                   replog_error *err) {
     struct access_caller caller;
     struct session_owner owner = {0};
-    replog_status status = identify_locked(a, call, &caller, err);
+    replog_status status = access_identify_locked(a, call, &caller, err);
     if (status == REPLOG_OK && uses_sessions(method)) {
         if (!access_owner_of(&caller, &owner)) return error_no_memory(err, "the hash of a name");
         if (caller.role == ROLE_MEMBER) status = read_owner(call, &owner, err);
@@ -219,6 +298,7 @@ static replog_status renew_locked(const struct access *a, const struct rpc_call 
     ticket->version = a->version;
     ticket->role = caller.role;
     ticket->grants = caller.grants;
+    ticket->acls = caller.acls;
     return REPLOG_OK;
 }
 
@@ -229,9 +309,26 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
     if (role >= method->role) return REPLOG_OK;
     if ((method->flags & METHOD_OF_SESSIONS) && grants_highest(ticket->grants) >= method->role)
         return REPLOG_OK;
+    const unsigned operations = stored_needs(method, method->role);
+    if (method->flags & METHOD_OF_SESSIONS
+            ? holder_may_write(&ticket->acls)
+            : stored_permits(&ticket->acls, ACL_TOPIC, log, operations))
+        return REPLOG_OK;
     struct access_caller caller;
     const char *what = strrchr(method->path, '/') + 1, *needed = role_name(method->role);
-    (void)identify_locked(a, call, &caller, NULL);
+    char lack[STORED_REFUSAL_BYTES];
+    (void)access_identify_locked(a, call, &caller, NULL);
+    if (caller.is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+    if (caller.has_only_acls && log.size_bytes) {
+        stored_describe_lack(caller.name, ACL_TOPIC, log, operations, lack);
+        return error_set(err, REPLOG_PERMISSION_DENIED, "%s: %s", what, lack);
+    }
+    if (caller.has_only_acls)
+        return error_set(
+            err, REPLOG_PERMISSION_DENIED, "%s needs %s; \"%s\" has only ACLs%s", what,
+            method->flags & METHOD_OF_SESSIONS ? "a right to write" : "a log", caller.name,
+            method->flags & METHOD_OF_SESSIONS ? " without WRITE"
+                                               : ", which do not cover the default log");
     if (log.size_bytes == 0)
         return error_set(err, REPLOG_PERMISSION_DENIED,
                          "%s needs the role %s if it names no log; \"%s\" has %s", what, needed,
@@ -263,7 +360,7 @@ replog_status access_check(struct server *s, const struct rpc_call *call,
     }
     if (ticket->version == a->version && access_role_for(ticket->role, "", log) >= method->role)
         return REPLOG_OK;
-    mutex_lock(&a->lock);
+    access_lock(a);
     replog_status status =
         ticket->version == a->version ? REPLOG_OK : renew_locked(a, call, method, ticket, err);
     if (status == REPLOG_OK) status = check_locked(a, call, method, log, ticket, err);
@@ -275,32 +372,6 @@ replog_status access_check(struct server *s, const struct rpc_call *call,
 
 /* ---- Callers */
 
-replog_status access_review_client(struct server *s, struct access_client *client,
-                                   replog_error *err) {
-    struct access *a = s->access;
-    struct access_caller caller = {.name = "anonymous", .role = ROLE_MEMBER};
-    replog_status status = REPLOG_OK;
-    uint64_t version = a ? a->version : 1;
-    if (client->version == version) return REPLOG_OK;
-    if (a) {
-        mutex_lock(&a->lock);
-        const struct access_request request = {.identity = client->identity,
-                                               .authorization = client->authorization,
-                                               .trusts_anonymous = a->trusts_anonymous};
-        status = access_identify(a->rules, &request, &caller, err);
-        free(client->grants);
-        client->grants = strdup(caller.grants);
-        mutex_unlock(&a->lock);
-        if (!client->grants) status = error_no_memory(err, "the grants of a client");
-    }
-    if (status == REPLOG_OK && caller.role == ROLE_NONE)
-        status = error_set(err, REPLOG_PERMISSION_DENIED, "\"%s\" has no role", caller.name);
-    memcpy(client->name, caller.name, sizeof client->name);
-    client->role = status ? ROLE_NONE : caller.role;
-    client->version = status ? 0 : version;
-    return status;
-}
-
 void access_find_grants(struct server *s, const struct rpc_call *call, char grants[GRANTS_BYTES]) {
     struct access *a = s->access;
     struct access_caller caller;
@@ -309,7 +380,7 @@ void access_find_grants(struct server *s, const struct rpc_call *call, char gran
         (void)snprintf(grants, GRANTS_BYTES, "%s", sent ? sent : "");
     } else if (a) {
         mutex_lock(&a->lock);
-        (void)identify_locked(a, call, &caller, NULL);
+        (void)access_identify_locked(a, call, &caller, NULL);
         (void)snprintf(grants, GRANTS_BYTES, "%s",
                        caller.role >= ROLE_ADMIN ? GRANTS_ALL : caller.grants);
         mutex_unlock(&a->lock);
@@ -326,6 +397,13 @@ static void make_printable(char *text) {
     }
 }
 
+static enum role role_for_log(const struct access_caller *caller, struct slice log) {
+    enum role role = access_role_for(caller->role, caller->grants, log);
+    unsigned operations = stored_log_operations(&caller->acls, log);
+    if (role >= ROLE_APPEND || !(operations & ACL_BIT(ACL_READ))) return role;
+    return operations & ACL_BIT(ACL_WRITE) ? ROLE_APPEND : ROLE_READ;
+}
+
 void access_find_caller(struct server *s, const struct rpc_call *call, struct slice log,
                         struct access_caller *caller) {
     struct access *a = s->access;
@@ -334,12 +412,15 @@ void access_find_caller(struct server *s, const struct rpc_call *call, struct sl
     *caller = (struct access_caller){.name = "anonymous", .role = a ? ROLE_NONE : ROLE_MEMBER};
     if (first) {
         (void)snprintf(caller->name, sizeof caller->name, "%s", first);
+        const char *principal = rpc_call_metadata(call, "replog-principal");
+        caller->is_user = principal && *principal == PRINCIPAL_OF_USER;
         if (a && role) (void)role_parse(role, strlen(role), &caller->role);
     } else if (a) {
-        mutex_lock(&a->lock);
-        (void)identify_locked(a, call, caller, NULL);
-        caller->role = access_role_for(caller->role, caller->grants, log);
+        access_lock(a);
+        (void)access_identify_locked(a, call, caller, NULL);
+        caller->role = role_for_log(caller, log);
         mutex_unlock(&a->lock);
+        caller->acls = (struct holder){0};
         caller->similar = NULL;
         caller->grants = NULL;
     }
@@ -349,8 +430,8 @@ void access_find_caller(struct server *s, const struct rpc_call *call, struct sl
 static bool is_owner(const struct access_caller *caller, const char *consumer) {
     if (caller->role >= ROLE_APPEND) return true;
     static const char token[] = "token:";
-    const char *name = caller->name;
-    if (strncmp(name, token, sizeof token - 1) == 0) name += sizeof token - 1;
+    const char *name = caller->is_user ? access_own_name(caller) : caller->name;
+    if (!caller->is_user && strncmp(name, token, sizeof token - 1) == 0) name += sizeof token - 1;
     size_t n = strlen(name);
     return n > 0 && strncmp(consumer, name, n) == 0 && (!consumer[n] || consumer[n] == '/');
 }
@@ -369,6 +450,8 @@ replog_status access_check_worker(struct server *s, const struct rpc_call *call,
     if (!s->access) return REPLOG_OK;
     access_find_caller(s, call, log, &caller);
     if (caller.role >= ROLE_READ && is_owner(&caller, consumer)) return REPLOG_OK;
+    if (caller.is_doubtful || caller.awaits_check)
+        return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
     (void)error_set(&why, REPLOG_PERMISSION_DENIED,
                     "the jobs of consumer %s need the %s append for its log, or read if the "
                     "consumer has the caller's name; \"%s\" has %s",

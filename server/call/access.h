@@ -1,4 +1,4 @@
-/* access.h: the permissions of client calls on a member that uses TLS. The rules are in
+/* access.h: the permissions of client calls on a member with TLS or logins. The rules are in
  * access_rules.h; this module keeps those in force, and reads their file again when it changes.
  *
  * Functions are thread-safe unless their comment excludes it. */
@@ -23,6 +23,18 @@ bool access_is_invalid(const struct server *s);
 /* Returns true if a certificate has the role `member`. Only with TLS. */
 bool access_is_member(struct server *s, const struct rpc_identity *identity);
 
+/* Returns true if the member has TLS, so that it must know who changes users and ACLs. */
+bool access_has_tls(const struct server *s);
+/* Returns a number that rises with each change of the rights, also by the passing of time. */
+uint64_t access_version(struct server *s);
+/* Copies the grants that the access file has for a name. Returns false if it lacks that name. */
+bool access_file_names(struct server *s, const char *name, char grants[GRANTS_BYTES]);
+struct access_figures {
+    size_t users, acls, unconfirmed;
+    bool is_doubtful;
+};
+struct access_figures access_figures(struct server *s);
+
 /* Decides about a call, for rpc_server_options.permit. `method` is NULL if the path is unknown. */
 void access_permit(struct server *s, const struct rpc_call *call, const char *path,
                    const struct method *method, struct rpc_permission *permission);
@@ -31,9 +43,10 @@ void access_log_anonymous(struct server *s, const char *address);
 
 /* The rights of one call, so that its caller is not identified for each message. All zero first. */
 struct access_ticket {
-    uint64_t version; /* of the rules from which the next two fields are; 0: none */
+    uint64_t version; /* of the rules from which the next three fields are; 0: none */
     enum role role;
     const char *grants; /* points into those rules */
+    struct holder acls; /* likewise */
     /* Of the sessions that the call may use, also if it was forwarded. The first check sets it for
      * appends and METHOD_OF_SESSIONS, and it never changes. */
     struct session_owner owner;
@@ -45,29 +58,38 @@ replog_status access_check(struct server *s, const struct rpc_call *call,
                            const struct method *method, struct slice log,
                            struct access_ticket *ticket, replog_error *err);
 
-/* The caller of a connection that has no calls. The owner sets the first two fields, and frees
- * `grants`. */
+/* A caller whose rights outlast the lock. The owner sets the first four fields, and calls
+ * access_client_free. */
 struct access_client {
     const struct rpc_identity *identity; /* NULL: it has no certificate */
     const char *authorization;           /* "Bearer TOKEN"; NULL: none */
-    uint64_t version;                    /* of the rules from which the rest is; 0: none */
+    const char *peer;
+    struct login_ticket ticket;
+    uint64_t version; /* of the rules from which the rest is; 0: none */
     enum role role;
     char *grants;
+    struct holder acls; /* has a reference to its table */
+    bool has_only_acls, is_anonymous;
     char name[ACCESS_CALLER_BYTES];
 };
 /* Finds its rights, unless the rules are unchanged. Fails like access_identify, or with
- * PERMISSION_DENIED if it has no role. It then has no rights. */
+ * PERMISSION_DENIED if it has no role. UNAVAILABLE: its ACLs are doubtful. It then has no rights. */
 replog_status access_review_client(struct server *s, struct access_client *client,
                                    replog_error *err);
-static inline enum role access_client_role(const struct access_client *client, struct slice log) {
-    return access_role_for(client->role, client->grants ? client->grants : "", log);
-}
-/* Returns the role with regard to a group or a transactional id. */
-static inline enum role access_client_id_role(const struct access_client *client, struct slice id) {
-    if (client->role >= ROLE_ADMIN || id.size_bytes == 0) return client->role;
-    return grants_id_level(client->grants ? client->grants : "", id);
-}
+/* Fills a client that is all zero with the caller of a call, also of a forwarded one. Fails with
+ * UNAVAILABLE or RESOURCE_EXHAUSTED. */
+replog_status access_client_of_call(struct server *s, const struct rpc_call *call,
+                                    struct access_client *client, replog_error *err);
+void access_client_free(struct access_client *client);
+/* Returns true if the access file or the ACLs permit an operation. The name of a topic may be that
+ * of any log. */
+bool access_client_may(const struct access_client *client, enum acl_resource resource,
+                       struct slice name, enum acl_operation operation);
 
+enum { ACCESS_PRINCIPAL_BYTES = 2 + 2 * (64 + RPC_NAME_BYTES + RPC_SUBJECT_BYTES) };
+/* Writes the value of the header replog-principal. Returns false if the caller has no ACLs. */
+bool access_write_principal(struct server *s, const struct rpc_call *call,
+                            char text[ACCESS_PRINCIPAL_BYTES]);
 enum { ACCESS_OWNER_BYTES = 33 };
 /* Writes the value of the header replog-owner. */
 void access_write_owner(struct session_owner owner, char text[ACCESS_OWNER_BYTES]);
@@ -77,7 +99,7 @@ void access_find_grants(struct server *s, const struct rpc_call *call, char gran
 
 /* Identifies the caller. Without TLS, that is "anonymous" with all roles. For a call that another
  * member has forwarded, it is the original caller. The name is in printable ASCII, as it is sent to
- * other members. The role is that for `log` (access_role_for). Sets no pointers. */
+ * other members. The role is that for `log`, by its grants or ACLs. Sets no pointers. */
 void access_find_caller(struct server *s, const struct rpc_call *call, struct slice log,
                         struct access_caller *caller);
 /* Returns true if the caller may commit the position of a consumer that holds back truncation. With

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "access/login_messages.h"
 #include "base/array.h"
 #include "base/error.h"
 #include "server/call/access_name.h"
@@ -18,6 +19,7 @@
 enum { PUBLIC_BYTES = 4 << 10, QUESTION_BYTES = 256 << 10 };
 
 #define TOKEN_PREFIX "token:"
+#define USER_PREFIX  "user:"
 
 /* ---- The indexes */
 
@@ -247,6 +249,7 @@ static void identify_certificate(const struct access_rules *rules,
     char plain[RPC_NAME_BYTES];
     (void)snprintf(caller->name, sizeof caller->name, "%s", identity->name);
     caller->role = rule ? rule->role : role_of_units(identity->units);
+    caller->is_blocked = rule && rule->role == ROLE_NONE;
     if (rule || rules->n == 0) return;
     (void)access_name_plain(identity->name, plain);
     const struct query q = {ACCESS_BY_KEY, ACCESS_CERTIFICATES, plain};
@@ -257,6 +260,7 @@ static void identify_certificate(const struct access_rules *rules,
             similar = rule;
     }
     if (exact) caller->role = exact->role;
+    caller->is_blocked = (exact && !exact->role) || (similar && !similar->role);
     if (!similar || (exact && similar->role != ROLE_NONE)) return;
     if (similar->role < caller->role) caller->role = similar->role;
     caller->similar = similar;
@@ -297,14 +301,61 @@ static replog_status identify_token(const struct access_rules *rules, const char
     caller->role = found->role;
     caller->is_anonymous = false;
     caller->is_token = true;
+    caller->is_blocked = found->role == ROLE_NONE;
     (void)find_grants(rules, found->name, caller);
     return REPLOG_OK;
 }
 
-replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
+const char *access_rules_find(const struct access_rules *rules, const char *name) {
+    const struct access_rule *rule = find_name(rules, ACCESS_LOGS, name);
+    if (rule) return rule->grants;
+    return find_name(rules, ACCESS_TOKENS, name) || find_name(rules, ACCESS_CERTIFICATES, name)
+               ? ""
+               : NULL;
+}
+
+static replog_status identify_user(const struct stored_rights *stored,
+                                   const struct login_ticket *ticket, struct access_caller *caller,
+                                   replog_error *err) {
+    if (stored->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+    if (!stored_honours(stored, ticket))
+        return error_set(err, REPLOG_UNAUTHENTICATED, "the user was deleted");
+    (void)snprintf(caller->name, sizeof caller->name, USER_PREFIX "%s", ticket->user);
+    caller->role = ROLE_LOGS;
+    caller->is_anonymous = false;
+    caller->is_user = caller->has_only_acls = true;
+    return REPLOG_OK;
+}
+
+/* The tokens of the file come first. */
+static replog_status identify_bearer(const struct access_rules *rules,
+                                     const struct access_request *r, struct access_caller *caller,
+                                     replog_error *err) {
+    struct slice user, password;
+    bool takes_tokens = !r->is_plain || r->trusts_anonymous;
+    replog_status status = takes_tokens
+                               ? identify_token(rules, r->authorization, caller, err)
+                               : error_set(err, REPLOG_UNAUTHENTICATED, "a token needs TLS");
+    if (status != REPLOG_UNAUTHENTICATED || !r->stored || r->is_only_token ||
+        !stored_split_header(r->authorization, &user, &password))
+        return status;
+    if (r->is_plain && !r->takes_passwords)
+        return error_set(err, status, "a password needs TLS, or the setting plaintext_logins");
+    if (!r->stored->may_exist || password.size_bytes > PASSWORD_MAX_BYTES)
+        return error_set(err, status, "the token is unknown, or " LOGIN_REFUSAL);
+    const struct right *credential = stored_recognize(r->stored, user, password);
+    caller->awaits_check = !credential;
+    if (!credential)
+        return error_set(err, REPLOG_UNAVAILABLE,
+                         "this member has not checked the password: retry");
+    const struct login_ticket ticket = stored_ticket(credential);
+    return identify_user(r->stored, &ticket, caller, err);
+}
+
+static replog_status identify(const struct access_rules *rules, const struct access_request *r,
                               struct access_caller *caller, replog_error *err) {
-    *caller = (struct access_caller){.is_anonymous = true, .name = "anonymous", .grants = ""};
-    if (r->authorization) return identify_token(rules, r->authorization, caller, err);
+    if (r->ticket) return identify_user(r->stored, r->ticket, caller, err);
+    if (r->authorization) return identify_bearer(rules, r, caller, err);
     if (r->identity) {
         caller->is_anonymous = false;
         identify_certificate(rules, r->identity, caller);
@@ -314,8 +365,38 @@ replog_status access_identify(const struct access_rules *rules, const struct acc
     }
     if (!r->trusts_anonymous)
         return error_set(err, REPLOG_UNAUTHENTICATED,
-                         "this member needs a client certificate or a token");
+                         "this member needs a client certificate or a token, or a user's password");
     caller->role = ROLE_MEMBER;
+    return REPLOG_OK;
+}
+
+const char *access_own_name(const struct access_caller *caller) {
+    const char *prefix = caller->is_token ? TOKEN_PREFIX : caller->is_user ? USER_PREFIX : "";
+    return caller->name + min_u64(strlen(prefix), strlen(caller->name));
+}
+
+void access_add_acls(const struct stored_rights *stored, struct principal principal,
+                     struct access_caller *caller) {
+    caller->acls = holder_of(stored->rights, stored->needs_trust, principal);
+    caller->is_doubtful = stored->is_doubtful && (caller->acls.rights || !stored->is_loaded);
+    if (caller->is_doubtful) caller->acls = (struct holder){0};
+    if (caller->role != ROLE_NONE) return;
+    caller->has_only_acls = holder_is_named(&caller->acls);
+    if (caller->has_only_acls)
+        caller->role = ROLE_LOGS;
+    else
+        caller->acls = (struct holder){0};
+}
+
+replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
+                              struct access_caller *caller, replog_error *err) {
+    *caller = (struct access_caller){.is_anonymous = true, .name = "anonymous", .grants = ""};
+    replog_status status = identify(rules, r, caller, err);
+    if (status || !r->stored || caller->role >= ROLE_ADMIN || caller->is_blocked) return status;
+    const char *subject =
+        r->identity && !r->ticket && !r->authorization ? r->identity->subject : "";
+    access_add_acls(r->stored, (struct principal){access_own_name(caller), subject, r->peer},
+                    caller);
     return REPLOG_OK;
 }
 
@@ -329,7 +410,11 @@ bool access_owner_of(const struct access_caller *caller, struct session_owner *o
     *owner = (struct session_owner){0};
     if (caller->role >= ROLE_APPEND) return true;
     /* Owners are stored in the log: this text must never change. */
-    (void)snprintf(text, sizeof text, "%c%s", caller->is_token ? 't' : 'c', caller->name);
+    (void)snprintf(text, sizeof text, "%c%s",
+                   caller->is_token  ? 't'
+                   : caller->is_user ? 'u'
+                                     : 'c',
+                   caller->name);
     if (!EVP_Digest(text, strlen(text), hash, NULL, EVP_sha256(), NULL)) return false;
     *owner = (struct session_owner){get_u64(hash), get_u64(hash + 8)};
     return true;
@@ -344,7 +429,8 @@ static bool takes_grants(const struct method *method) {
 /* Returns true if the caller may use the method for at least one log. */
 static bool may_begin(const struct access_caller *caller, const struct method *method) {
     return caller->role >= method->role ||
-           (takes_grants(method) && grants_highest(caller->grants) >= method->role);
+           (takes_grants(method) &&
+            (caller->acls.rights || grants_highest(caller->grants) >= method->role));
 }
 
 /* Returns true if access_check refuses the request instead, and so can name its log. An append is
@@ -360,7 +446,11 @@ static void deny(struct rpc_permission *permission, const char *what,
     (void)snprintf(permission->text, sizeof permission->text, "%.80s; \"%.100s\" has %s", what,
                    caller->name, caller->role == ROLE_NONE ? "no role" : role_name(caller->role));
     size_t n = strlen(permission->text);
-    if (lacks_grant && caller->role != ROLE_NONE && !caller->grants[0] && !caller->similar)
+    if (caller->has_only_acls)
+        (void)snprintf(permission->text + n, sizeof permission->text - n, "%s",
+                       lacks_grant ? ", and no ACL: see 'replog acl add'"
+                                   : ": ACLs cover only named logs");
+    else if (lacks_grant && caller->role != ROLE_NONE && !caller->grants[0] && !caller->similar)
         (void)snprintf(permission->text + n, sizeof permission->text - n,
                        "; see section [logs] of the access file" ACCESS_NO_LINE);
     else if (lacks_grant && caller->grants[0] && !caller->similar)
@@ -391,6 +481,7 @@ void access_decide(const struct access_rules *rules, const struct access_request
     replog_status status = access_identify(rules, r, &caller, &err);
     if (status != REPLOG_OK) {
         permission->status = status;
+        permission->is_deferred = caller.awaits_check && method;
         (void)snprintf(permission->text, sizeof permission->text, "%.190s", err.text);
         return;
     }
@@ -398,6 +489,10 @@ void access_decide(const struct access_rules *rules, const struct access_request
     if (!method) {
         permission->status = REPLOG_UNIMPLEMENTED;
         (void)snprintf(permission->text, sizeof permission->text, "no method %.180s", r->path);
+    } else if (caller.is_doubtful && !may_begin(&caller, method) &&
+               (takes_grants(method) || method->role == ROLE_LOGS)) {
+        permission->status = REPLOG_UNAVAILABLE;
+        (void)snprintf(permission->text, sizeof permission->text, STORED_DOUBT);
     } else if (!may_begin(&caller, method) && !is_denied_later(&caller, method)) {
         (void)snprintf(what, sizeof what, "%s needs the role %s%s", strrchr(method->path, '/') + 1,
                        role_name(method->role),

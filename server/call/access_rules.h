@@ -1,5 +1,6 @@
 /* access_rules.h: decides about calls from the caller's credentials. A caller is known by its
- * certificate or by a bearer token. A file gives roles to both:
+ * certificate, a bearer token or a password. A file gives roles to the first two, and ACLs give
+ * rights to all (stored_rights.h):
  *
  *   [certificates]
  *   NAME = ROLE            replaces the roles in the certificate; `none` blocks the name
@@ -23,7 +24,7 @@
 
 #include "record/control_record.h"
 #include "rpc/rpc.h"
-#include "server/call/method.h"
+#include "server/call/stored_rights.h"
 
 enum { ACCESS_MAX_RULES = 16384, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
 
@@ -65,21 +66,39 @@ struct access_request {
     const char *authorization, *forwarded_by, *forwarded_caller;
     /* Callers without credentials have all roles, for clusters that are moving to TLS. */
     bool trusts_anonymous;
+    bool is_plain;                      /* the connection has no TLS */
+    bool takes_passwords;               /* even then */
+    bool is_only_token;                 /* `authorization` is never USER:PASSWORD */
+    const struct login_ticket *ticket;  /* of a login that has already succeeded; else NULL */
+    const struct stored_rights *stored; /* NULL: only the file counts */
+    const char *peer;                   /* HOST:PORT; needed with `stored` */
 };
 
 struct access_caller {
     enum role role;
-    bool is_anonymous, is_token;
-    char name[ACCESS_CALLER_BYTES]; /* "billing", "token:NAME" or "anonymous" */
+    bool is_anonymous, is_token, is_user;
+    bool is_blocked;    /* by the role `none` in the file */
+    bool has_only_acls; /* the file gives it nothing. Its role is ROLE_LOGS */
+    bool is_doubtful;   /* its ACLs are left out, so that any refusal must be UNAVAILABLE */
+    bool awaits_check;  /* of its password. Only with UNAVAILABLE */
+    struct holder acls; /* points into the stored rights */
+    char name[ACCESS_CALLER_BYTES]; /* "billing", "token:NAME", "user:NAME" or "anonymous" */
     /* A rule with a similar name that explains the role, or NULL. Points into the rules. */
     const struct access_rule *similar;
     const char *grants; /* see grants.h. Empty for ROLE_NONE. Points into the rules, too */
 };
 /* Identifies the caller. If the call has a token, its certificate does not count. UNAUTHENTICATED:
- * the credentials are missing or unknown. RESOURCE_EXHAUSTED: out of memory. After an error,
- * *caller is "anonymous" without a role. */
+ * the credentials are missing or unknown. RESOURCE_EXHAUSTED: out of memory. UNAVAILABLE: a
+ * password cannot be judged now. After an error, *caller is "anonymous" without a role. */
 replog_status access_identify(const struct access_rules *rules, const struct access_request *r,
                               struct access_caller *caller, replog_error *err);
+/* Returns the name of a caller without "token:" or "user:". */
+const char *access_own_name(const struct access_caller *caller);
+/* Sets the ACLs of a caller whose role is known. */
+void access_add_acls(const struct stored_rights *stored, struct principal principal,
+                     struct access_caller *caller);
+/* Returns the grants that the file has for a name; NULL if the file does not name it. */
+const char *access_rules_find(const struct access_rules *rules, const char *name);
 /* Returns the role of a caller with regard to one log; empty: the default log. */
 enum role access_role_for(enum role role, const char *grants, struct slice log);
 /* Computes the owner of a caller's sessions: none from ROLE_APPEND on, otherwise a part of the

@@ -265,6 +265,7 @@ struct headers {
     size_t n;
     struct access_caller caller;
     char self[24], owner[ACCESS_OWNER_BYTES], grants[GRANTS_BYTES];
+    char principal[ACCESS_PRINCIPAL_BYTES];
 };
 
 static void add_header(struct headers *h, const char *name, const char *value) {
@@ -292,6 +293,9 @@ static void fill_headers(const struct call_context *p, struct headers *h) {
         access_find_grants(s, p->call, h->grants);
         if (h->grants[0]) add_header(h, "replog-grants", h->grants);
     }
+    if ((flags & (METHOD_NAMES_CALLER | METHOD_LISTS_LOGS)) &&
+        access_write_principal(s, p->call, h->principal))
+        add_header(h, "replog-principal", h->principal);
     const char *awaited = rpc_call_metadata(p->call, "replog-awaited");
     if (awaited) add_header(h, "replog-awaited", awaited);
     if (server_takes_large(p->call)) add_header(h, "replog-large", "yes");

@@ -38,8 +38,12 @@ enum method_flag {
     METHOD_LISTS_LOGS = 1 << 13,
     METHOD_CREATES_CONSUMER = 1 << 14, /* its request is a CreateConsumerRequest */
     METHOD_WORKS = 1 << 15,            /* its request is a WorkRequest, which may wait for long */
-    METHOD_ASKS_MUCH = 1 << 16,    /* even for a reader, its request may be as large as an append */
-    METHOD_SETS_CONSUMER = 1 << 17 /* its request is a SetConsumerRequest */
+    METHOD_ASKS_MUCH = 1 << 16, /* even for a reader, its request may be as large as an append */
+    METHOD_SETS_CONSUMER = 1 << 17, /* its request is a SetConsumerRequest */
+    /* These decide which ACL can replace the grant admin (stored_needs). */
+    METHOD_CREATES_LOG = 1 << 18,
+    METHOD_DROPS = 1 << 19,
+    METHOD_IMPORTS = 1 << 20
 };
 
 struct method {

@@ -24,6 +24,7 @@ struct http;
 struct group_board;
 struct inventory_meter;
 struct kafka_port;
+struct logins;
 struct status_cache;
 
 /* The first field of all objects that rpc_call_user returns. In the first callback of a call this
@@ -34,6 +35,7 @@ struct server_stats {
     uint64_t started_us; /* time of day at server_start */
     _Atomic uint64_t reads_open, read_bytes, read_replies, read_searched_bytes, scans_open;
     _Atomic uint64_t appends_paced; /* appends with keys that were not admitted at once */
+    _Atomic uint64_t logins, logins_refused, logins_unavailable, denials, access_changes;
     _Atomic uint64_t requests, requests_refused; /* of Read calls; the replica counts all other
                                                     requests */
 };
@@ -54,7 +56,8 @@ struct server {
     unsigned tls_checked;      /* rpc_tls_version of the certificate that was checked last */
     uint64_t expiry_warned_ms; /* time of the last warning that the certificate expires; 0: none */
     struct rpc_server *rpc;
-    struct access *access; /* NULL: no TLS, and all calls are permitted */
+    struct access *access; /* NULL: no TLS and no logins, so all calls are permitted */
+    struct logins *_Atomic logins;
     struct appends *appends;
     struct archiver *archiver; /* NULL: the option archive is not set */
     struct forwards *forwards;

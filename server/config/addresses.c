@@ -159,6 +159,30 @@ static replog_status check_kafka(const struct options *o, replog_error *err) {
     return REPLOG_OK;
 }
 
+bool options_take_passwords(const struct options *o, const char *port) {
+    const char *list = o->plaintext_logins, *entry, *name = *port ? port : "kafka_listen";
+    for (size_t n; (n = address_list_next(&list, &entry));)
+        if (n == strlen(name) && memcmp(entry, name, n) == 0) return true;
+    return false;
+}
+
+static replog_status check_plaintext_logins(const struct options *o, replog_error *err) {
+    const char *list = o->plaintext_logins, *entry;
+    for (size_t n; (n = address_list_next(&list, &entry));) {
+        char name[sizeof o->plaintext_logins] = "";
+        memcpy(name, entry, n);
+        int n_ports = (listeners_find(&o->kafka_bound, name) != NULL) +
+                           (strcmp(name, OPTIONS_OWN_PORT) == 0) +
+                           (o->kafka_bound.n && strcmp(name, "kafka_listen") == 0);
+        if (n_ports != 1)
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "--plaintext-logins: \"%s\" names %s: write listen, kafka_listen, or "
+                             "a NAME of --kafka-listen",
+                             name, n_ports ? "two ports" : "no port of this member");
+    }
+    return REPLOG_OK;
+}
+
 replog_status addresses_complete(struct options *o, replog_error *err) {
     const struct config_member *self = config_find(&o->cluster, o->id);
     bool is_open = o->insecure || o->tls_cert[0]; /* other machines may reach this member */
@@ -171,5 +195,6 @@ replog_status addresses_complete(struct options *o, replog_error *err) {
     if (st == REPLOG_OK && o->http[0]) st = check_address("--http", o->http, is_open, err);
     if (st == REPLOG_OK) st = check_kafka(o, err);
     const char *own = o->advertise[0] ? o->advertise : self ? self->address : o->listen;
-    return st == REPLOG_OK && o->kafka_listen[0] ? complete_listeners(o, own, is_open, err) : st;
+    if (st == REPLOG_OK && o->kafka_listen[0]) st = complete_listeners(o, own, is_open, err);
+    return st ? st : check_plaintext_logins(o, err);
 }

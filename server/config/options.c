@@ -75,7 +75,7 @@ static const struct spec specs[] = {
      "name logs, groups and their clients on that port, which needs no login; off: ids"},
     {"kafka_listen", KIND_TEXT, TEXT(kafka_listen), 0, 0, "HOST:PORT,NAME=HOST:PORT,...", NULL,
      "address for Kafka's clients, and up to three more for other networks. All\n"
-     "                              have the member's TLS and access rules; default: none"},
+     "                              have the member's TLS, except for --plaintext-logins; default: none"},
     {"kafka_advertise", KIND_TEXT, TEXT(kafka_advertise), 0, 0, "HOST:PORT,NAME=HOST:PORT,...",
      NULL,
      "addresses at which clients reach these listeners; default: as in --kafka-listen,\n"
@@ -109,6 +109,9 @@ static const struct spec specs[] = {
     {"access", KIND_PATH, TEXT(access), 0, 0, "FILE", NULL,
      "roles of certificate names and tokens; read again when the file changes.\n"
      "                              Default: clients have the roles in their certificates"},
+    {"plaintext_logins", KIND_TEXT, TEXT(plaintext_logins), 0, 0, "PORT,...", NULL,
+     "ports that take the passwords of users without TLS: listen, kafka_listen, or\n"
+     "                              the NAME of a further Kafka listener; default: none"},
     {"checkpoint_bytes", KIND_SIZE, AT(checkpoint_bytes), 0, 64 * KIB, 1024 * GIB, "SIZE", "64M",
      "flush the store after this amount of log"},
     {"checkpoint_ms", KIND_DURATION, AT(checkpoint_ms), 0, 100, 24 * HOUR_MS, "DURATION", "60000",

@@ -42,6 +42,7 @@ struct options {
     struct config cluster; /* incarnations are 0, all members are voters */
     struct config join;    /* only the addresses are set */
     replog_sync_mode sync;
+    char plaintext_logins[128];
     bool insecure, trial, scrub, http_log_names;
     /* Names of PEM files, see rpc/tls.h; all empty: no TLS */
     char tls_cert[OPTIONS_PATH_BYTES], tls_key[OPTIONS_PATH_BYTES], tls_ca[OPTIONS_PATH_BYTES];
@@ -104,5 +105,9 @@ bool options_is_loopback(const char *address);
 void options_usage(FILE *out);
 /* Returns the number of open files that a member with these options needs. */
 uint64_t options_needed_files(const struct options *o);
+
+#define OPTIONS_OWN_PORT "listen"
+/* Returns true if plaintext_logins has OPTIONS_OWN_PORT, or the name of a Kafka listener. */
+bool options_take_passwords(const struct options *o, const char *port);
 
 #endif

@@ -9,6 +9,7 @@
 #include "replica/log_figures.h"
 #include "replica/peer/inspect.h"
 #include "replica/upkeep.h"
+#include "server/call/access.h"
 #include "server/http/http.h"
 #include "server/kafka/port.h"
 #include "server/methods/services.h"
@@ -538,6 +539,26 @@ static void put_transaction_ends(struct buffer *out, const struct kafka_figures 
                       outcomes[i], counts[i]);
 }
 
+static void put_access(struct buffer *out, struct server *s) {
+    if (!s->access) return;
+    const struct access_figures f = access_figures(s);
+    gauge(out, "users", "Users with a password.", f.users);
+    gauge(out, "acls", "ACLs.", f.acls);
+    gauge(out, "rights_unconfirmed", "Passwords and ACLs that wait for 'replog acl confirm'.",
+          f.unconfirmed);
+    gauge(out, "rights_doubtful", "1 while it uses no user or ACL, for lack of a majority.",
+          f.is_doubtful);
+    counter(out, "rights_changes_total", "Users and ACLs that were set or deleted through it.",
+            stats_get(&s->stats.access_changes));
+    counter(out, "logins_total", "Right passwords.", stats_get(&s->stats.logins));
+    counter(out, "logins_refused_total", "Wrong passwords, and malformed logins.",
+            stats_get(&s->stats.logins_refused));
+    counter(out, "logins_unavailable_total", "Logins that it could not decide.",
+            stats_get(&s->stats.logins_unavailable));
+    counter(out, "denials_total", "Calls and parts of Kafka's requests that lacked a right.",
+            stats_get(&s->stats.denials));
+}
+
 static void put_kafka(struct buffer *out, struct server *s) {
     const struct kafka_figures f = kafka_figures(s);
     put_transaction_ends(out, &f);
@@ -579,6 +600,7 @@ void metrics_render(struct server *s, struct buffer *out) {
     put_disk(out, replica_stats(s->replica));
     put_log(out, s);
     put_traffic(out, s);
+    put_access(out, s);
     put_kafka(out, s);
     head(out, "rpc_handled_total", "counter", "Calls that have ended, by method and status.");
     rpc_server_list_ended(s->rpc, put_ended_calls, out);

@@ -3,6 +3,7 @@
 #include <fnmatch.h>
 #include <stdio.h>
 
+#include "server/kafka/access/handlers.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/connections/sasl.h"
@@ -15,6 +16,8 @@
         name, key, version, old_version, flags, &kafka_##message##_request_type,                   \
             &kafka_##message##_reply_type, message##_begin                                         \
     }
+
+#define OWN_API(name, key, message) API(name, key, 0, -1, API_BY_GRPC | API_OWN, message)
 
 /* Each API is offered from version 0, also if its oldest versions are refused: librdkafka derives
  * from the offer of old versions whether it may compress. */
@@ -43,12 +46,19 @@ static const struct api apis[] = {
     API("AddOffsetsToTxn", 25, 3, -1, 0, add_offsets_to_txn),
     API("EndTxn", 26, 5, -1, 0, end_txn),
     API("TxnOffsetCommit", 28, 5, -1, 0, txn_offset_commit),
-    API("DescribeAcls", 29, 3, -1, 0, describe_acls),
+    API("DescribeAcls", 29, 3, -1, API_BY_GRPC, describe_acls),
+    API("CreateAcls", 30, 3, -1, API_BY_GRPC, create_acls),
+    API("DeleteAcls", 31, 3, -1, API_BY_GRPC, delete_acls),
     API("DescribeConfigs", 32, 4, 2, API_BY_GRPC, describe_configs),
     API("AlterConfigs", 33, 2, 1, API_BY_GRPC, alter_configs),
+    API("AlterReplicaLogDirs", 34, 2, -1, 0, alter_replica_log_dirs),
     API("DescribeLogDirs", 35, 4, -1, API_READS_STORE | API_BY_GRPC, describe_log_dirs),
     API("SaslAuthenticate", 36, 2, 1, API_PUBLIC, sasl_authenticate),
     API("CreatePartitions", 37, 3, 1, API_BY_GRPC, create_partitions),
+    API("CreateDelegationToken", 38, 3, -1, 0, create_delegation_token),
+    API("RenewDelegationToken", 39, 2, -1, 0, renew_delegation_token),
+    API("ExpireDelegationToken", 40, 2, -1, 0, expire_delegation_token),
+    API("DescribeDelegationToken", 41, 3, -1, 0, describe_delegation_token),
     API("DeleteGroups", 42, 2, 1, API_BY_GRPC, delete_groups),
     API("ElectLeaders", 43, 2, -1, 0, elect_leaders),
     API("IncrementalAlterConfigs", 44, 1, 0, API_BY_GRPC, incremental_alter_configs),
@@ -56,15 +66,21 @@ static const struct api apis[] = {
     API("ListPartitionReassignments", 46, 0, -1, 0, list_partition_reassignments),
     API("OffsetDelete", 47, 0, 0, API_BY_GRPC, offset_delete),
     API("DescribeClientQuotas", 48, 1, -1, 0, describe_client_quotas),
-    API("DescribeUserScramCredentials", 50, 0, -1, 0, describe_user_scram_credentials),
+    API("AlterClientQuotas", 49, 1, -1, 0, alter_client_quotas),
+    API("DescribeUserScramCredentials", 50, 0, -1, API_BY_GRPC, describe_user_scram_credentials),
+    API("AlterUserScramCredentials", 51, 0, -1, API_BY_GRPC, alter_user_scram_credentials),
     API("DescribeQuorum", 55, 1, -1, 0, describe_quorum),
+    API("UpdateFeatures", 57, 2, -1, 0, update_features),
     API("DescribeCluster", 60, 1, -1, 0, describe_cluster),
     API("DescribeProducers", 61, 0, -1, 0, describe_producers),
+    API("UnregisterBroker", 64, 0, -1, 0, unregister_broker),
     API("DescribeTransactions", 65, 0, -1, API_BY_GRPC, describe_transactions),
     API("ListTransactions", 66, 1, -1, API_BY_GRPC, list_transactions),
     API("ConsumerGroupHeartbeat", 68, 1, -1, 0, consumer_group_heartbeat),
     API("ConsumerGroupDescribe", 69, 1, -1, API_BY_GRPC, consumer_group_describe),
     API("ListConfigResources", 74, 1, -1, 0, list_config_resources),
+    OWN_API("CheckAccess", 30000, check_access),
+    OWN_API("ConfirmAccess", 30001, confirm_access),
 };
 enum { N_APIS = sizeof apis / sizeof apis[0] };
 _Static_assert(+N_APIS <= +PORT_MAX_APIS, "raise PORT_MAX_APIS");
@@ -155,7 +171,7 @@ enum step api_versions_begin(struct request *r) {
         if (saves_topics(r, api)) version = api->highest_version;
         if (api->begin == metadata_begin && version > METADATA_WITHOUT_IDS && r->c->lacks_topic_ids)
             version = METADATA_WITHOUT_IDS;
-        if (version >= 0 && (!out->error_code || api == r->api))
+        if (version >= 0 && !(api->flags & API_OWN) && (!out->error_code || api == r->api))
             out->api_keys.items[out->api_keys.n++] = (struct kafka_api_range){api->key, 0, version};
     }
     out->finalized_features_epoch = -1;

@@ -26,6 +26,7 @@ enum {
     MAX_REQUESTS = 1024,
     BACKLOG_BYTES = 2 << 20, /* of requests and replies; above it, no request begins */
     IDLE_MS = 600000,
+    DOUBT_MS = 3000, /* for which a request waits until its client's ACLs are confirmed */
     /* Closing a socket with unread bytes may destroy the replies that are on their way. So a
      * connection closes when the client has paused, or takes no more requests after LINGER_MS. */
     PAUSE_MS = 50,
@@ -72,6 +73,12 @@ static bool reply(struct request *r) {
     struct connection *c = r->c;
     struct kafka_gaps gaps;
     size_t begin = c->out.size_bytes;
+    if (r->is_bare) {
+        const struct slice bytes = ((struct kafka_sasl_authenticate_reply *)r->out)->auth_bytes;
+        buffer_u32(&c->out, __builtin_bswap32((uint32_t)bytes.size_bytes));
+        buffer_append(&c->out, bytes.data, bytes.size_bytes);
+        return !c->out.failed;
+    }
     encode(r, &gaps);
     if (gaps.n == KAFKA_MAX_GAPS && r->n_loans) { /* the encoder may have copied an empty room */
         loans_copy(r);
@@ -151,16 +158,23 @@ static bool has_room(const struct connection *c) {
 }
 
 /* Returns false, after dropping the connection, if it lacks rights or a place. A client without
- * rights takes no place from others. */
+ * rights takes no place from others. Also returns false while its ACLs are doubtful. */
 static bool admit(struct connection *c, const struct api *api) {
     replog_error err;
     bool is_public = api->flags & API_PUBLIC;
-    if (!connection_has_rights(c, &err)) {
-        if (!is_public) connection_drop(c, err.text);
+    replog_status status = connection_review(c, &err);
+    if (status != REPLOG_UNAVAILABLE || is_public)
+        c->doubt_ms = 0;
+    else if (!c->doubt_ms)
+        c->doubt_ms = c->now_ms + DOUBT_MS;
+    else if (c->now_ms >= c->doubt_ms)
+        connection_reset(c, err.text);
+    if (status != REPLOG_OK) {
+        if (!is_public && !c->doubt_ms) connection_drop(c, err.text);
         return is_public;
     }
     if (c->tunnel) return true;
-    if (!is_public && c->port->s->access && !c->client.identity && !c->authorization)
+    if (!is_public && c->port->s->access && c->client.is_anonymous)
         access_log_anonymous(c->port->s, c->peer);
     c->is_admitted = true;
     return crowd_begin(c);
@@ -186,6 +200,16 @@ static void decode(struct request *r) {
     r->c->work_bytes += r->arena.size_bytes;
 }
 
+static void take_bare(struct request *r) {
+    struct kafka_sasl_authenticate_request *in = r->in =
+        REQUEST_NEW(r, struct kafka_sasl_authenticate_request);
+    r->out = REQUEST_NEW(r, struct kafka_sasl_authenticate_reply);
+    if (in && r->out)
+        in->auth_bytes = (struct slice){r->frame.data, r->frame.size_bytes};
+    else
+        connection_drop(r->c, "out of memory for a request");
+}
+
 static void begin_request(struct connection *c, const struct api *api) {
     struct request *r = calloc(1, sizeof *r);
     if (!r) {
@@ -206,22 +230,18 @@ static void begin_request(struct connection *c, const struct api *api) {
     c->n_requests++;
     c->may_wake_client = api->flags & API_PUBLIC;
     r->awaits_index = c->reads_store = api->flags & API_READS_STORE;
-    decode(r);
+    r->is_bare = c->sasl == SASL_BARE;
+    (r->is_bare ? take_bare : decode)(r);
     count(r);
 }
 
 /* Returns true if it has used the next frame. */
 static bool begin_next(struct connection *c) {
     if (c->is_over || !frames_is_complete(c) || !has_room(c)) return false;
-    if (c->sasl == SASL_BARE) {
-        struct buffer frame = frames_take(c);
-        if (sasl_take_bare(c, (struct slice){frame.data, frame.size_bytes})) buffer_u32(&c->out, 0);
-        buffer_free(&frame);
-        return true;
-    }
     size_t i;
     int64_t key = get_u32(c->size) && c->frame.size_bytes >= 2 ? kafka_get(c->frame.data, 2) : -1;
-    const struct api *api = apis_find(key, &i);
+    const struct api *api = apis_find(c->sasl == SASL_BARE ? SASL_AUTHENTICATE_KEY : key, &i);
+    if (api && (api->flags & API_OWN) && !c->tunnel) api = NULL;
     if (c->newest && !(api && (api->flags & API_OVERLAPS))) return false;
     if (api && (api->flags & API_OVERLAPS) && frames_awaits_arena(c)) return false;
     if (api && (api->flags & API_READS_STORE) && c->frame.size_bytes > SMALL_READ_BYTES &&
@@ -235,7 +255,7 @@ static bool begin_next(struct connection *c) {
         stats_add(&c->port->api_stats[i].requests, 1);
         begin_request(c, api);
     }
-    return true;
+    return !c->doubt_ms;
 }
 
 /* ---- The task */
@@ -250,9 +270,10 @@ static uint64_t check_handshake(struct connection *c) {
     replog_error err;
     if (c->is_admitted) return UINT64_MAX;
     if (c->now_ms < end_ms) return end_ms;
-    c->is_admitted = connection_has_rights(c, &err);
+    c->is_admitted = connection_review(c, &err) == REPLOG_OK;
     if (!c->is_admitted)
-        connection_drop(c, "it has shown no valid certificate or token within handshake_ms");
+        connection_drop(c,
+                        "it has shown no valid certificate, token or password within handshake_ms");
     return UINT64_MAX;
 }
 
@@ -260,6 +281,7 @@ static uint64_t check_handshake(struct connection *c) {
 static uint64_t check_end(struct connection *c) {
     bool has_no_work = !c->newest && c->out.size_bytes == 0 && !is_muted(c);
     uint64_t end_ms = min_u64(c->moved_ms + IDLE_MS, check_handshake(c));
+    if (c->doubt_ms) end_ms = min_u64(end_ms, max_u64(c->doubt_ms, c->now_ms + 1));
     if (has_no_work && !frames_is_complete(c)) crowd_end(c);
     if (has_no_work && c->closing_ms)
         end_ms = min_u64(max_u64(c->moved_ms, c->closing_ms) + PAUSE_MS, c->closing_ms + LINGER_MS);
@@ -270,8 +292,18 @@ static uint64_t check_end(struct connection *c) {
     return c->newest && c->newest->due_ms ? min_u64(end_ms, c->newest->due_ms) : end_ms;
 }
 
+/* Brings the rights up to date for the requests that have begun. Those of a client that has lost
+ * its role are refused. But a refusal could be wrong for doubtful ACLs. */
+static void review(struct connection *c) {
+    replog_error err;
+    replog_status status = connection_review(c, &err);
+    if (status == REPLOG_UNAVAILABLE && c->newest) connection_reset(c, err.text);
+    if (status == REPLOG_UNAUTHENTICATED && c->client.ticket.user[0]) connection_drop(c, err.text);
+}
+
 /* Returns true if work is left. */
 static bool serve(struct connection *c) {
+    if (c->is_admitted) review(c);
     bool has_moved = !atomic_load(&c->port->is_handing_over);
     if (atomic_load(&c->eviction)) connection_drop(c, atomic_load(&c->eviction));
     if (atomic_load(&c->port->is_closed)) connection_reset(c, NULL);
@@ -311,7 +343,8 @@ void connection_free(struct connection *c) {
     fetch_session_close(c);
     crowd_remove(c);
     mutex_destroy(&c->lock);
-    free(c->client.grants);
+    access_client_free(&c->client);
+    sasl_free(c);
     free(c->authorization);
     free(c);
 }
@@ -364,6 +397,7 @@ struct connection *connection_new(struct kafka_port *port, const char *listener,
     c->request_ticket.c = c;
     frames_init(c);
     (void)snprintf(c->peer, sizeof c->peer, "%s", stream->peer);
+    c->client.peer = c->peer;
     mutex_init(&c->lock);
     STAILQ_INIT(&c->requests);
     stream->ready = on_ready;

@@ -68,9 +68,12 @@ void kafka_tick(struct server *s) {
     if (!port) return;
     uint64_t now_ms = clock_mono_ms();
     size_t held_bytes = 0, freed_bytes = 1;
+    uint64_t version = access_version(s);
+    bool has_new_rights = version != port->access_version;
+    port->access_version = version;
     mutex_lock(&port->lock);
     for (struct connection *c = TAILQ_FIRST(&port->connections); c; c = TAILQ_NEXT(c, of_port)) {
-        if (c->due_ms <= now_ms) connection_wake(c);
+        if (c->due_ms <= now_ms || has_new_rights) connection_wake(c);
         if (!c->eviction) held_bytes += c->held_bytes;
     }
     for (int i = 0; i < EVICTIONS_AT_ONCE && held_bytes > PORT_HELD_BYTES && freed_bytes; i++) {
@@ -102,6 +105,7 @@ replog_status kafka_start(struct server *s, const struct transport *transport, r
     struct kafka_port *port = calloc(1, sizeof *port);
     if (!port) return error_no_memory(err, "the Kafka port");
     port->s = s;
+    port->access_version = access_version(s);
     port->coordinator = coordinator_new(port);
     if (!port->coordinator) {
         free(port);

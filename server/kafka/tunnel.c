@@ -24,7 +24,7 @@ struct tunnel {
     struct byte_stream stream; /* must be the first field */
     struct kafka_port *port;
     uint64_t ticket;
-    struct access_caller caller;
+    struct access_caller caller; /* only its name and role */
     char grants[GRANTS_BYTES];
     size_t header_bytes; /* before the body in `out` */
 
@@ -232,15 +232,15 @@ static replog_status put_frame(struct tunnel *t, const struct carried_request *r
 /* Lists the tunnel, and gives it a connection that does not run yet. */
 static replog_status connect_locked(struct tunnel *t, struct rpc_call *call, replog_error *err) {
     if (!has_room_locked(t)) return error_set(err, REPLOG_RESOURCE_EXHAUSTED, BUSY);
-    char *grants = strdup(t->grants);
-    t->c = grants ? connection_new(t->port, "", &t->stream) : NULL;
+    struct access_client client = {0};
+    if (access_client_of_call(t->port->s, call, &client, err)) return err->status;
+    t->c = connection_new(t->port, "", &t->stream);
     if (!t->c) {
-        free(grants);
+        access_client_free(&client);
         return error_no_memory(err, "a request");
     }
     t->c->tunnel = &t->report;
-    t->c->client = (struct access_client){.role = t->caller.role, .grants = grants};
-    memcpy(t->c->client.name, t->caller.name, sizeof t->c->client.name);
+    t->c->client = client;
     /* The time sets the tickets of this leader apart from those of earlier ones. */
     t->ticket = max_u64(t->port->last_ticket + 1, clock_wall_us());
     t->port->last_ticket = t->ticket;

@@ -267,22 +267,28 @@ static void measure_all(struct task *task) {
     unary_answer(u, &out);
 }
 
-/* Whoever has a grant for partition 0 may ask for a topic's TOPICS_COPY_MARK by its name. */
-static bool is_asked_mark(const struct log_state *log, const char *grants, const char *prefix) {
-    struct slice topic;
-    return log->topic[TOPIC_LAST_PARTITION] && strcmp(log->name, prefix) == 0 &&
-           topics_split_mark(slice_of_text(prefix), &topic) &&
-           grants_level(grants, topic) != ROLE_NONE;
+static bool may_list(const struct access_client *client, struct slice log) {
+    return grants_level(client->grants, log) != ROLE_NONE ||
+           stored_permits(&client->acls, ACL_TOPIC, log, ACL_BIT(ACL_DESCRIBE));
 }
 
-/* Returns the first log from *at on to which a grant applies, and moves *at there. NULL: none. */
-static const struct named_log *find_granted(const struct log_table *table, const char *grants,
-                                            const char *prefix, size_t *at) {
+/* Whoever has a grant for partition 0 may ask for a topic's TOPICS_COPY_MARK by its name. */
+static bool is_asked_mark(const struct log_state *log, const struct access_client *client,
+                          const char *prefix) {
+    struct slice topic;
+    return log->topic[TOPIC_LAST_PARTITION] && strcmp(log->name, prefix) == 0 &&
+           topics_split_mark(slice_of_text(prefix), &topic) && may_list(client, topic);
+}
+
+/* Returns the first log from *at on that the client may list, and moves *at there. NULL: none. */
+static const struct named_log *find_granted(const struct log_table *table,
+                                            const struct access_client *client, const char *prefix,
+                                            size_t *at) {
     for (const struct named_log *log; (log = log_table_at(table, *at));) {
-        struct slice name = slice_of_text(log->state.name), next;
-        if (grants_level(grants, name) != ROLE_NONE || is_asked_mark(&log->state, grants, prefix))
-            return log;
-        if (!grants_next(grants, name, &next)) break;
+        struct slice name = slice_of_text(log->state.name), next = name;
+        if (may_list(client, name) || is_asked_mark(&log->state, client, prefix)) return log;
+        if (strncmp(log->state.name, prefix, strlen(prefix)) != 0) break;
+        if (!client->acls.rights && !grants_next(client->grants, name, &next)) break;
         *at = max_u64(*at + 1, log_table_lower_bound(table, next));
     }
     return NULL;
@@ -295,11 +301,16 @@ static void listed(struct replica_request *request, const struct replica_reply *
     const struct list_logs_request *q = &listing_of(u)->request;
     const struct log_table *table = reply->read_index.logs;
     const struct named_log *log;
-    char grants[GRANTS_BYTES];
-    access_find_grants(u->s, u->call, grants);
+    struct access_client client = {0};
+    replog_error err;
+    if (access_client_of_call(u->s, u->call, &client, &err)) {
+        unary_fail(u, &err);
+        return;
+    }
     size_t at = log_table_lower_bound(
         table, slice_of_text(strcmp(q->after, q->prefix) > 0 ? q->after : q->prefix));
-    for (size_t n = 0; n <= q->limit && (log = find_granted(table, grants, q->prefix, &at)); at++) {
+    for (size_t n = 0; n <= q->limit && (log = find_granted(table, &client, q->prefix, &at));
+         at++) {
         if (strncmp(log->state.name, q->prefix, strlen(q->prefix)) != 0) break;
         if (strcmp(log->state.name, q->after) == 0) continue;
         if (log->given && strcmp(log->state.name, q->prefix) == 0) {
@@ -323,6 +334,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
         buffer_append(&u->items, &one, sizeof one);
         n++;
     }
+    access_client_free(&client);
     unary_read_store(u, measure_all);
 }
 

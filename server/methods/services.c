@@ -8,6 +8,8 @@
 #include "replog.pb-c.h"
 #include "server/call/access.h"
 #include "server/call/forward.h"
+#include "server/methods/logins.h"
+#include "server/call/scope.h"
 #include "server/methods/table.h"
 
 /* Fills in a service for clients, and its methods. */
@@ -45,11 +47,27 @@ replog_status services_list(struct server *s, struct service_list *list, replog_
     return status;
 }
 
+static void review_call(void *user, struct rpc_call *call) {
+    struct rpc_permission permission = {0};
+    const char *path = rpc_call_path(call);
+    access_permit(user, call, path, methods_find(path), &permission);
+    if (permission.status == REPLOG_PERMISSION_DENIED ||
+        permission.status == REPLOG_UNAUTHENTICATED || permission.status == REPLOG_UNAVAILABLE)
+        rpc_abort(call, permission.status, permission.text);
+    else
+        scope_review(call);
+}
+
+void services_review_calls(struct server *s) {
+    rpc_server_each_call(s->rpc, review_call, s);
+}
+
 void services_free(struct server *s) {
     appends_free(s);
     reads_end(s);
     free(s->scans);
     forwards_free(s);
+    logins_free(s);
     access_free(s);
     s->scans = NULL;
 }

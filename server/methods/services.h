@@ -17,6 +17,8 @@ struct service_list {
 /* Fills in the list from the table of methods (table.h). Called once, after forwards_start
  * (forward.h). INTERNAL: a method for clients has no row with handlers. */
 replog_status services_list(struct server *s, struct service_list *list, replog_error *err);
+/* Ends the open calls that the present rights no longer permit. Not within a handler or a turn. */
+void services_review_calls(struct server *s);
 /* Frees the objects of the functions ..._start below, for tests. No call may be open. */
 void services_free(struct server *s);
 

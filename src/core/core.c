@@ -590,6 +590,10 @@ bool core_find_producers(const struct core *c, const struct producer_table **tab
     return *table || (core_can_serve(c) && !upgrade_has_level(c, LEVEL_TOPICS));
 }
 
+struct rights *core_rights(const struct core *c) {
+    return c->catalog.table ? log_table_rights(c->catalog.table) : NULL;
+}
+
 uint64_t core_time_us(const struct core *c) {
     return times_now_us(c);
 }

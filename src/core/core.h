@@ -138,6 +138,8 @@ const struct log_table *core_logs(const struct core *c);
 /* Finds the producers at the end of the log, valid until the next event. Returns false unless this
  * member leads, and knows them. *table is NULL then, and below LEVEL_TOPICS. */
 bool core_find_producers(const struct core *c, const struct producer_table **table);
+/* Returns the users and ACLs as of the commit, valid until the next event. */
+struct rights *core_rights(const struct core *c);
 /* Fills the view for the workers of the archive. Takes time in proportion to the number of logs, on
  * a leader with an archive. */
 void core_archive_view(const struct core *c, struct archive_view *out);

@@ -70,8 +70,8 @@ static const struct level levels[] = {
                     "the first transactional id, or copy of a partition with aborted records"},
     [LEVEL_0_8] =
         {"0.8.0", RISES_ON_DEMAND, (replog_op)LEVEL_LAST_OP, LAST_FLAGS, MANY_SESSIONS,
-         "compacted topics without a view, a change to `compact`, large records, and faster moves to the archive",
-         "the first such topic, change or record"},
+         "users and ACLs, compacted topics without a view, a change to `compact`, large records, and faster moves to the archive",
+         "the first user or ACL, or such topic, change or record"},
 #ifdef REPLOG_TEST_LEVEL
     [LEVEL_TEST] = {"99.0.0", RISES_AT_ONCE, (replog_op)LEVEL_TEST_OP, LAST_FLAGS, 8,
                     REPLOG_MAX_INFLIGHT, false, "test records", "the upgrade of the last member"},

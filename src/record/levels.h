@@ -62,6 +62,7 @@ enum {
     LEVEL_PLANS = 16,    /* several PLANs of the archive are open at once */
     LEVEL_NEW_POLICY = 16, /* LOG_BEGINS_COMPACTION */
     LEVEL_LARGE = 16,      /* a CONFIG may have `large`, which no level implies either */
+    LEVEL_ACCESS = 16,     /* LOG_ACCESS */
     LEVEL_LAST = LEVEL_0_8,
     LEVEL_TEST = LEVEL_LAST + 1 /* only with REPLOG_TEST_LEVEL */
 };

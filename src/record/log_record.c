@@ -6,7 +6,8 @@
 #define SLAB_MARK UINT64_MAX /* in the place of a single record's seq */
 enum { SLAB_HEAD_BYTES = 29 };
 enum {
-    ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC | LOG_BEGINS_COMPACTION
+    ALL_FLAGS = LOG_NO_KV | LOG_SETS_MS | LOG_SETS_BYTES | LOG_OF_TOPIC | LOG_BEGINS_COMPACTION |
+                LOG_ANONYMOUS
 };
 
 size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_BYTES]) {
@@ -30,6 +31,23 @@ size_t log_record_encode(const struct log_record *r, uint8_t out[LOG_RECORD_MAX_
         size_bytes += 8;
     }
     return size_bytes;
+}
+
+void access_change_encode(struct slice key, struct slice value, struct buffer *out) {
+    buffer_u32(out, (uint32_t)key.size_bytes);
+    buffer_append(out, key.data, key.size_bytes);
+    buffer_u32(out, (uint32_t)value.size_bytes);
+    buffer_append(out, value.data, value.size_bytes);
+}
+
+bool access_change_next(struct slice *changes, struct slice *key, struct slice *value) {
+    struct cursor c = {.data = changes->data, .size_bytes = changes->size_bytes};
+    key->size_bytes = cursor_u32(&c);
+    key->data = cursor_bytes(&c, key->size_bytes);
+    value->size_bytes = cursor_u32(&c);
+    value->data = cursor_bytes(&c, value->size_bytes);
+    if (!c.failed) *changes = (struct slice){c.data + c.offset, c.size_bytes - c.offset};
+    return !c.failed;
 }
 
 void kept_record_encode(const struct kept_record *r, struct buffer *out) {
@@ -166,8 +184,19 @@ static bool take_settled(const struct cursor *c, struct log_record *r) {
                          BLOCK_LOG, &(struct log_mark){0});
 }
 
+static bool take_access(const struct cursor *c, struct log_record *r) {
+    struct slice rest = r->kept = (struct slice){c->data + c->offset, c->size_bytes - c->offset};
+    for (struct slice key, value, last = {0}; access_change_next(&rest, &key, &value); last = key)
+        if (slice_compare(last, key) >= 0 ||
+            max_u64(key.size_bytes, value.size_bytes) > ACCESS_MAX_ENTRY_BYTES)
+            return false;
+    return rest.size_bytes == 0 && !(r->flags & ~(unsigned)LOG_ANONYMOUS);
+}
+
 /* Returns true if the rest of the value is valid. */
 static bool take_rest(struct cursor *c, struct log_record *r) {
+    if (r->change == LOG_ACCESS) return take_access(c, r);
+    if (r->flags & LOG_ANONYMOUS) return false;
     if (r->change == LOG_KEEP) return take_kept(c, r);
     if (r->change == LOG_IMPORT) return take_import(c, r);
     if (r->change == LOG_SETTLE) return take_settled(c, r);
@@ -190,7 +219,7 @@ static replog_status malformed_change(struct slice value, replog_error *err) {
 
 replog_status log_record_decode(struct slice value, struct log_record *r, replog_error *err) {
     const uint8_t *at = value.data;
-    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_SETTLE ||
+    if (value.size_bytes < LOG_RECORD_BYTES || at[0] < LOG_CREATE || at[0] > LOG_ACCESS ||
         (at[1] & ~ALL_FLAGS))
         return malformed_change(value, err);
     *r = (struct log_record){.change = (enum log_change)at[0],

@@ -13,6 +13,7 @@
  *          with LOG_TRIM, optionally: from_offset (8), and the aborted transactions (8 each) that
  *          lose their last blocks if the log begins at that offset before the TRIM
  *          with LOG_SETTLE: blocks, as in the store
+ *          with LOG_ACCESS, for each change: size of the key (4), key, size of the value (4), value
  *   CARRY  after_seq (8), upto_seq (8), data_seq (8), then unchanged blocks
  *
  * All integers are little-endian. */
@@ -53,7 +54,10 @@ enum log_change {
     LOG_IMPORT = 7,
     /* By the leader: the view of the log with `id` moves from mark.data_seq to `seq`. `kept` has
      * the blocks in between, without the aborted ones. */
-    LOG_SETTLE = 8
+    LOG_SETTLE = 8,
+    /* Changes users and ACLs (state/tables/rights.h), and concerns no log. `kept` has the changes
+     * in the order of their keys. It also confirms the anonymous changes up to `seq`. */
+    LOG_ACCESS = 9
 };
 enum log_flag {
     LOG_NO_KV = 1,      /* CREATE: keyed records stay out of the key-value view */
@@ -64,7 +68,8 @@ enum log_flag {
     LOG_OF_TOPIC = 8,
     /* Such a SET gives an existing log TOPIC_COMPACTS, from LEVEL_NEW_POLICY on. Without LOG_NO_KV,
      * a log without a view gets one, which SETTLE records fill. */
-    LOG_BEGINS_COMPACTION = 16
+    LOG_BEGINS_COMPACTION = 16,
+    LOG_ANONYMOUS = 32 /* ACCESS: it has passed a member without TLS, and confirms nothing */
 };
 
 /* The settings of a log as a partition of a topic (server/kafka). 0 is the default of each. */
@@ -133,6 +138,12 @@ static inline void log_record_set_topic(struct log_record *record, enum topic_se
 size_t log_record_encode(const struct log_record *record, uint8_t out[LOG_RECORD_MAX_BYTES]);
 /* Returns DATA_LOSS if the value is malformed. */
 replog_status log_record_decode(struct slice value, struct log_record *record, replog_error *err);
+
+enum { ACCESS_MAX_ENTRY_BYTES = 1024 }; /* of a key, and of a value */
+/* Appends a change to the `kept` of an ACCESS. An empty value deletes the key. */
+void access_change_encode(struct slice key, struct slice value, struct buffer *out);
+/* Takes the next change from such a list. Returns false at its end. */
+bool access_change_next(struct slice *changes, struct slice *key, struct slice *value);
 
 /* A record of a compacted log that outlasts its block. */
 struct kept_record {

@@ -275,6 +275,9 @@ void replica_log_figures(struct replica *r, struct log_figures *out);
 bool replica_find_producers(struct replica *r, const struct producer_table **table);
 /* Does the same for the shared consumers, like job_meter_read (job_figures.h). */
 bool replica_job_figures(struct replica *r, size_t limit, struct job_figures *out);
+/* Returns core_rights. Only within a turn, as in the owner's callback `tick`. */
+struct rights *replica_rights(struct replica *r);
+bool replica_has_tls(const struct replica *r);
 /* Returns the user of the handlers of Peer.Exchange. */
 struct streams *replica_streams(struct replica *r);
 /* The handlers of Peer.Introduce; their user is the replica. */

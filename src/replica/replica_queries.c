@@ -314,6 +314,14 @@ bool replica_find_producers(struct replica *r, const struct producer_table **tab
     return core_find_producers(r->core, table);
 }
 
+struct rights *replica_rights(struct replica *r) {
+    return core_rights(r->core);
+}
+
+bool replica_has_tls(const struct replica *r) {
+    return r->options.tls != NULL;
+}
+
 void replica_log_figures(struct replica *r, struct log_figures *out) {
     log_meter_read(r->meter, out);
 }

@@ -78,13 +78,19 @@ const char *rpc_call_peer(const struct rpc_call *call);
  * "replog-" are kept, and "authorization" on a server. Valid as long as the call. */
 const char *rpc_call_metadata(const struct rpc_call *call, const char *name);
 
-enum { RPC_NAME_BYTES = 128, RPC_UNITS_BYTES = 256, RPC_SERIAL_BYTES = 64 };
+enum {
+    RPC_NAME_BYTES = 128,
+    RPC_UNITS_BYTES = 256,
+    RPC_SERIAL_BYTES = 64,
+    RPC_SUBJECT_BYTES = 256
+};
 /* The subject of a certificate that the authority has signed (tls.h). */
 struct rpc_identity {
     /* The common name; else the first DNS name, URI or mail address; else `serial`. */
     char name[RPC_NAME_BYTES];
-    char units[RPC_UNITS_BYTES];   /* organizational units, each followed by a newline */
-    char serial[RPC_SERIAL_BYTES]; /* "serial:" and pairs of capital hexadecimal digits */
+    char units[RPC_UNITS_BYTES];     /* organizational units, each followed by a newline */
+    char serial[RPC_SERIAL_BYTES];   /* "serial:" and pairs of capital hexadecimal digits */
+    char subject[RPC_SUBJECT_BYTES]; /* in the form of RFC 2253; empty if that is too long */
 };
 /* Returns the identity of the other side, or NULL if it has presented no certificate. Valid as long
  * as the call. */
@@ -201,7 +207,12 @@ struct rpc_permission {
     /* Limit of each message of this call, also after its decompression; 0: only that of the
      * connection applies. */
     uint32_t max_message_bytes;
+    /* The owner decides later, and must call rpc_call_permit_again. The call waits until then,
+     * whatever `status` is. */
+    bool is_deferred;
 };
+/* Asks `permit` again about a deferred call, unless that has ended. Not within `permit`. */
+void rpc_call_permit_again(struct rpc_call *call);
 
 /* Limits for clients. They do not apply to privileged connections. */
 struct rpc_client_limits {
@@ -341,7 +352,7 @@ struct rpc_call *rpc_start(struct rpc_channel *channel, const char *path, uint32
 struct rpc_header {
     const char *name, *value;
 };
-enum { RPC_MAX_HEADERS = 7 };
+enum { RPC_MAX_HEADERS = 8 };
 /* Does the same with n entries of metadata, at most RPC_MAX_HEADERS. They are copied. */
 struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, uint32_t timeout_ms,
                                 const struct rpc_handlers *handlers, void *user,

@@ -35,7 +35,7 @@
 #include "rpc/net/transport.h"
 
 enum {
-    METADATA_MAX = 8, /* limit of stored headers of one call */
+    METADATA_MAX = 9, /* limit of stored headers of one call */
     LINGER_MS = 500,  /* time for the peer to hang up after the last call of a drained connection */
     /* The flow-control window of a stream. That of a client shrinks if undelivered bytes use more
      * than this part of their limit. */
@@ -304,6 +304,7 @@ struct rpc_call {
     bool out_ended;      /* the queue is complete: trailers (server) or END_STREAM follow */
     bool trailers_sent;  /* only for a server */
     bool was_full;       /* the user waits for `writable` */
+    bool is_deferred;    /* see rpc_permission */
     bool stalled;        /* input waits: the call is paused, or its reply queue is full */
     struct out_message *out_head, *out_tail;
     struct frame_plan plan; /* of the next DATA frame */

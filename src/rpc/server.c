@@ -180,6 +180,11 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
     struct rpc_permission permission = {0};
     if (server->permit) server->permit(server->user, call, path, &permission);
     call->max_message_bytes = permission.max_message_bytes;
+    call->is_deferred = permission.is_deferred;
+    if (call->is_deferred) {
+        rpc_pause(call);
+        return true;
+    }
     enum admission_kind kind = permission.is_privileged ? ADMISSION_PRIVILEGED
                                : permission.is_visitor  ? ADMISSION_VISITOR
                                : permission.is_reader   ? ADMISSION_READER
@@ -189,6 +194,18 @@ bool server_permits(struct rpc_server *server, struct rpc_call *call, const char
                (permission.is_public || find_place(server, call, kind));
     call_reject(call, permission.status, permission.text);
     return false;
+}
+
+void rpc_call_permit_again(struct rpc_call *call) {
+    struct rpc_conn *conn = call->conn;
+    mutex_lock(&conn->mu);
+    if (atomic_load(&call->open) && !server_permits(conn->server, call, call->route->path) &&
+        conn->state != CONN_DEAD) {
+        conn_flush(conn);
+        conn_schedule(conn);
+    }
+    mutex_unlock(&conn->mu);
+    rpc_resume(call);
 }
 
 bool rpc_call_may_last(struct rpc_call *call) {
@@ -473,7 +490,7 @@ static struct rpc_call *list_calls(struct rpc_conn *conn) {
     struct rpc_call *list = NULL;
     mutex_lock(&conn->mu);
     for (struct rpc_call *call = conn->calls; call; call = call->next) {
-        if (!call->route || !atomic_load(&call->open)) continue;
+        if (!call->route || !atomic_load(&call->open) || call->is_deferred) continue;
         call->visit_next = list;
         list = rpc_call_ref(call);
     }

@@ -50,6 +50,13 @@ static void read_serial(const X509 *cert, char name[RPC_SERIAL_BYTES]) {
         (void)snprintf(name + n, 3, "%02X", ASN1_STRING_get0_data(serial)[i]);
 }
 
+static void read_subject(const X509_NAME *subject, char text[RPC_SUBJECT_BYTES]) {
+    BIO *out = BIO_new(BIO_s_mem());
+    int n = out ? X509_NAME_print_ex(out, subject, 0, XN_FLAG_RFC2253 & ~ASN1_STRFLGS_ESC_MSB) : 0;
+    if (n > 0 && n < RPC_SUBJECT_BYTES) (void)BIO_read(out, text, n);
+    BIO_free(out);
+}
+
 void rpc_tls_identify(const X509 *cert, struct rpc_identity *identity) {
     memset(identity, 0, sizeof *identity);
     const X509_NAME *subject = X509_get_subject_name(cert);
@@ -57,6 +64,7 @@ void rpc_tls_identify(const X509 *cert, struct rpc_identity *identity) {
     if (at >= 0) (void)copy_entry(subject, at, identity->name, sizeof identity->name);
     if (!identity->name[0]) read_other_name(cert, identity->name);
     read_serial(cert, identity->serial);
+    read_subject(subject, identity->subject);
     if (!identity->name[0]) memcpy(identity->name, identity->serial, sizeof identity->serial);
     size_t used = 0;
     for (at = -1;

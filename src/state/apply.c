@@ -21,6 +21,7 @@
 #include "state/apply_logs.h"
 #include "state/entries/job_store.h"
 #include "state/entries/keys.h"
+#include "state/entries/rights_store.h"
 #include "state/entries/time_index.h"
 #include "state/entries/txn_store.h"
 
@@ -160,6 +161,11 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
         status = history_load_given(a->store, a->logs.table, err);
     if (status == REPLOG_OK && a->config.config.level >= LEVEL_TXNS)
         status = txn_store_load(a->store, a->logs.table, err);
+    if (status == REPLOG_OK && a->config.config.level >= LEVEL_ACCESS) {
+        struct rights *rights = NULL;
+        status = rights_store_load(a->store, &rights, err);
+        log_table_load_rights(a->logs.table, rights);
+    }
     if (status == REPLOG_OK) status = time_index_load(a->store, a->logs.table, err);
     if (status == REPLOG_OK) session_set_level(a->sessions, a->config.config.level);
     if (status != REPLOG_OK) {

@@ -11,6 +11,7 @@
 #include "state/entries/job_store.h"
 #include "state/entries/keys.h"
 #include "state/entries/producer_table.h"
+#include "state/entries/rights_store.h"
 #include "state/entries/time_index.h"
 #include "state/entries/time_leads.h"
 #include "state/entries/timer_store.h"
@@ -301,6 +302,11 @@ static replog_status change_log(struct log_applier *a, struct slice name, uint64
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
     if (r.change == LOG_DELETE) put_epochs(a->batch, log_table_default(a->table));
     if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
+    if (r.change == LOG_ACCESS) {
+        rights_store_apply(a->batch, log_table_rights(a->table), r.kept);
+        a->has_change = true;
+        return REPLOG_OK;
+    }
     if (!log) log = log_table_find(a->table, name);
     if (r.change == LOG_CREATE) put_epochs(a->batch, log);
     if (r.given.size_bytes) put_given(a->batch, log->state.id, log->given);

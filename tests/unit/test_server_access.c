@@ -39,17 +39,20 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     if (strcmp(name, "replog-grants") == 0) return call->grants;
     return strcmp(name, "replog-caller") == 0 ? call->caller : NULL;
 }
+bool rpc_call_is_encrypted(const struct rpc_call *call) {
+    return call != NULL;
+}
 const char *rpc_call_peer(const struct rpc_call *call) {
     (void)call;
     return "10.0.0.9:555";
 }
 
-static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n", ""},
-                                 appender = {"billing", "append\n", ""},
-                                 admin = {"ann", "admin\n", ""},
-                                 member = {"10.0.0.1", "member\n", ""},
-                                 tenant = {"shop", "logs\n", ""},
-                                 stranger = {"eve", "readers\n", ""};
+static const struct rpc_identity reader = {"dashboard", "Berlin\nread\n", "", ""},
+                                 appender = {"billing", "append\n", "", ""},
+                                 admin = {"ann", "admin\n", "", ""},
+                                 member = {"10.0.0.1", "member\n", "", ""},
+                                 tenant = {"shop", "logs\n", "", ""},
+                                 stranger = {"eve", "readers\n", "", ""};
 
 static void on_log(enum log_level level, const char *text) {
     (void)level;
@@ -377,7 +380,7 @@ static void administrative_calls_are_logged(void **state) {
     assert_string_equal(last_line, "admin_call method=Truncate caller=anonymous "
                                    "address=10.0.0.9:555 forwarded_by=\"\" request=\"upto=7\"");
     assert_int_equal(access_start(&s, &err), REPLOG_OK);
-    const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n", ""};
+    const struct rpc_identity umlaut = {" J\xc3\xb6rg B\n", "admin\n", "", ""};
     access_log_call(&s, &(struct rpc_call){.identity = &umlaut}, truncate, "upto=7");
     assert_non_null(strstr(last_line, " caller=\"?J??rg B?\" "));
     access_log_call(

@@ -26,7 +26,9 @@ static const struct {
                {"check fsck", "verify"},
                {"flush", "checkpoint"},
                {"benchmark perf", "bench"},
-               {"cert certs ssl acl user auth", "tls"}};
+               {"cert certs ssl", "tls"},
+               {"auth login password passwd", "user"},
+               {"grant revoke", "acl"}};
 
 static void add_word(struct word_list *list, const char *word) {
     size_t n = strlen(list->text);

@@ -23,10 +23,12 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/verbs.h"
 #include "client/cli/dev/dev_control.h"
+#include "client/cli/dev/dev_tls.h"
 #include "wire/admin/status.h"
 
 const char help_dev[] =
     "usage: replog dev [--nodes N] [--dir DIR] [--base-port BASE] [--kafka-port PORT]\n"
+    "                  [--tls] [--user NAME]\n"
     "       replog dev stop ID [--dir DIR | --base-port BASE]\n"
     "       replog dev kill ID [--dir DIR | --base-port BASE]\n"
     "       replog dev start ID [--dir DIR | --base-port BASE]\n"
@@ -54,6 +56,10 @@ const char help_dev[] =
     "      --base-port BASE  number from which the ports are counted (default 7400)\n"
     "      --kafka-port PORT member 1 serves Kafka's clients on this port, member 2 on\n"
     "                        the next one, and so on (default: no such ports)\n"
+    "      --tls             uses TLS, with certificates in DIR/tls, and prints a further\n"
+    "                        export line. The status page then needs https\n"
+    "      --user NAME       does that, too, and runs 'replog user set NAME', which reads\n"
+    "                        the password from the terminal or standard input\n"
     "\n"
     "JSON:\n"
     "stop, kill and start print one object. The ready and export lines are always text.\n"
@@ -79,7 +85,7 @@ struct node {
     pid_t pid; /* a child of this process; 0: it has ended */
     int other; /* pidfd of a member that was not started by this process; -1: none */
     char dir[MAX_DIR_BYTES + 16], id[16], listen[32], http[32], kafka[48];
-    char *argv[15]; /* of replogd */
+    char *argv[15 + DEV_TLS_OPTIONS]; /* of replogd */
 };
 
 struct dev {
@@ -88,6 +94,8 @@ struct dev {
     const char *dir;                /* at most MAX_DIR_BYTES */
     char replogd[PATH_MAX], endpoints[400], cluster[400], archive[PATH_MAX];
     struct node nodes[MAX_NODES];
+    struct dev_tls tls;
+    const struct cli *cli;
 };
 
 /* ---- Starting -------------------------------------------------------------------------------- */
@@ -123,6 +131,9 @@ static void describe(struct dev *d) {
                           d->archive,   d->kafka_port ? node->kafka : NULL,
                           NULL};
         memcpy(node->argv, argv, sizeof argv);
+        char **end = node->argv;
+        while (*end) end++;
+        for (int k = 0; k < DEV_TLS_OPTIONS && d->tls.is_on; k++) *end++ = d->tls.options[k];
     }
 }
 
@@ -382,10 +393,12 @@ static void print_ready(const struct cli *cli, const struct dev *d, uint64_t lea
     printf("ready leader=%" PRIu64 " endpoints=%s\nexport REPLOG_ENDPOINTS=%s\n", leader,
            d->endpoints, d->endpoints);
     (void)cli_flush();
+    dev_tls_print(&d->tls, d->kafka_port);
     if (cli->json) cli_ignored("--json", "it is for stop, kill and start");
     unsigned running = 0;
     while (running + 1 < d->n_nodes && !d->nodes[running].pid) running++;
-    fprintf(stderr, "replog dev: the status page is at http://%s/\n", d->nodes[running].http);
+    fprintf(stderr, "replog dev: the status page is at http%s://%s/\n", d->tls.is_on ? "s" : "",
+            d->nodes[running].http);
     if (d->kafka_port)
         fprintf(stderr, "replog dev: Kafka's clients connect to 127.0.0.1:%u\n",
                 d->kafka_port + running);
@@ -403,6 +416,7 @@ static int wait_ready(struct cli *cli, struct dev *d) {
         if (!adjust_members(cli, d, &n_members)) return CLI_FAILED;
         /* A new node may still be starting, and begin to wait only later. */
         if (n_members >= alive && serves(cli, &leader)) {
+            if (dev_tls_add_user(&d->tls, cli)) return CLI_FAILED;
             print_ready(cli, d, leader);
             return CLI_DONE;
         }
@@ -503,7 +517,9 @@ static replog_status start_member(struct dev *d, struct node *node, replog_error
     replog_client *client = NULL;
     replog_cluster_status ignored;
     replog_status status = is_running(d, node) ? REPLOG_OK : start_node(d, node, err);
-    if (!status) status = replog_client_open(node->listen, NULL, &client, err);
+    struct cli one = *d->cli;
+    one.endpoints = node->listen;
+    if (!status) status = cli_open_client(&one, NULL, &client, err);
     uint64_t end = clock_mono_ms() + START_MS;
     while (!status && replog_get_status(client, START_CALL_MS, &ignored, NULL)) {
         if (!is_running(d, node) || cli_interrupted() || clock_mono_ms() >= end)
@@ -553,9 +569,11 @@ static int run(struct cli *cli, struct dev *d) {
     int listener;
     replog_error err;
     if (dev_control_listen(d->dir, &listener, &err)) return cli_failed(err.status, err.text);
-    int status = start_nodes(d);
     /* Credentials in the environment belong to another cluster. */
     *cli = (struct cli){.endpoints = d->endpoints, .json = cli->json};
+    d->cli = cli;
+    int status = dev_tls_prepare(&d->tls, d->dir, cli);
+    if (!status) status = start_nodes(d);
     if (!status) status = cli_connect(cli, NULL);
     if (!status) (void)replog_init_cluster(cli->client, INIT_MS, NULL, NULL);
     if (!status) status = wait_ready(cli, d);
@@ -587,6 +605,8 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
                                         {"dir", required_argument, NULL, 'd'},
                                         {"base-port", required_argument, NULL, 'b'},
                                         {"kafka-port", required_argument, NULL, 'k'},
+                                        {"tls", no_argument, NULL, 't'},
+                                        {"user", required_argument, NULL, 'u'},
                                         {0}};
     static struct dev d;
     const char *dir = NULL;
@@ -594,6 +614,8 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'd') dir = optarg;
+        if (option == 'u') d.tls.user = optarg;
+        d.tls.is_on |= option == 't' || option == 'u';
         if (option == 'n' && !cli_number("--nodes", optarg, 1, MAX_NODES, &nodes)) return CLI_USAGE;
         if (option == 'b' &&
             !cli_number("--base-port", optarg, 1, 65535 - HTTP_OFFSET - MAX_NODES, &base_port)) {
@@ -613,6 +635,8 @@ int cmd_dev(struct cli *cli, int argc, char **argv) {
     if (optind < argc && nodes)
         return cli_usage("dev", "unexpected argument '%s' with --nodes", argv[optind]);
     if (optind < argc) return send_request(cli, dir, argc - optind, argv + optind);
+    if (d.tls.user && !password_is_for_name(d.tls.user)) return CLI_USAGE;
+    if (d.tls.user && password_read(d.tls.user, &d.tls.password)) return CLI_FAILED;
     d.n_nodes = nodes ? (unsigned)nodes : DEFAULT_NODES;
     d.base_port = (unsigned)base_port;
     d.kafka_port = (unsigned)kafka_port;

@@ -8,8 +8,8 @@
 
 /* A directory with the authority of a cluster. */
 struct tls_issuer {
-    const struct cli *cli;
-    uint32_t days; /* life of new certificates */
+    const struct cli *cli; /* NULL: nothing is printed */
+    uint32_t days;         /* life of new certificates */
     struct certificate_dir dir;
     X509 *authority;
     EVP_PKEY *authority_key;

@@ -93,6 +93,7 @@ void tls_print_change(const struct tls_issuer *issuer, const char *action, const
                       const char *ending, X509 *certificate) {
     char path[PATH_MAX], date[CLI_TIME_BYTES];
     snprintf(path, sizeof path, "%s/%s.%s", issuer->dir.path, name, ending);
+    if (!issuer->cli) return;
     if (issuer->cli->json) {
         print_json(path, action, certificate);
     } else if (certificate) {

@@ -57,6 +57,7 @@ static const struct meaning {
     {KAFKA_INVALID_PARTITIONS, REPLOG_INVALID_ARGUMENT, NULL},
     {KAFKA_INVALID_CONFIG, REPLOG_INVALID_ARGUMENT, NULL},
     {KAFKA_INVALID_REQUEST, REPLOG_INVALID_ARGUMENT, NULL},
+    {KAFKA_UNACCEPTABLE_CREDENTIAL, REPLOG_INVALID_ARGUMENT, NULL},
     {KAFKA_INVALID_COMMIT_OFFSET_SIZE, REPLOG_RESOURCE_EXHAUSTED, NULL},
     {KAFKA_UNKNOWN_MEMBER_ID, REPLOG_FAILED_PRECONDITION, KAFKA_CALL_RUNNING},
     {KAFKA_NON_EMPTY_GROUP, REPLOG_FAILED_PRECONDITION, KAFKA_CALL_RUNNING},
@@ -109,6 +110,11 @@ static replog_status call_once(struct exchange *x) {
         return error_set(
             &k->err, status,
             "a member is older than version 0.7: install this version on all members, or use Kafka's tools");
+    if (status == REPLOG_INVALID_ARGUMENT && x->api.is_new)
+        return kafka_call_fail(
+            k, REPLOG_UNIMPLEMENTED,
+            "the leader's version may lack this command: upgrade all members (%.200s)",
+            k->err.text);
     if (status) return status;
     bool is_valid = carried_decode_reply((struct slice){got.message->data, got.message->size_bytes},
                                          &x->last, &x->reply);

@@ -4,6 +4,7 @@
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/partitions.h"
 
 struct altering {
@@ -70,7 +71,7 @@ static void plan_edits(struct request *r, struct plan *plan,
     struct altering *x = r->state;
     if (plan->error || !check_edits(r, plan, in->configs.items, in->configs.n)) return;
     const struct topic_log *log =
-        configs_find(r, plan, in->resource_name, ROLE_ADMIN, &x->n_partitions);
+        configs_find(r, plan, in->resource_name, ACL_ALTER_CONFIGS, &x->n_partitions);
     if (!log) return;
     struct settings before = *x->usual;
     configs_read(r, log, &before);
@@ -118,7 +119,10 @@ static enum step edit_all(struct request *r) {
     x->usual = configs_default(r);
     if (!x->usual || !KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
     for (size_t i = 0; i < x->plans.n; i++) {
-        if (x->edits.resources.items[i].resource_type != TYPE_TOPIC)
+        int64_t type = x->edits.resources.items[i].resource_type;
+        if (type == TYPE_BROKER && r->c->client.has_only_acls)
+            x->plans.items[i].error = rights_need_cluster(r, ACL_ALTER_CONFIGS);
+        if (type != TYPE_TOPIC)
             (void)plan_refuse(
                 r, &x->plans.items[i], KAFKA_INVALID_REQUEST,
                 "only the settings of topics can be changed: those of a member are in its configuration file");

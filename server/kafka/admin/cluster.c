@@ -24,7 +24,7 @@ static enum step describe_cluster(struct request *r) {
     out->cluster_id = all->cluster_id;
     out->controller_id = all->leader;
     out->cluster_authorized_operations = rights_operations(
-        r, in->include_cluster_authorized_operations, RESOURCE_CLUSTER, (struct slice){0});
+        r, in->include_cluster_authorized_operations, ACL_CLUSTER, (struct slice){0});
     return STEP_DONE;
 }
 
@@ -113,6 +113,7 @@ enum step describe_quorum_begin(struct request *r) {
     const struct kafka_describe_quorum_request *in = r->in;
     struct kafka_describe_quorum_reply *out = r->out;
     const struct kafka_quorum_topic *asked = in->topics.items;
+    if ((out->error_code = rights_need_cluster(r, ACL_DESCRIBE))) return STEP_DONE;
     if (in->topics.n != 1 || asked->partitions.n != 1) {
         out->error_code = KAFKA_INVALID_REQUEST;
         request_log_refusal(r, NULL, "name only partition 0 of __cluster_metadata");
@@ -136,6 +137,10 @@ enum step describe_quorum_begin(struct request *r) {
 
 static step_fn list_sizes;
 
+static enum acl_operation need_of_sizes(const struct request *r) {
+    return rights_over_cluster(r, ACL_DESCRIBE) ? ACL_NOTHING : ACL_DESCRIBE;
+}
+
 static enum step answer_sizes(struct request *r) {
     struct kafka_log_dir *dir = ((struct kafka_describe_log_dirs_reply *)r->out)->results.items;
     const struct partition *p = ((const struct partitions *)r->state)->items;
@@ -158,10 +163,11 @@ static enum step answer_sizes(struct request *r) {
 static bool name_all(struct request *r, struct kafka_describe_log_dirs_request *in) {
     if (!KAFKA_FILL(&r->arena, in->topics, r->topics->n)) return false;
     in->topics.n = 0;
+    const enum acl_operation need = need_of_sizes(r);
     for (const struct topic_log *log = r->topics->logs; log < r->topics->logs + r->topics->n;
          log++) {
         const struct slice name = slice_of_text(log->name);
-        if (!topics_is_name(name) || access_client_role(&r->c->client, name) < ROLE_READ) continue;
+        if (!topics_is_name(name) || !rights_have(r, ACL_TOPIC, name, need)) continue;
         struct kafka_numbered_topic *topic = &in->topics.items[in->topics.n++];
         topic->name = request_copy(r, name);
         if (!KAFKA_FILL(&r->arena, topic->partitions, topics_count_partitions(log))) return false;
@@ -178,7 +184,7 @@ static enum step list_sizes(struct request *r) {
     uint64_t free_bytes, total_bytes;
     if (!list || (!in->topics.items && !name_all(r, in)) ||
         !KAFKA_FILL(&r->arena, out->results, 1) ||
-        !PARTITIONS_LIST(r, in->topics, out->results.items->topics, ROLE_READ, list))
+        !PARTITIONS_LIST(r, in->topics, out->results.items->topics, need_of_sizes(r), list))
         return STEP_DONE;
     struct kafka_log_dir *dir = out->results.items;
     bool is_known = replica_store_space(r->s->replica, &free_bytes, &total_bytes);
@@ -189,8 +195,11 @@ static enum step list_sizes(struct request *r) {
     return partitions_index(r, *list, 0, answer_sizes);
 }
 
+/* `replog topic describe` needs no right to the cluster. */
 enum step describe_log_dirs_begin(struct request *r) {
-    return partitions_index_topics(r, list_sizes);
+    struct kafka_describe_log_dirs_reply *out = r->out;
+    if (!r->c->tunnel) out->error_code = rights_need_cluster(r, ACL_DESCRIBE);
+    return out->error_code ? STEP_DONE : partitions_index_topics(r, list_sizes);
 }
 
 /* ---- ElectLeaders. The leader is always the first replica, Kafka's preferred one. */
@@ -213,9 +222,9 @@ enum step elect_leaders_begin(struct request *r) {
     struct kafka_elect_leaders_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
     if (!list ||
-        !PARTITIONS_LIST(r, in->topic_partitions, out->replica_election_results, ROLE_NONE, list))
+        !PARTITIONS_LIST(r, in->topic_partitions, out->replica_election_results, ACL_NOTHING, list))
         return STEP_DONE;
-    out->error_code = rights_need_admin(r);
+    out->error_code = rights_need_cluster(r, ACL_ALTER);
     if (!out->error_code) return partitions_index_topics(r, answer_elections);
     for (size_t i = 0; i < list->n; i++)
         ((struct kafka_election_result *)list->items[i].out)->error_code = out->error_code;

@@ -19,8 +19,8 @@ const struct settings *configs_default(struct request *r) {
 }
 
 const struct topic_log *configs_find(struct request *r, struct plan *plan, struct slice name,
-                                     enum role role, size_t *n_partitions) {
-    const struct topic_log *first = plan_find(r, plan, name, role);
+                                     enum acl_operation operation, size_t *n_partitions) {
+    const struct topic_log *first = plan_find(r, plan, name, operation);
     if (!first || (*n_partitions += topics_count_partitions(first)) <= PORT_MAX_PARTITIONS)
         return first;
     (void)plan_refuse(r, plan, KAFKA_INVALID_REQUEST,
@@ -71,10 +71,7 @@ void configs_warn(const struct request *r, const struct plan *plan, const char *
     log_problem(&r->s->log, LOG_WARN, "kafka_setting_not_enforced",
                 log_object(log_text("log", topics_log_name(plan->topic, 0).text)),
                 log_text("setting", name), log_text("reason", caveat));
-    if (!r->c->tunnel) return;
-    char *all = r->c->tunnel->warnings;
-    size_t n = strlen(all);
-    (void)snprintf(all + n, TUNNEL_WARNINGS_BYTES - n, "%s is not enforced: %s\n", name, caveat);
+    request_warn(r, "%s is not enforced: %s", name, caveat);
 }
 
 /* Returns true if the feature level cannot store a setting, and will not rise by itself. */

@@ -12,7 +12,7 @@ const struct settings *configs_default(struct request *r);
 /* Returns partition 0 of a topic like plan_find, and adds the topic's partitions to *n_partitions.
  * That bounds the work of a request that names a wide topic again and again. */
 const struct topic_log *configs_find(struct request *r, struct plan *plan, struct slice name,
-                                     enum role role, size_t *n_partitions);
+                                     enum acl_operation operation, size_t *n_partitions);
 /* Turns the defaults in *s into the settings of the topic whose partition 0 is `first`. */
 void configs_read(struct request *r, const struct topic_log *first, struct settings *s);
 /* Prepares a reply about n_topics, and returns the set of the defaults that it has room for. */

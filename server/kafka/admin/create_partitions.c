@@ -6,7 +6,7 @@
 
 static bool plan_growth(struct request *r, struct plan *plan,
                         const struct kafka_create_partitions_topic *in) {
-    const struct topic_log *log = plan_find(r, plan, in->name, ROLE_ADMIN);
+    const struct topic_log *log = plan_find(r, plan, in->name, ACL_ALTER);
     if (!log) return false;
     size_t n = topics_count_partitions(log);
     if (in->count <= (int64_t)n)

@@ -3,6 +3,7 @@
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/brokers.h"
 
 enum { DESCRIBING_VERSION = 5 };
@@ -37,7 +38,7 @@ static bool plan_topic(struct request *r, struct plan *plan,
     struct settings s = *x->usual;
     uint64_t n_usual = in->assignments.n ? in->assignments.n : r->s->topic_defaults.n_partitions;
     int64_t n = in->num_partitions == -1 ? (int64_t)n_usual : in->num_partitions;
-    if (!plan_name(r, plan, in->name, ROLE_ADMIN)) return false;
+    if (!plan_name(r, plan, in->name, ACL_CREATE)) return false;
     if (topics_find(r->topics, in->name))
         return plan_refuse(r, plan, KAFKA_TOPIC_ALREADY_EXISTS, "the topic exists");
     if (n < 1)
@@ -101,6 +102,10 @@ static enum step finish_topics(struct request *r) {
             continue;
         if (!r->topics) return partitions_index_topics(r, finish_topics);
         describe(r, plan, topic);
+        if (rights_have(r, ACL_TOPIC, plan->topic, ACL_DESCRIBE_CONFIGS)) continue;
+        topic->topic_config_error_code = KAFKA_TOPIC_AUTHORIZATION_FAILED;
+        topic->num_partitions = topic->replication_factor = -1;
+        topic->configs.n = 0;
     }
     return STEP_DONE;
 }

@@ -1,6 +1,7 @@
 /* DeleteTopics. A topic that a named consumer holds is refused before any partition is deleted. */
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/topics/plans.h"
 
@@ -40,12 +41,13 @@ static bool has_id(const struct plan *plan) {
 /* Gives a plan both the name and the id of its topic. An id can be computed from a name, so only a
  * reader of the topic learns that it exists. */
 static void identify(struct request *r, struct plan *plan) {
+    enum acl_operation first_need = r->c->client.has_only_acls ? ACL_DESCRIBE : ACL_DELETE;
     const struct topic_log *log = has_id(plan) ? topics_find_id(r->topics, plan->id)
-                                               : plan_find(r, plan, plan->topic, ROLE_ADMIN);
+                                               : plan_find(r, plan, plan->topic, first_need);
     if (!log || !partitions_may_know(r, log->name))
         (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC_ID,
                           "no topic that the client may read has this id");
-    else if (plan_name(r, plan, request_text(r, "%s", log->name), ROLE_ADMIN))
+    else if (plan_name(r, plan, request_text(r, "%s", log->name), ACL_DELETE))
         plan->id = topics_id(log);
 }
 

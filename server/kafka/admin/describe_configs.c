@@ -4,6 +4,7 @@
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/topics/brokers.h"
 
@@ -46,7 +47,7 @@ static void add(struct describing *x, const char *name, enum setting_type type,
 
 static void describe_topic(struct describing *x, struct plan *plan) {
     const struct topic_log *first =
-        configs_find(x->r, plan, x->in->resource_name, ROLE_READ, &x->n_partitions);
+        configs_find(x->r, plan, x->in->resource_name, ACL_DESCRIBE_CONFIGS, &x->n_partitions);
     if (!first) return;
     struct settings s = *x->usual;
     configs_read(x->r, first, &s);
@@ -91,8 +92,9 @@ static void add_number(struct describing *x, const char *name, int64_t value) {
 }
 
 /* All members have the same settings. The empty name asks for changed defaults: there are none. */
-static void describe_broker(struct describing *x) {
-    if (x->in->resource_name.size_bytes == 0) return;
+static void describe_broker(struct describing *x, struct plan *plan) {
+    plan->error = rights_need_cluster(x->r, ACL_DESCRIBE_CONFIGS);
+    if (plan->error || x->in->resource_name.size_bytes == 0) return;
     for (enum setting i = 0; i < SETTINGS; i++)
         if (setting_rows[i].broker_name)
             add_value(x, setting_rows[i].broker_name, setting_rows[i].type, x->usual->texts[i].text,
@@ -115,7 +117,8 @@ static void describe_broker(struct describing *x) {
 }
 
 static void describe_group(struct describing *x, struct plan *plan) {
-    if ((plan->error = coordinator_permit(x->r, x->in->resource_name, ROLE_READ))) return;
+    if ((plan->error = coordinator_permit(x->r, x->in->resource_name, ACL_DESCRIBE_CONFIGS)))
+        return;
     add_number(x, "consumer.session.timeout.ms", CONSUMER_SESSION_MS);
 }
 
@@ -128,7 +131,7 @@ static void describe(struct describing *x) {
     if (x->in->resource_type == TYPE_TOPIC)
         describe_topic(x, &plan);
     else if (x->in->resource_type == TYPE_BROKER)
-        describe_broker(x);
+        describe_broker(x, &plan);
     else if (x->in->resource_type == TYPE_GROUP && x->in->resource_name.size_bytes)
         describe_group(x, &plan);
     else
@@ -190,13 +193,14 @@ static enum step list_resources(struct request *r) {
     if (!m || out->error_code ||
         !KAFKA_FILL(&r->arena, out->config_resources, m->n_brokers + r->topics->n))
         return STEP_DONE;
+    bool sees_all = rights_over_cluster(r, ACL_DESCRIBE_CONFIGS);
     struct kafka_config_resource *next = out->config_resources.items;
     for (size_t i = 0; i < m->n_brokers && (types & TYPE_BROKER); i++)
         *next++ = (struct kafka_config_resource){request_text(r, "%" PRId64, m->brokers[i].node_id),
                                                  TYPE_BROKER};
     for (size_t i = 0; i < r->topics->n && (types & TYPE_TOPIC); i++) {
         const struct slice name = slice_of_text(r->topics->logs[i].name);
-        if (topics_is_name(name) && access_client_role(&r->c->client, name) >= ROLE_READ)
+        if (topics_is_name(name) && (sees_all || rights_have(r, ACL_TOPIC, name, ACL_DESCRIBE)))
             *next++ = (struct kafka_config_resource){name, TYPE_TOPIC};
     }
     out->config_resources.n = (size_t)(next - out->config_resources.items);
@@ -204,5 +208,7 @@ static enum step list_resources(struct request *r) {
 }
 
 enum step list_config_resources_begin(struct request *r) {
-    return partitions_index_topics(r, list_resources);
+    struct kafka_list_config_resources_reply *out = r->out;
+    out->error_code = rights_need_cluster(r, ACL_DESCRIBE_CONFIGS);
+    return out->error_code ? STEP_DONE : partitions_index_topics(r, list_resources);
 }

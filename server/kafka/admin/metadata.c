@@ -2,7 +2,6 @@
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/topics/partitions.h"
-#include "server/call/grants.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/topics/brokers.h"
@@ -19,7 +18,7 @@ static void describe(struct request *r, struct brokers *m, const struct topic_lo
     out->name = slice_of_text(first->name);
     out->topic_id = topics_id(first);
     out->topic_authorized_operations =
-        rights_operations(r, in->include_topic_authorized_operations, RESOURCE_TOPIC, out->name);
+        rights_operations(r, in->include_topic_authorized_operations, ACL_TOPIC, out->name);
     if (!KAFKA_FILL(&r->arena, out->partitions, topics_count_partitions(first))) return;
     bool is_copying = topics_is_copying(r->topics, out->name);
     const struct kafka_metadata_partition replicas = brokers_replicas(m, topics_factor(first));
@@ -45,7 +44,7 @@ static void describe_all(struct request *r, struct brokers *m) {
     for (const struct topic_log *log = r->topics->logs; log < r->topics->logs + r->topics->n;
          log++) {
         struct slice name = slice_of_text(log->name);
-        if (!topics_is_name(name) || access_client_role(&r->c->client, name) < ROLE_READ) continue;
+        if (!topics_is_name(name) || !rights_have(r, ACL_TOPIC, name, ACL_DESCRIBE)) continue;
         describe(r, m, log, &out->topics.items[out->topics.n++]);
     }
 }
@@ -58,19 +57,6 @@ static enum kafka_error error_of(const struct plan *plan) {
 
 static bool is_by_id(const struct kafka_metadata_request_topic *asked) {
     return !asked->name.data || !kafka_uuid_equals(asked->topic_id, (struct kafka_uuid){0});
-}
-
-/* Logs a refusal that also names the producers' grant, since a producer also begins with
- * Metadata. */
-static bool may_read(struct request *r, const char *topic) {
-    char text[500];
-    if (access_client_role(&r->c->client, slice_of_text(topic)) >= ROLE_READ) return true;
-    (void)snprintf(
-        text, sizeof text,
-        "\"%s\" needs the grant \"%s\" (producers need append): see section [logs] of the access file",
-        r->c->client.name, grants_for_partition(ROLE_READ, topic).text);
-    request_log_refusal(r, topic, text);
-    return false;
 }
 
 /* Returns partition 0 of the topic, or NULL after it has set the error. An id can be computed from
@@ -108,7 +94,7 @@ static void describe_named(struct request *r, struct brokers *m) {
         bool has_rights =
             in->include_topic_authorized_operations && topic->error_code == KAFKA_UNKNOWN_TOPIC;
         topic->topic_authorized_operations =
-            rights_operations(r, has_rights, RESOURCE_TOPIC, topic->name);
+            rights_operations(r, has_rights, ACL_TOPIC, topic->name);
         if (log) describe(r, m, log, topic);
     }
 }
@@ -126,7 +112,7 @@ static enum step answer(struct request *r) {
     out->cluster_id = m->cluster_id;
     out->controller_id = m->leader;
     out->cluster_authorized_operations = rights_operations(
-        r, in->include_cluster_authorized_operations, RESOURCE_CLUSTER, (struct slice){0});
+        r, in->include_cluster_authorized_operations, ACL_CLUSTER, (struct slice){0});
     (r->state ? describe_named : describe_all)(r, m);
     return STEP_DONE;
 }
@@ -148,7 +134,7 @@ static enum step create_missing(struct request *r) {
         struct plan *plan = &plans->items[i];
         struct slice name = in->topics.items[i].name;
         if (is_by_id(&in->topics.items[i])) continue;
-        if (plan_name(r, plan, name, ROLE_NONE) && !may_read(r, topics_log_name(name, 0).text))
+        if (plan_name(r, plan, name, ACL_NOTHING) && !rights_need(r, ACL_TOPIC, name, ACL_DESCRIBE))
             plan->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         if (plan->error || topics_find(r->topics, name)) continue;
         if (is_internal(name))
@@ -158,7 +144,7 @@ static enum step create_missing(struct request *r) {
         if (is_internal(name) || (!in->allow_auto_topic_creation && r->version >= 4) ||
             !defaults->creates)
             plan->error = KAFKA_UNKNOWN_TOPIC;
-        if (plan->error || !plan_name(r, plan, name, ROLE_ADMIN)) continue;
+        if (plan->error || !plan_name(r, plan, name, ACL_CREATE)) continue;
         if (!usual && !(usual = configs_default(r))) return STEP_DONE;
         plan->record = settings_record(usual);
         if (plan_create(r, plans, plan, 0, defaults->n_partitions))
@@ -195,7 +181,7 @@ enum step find_coordinator_begin(struct request *r) {
     out->node_id = out->port = -1;
     if (in->key_type == GROUP_KEY || in->key_type == TRANSACTION_KEY) {
         out->error_code =
-            (in->key_type == GROUP_KEY ? coordinator_permit : txn_permit)(r, in->key, ROLE_READ);
+            (in->key_type == GROUP_KEY ? coordinator_permit : txn_permit)(r, in->key, ACL_DESCRIBE);
         return out->error_code ? STEP_DONE : partitions_await_topics(r, name_coordinator);
     }
     const char *text = "replog coordinates groups and transactions: use key type 0 or 1";

@@ -4,6 +4,7 @@
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/brokers.h"
 
 struct reassigning {
@@ -11,6 +12,11 @@ struct reassigning {
     struct plans plans; /* for each topic of the request */
     const struct brokers *members;
 };
+
+/* Kafka requires ALTER on the cluster. The grant admin for the topic is enough, too. */
+static enum acl_operation need_of(const struct request *r) {
+    return rights_over_cluster(r, ACL_ALTER) ? ACL_NOTHING : ACL_ALTER;
+}
 
 static const struct kafka_reassignment *asked_of(const struct partition *p) {
     return p->in;
@@ -108,6 +114,7 @@ static void plan_topic(struct request *r, struct plan *plan, struct partitions o
                                      .flags = LOG_OF_TOPIC,
                                      .given = request_copy(r, settings_given(&s, LOG_SET, list))};
     plan->first = plan->end = 1;
+    plan->operation = need_of(r);
     (void)plan_permit(r, &x->plans, plan);
 }
 
@@ -143,7 +150,7 @@ static enum step reassign(struct request *r) {
     struct reassigning *x = r->state = REQUEST_NEW(r, struct reassigning);
     out->allow_replication_factor_change = in->allow_replication_factor_change;
     if (!x || !(x->members = brokers_list(r)) || !KAFKA_FILL(&r->arena, x->plans, in->topics.n) ||
-        !PARTITIONS_LIST(r, in->topics, out->responses, ROLE_ADMIN, &x->list))
+        !PARTITIONS_LIST(r, in->topics, out->responses, need_of(r), &x->list))
         return STEP_DONE;
     for (size_t i = 0; i < x->plans.n; i++) x->plans.items[i].topic = in->topics.items[i].name;
     plans_refuse_repeated(r, &x->plans);
@@ -156,10 +163,13 @@ static enum step reassign(struct request *r) {
 }
 
 enum step alter_partition_reassignments_begin(struct request *r) {
-    return partitions_index_topics(r, reassign);
+    struct kafka_alter_partition_reassignments_reply *out = r->out;
+    if (r->c->client.has_only_acls) out->error_code = rights_need_cluster(r, ACL_ALTER);
+    return out->error_code ? STEP_DONE : partitions_index_topics(r, reassign);
 }
 
 enum step list_partition_reassignments_begin(struct request *r) {
-    (void)r; /* none is ever in progress */
+    struct kafka_list_partition_reassignments_reply *out = r->out; /* none is ever in progress */
+    out->error_code = rights_need_cluster(r, ACL_DESCRIBE);
     return STEP_DONE;
 }

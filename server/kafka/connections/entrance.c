@@ -13,6 +13,7 @@ enum { GRACE_MS = 2000, LOOK_MS = 250 };
 struct door {
     struct entrance *entrance;
     const char *name;
+    const struct transport *transport;
     struct listener *listener;
 };
 
@@ -34,7 +35,10 @@ static uint32_t on_accepted(void *user, struct byte_stream *stream) {
 }
 
 static void stop_locked(struct entrance *e) {
-    while (e->n_open > 0) e->transport->stop(e->doors[--e->n_open].listener);
+    while (e->n_open > 0) {
+        const struct door *door = &e->doors[--e->n_open];
+        door->transport->stop(door->listener);
+    }
 }
 
 /* Opens all listeners, or none. */
@@ -44,10 +48,12 @@ static replog_status listen_locked(struct entrance *e, replog_error *err) {
     atomic_store(&port->is_closed, false);
     for (; e->n_open < all->n; e->n_open++) {
         struct door *door = &e->doors[e->n_open];
-        *door = (struct door){e, all->items[e->n_open].name, NULL};
+        const char *name = all->items[e->n_open].name;
+        bool is_plain = port->s->tls && options_take_passwords(&port->s->options, name);
+        *door = (struct door){e, name, is_plain ? &transport_tcp : e->transport, NULL};
         replog_status status =
-            e->transport->listen(e->transport, all->items[e->n_open].address, on_accepted, door,
-                                 &door->listener, &(uint16_t){0}, err);
+            door->transport->listen(door->transport, all->items[e->n_open].address, on_accepted,
+                                    door, &door->listener, &(uint16_t){0}, err);
         if (status == REPLOG_OK) continue;
         stop_locked(e);
         return status;

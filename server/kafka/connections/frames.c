@@ -103,7 +103,7 @@ static bool read_into(struct connection *c, uint8_t *bytes, size_t capacity, siz
 
 static bool has_credentials(struct connection *c) {
     replog_error err;
-    return c->stream->identity || connection_has_rights(c, &err);
+    return c->stream->identity || connection_review(c, &err) == REPLOG_OK;
 }
 
 static void drop_large(struct connection *c) {

@@ -40,14 +40,13 @@ void connection_drop(struct connection *c, const char *reason) {
     c->is_over = true;
 }
 
-bool connection_has_rights(struct connection *c, replog_error *err) {
-    if (c->tunnel) return true;
+replog_status connection_review(struct connection *c, replog_error *err) {
+    if (c->tunnel) return REPLOG_OK;
     if (c->client.identity != c->stream->identity) c->client.version = 0;
     c->client.identity = c->stream->identity;
-    if (c->sasl == SASL_UNUSED || c->authorization)
-        return access_review_client(c->port->s, &c->client, err) == REPLOG_OK;
-    (void)error_set(err, REPLOG_UNAUTHENTICATED, "the client has not completed SASL");
-    return false;
+    if (c->sasl == SASL_UNUSED || c->sasl == SASL_SUCCEEDED)
+        return access_review_client(c->port->s, &c->client, err);
+    return error_set(err, REPLOG_UNAUTHENTICATED, "the client has not completed SASL");
 }
 
 /* ---- Gates */
@@ -135,11 +134,22 @@ void request_log_refusal(const struct request *r, const char *log, const char *t
 void request_log_call(const struct request *r, struct slice name) {
     const struct tunnel_report *tunnel = r->c->tunnel;
     const char *member = tunnel && tunnel->forwarded_by[0] ? tunnel->forwarded_by : NULL;
-    char text[GROUP_MAX_NAME_BYTES + 1] = "";
+    char text[3 * ACL_MAX_TEXT_BYTES] = "";
     memcpy(text, name.data, min_u64(name.size_bytes, sizeof text - 1));
     log_event(&r->s->log, LOG_INFO, "admin_call", log_text("method", r->api->name),
               log_text("caller", r->c->client.name), log_client("address", r->c->peer),
               log_text("forwarded_by", member), log_text("request", text));
+}
+
+void request_warn(const struct request *r, const char *format, ...) {
+    char *all = r->c->tunnel ? r->c->tunnel->warnings : NULL, line[400];
+    va_list ap;
+    if (!all) return;
+    va_start(ap, format);
+    (void)vsnprintf(line, sizeof line, format, ap);
+    va_end(ap);
+    size_t n = strlen(all);
+    if (!strstr(all, line)) (void)snprintf(all + n, TUNNEL_WARNINGS_BYTES - n, "%s\n", line);
 }
 
 void request_report_progress(const struct request *r, size_t done, size_t total) {

@@ -20,8 +20,8 @@ static inline void connection_reset(struct connection *c, const char *reason) {
     c->stream->resets = true;
     connection_drop(c, reason);
 }
-/* Updates c->client. Returns false if the client has no role, or has not completed SASL. */
-bool connection_has_rights(struct connection *c, replog_error *err);
+/* Updates c->client. Fails like access_review_client, also if SASL is not complete. */
+replog_status connection_review(struct connection *c, replog_error *err);
 /* Closes the connection after its replies, when the client has paused. */
 static inline void connection_close_soon(struct connection *c) {
     if (!c->closing_ms) c->closing_ms = c->now_ms;
@@ -78,8 +78,11 @@ struct slice request_copy(struct request *r, struct slice bytes);
 void request_log_refusal(const struct request *r, const char *log, const char *text);
 /* Logs a refusal for a topic, whose name may be invalid. */
 void request_log_topic(const struct request *r, struct slice topic, const char *text);
-/* Logs an administrative change of a topic or a group, with its caller. */
+/* Logs an administrative change of a topic, a group, a user or an ACL, with its caller. */
 void request_log_call(const struct request *r, struct slice name);
+/* Adds a warning for a caller of Admin.Kafka, unless it has that one. */
+void request_warn(const struct request *r, const char *format, ...)
+    __attribute__((format(printf, 2, 3)));
 /* Shows a caller of Admin.Kafka how many partitions are processed. */
 void request_report_progress(const struct request *r, size_t done, size_t total);
 #define REQUEST_TOO_OLD                                                                            \

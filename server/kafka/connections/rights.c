@@ -1,43 +1,85 @@
 #include "server/kafka/connections/rights.h"
 
+#include <stdio.h>
+
+#include "record/topic_names.h"
 #include "server/kafka/connections/request.h"
 
-enum {
-    READ = 1 << 3,
-    WRITE = 1 << 4,
-    CREATE = 1 << 5,
-    DELETE = 1 << 6,
-    ALTER = 1 << 7,
-    DESCRIBE = 1 << 8,
-    CLUSTER_ACTION = 1 << 9,
-    DESCRIBE_CONFIGS = 1 << 10,
-    ALTER_CONFIGS = 1 << 11,
-    IDEMPOTENT_WRITE = 1 << 12
-};
+#define CLUSTER  slice_of_text(ACL_CLUSTER_NAME)
+#define SEE_FILE ": see section [logs] of the access file"
 
-int64_t rights_operations(const struct request *r, bool is_asked, enum resource resource,
-                          struct slice name) {
-    static const int added[][ROLE_ADMIN + 1] = {
-        [RESOURCE_TOPIC] = {[ROLE_READ] = READ | DESCRIBE | DESCRIBE_CONFIGS,
-                            [ROLE_APPEND] = WRITE,
-                            [ROLE_ADMIN] = CREATE | DELETE | ALTER | ALTER_CONFIGS},
-        [RESOURCE_GROUP] = {[ROLE_READ] = READ | DESCRIBE | DESCRIBE_CONFIGS,
-                            [ROLE_ADMIN] = DELETE | ALTER_CONFIGS},
-        [RESOURCE_CLUSTER] = {[ROLE_LOGS] = DESCRIBE | DESCRIBE_CONFIGS | IDEMPOTENT_WRITE,
-                              [ROLE_ADMIN] = CREATE | ALTER | ALTER_CONFIGS | CLUSTER_ACTION}};
-    const struct access_client *client = &r->c->client;
-    int64_t operations = 0;
-    if (!is_asked) return RIGHTS_OMITTED;
-    enum role role = resource == RESOURCE_CLUSTER ? client->role
-                     : resource == RESOURCE_GROUP ? access_client_id_role(client, name)
-                                                  : access_client_role(client, name);
-    for (enum role i = ROLE_NONE; i <= role && i <= ROLE_ADMIN; i++)
-        operations |= added[resource][i];
-    return operations;
+bool rights_over_cluster(const struct request *r, enum acl_operation operation) {
+    return r->c->client.role >= ROLE_ADMIN ||
+           stored_permits(&r->c->client.acls, ACL_CLUSTER, CLUSTER, ACL_BIT(operation));
 }
 
-enum kafka_error rights_need_admin(const struct request *r) {
-    if (r->c->client.role >= ROLE_ADMIN) return KAFKA_OK;
-    request_log_refusal(r, NULL, "this request needs the role admin: see the access file");
+static struct log_name log_of(struct slice name) {
+    struct log_name log = {""};
+    memcpy(log.text, name.data, min_u64(name.size_bytes, sizeof log.text - 1));
+    return log;
+}
+
+/* A producer also begins with requests that need only DESCRIBE. */
+struct lack rights_describe(const struct request *r, enum acl_resource resource, struct slice name,
+                            enum acl_operation operation) {
+    const struct access_client *client = &r->c->client;
+    const enum role role = stored_role_for(resource, operation);
+    bool may_produce = operation == ACL_DESCRIBE && (resource == ACL_TXN || r->api->key == 3);
+    const char *hint = may_produce ? " (producers need append)" : "";
+    struct lack lack;
+    if (client->has_only_acls)
+        stored_describe_lack(client->name, resource, name, ACL_BIT(operation), lack.text);
+    else if (resource == ACL_CLUSTER)
+        (void)snprintf(lack.text, sizeof lack.text,
+                       "this request needs the role admin: see the access file. An ACL for %s on "
+                       "the cluster also permits it",
+                       acl_operation_name(operation));
+    else if (resource == ACL_TOPIC)
+        (void)snprintf(lack.text, sizeof lack.text, "\"%s\" needs the grant \"%s\"%s" SEE_FILE,
+                       client->name, grants_for_partition(role, log_of(name).text).text, hint);
+    else
+        (void)snprintf(lack.text, sizeof lack.text,
+                       "\"%s\" needs the grant \"%s\" for that %s%s" SEE_FILE, client->name,
+                       grants_for_id(role, name).text,
+                       resource == ACL_GROUP ? "group" : "transactional id", hint);
+    return lack;
+}
+
+static void log_lack(const struct request *r, enum acl_resource resource, struct slice name,
+                     enum acl_operation operation) {
+    stats_add(&r->s->stats.denials, 1);
+    request_log_refusal(r, resource == ACL_TOPIC ? log_of(name).text : NULL,
+                        rights_describe(r, resource, name, operation).text);
+}
+
+bool rights_need(const struct request *r, enum acl_resource resource, struct slice name,
+                 enum acl_operation operation) {
+    if (rights_have(r, resource, name, operation)) return true;
+    log_lack(r, resource, name, operation);
+    return false;
+}
+
+enum kafka_error rights_need_cluster(const struct request *r, enum acl_operation operation) {
+    return rights_need(r, ACL_CLUSTER, CLUSTER, operation) ? KAFKA_OK
+                                                           : KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+}
+
+enum kafka_error rights_need_over_cluster(const struct request *r, enum acl_operation operation) {
+    if (rights_over_cluster(r, operation)) return KAFKA_OK;
+    log_lack(r, ACL_CLUSTER, CLUSTER, operation);
     return KAFKA_CLUSTER_AUTHORIZATION_FAILED;
+}
+
+int64_t rights_operations(const struct request *r, bool is_asked, enum acl_resource resource,
+                          struct slice name) {
+    struct access_client by_file = r->c->client;
+    if (!is_asked) return RIGHTS_OMITTED;
+    if (resource == ACL_CLUSTER) name = CLUSTER;
+    unsigned operations = holder_operations(&by_file.acls, resource, name);
+    by_file.acls = (struct holder){0};
+    for (enum acl_operation i = ACL_READ; i < ACL_OPERATIONS; i++)
+        if ((acl_operations_of(resource) & ACL_BIT(i)) &&
+            access_client_may(&by_file, resource, name, i))
+            operations |= ACL_BIT(i);
+    return resource != ACL_CLUSTER || (operations & ACL_BIT(ACL_DESCRIBE)) ? operations : 0;
 }

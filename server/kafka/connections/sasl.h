@@ -1,11 +1,12 @@
-/* sasl.h: the login with a token. */
+/* sasl.h: the login with a password or a token. */
 #ifndef SERVER_KAFKA_CONNECTIONS_SASL_H
 #define SERVER_KAFKA_CONNECTIONS_SASL_H
 
 #include "server/kafka/connections/state.h"
 
+enum { SASL_AUTHENTICATE_KEY = 36 };
 step_fn sasl_handshake_begin, sasl_authenticate_begin;
-/* Takes the frame that follows SaslHandshake 0. Returns false if its token is wrong. */
-bool sasl_take_bare(struct connection *c, struct slice frame);
+/* Frees the state of an unfinished login. */
+void sasl_free(struct connection *c);
 
 #endif

@@ -18,7 +18,7 @@
 #include "wire/tunnel.h"
 
 enum {
-    PORT_MAX_APIS = 48,
+    PORT_MAX_APIS = 64,
     PORT_WATCH_BUCKETS = 4096,
     PORT_PLACES = 65536,
     /* Above this, the memory that waits for clients is scarce: see kafka_tick. */
@@ -32,6 +32,7 @@ enum {
 struct connection;
 struct coordinator;
 struct entrance;
+struct exchange;
 struct fetch_session;
 struct first_use;
 struct group_request;
@@ -53,7 +54,8 @@ enum api_flag {
     API_PUBLIC = 1,      /* needs no credentials */
     API_READS_STORE = 2, /* may wait for the disk */
     API_OVERLAPS = 4,    /* may begin when the request before it has set is_submitted */
-    API_BY_GRPC = 8      /* for Admin.Kafka: always has a reply, and needs no later request */
+    API_BY_GRPC = 8,     /* for Admin.Kafka: always has a reply, and needs no later request */
+    API_OWN = 16         /* is not Kafka's, and only for Admin.Kafka */
 };
 struct api {
     const char *name;
@@ -92,6 +94,7 @@ struct request {
     bool is_submitted;         /* the request only waits for its answers */
     bool is_large;             /* its frame was above BUDGET_ORDINARY_BYTES */
     bool has_no_reply;
+    bool is_bare;       /* it and its reply are only the auth_bytes of SaslAuthenticate */
     struct loan *loans; /* loans.c */
     size_t n_loans;
     bool has_recent_index, holds_erasure; /* from its last read index */
@@ -140,9 +143,10 @@ struct steering {
 enum run_state { RUN_PARKED, RUN_QUEUED, RUN_RUNNING, RUN_AGAIN };
 enum sasl_state {
     SASL_UNUSED,
-    SASL_FRAMED, /* the token follows in SaslAuthenticate */
-    SASL_BARE,   /* the token follows as a frame without a header */
-    SASL_OVER
+    SASL_FRAMED, /* the login continues in SaslAuthenticate */
+    SASL_BARE,   /* it continues in frames without a header */
+    SASL_FAILED,
+    SASL_SUCCEEDED
 };
 
 /* The reports of a handler to a caller of Admin.Kafka, in addition to the reply (tunnel.h). */
@@ -208,7 +212,11 @@ struct connection {
     struct tunnel_report
         *tunnel; /* only of an open tunnel, whose `client` never changes; or NULL */
     enum sasl_state sasl;
-    char *authorization; /* of `client` */
+    enum mechanism mechanism;
+    struct exchange *exchange; /* sasl.c */
+    char *authorization;       /* of `client` */
+    uint64_t
+        doubt_ms; /* until then, a request waits for a confirmation of the rights; 0: none does */
 
     struct pace_flow flow;
     bool is_aborted;            /* see struct core_append */
@@ -238,6 +246,7 @@ struct kafka_port {
     struct entrance *entrance; /* NULL: the option kafka_listen is not set */
     struct coordinator *coordinator;
     struct steering steering;
+    uint64_t access_version;                           /* only for the tick */
     _Atomic uint64_t waking_pause_ms, waking_until_ms; /* waking.c */
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */

@@ -70,7 +70,7 @@ static enum kafka_error describe(struct request *r, const struct consumer_group 
     out->assignment_epoch = g->n_members ? g->stored.assignment_epoch : g->stored.epoch;
     out->assignor_name = slice_of_text(assignor_name(consumer_group_assignor(g)));
     out->authorized_operations =
-        rights_operations(r, in->include_authorized_operations, RESOURCE_GROUP, out->group_id);
+        rights_operations(r, in->include_authorized_operations, ACL_GROUP, out->group_id);
     return KAFKA_OK;
 }
 
@@ -80,7 +80,7 @@ static enum step serve(struct request *r, struct tables *all) {
     for (size_t i = 0; i < out->groups.n && !r->arena.failed; i++) {
         struct kafka_described_consumer_group *item = &out->groups.items[i];
         const struct named_group *g = group_table_find(&all->groups, item->group_id);
-        if ((item->error_code = coordinator_permit(r, item->group_id, ROLE_READ))) continue;
+        if ((item->error_code = coordinator_permit(r, item->group_id, ACL_DESCRIBE))) continue;
         coordinator_await(r, group_table_marks(&all->groups, item->group_id).members_bytes);
         item->error_code =
             g && !group_is_classic(g) ? describe(r, &g->consumers, item) : KAFKA_GROUP_ID_NOT_FOUND;

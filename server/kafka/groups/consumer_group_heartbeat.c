@@ -9,6 +9,7 @@
 #include "kafka/text.h"
 #include "record/levels.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/groups/members.h"
@@ -72,7 +73,7 @@ static replog_status match_log(struct request *r, const char *log, size_t *n_ste
     struct beating *x = r->state;
     const struct slice name = slice_of_text(log);
     if (x->matches.size_bytes > CONSUMER_MAX_NAMES_BYTES || !topics_is_name(name) ||
-        access_client_role(&r->c->client, name) < ROLE_READ)
+        !rights_have(r, ACL_TOPIC, name, ACL_DESCRIBE))
         return REPLOG_OK;
     replog_status status = pattern_match(x->pattern, name, n_steps, err);
     bool skips = status == REPLOG_INVALID_ARGUMENT && x->has_same_pattern;
@@ -288,7 +289,7 @@ static enum kafka_error take_names(struct request *r, struct slice *names) {
         if (!topics_is_name(name)) request_log_topic(r, name, TOPICS_NAME_RULES);
         if (!topics_is_name(name) || (i > 0 && !compare_names(&items[i - 1], &items[i]))) continue;
         if (!partitions_permit(r, memcpy(bytes + names->size_bytes, name.data, name.size_bytes),
-                               ROLE_READ))
+                               ACL_DESCRIBE))
             return KAFKA_TOPIC_AUTHORIZATION_FAILED;
         names->size_bytes += name.size_bytes + 1;
     }
@@ -338,7 +339,7 @@ enum step consumer_group_heartbeat_begin(struct request *r) {
         .rebalance_ms = in->rebalance_timeout_ms,
         .assignor = assignor_find(in->server_assignor),
         .pattern = in->subscribed_topic_regex};
-    enum kafka_error error = coordinator_permit(r, in->group_id, ROLE_READ);
+    enum kafka_error error = coordinator_permit(r, in->group_id, ACL_READ);
     if (!error) error = take_names(r, &x->heartbeat.member.names);
     if (error) return explain(r, error, reason_of(error));
     if (in->server_assignor.data && !x->heartbeat.member.assignor)

@@ -14,6 +14,7 @@
 #include "server/call/grants.h"
 #include "server/kafka/connections/chore.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/partitions.h"
 
 enum {
@@ -282,26 +283,15 @@ struct slice coordinator_copy_name(struct request *r, struct slice name) {
     return kafka_text_copy(&r->arena, name, GROUP_MAX_NAME_BYTES);
 }
 
-bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind) {
-    const struct access_client *client = &r->c->client;
-    char text[700];
-    if (access_client_id_role(client, name) >= role) return true;
-    (void)snprintf(
-        text, sizeof text,
-        "\"%s\" needs the grant \"%s\" for that %s: see section [logs] of the access file",
-        client->name, grants_for_id(role, name).text, kind);
-    request_log_refusal(r, NULL, text);
-    return false;
-}
-
-enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role) {
+enum kafka_error coordinator_permit(struct request *r, struct slice group,
+                                    enum acl_operation operation) {
     r->group = group;
     if (!group_is_name(group)) {
         request_log_refusal(r, NULL, "the name of a group has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_GROUP_ID;
     }
-    return coordinator_has_role(r, group, role, "group") ? KAFKA_OK
-                                                         : KAFKA_GROUP_AUTHORIZATION_FAILED;
+    return rights_need(r, ACL_GROUP, group, operation) ? KAFKA_OK
+                                                       : KAFKA_GROUP_AUTHORIZATION_FAILED;
 }
 
 static void wake_request(struct group_waiter *waiter) {
@@ -406,9 +396,10 @@ enum step coordinator_confirm(struct request *r) {
     return partitions_index(r, (struct partitions){0}, INDEX_TOPICS, advance);
 }
 
-enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
+enum step coordinator_serve_group(struct request *r, struct slice group,
+                                  enum acl_operation operation,
                                   const struct group_handler *handler) {
-    enum kafka_error error = coordinator_permit(r, group, role);
+    enum kafka_error error = coordinator_permit(r, group, operation);
     if (!error) return coordinator_serve(r, handler);
     handler->refuse(r, error);
     return STEP_DONE;

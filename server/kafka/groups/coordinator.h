@@ -38,7 +38,8 @@ struct group_handler {
  * failed index, or a change of the leader, causes NOT_COORDINATOR. */
 enum step coordinator_serve(struct request *r, const struct group_handler *handler);
 /* Calls coordinator_serve if coordinator_permit agrees. Otherwise refuses the request. */
-enum step coordinator_serve_group(struct request *r, struct slice group, enum role role,
+enum step coordinator_serve_group(struct request *r, struct slice group,
+                                  enum acl_operation operation,
                                   const struct group_handler *handler);
 enum step coordinator_resume(struct request *r);
 /* Takes a read index, and then resumes. For `serve`, before an answer that no commit confirms. */
@@ -54,9 +55,7 @@ bool coordinator_bound(struct request *r, size_t n_groups, size_t n_partitions);
 /* Returns a copy of a stored name that every client can decode, and can send in a request. */
 struct slice coordinator_copy_name(struct request *r, struct slice name);
 /* Returns the error for a group whose name is invalid, or for which the client lacks the right. */
-enum kafka_error coordinator_permit(struct request *r, struct slice group, enum role role);
-
-/* Returns true if the client has that role for a name of that kind. Otherwise logs a refusal. */
-bool coordinator_has_role(struct request *r, struct slice name, enum role role, const char *kind);
+enum kafka_error coordinator_permit(struct request *r, struct slice group,
+                                    enum acl_operation operation);
 
 #endif

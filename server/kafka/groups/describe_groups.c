@@ -67,7 +67,7 @@ static void describe_consumers(struct request *r, const struct consumer_group *g
 
 /* A name that no topic can have is no secret. */
 static bool may_read(const void *client, struct slice topic) {
-    return !topics_is_name(topic) || access_client_role(client, topic) >= ROLE_READ;
+    return !topics_is_name(topic) || access_client_may(client, ACL_TOPIC, topic, ACL_DESCRIBE);
 }
 
 /* Appends the bytes without the topics that the client may not read. Returns true if any exist. */
@@ -114,11 +114,11 @@ static enum step serve(struct request *r, struct tables *all) {
     for (size_t i = 0; i < out->groups.n && !r->arena.failed; i++) {
         struct kafka_described_group *item = &out->groups.items[i];
         const struct named_group *g = group_table_find(t, item->group_id);
-        if ((item->error_code = coordinator_permit(r, item->group_id, ROLE_READ))) continue;
+        if ((item->error_code = coordinator_permit(r, item->group_id, ACL_DESCRIBE))) continue;
         coordinator_await(r, group_table_marks(t, item->group_id).members_bytes);
         item->group_state = slice_of_text(g ? group_state_name(g->group.state) : "Dead");
         item->authorized_operations =
-            rights_operations(r, in->include_authorized_operations, RESOURCE_GROUP, item->group_id);
+            rights_operations(r, in->include_authorized_operations, ACL_GROUP, item->group_id);
         if (g) describe(r, &g->group, item);
         if (g && g->consumers.n_members > 0) describe_consumers(r, &g->consumers, item);
     }

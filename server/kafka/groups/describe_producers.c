@@ -124,7 +124,7 @@ enum step describe_producers_begin(struct request *r) {
     const struct kafka_describe_producers_request *in = r->in;
     struct kafka_describe_producers_reply *out = r->out;
     struct producer_description *x = r->state = REQUEST_NEW(r, struct producer_description);
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list) ||
+    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_READ, &x->list) ||
         !(x->log_ids = kafka_allocate(&r->arena, x->list.n, sizeof *x->log_ids)))
         return STEP_DONE;
     r->arena.limit_bytes += TXN_REPLY_BYTES;

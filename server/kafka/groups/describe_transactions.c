@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/groups/transactions.h"
 #include "server/kafka/topics/partitions.h"
@@ -89,7 +90,7 @@ static void add_topics(struct request *r, struct kafka_described_txn *d, struct 
         uint64_t index;
         if ((i && !compare_logs(&logs[i - 1], &logs[i])) ||
             !topics_split_name(logs[i].text, &topic, &index) ||
-            access_client_role(&r->c->client, slice_of_text(logs[i].text)) < ROLE_READ)
+            !rights_have(r, ACL_TOPIC, slice_of_text(logs[i].text), ACL_DESCRIBE))
             continue;
         if (!t || !slice_equals(t->name, topic)) {
             t = &d->topics.items[d->topics.n++];
@@ -130,8 +131,8 @@ enum step describe_transactions_begin(struct request *r) {
     r->release = release;
     for (size_t i = 0; i < n; i++) {
         const struct slice name = in->transactional_ids.items[i].name;
-        out->transaction_states.items[i] =
-            (struct kafka_described_txn){txn_permit(r, name, ROLE_READ), .transactional_id = name};
+        out->transaction_states.items[i] = (struct kafka_described_txn){
+            txn_permit(r, name, ACL_DESCRIBE), .transactional_id = name};
     }
     return coordinator_serve(r, &handler);
 }

@@ -26,5 +26,5 @@ enum step heartbeat_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_MARKS,
                                                  .needs_index = false};
     return coordinator_serve_group(r, ((const struct kafka_heartbeat_request *)r->in)->group_id,
-                                   ROLE_READ, &handler);
+                                   ACL_READ, &handler);
 }

@@ -147,5 +147,5 @@ enum step join_group_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, members_abandon, WAITS_FOR_ALL,
                                                  .needs_index = false};
     return coordinator_serve_group(r, ((const struct kafka_join_group_request *)r->in)->group_id,
-                                   ROLE_READ, &handler);
+                                   ACL_READ, &handler);
 }

@@ -46,5 +46,5 @@ enum step leave_group_begin(struct request *r) {
     static const struct group_handler handler = {serve, refuse, NULL, WAITS_FOR_ALL,
                                                  .needs_index = false};
     return coordinator_serve_group(r, ((const struct kafka_leave_group_request *)r->in)->group_id,
-                                   ROLE_READ, &handler);
+                                   ACL_READ, &handler);
 }

@@ -2,6 +2,7 @@
 #include <strings.h>
 
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
@@ -23,11 +24,12 @@ static enum step serve(struct request *r, struct tables *all) {
     struct kafka_list_groups_reply *out = r->out;
     if (!KAFKA_FILL(&r->arena, out->groups, t->n)) return STEP_DONE;
     out->groups.n = 0;
+    bool sees_all = rights_over_cluster(r, ACL_DESCRIBE);
     for (size_t i = 0; i < t->n; i++) {
         const struct named_group *g = t->groups[i];
         enum group_state state = group_state_of(g);
         if (!filter->has_state[state] || !filter->has_type[group_is_classic(g)] ||
-            access_client_id_role(&r->c->client, g->name) < ROLE_READ)
+            !(sees_all || rights_have(r, ACL_GROUP, g->name, ACL_DESCRIBE)))
             continue;
         out->groups.items[out->groups.n++] = (struct kafka_listed_group){
             .group_id = coordinator_copy_name(r, g->name),

@@ -3,6 +3,7 @@
 
 #include "base/array.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/groups/transactions.h"
 #include "server/kafka/topics/partitions.h"
@@ -25,7 +26,7 @@ static bool passes(const struct request *r, const struct txn_id *x) {
            (!in->producer_id_filters.n ||
             bsearch(&x->stored.producer_id, in->producer_id_filters.items,
                     in->producer_id_filters.n, sizeof(struct kafka_int64), array_compare_u64)) &&
-           access_client_id_role(&r->c->client, x->name) >= ROLE_READ;
+           rights_have(r, ACL_TXN, x->name, ACL_DESCRIBE);
 }
 
 /* replog's own command takes any bytes, and needs them for DescribeTransactions. */

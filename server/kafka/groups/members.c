@@ -55,9 +55,7 @@ enum kafka_error members_review_rights(struct request *r, struct group_table *t)
     const struct waiting *w = r->state;
     struct named_group *g;
     struct group_member *m;
-    replog_error err;
-    (void)access_review_client(r->s, &r->c->client, &err);
-    enum kafka_error error = coordinator_permit(r, w->group, ROLE_READ);
+    enum kafka_error error = coordinator_permit(r, w->group, ACL_READ);
     if (!error || members_find(r, t, &g, &m) || m->waiter != coordinator_waiter(r)) return error;
     (void)kafka_group_leave(&g->group, w->id, w->instance, r->c->now_ms);
     group_table_note(t, g);

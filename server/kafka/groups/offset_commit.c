@@ -139,8 +139,8 @@ enum step offset_commit_begin(struct request *r) {
     struct kafka_offset_commit_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
     r->group = in->group_id;
-    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
-    return coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_READ, list)) return STEP_DONE;
+    return coordinator_serve_group(r, in->group_id, ACL_READ, &handler);
 }
 
 /* ---- TxnOffsetCommit. Its request is converted to that of OffsetCommit. */
@@ -173,7 +173,7 @@ enum step txn_offset_commit_begin(struct request *r) {
     const struct kafka_txn_offset_commit_request *in = r->in;
     struct kafka_txn_offset_commit_reply *out = r->out;
     struct txn_commit *x = r->state = REQUEST_NEW(r, struct txn_commit);
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
+    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_READ, &x->list)) return STEP_DONE;
     struct kafka_commit_partition *items = kafka_allocate(&r->arena, x->list.n, sizeof *items);
     if (!items) return STEP_DONE;
     for (size_t i = 0; i < x->list.n; i++) {
@@ -188,9 +188,9 @@ enum step txn_offset_commit_begin(struct request *r) {
         in->group_id, in->generation_id_or_member_epoch, in->member_id,
         .group_instance_id = in->group_instance_id};
     r->in = &x->converted;
-    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    enum kafka_error error = txn_permit(r, in->transactional_id, ACL_WRITE);
     put_results(r, error);
-    return error ? STEP_DONE : coordinator_serve_group(r, in->group_id, ROLE_READ, &handler);
+    return error ? STEP_DONE : coordinator_serve_group(r, in->group_id, ACL_READ, &handler);
 }
 
 /* ---- OffsetDelete */
@@ -239,6 +239,6 @@ enum step offset_delete_begin(struct request *r) {
     struct kafka_offset_delete_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
     r->group = in->group_id;
-    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, list)) return STEP_DONE;
-    return coordinator_serve_group(r, in->group_id, ROLE_ADMIN, &handler);
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_READ, list)) return STEP_DONE;
+    return coordinator_serve_group(r, in->group_id, ACL_DELETE, &handler);
 }

@@ -3,6 +3,7 @@
 
 #include "kafka/text.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
@@ -102,7 +103,7 @@ static void list_all(struct request *r, const struct named_group *g,
         const struct group_offset *o = g->offsets[i];
         const char *log = (const char *)o->log.data, *end = strchrnul(log, '#');
         const struct slice name = {o->log.data, (size_t)(end - log)};
-        if (!is_current(r, o) || access_client_role(&r->c->client, o->log) < ROLE_READ) continue;
+        if (!is_current(r, o) || !rights_have(r, ACL_TOPIC, o->log, ACL_DESCRIBE)) continue;
         if (!topic || slice_compare(topic->name, name) != 0) {
             topic = &out->topics.items[out->topics.n++];
             *topic = (struct kafka_committed_topic){request_copy(r, name), {at, 0}};
@@ -168,8 +169,8 @@ enum step offset_fetch_begin(struct request *r) {
     for (size_t i = 0, n_partitions = 0; i < in->groups.n; i++) {
         const struct kafka_offset_fetch_group *group = &in->groups.items[i];
         out->groups.items[i].group_id = group->group_id;
-        asked[i].refusal = coordinator_permit(r, group->group_id, ROLE_READ);
-        if (!PARTITIONS_LIST(r, group->topics, out->groups.items[i].topics, ROLE_READ,
+        asked[i].refusal = coordinator_permit(r, group->group_id, ACL_DESCRIBE);
+        if (!PARTITIONS_LIST(r, group->topics, out->groups.items[i].topics, ACL_DESCRIBE,
                              &asked[i].list))
             return STEP_DONE;
         n_partitions += asked[i].list.n;

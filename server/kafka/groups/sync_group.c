@@ -76,5 +76,5 @@ enum step sync_group_begin(struct request *r) {
                                                  .needs_index = false};
     r->c->assigned_ms = r->c->now_ms;
     return coordinator_serve_group(r, ((const struct kafka_sync_group_request *)r->in)->group_id,
-                                   ROLE_READ, &handler);
+                                   ACL_READ, &handler);
 }

@@ -18,6 +18,7 @@
 #include "record/levels.h"
 #include "server/kafka/connections/crowd.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/first_use.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/topics/partitions.h"
@@ -32,15 +33,13 @@ static void log_refusal(struct request *r, struct slice name, const char *reason
     request_log_refusal(r, NULL, (const char *)text.data);
 }
 
-enum kafka_error txn_permit(struct request *r, struct slice name, enum role role) {
+enum kafka_error txn_permit(struct request *r, struct slice name, enum acl_operation operation) {
     if (!group_is_name(name)) {
         request_log_refusal(r, NULL, "a transactional id has 1 to 255 bytes, and no NUL");
         return KAFKA_INVALID_REQUEST;
     }
-    const char *kind =
-        role == ROLE_READ ? "transactional id (producers need append)" : "transactional id";
-    return coordinator_has_role(r, name, role, kind) ? KAFKA_OK
-                                                     : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
+    return rights_need(r, ACL_TXN, name, operation) ? KAFKA_OK
+                                                    : KAFKA_TRANSACTIONAL_ID_AUTHORIZATION_FAILED;
 }
 
 enum kafka_error txn_find(const struct txn_table *t, struct txn_caller caller, struct txn_id **x) {
@@ -174,9 +173,11 @@ enum step init_producer_id_begin(struct request *r) {
     const struct kafka_init_producer_id_request *in = r->in;
     if (!in->transactional_id.data) {
         ((struct kafka_init_producer_id_reply *)r->out)->producer_id = (int64_t)(random_u64() >> 1);
+        if (!holder_may_write(&r->c->client.acls) && rights_need_cluster(r, ACL_IDEMPOTENT_WRITE))
+            refuse_init(r, KAFKA_CLUSTER_AUTHORIZATION_FAILED);
         return STEP_DONE;
     }
-    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
+    enum kafka_error error = txn_permit(r, in->transactional_id, ACL_WRITE);
     if (r->c->tunnel) return serve_unless(r, error, &carried);
     if (!error && (in->producer_id < 0) != (in->producer_epoch < 0)) error = KAFKA_INVALID_REQUEST;
     if (!error &&
@@ -222,9 +223,9 @@ enum step add_partitions_to_txn_begin(struct request *r) {
     const struct kafka_add_partitions_to_txn_request *in = r->in;
     struct kafka_add_partitions_to_txn_reply *out = r->out;
     struct partitions *list = r->state = REQUEST_NEW(r, struct partitions);
-    if (!list || !PARTITIONS_LIST(r, in->topics, out->results_by_topic, ROLE_APPEND, list))
+    if (!list || !PARTITIONS_LIST(r, in->topics, out->results_by_topic, ACL_WRITE, list))
         return STEP_DONE;
-    return serve_unless(r, txn_permit(r, in->transactional_id, ROLE_APPEND), &handler);
+    return serve_unless(r, txn_permit(r, in->transactional_id, ACL_WRITE), &handler);
 }
 
 static void answer_offsets(struct request *r, enum kafka_error error) {
@@ -251,9 +252,8 @@ enum step add_offsets_to_txn_begin(struct request *r) {
     static const struct group_handler handler = {serve_offsets, answer_offsets,
                                                  .wait = WAITS_FOR_MARKS, .needs_index = true};
     const struct kafka_add_offsets_to_txn_request *in = r->in;
-    enum kafka_error error = txn_permit(r, in->transactional_id, ROLE_APPEND);
-    return serve_unless(r, error ? error : coordinator_permit(r, in->group_id, ROLE_READ),
-                        &handler);
+    enum kafka_error error = txn_permit(r, in->transactional_id, ACL_WRITE);
+    return serve_unless(r, error ? error : coordinator_permit(r, in->group_id, ACL_READ), &handler);
 }
 
 /* ---- EndTxn */
@@ -342,5 +342,5 @@ enum step end_txn_begin(struct request *r) {
     static const struct group_handler handler = {serve_end, refuse_end, .wait = WAITS_FOR_ALL,
                                                  .may_end_txn = true};
     const struct kafka_end_txn_request *in = r->in;
-    return serve_unless(r, txn_permit(r, in->transactional_id, ROLE_APPEND), &handler);
+    return serve_unless(r, txn_permit(r, in->transactional_id, ACL_WRITE), &handler);
 }

@@ -15,7 +15,7 @@ struct txn_caller {
     ((struct txn_caller){(in)->transactional_id, (in)->producer_id, (in)->producer_epoch})
 
 /* Returns the error for an id that is invalid, or for which the client lacks the right. */
-enum kafka_error txn_permit(struct request *r, struct slice name, enum role role);
+enum kafka_error txn_permit(struct request *r, struct slice name, enum acl_operation operation);
 
 /* ---- For `serve` */
 

@@ -256,7 +256,7 @@ enum step fetch_begin(struct request *r) {
     if (x->session) {
         (void)fetch_session_join(r, &x->list);
     } else {
-        if (!PARTITIONS_LIST(r, in->topics, out->responses, ROLE_READ, &x->list)) return STEP_DONE;
+        if (!PARTITIONS_LIST(r, in->topics, out->responses, ACL_READ, &x->list)) return STEP_DONE;
         x->fetched = kafka_allocate(&r->arena, x->list.n, sizeof *x->fetched);
     }
     if (r->arena.failed) return STEP_DONE;

@@ -199,10 +199,8 @@ static enum read_result add_blocks(struct request *r, struct partition *p, struc
 
 void fetch_read(struct request *r, struct partition *p, struct fetched *f) {
     struct fetch *x = r->state;
-    replog_error err;
-    /* The fetch may have waited long. A tunnel checks the rights with each call instead. */
-    if (!r->c->tunnel) (void)access_review_client(r->s, &r->c->client, &err);
-    if (!partitions_permit(r, p->log, ROLE_READ)) {
+    /* The fetch may have waited long. */
+    if (!partitions_permit(r, p->log, ACL_READ)) {
         p->error = KAFKA_TOPIC_AUTHORIZATION_FAILED;
         return;
     }

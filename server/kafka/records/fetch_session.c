@@ -222,7 +222,7 @@ enum joined fetch_session_join(struct request *r, struct partitions *list) {
         move(e, &s->joined);
         e->fetched = (struct fetched){0};
         e->partition.out = REQUEST_NEW(r, struct kafka_fetched_partition);
-        partitions_name(r, &e->partition, ROLE_READ);
+        partitions_name(r, &e->partition, ACL_READ);
         s->list[list->n++] = &e->partition;
         r->c->work_bytes += sizeof *e;
     }

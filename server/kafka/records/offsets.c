@@ -5,6 +5,7 @@
 #include "server/kafka/topics/plans.h"
 #include "server/kafka/records/reader.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 
 enum { LATEST = -1, EARLIEST = -2, MAX_TIMESTAMP = -3, EARLIEST_LOCAL = -4 };
 enum { SEARCH_MS = 60000, STEP_BYTES = 1 << 20, ARCHIVE_MS = 100 };
@@ -166,7 +167,8 @@ enum step list_offsets_begin(struct request *r) {
     const struct kafka_list_offsets_request *in = r->in;
     struct kafka_list_offsets_reply *out = r->out;
     struct search *x = r->state = REQUEST_NEW(r, struct search);
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
+    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_DESCRIBE, &x->list))
+        return STEP_DONE;
     unsigned flags = 0;
     x->reads_committed = in->isolation_level != 0;
     for (size_t i = 0; i < x->list.n; i++)
@@ -201,7 +203,11 @@ enum step offset_for_leader_epoch_begin(struct request *r) {
     const struct kafka_offset_for_leader_epoch_request *in = r->in;
     struct kafka_offset_for_leader_epoch_reply *out = r->out;
     struct search *x = r->state = REQUEST_NEW(r, struct search);
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_READ, &x->list)) return STEP_DONE;
+    if (!x ||
+        !PARTITIONS_LIST(r, in->topics, out->topics,
+                         rights_over_cluster(r, ACL_CLUSTER_ACTION) ? ACL_NOTHING : ACL_DESCRIBE,
+                         &x->list))
+        return STEP_DONE;
     return ask_index(r, INDEX_TOPICS, find_epoch_ends);
 }
 
@@ -263,7 +269,7 @@ enum step delete_records_begin(struct request *r) {
     const struct kafka_delete_records_request *in = r->in;
     struct kafka_delete_records_reply *out = r->out;
     struct search *x = r->state = REQUEST_NEW(r, struct search);
-    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ROLE_ADMIN, &x->list) ||
+    if (!x || !PARTITIONS_LIST(r, in->topics, out->topics, ACL_DELETE, &x->list) ||
         !KAFKA_FILL(&r->arena, x->plans, x->list.n))
         return STEP_DONE;
     return ask_index(r, INDEX_APPLIED, plan_next);

@@ -462,7 +462,7 @@ enum step produce_begin(struct request *r) {
     const struct kafka_produce_request *in = r->in;
     struct kafka_produce_reply *out = r->out;
     struct produce *x = r->state = REQUEST_NEW(r, struct produce);
-    if (!x || !PARTITIONS_LIST(r, in->topic_data, out->responses, ROLE_APPEND, &x->list))
+    if (!x || !PARTITIONS_LIST(r, in->topic_data, out->responses, ACL_WRITE, &x->list))
         return STEP_DONE;
     x->r = r;
     x->deadline_ms =
@@ -483,7 +483,7 @@ enum step produce_begin(struct request *r) {
             x->caller.name = in->transactional_id;
     }
     enum kafka_error error =
-        x->caller.name.data ? txn_permit(r, x->caller.name, ROLE_APPEND) : KAFKA_OK;
+        x->caller.name.data ? txn_permit(r, x->caller.name, ACL_WRITE) : KAFKA_OK;
     if (error) return refuse_rest(r, error, NULL);
     if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
     const struct topics_view view = replica_topics(r->s->replica);

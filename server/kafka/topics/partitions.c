@@ -5,44 +5,39 @@
 #include "base/error.h"
 #include "server/kafka/connections/entrance.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/kafka/topics/watches.h"
 
 enum { INDEX_MS = 5000, BRIEF_MS = 500, RETRY_MS = 30, ELECTION_MS = 2000, OUTAGE_MS = 20000 };
 
 /* ---- Lists */
 
-bool partitions_permit(struct request *r, const char *log, enum role role) {
-    const struct access_client *client = &r->c->client;
-    char text[400];
-    if (access_client_role(client, slice_of_text(log)) >= role) return true;
-    (void)snprintf(text, sizeof text,
-                   "\"%s\" needs the grant \"%s\": see section [logs] of the access file",
-                   client->name, grants_for_partition(role, log).text);
-    request_log_refusal(r, log, text);
-    return false;
+bool partitions_permit(struct request *r, const char *log, enum acl_operation operation) {
+    return rights_need(r, ACL_TOPIC, slice_of_text(log), operation);
 }
 
 bool partitions_may_know(struct request *r, const char *log) {
     /* A caller through gRPC would receive the text of the refusal. */
-    return r->c->tunnel ? access_client_role(&r->c->client, slice_of_text(log)) >= ROLE_READ
-                        : partitions_permit(r, log, ROLE_READ);
+    return r->c->tunnel ? rights_have(r, ACL_TOPIC, slice_of_text(log), ACL_DESCRIBE)
+                        : partitions_permit(r, log, ACL_DESCRIBE);
 }
 
-static enum kafka_error name_partition(struct request *r, struct partition *p, enum role role) {
+static enum kafka_error name_partition(struct request *r, struct partition *p,
+                                       enum acl_operation operation) {
     if (p->index >= REPLOG_MAX_LOGS) return KAFKA_UNKNOWN_TOPIC;
     struct log_name name = topics_log_name(p->topic, p->index);
     size_t size_bytes = strlen(name.text) + 1;
     char *log = kafka_allocate(&r->arena, size_bytes, 1);
     if (!log) return KAFKA_STORAGE_ERROR;
     p->log = memcpy(log, name.text, size_bytes);
-    return partitions_permit(r, log, role) ? KAFKA_OK : KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    return partitions_permit(r, log, operation) ? KAFKA_OK : KAFKA_TOPIC_AUTHORIZATION_FAILED;
 }
 
-void partitions_name(struct request *r, struct partition *p, enum role role) {
+void partitions_name(struct request *r, struct partition *p, enum acl_operation operation) {
     bool is_valid = topics_is_name(p->topic);
     if (!is_valid) request_log_topic(r, p->topic, TOPICS_NAME_RULES);
     p->log = NULL;
-    p->error = is_valid ? name_partition(r, p, role) : KAFKA_INVALID_TOPIC;
+    p->error = is_valid ? name_partition(r, p, operation) : KAFKA_INVALID_TOPIC;
 }
 
 struct any_topic {
@@ -63,7 +58,8 @@ static void put_topic(uint8_t *topics, struct topic_layout at, size_t i, struct 
 }
 
 bool partitions_list(struct request *r, size_t n_topics, const void *from, struct topic_layout in,
-                     void *to, struct topic_layout out, enum role role, struct partitions *list) {
+                     void *to, struct topic_layout out, enum acl_operation operation,
+                     struct partitions *list) {
     size_t n = 0;
     for (size_t i = 0; i < n_topics; i++) n += get_topic(from, in, i).partitions.n;
     if (n > PORT_MAX_PARTITIONS) {
@@ -86,7 +82,7 @@ bool partitions_list(struct request *r, size_t n_topics, const void *from, struc
             p->out = items + k * out.partition_bytes;
             memcpy(&p->index, (const uint8_t *)p->in + in.index_at, sizeof p->index);
             memcpy((uint8_t *)p->out + out.index_at, &p->index, sizeof p->index);
-            p->error = is_valid ? name_partition(r, p, role) : KAFKA_INVALID_TOPIC;
+            p->error = is_valid ? name_partition(r, p, operation) : KAFKA_INVALID_TOPIC;
         }
     }
     r->c->work_bytes += n * sizeof *p;

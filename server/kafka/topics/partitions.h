@@ -47,25 +47,26 @@ struct topic_layout {
                            offsetof(__typeof__(*(t)), partitions), sizeof *(t)->partitions.items,  \
                            offsetof(__typeof__(*(t)->partitions.items), partition_index)})
 /* Lists the partitions in the TOPIC array `from` of a request, and fills the array `to` of its
- * reply. Sets the error of each one whose name is invalid, or for which the client lacks `role`.
+ * reply. Sets the error of each one whose name is invalid, or for which the client lacks the right.
  * Evaluates to false if the request has failed. */
-#define PARTITIONS_LIST(r, from, to, role, list)                                                   \
+#define PARTITIONS_LIST(r, from, to, operation, list)                                              \
     (KAFKA_FILL(&(r)->arena, to, (from).n) &&                                                      \
      partitions_list(r, (from).n, (from).items, TOPIC_LAYOUT((from).items), (to).items,            \
-                     TOPIC_LAYOUT((to).items), role, list))
+                     TOPIC_LAYOUT((to).items), operation, list))
 bool partitions_list(struct request *r, size_t n_topics, const void *from, struct topic_layout in,
-                     void *to, struct topic_layout out, enum role role, struct partitions *list);
+                     void *to, struct topic_layout out, enum acl_operation operation,
+                     struct partitions *list);
 /* Sets the log and the error of a partition with a topic and an index, as PARTITIONS_LIST does. */
-void partitions_name(struct request *r, struct partition *p, enum role role);
+void partitions_name(struct request *r, struct partition *p, enum acl_operation operation);
 /* Returns true if the request's `topics` has the log, and sets log_id. Otherwise sets the error. */
 bool partitions_find_log(const struct request *r, struct partition *p);
 /* Sets the error of all partitions that have none. */
 void partitions_fail(struct partitions list, enum kafka_error error);
 /* Sets the error of a partition after its read index, if the client has sent another epoch. */
 void partitions_check_epoch(struct partition *p, int64_t current_leader_epoch);
-/* Returns true if the client has that role for the log. Otherwise logs a refusal. */
-bool partitions_permit(struct request *r, const char *log, enum role role);
-/* Checks the right to read a log that the request has not named. A refusal reaches no client. */
+/* Returns true if the client has that right to the log. Otherwise logs a refusal. */
+bool partitions_permit(struct request *r, const char *log, enum acl_operation operation);
+/* Checks the right to describe a log that the request has not named. A refusal reaches no client. */
 bool partitions_may_know(struct request *r, const char *log);
 
 enum index_flag {

@@ -8,6 +8,7 @@
 #include "replica/peer/log_change.h"
 #include "server/kafka/topics/partitions.h"
 #include "server/kafka/connections/request.h"
+#include "server/kafka/connections/rights.h"
 #include "server/methods/services.h"
 
 enum { ROUND = 64, ROUND_MS = 10000 };
@@ -36,22 +37,28 @@ bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, c
     return false;
 }
 
-static bool has_role(struct request *r, struct plan *plan, size_t index, enum role role) {
+static bool has_right(struct request *r, struct plan *plan, size_t index) {
     const struct log_name log = topics_log_name(plan->topic, index);
-    return partitions_permit(r, log.text, role) ||
-           plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s\"",
-                       grants_for_partition(role, log.text).text);
+    if (partitions_permit(r, log.text, plan->operation)) return true;
+    if (r->c->client.has_only_acls)
+        return plan_refuse(r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "%.390s",
+                           rights_describe(r, ACL_TOPIC, plan->topic, plan->operation).text);
+    return plan_refuse(
+        r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s\"",
+        grants_for_partition(stored_role_for(ACL_TOPIC, plan->operation), log.text).text);
 }
 
-bool plan_name(struct request *r, struct plan *plan, struct slice topic, enum role role) {
+bool plan_name(struct request *r, struct plan *plan, struct slice topic,
+               enum acl_operation operation) {
     plan->topic = topic;
+    plan->operation = operation;
     if (!topics_is_name(topic)) return plan_refuse(r, plan, KAFKA_INVALID_TOPIC, TOPICS_NAME_RULES);
-    return has_role(r, plan, 0, role);
+    return has_right(r, plan, 0);
 }
 
 const struct topic_log *plan_find(struct request *r, struct plan *plan, struct slice topic,
-                                  enum role role) {
-    if (!plan_name(r, plan, topic, role)) return NULL;
+                                  enum acl_operation operation) {
+    if (!plan_name(r, plan, topic, operation)) return NULL;
     const struct topic_log *log = topics_find(r->topics, topic);
     if (!log) (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC, "there is no such topic");
     return log;
@@ -64,7 +71,7 @@ bool plan_permit(struct request *r, struct plans *plans, struct plan *plan) {
                            "a request may change %d partitions: split it", PORT_MAX_PARTITIONS);
     plans->n_logs += n;
     for (size_t i = plan->first; i < plan->end; i++)
-        if (!has_role(r, plan, i, ROLE_ADMIN)) return false;
+        if (!has_right(r, plan, i)) return false;
     return true;
 }
 

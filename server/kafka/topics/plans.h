@@ -7,7 +7,8 @@
 
 struct plan {
     struct slice topic;
-    struct kafka_uuid id; /* of the topic; only DeleteTopics sets it */
+    enum acl_operation operation; /* that the client needs for each log */
+    struct kafka_uuid id;         /* of the topic; only DeleteTopics sets it */
     /* `record` is for the partitions from `first` up to `end`, which is excluded. Partition 0 then
      * gets `last`, unless its `change` is 0. If a SET or DELETE has no id, it is for the log in the
      * request's `topics`. */
@@ -27,11 +28,13 @@ struct plans {
 /* Sets the error of a plan, unless it has one, and logs a refusal. Returns false. */
 bool plan_refuse(struct request *r, struct plan *plan, enum kafka_error error, const char *format,
                  ...) __attribute__((format(printf, 4, 5)));
-/* Sets the topic of a plan, and returns true if its name is valid and the client has `role`. */
-bool plan_name(struct request *r, struct plan *plan, struct slice topic, enum role role);
+/* Sets the topic and the operation of a plan. Returns true if the name is valid, and the client has
+ * that right. */
+bool plan_name(struct request *r, struct plan *plan, struct slice topic,
+               enum acl_operation operation);
 /* Calls plan_name for a topic that has to exist. Returns its partition 0, or NULL. */
 const struct topic_log *plan_find(struct request *r, struct plan *plan, struct slice topic,
-                                  enum role role);
+                                  enum acl_operation operation);
 /* Returns true if the client may change all logs of a plan, and the request is within its limit. */
 bool plan_permit(struct request *r, struct plans *plans, struct plan *plan);
 /* Completes a plan that creates the partitions from `first` up to `end`, with the settings of its

@@ -58,16 +58,18 @@ static bool note_change(struct slice log, struct slice value, struct pending_rec
     struct log_record change = {0};
     if (r->op == REPLOG_OP_LOG && log_record_decode(value, &change, NULL) != REPLOG_OK)
         return false;
-    size_t rest_bytes = is_archive ? sizeof *r->change->archive : change.given.size_bytes;
+    struct slice *rest = change.change == LOG_ACCESS ? &change.kept : &change.given;
+    size_t rest_bytes = is_archive ? sizeof *r->change->archive : rest->size_bytes;
     r->change = calloc(1, sizeof *r->change + rest_bytes);
     if (!r->change) return false;
     memcpy(r->change->name, log.data, log.size_bytes);
     if (is_archive) return archive_record_decode(value, r->change->archive, NULL) == REPLOG_OK;
-    change.given.data = rest_bytes ? memcpy(r->change + 1, change.given.data, rest_bytes) : NULL;
+    rest->data = rest_bytes ? memcpy(r->change + 1, rest->data, rest_bytes) : NULL;
+    if (change.change != LOG_ACCESS) change.kept = (struct slice){0};
     r->change->log = change;
     replog_status status =
         r->op == REPLOG_OP_LOG ? REPLOG_OK : carry_record_decode(value, &r->change->carry, NULL);
-    r->change->carry.blocks = r->change->log.kept = (struct slice){0};
+    r->change->carry.blocks = (struct slice){0};
     return status == REPLOG_OK;
 }
 

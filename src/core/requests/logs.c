@@ -1,4 +1,5 @@
-/* Creates, changes, truncates and deletes named logs at the request of clients.
+/* Creates, changes, truncates and deletes named logs at the request of clients, and changes users
+ * and ACLs.
  *
  * The leader appends a LOG record for each request, and every member applies it to its table when
  * it is committed (log_table.h). The answer follows from the table's verdict. Six requests need
@@ -10,7 +11,7 @@
  * - On full disks, the CREATE of an existing log gets no record. The program that can free the
  *   disks may create its log at each start.
  * - A SET that begins the compaction needs LEVEL_NEW_POLICY. The leader checks all partitions of
- *   the   topic for each of them, so that a refusal leaves the topic whole.
+ *   the topic for each of them, so that a refusal leaves the topic whole.
  * - The leader decides about a DELETE itself, because it refuses appends from that record on.
  * - The leader also decides about an IMPORT, because it moves the offsets of later appends.
  * - A TRUNCATE only raises the log's drop_upto. Its answer waits until the leader's store has
@@ -231,7 +232,7 @@ static bool is_possible(struct core *c, const struct core_event *event, struct l
                         struct core_effects *fx) {
     if (!admission_leads(c, event->token, fx)) return false;
     if (record->change == LOG_IMPORT && !may_import(c, event, fx)) return false;
-    if (record->change != LOG_CREATE && !core_has_logs(c)) {
+    if (record->change != LOG_CREATE && record->change != LOG_ACCESS && !core_has_logs(c)) {
         reads_refuse(c, event, &(struct refusal){.kind = REFUSAL_NO_LOG}, fx);
         return false;
     }
@@ -298,6 +299,7 @@ static bool confirm(struct core *c, struct wait *w, const struct log_state *log,
 }
 
 static uint32_t needed_level(const struct wait *w) {
+    if (w->log.record.change == LOG_ACCESS) return LEVEL_ACCESS;
     if (w->log.record.flags & LOG_BEGINS_COMPACTION) return LEVEL_NEW_POLICY;
     if ((w->log.record.flags & LOG_NO_KV) && w->log.record.topic[TOPIC_POLICY] == TOPIC_COMPACTS)
         return LEVEL_NO_VIEW;
@@ -350,6 +352,10 @@ static void refuse(struct core *c, const struct wait *w, struct core_effects *fx
     else if (w->log.verdict == LOG_COLLIDES)
         fx_refuse(c, fx, w->token, REPLOG_INVALID_ARGUMENT,
                   "the name %s has the hash of another log's name: choose another one", w->name);
+    else if (w->log.record.change == LOG_ACCESS)
+        fx_refuse(c, fx, w->token, REPLOG_FAILED_PRECONDITION,
+                  "a cluster has at most %d users and %d ACLs: delete some, or use prefixes",
+                  RIGHTS_MAX_USERS, RIGHTS_MAX_ACLS);
     else if (w->log.verdict == LOG_TOO_MANY)
         fx_refuse(c, fx, w->token, REPLOG_RESOURCE_EXHAUSTED,
                   "there are %u logs, which is the limit: delete some", REPLOG_MAX_LOGS);
@@ -417,8 +423,9 @@ static bool await_level(struct core *c, struct wait *w, struct core_effects *fx)
     if (wants_packs && !w->log.is_compression_optional)
         return upgrade_gate_packs(c, w, fx) == GATE_REFUSED;
     uint32_t level = needed_level(w);
-    const char *feature = level == LEVEL_LOGS     ? "the first named log"
-                          : level == LEVEL_EXTRAS ? "a log that begins above offset 0"
+    const char *feature = level == LEVEL_LOGS                  ? "the first named log"
+                          : level == LEVEL_EXTRAS              ? "a log that begins above offset 0"
+                          : w->log.record.change == LOG_ACCESS ? "the first user or ACL"
                           : w->log.record.flags & LOG_BEGINS_COMPACTION
                               ? "a change to the policy compact"
                           : level == LEVEL_EPOCHS  ? "a log with large values"

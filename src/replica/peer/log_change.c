@@ -4,7 +4,6 @@
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "record/given.h"
 #include "rpc/call_cause.h"
 
 static void send_buffer(struct rpc_call *call, struct buffer *message) {
@@ -83,7 +82,7 @@ void log_change_start(struct replica *r, struct log_changing *change, uint64_t d
 struct served {
     struct log_changing change; /* must be the first field */
     struct rpc_call *call;
-    uint8_t given[GIVEN_MAX_BYTES];
+    uint8_t message[];
 };
 
 static void answer(struct log_changing *change) {
@@ -102,15 +101,22 @@ static void answer(struct log_changing *change) {
 }
 
 static void serve(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
-    struct served *s = calloc(1, sizeof *s);
-    if (!s || !log_change_decode_request(bytes, size_bytes, &s->change.what)) {
+    struct served *s = calloc(1, sizeof *s + size_bytes);
+    if (s && size_bytes) memcpy(s->message, bytes, size_bytes);
+    if (!s || !log_change_decode_request(s->message, size_bytes, &s->change.what)) {
         rpc_finish(call, REPLOG_UNAVAILABLE,
                    s ? "the leader does not know this change of a log" : "out of memory");
         free(s);
         return;
     }
-    struct slice *given = &s->change.what.record.given;
-    if (given->data) given->data = memcpy(s->given, given->data, given->size_bytes);
+    if (s->change.what.record.change == LOG_ACCESS && !rpc_call_identity(call)) {
+        s->change.what.record.flags |= LOG_ANONYMOUS;
+        if (replica_has_tls(rpc_call_user(call))) {
+            rpc_finish(call, REPLOG_PERMISSION_DENIED, LOG_CHANGE_NEEDS_CREDENTIALS);
+            free(s);
+            return;
+        }
+    }
     s->change.done = answer;
     s->call = rpc_call_ref(call);
     ask(rpc_call_user(call), &s->change, 0);

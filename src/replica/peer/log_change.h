@@ -1,4 +1,4 @@
-/* log_change.h: changes a named log from any member. A follower calls Peer.ChangeLog. */
+/* log_change.h: changes a named log, or users and ACLs, from any member. A follower calls Peer.ChangeLog. */
 #ifndef REPLICA_PEER_LOG_CHANGE_H
 #define REPLICA_PEER_LOG_CHANGE_H
 
@@ -18,6 +18,9 @@ struct log_changing {
 };
 /* Begins the change. `deadline_ms` is a time of clock_mono_ms(). */
 void log_change_start(struct replica *r, struct log_changing *change, uint64_t deadline_ms);
+
+#define LOG_CHANGE_NEEDS_CREDENTIALS                                                               \
+    "with TLS, an anonymous caller cannot change users or ACLs: use client.crt, at a member with TLS"
 
 /* The handlers of Peer.ChangeLog; their user is the replica. */
 extern const struct rpc_handlers log_change_handlers;

@@ -24,6 +24,7 @@ enum worker_kind {
     WORKER_WATCH,   /* notices if the loop or a reader is stuck */
     WORKER_ARCHIVE, /* waits for the archive; there are several */
     WORKER_RUNS,    /* writes or frees the files of named logs; there are two */
+    WORKER_LOGINS,  /* confirms users and ACLs, and checks passwords */
     WORKER_KINDS
 };
 

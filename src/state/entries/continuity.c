@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "kafka/batches/packed.h"
 #include "state/entries/archived.h"
+#include "state/entries/rights_store.h"
 #include "state/entries/timer_store.h"
 #include "state/entries/txn_store.h"
 
@@ -154,6 +155,7 @@ replog_status continuity_add(struct continuity *c, uint64_t number, const struct
     if (kind == HISTORY_BLOCKS) status = add_block(c, entry, err);
     if (kind == TIMER_STORE_TIMERS || kind == TXN_STORE_ABORTED || kind == TXN_STORE_SHARES)
         count_entry(c, entry);
+    if (kind == RIGHTS_STORE_KIND) rights_store_count(entry, &c->n_rights);
     if (status == REPLOG_OK) c->n_entries = number;
     return status;
 }
@@ -178,7 +180,7 @@ replog_status continuity_end(struct continuity *c, replog_error *err) {
         if (log->next_bytes < log->end_bytes)
             return lacks(c, log, log->end_bytes, log->last_seq, err);
     }
-    return REPLOG_OK;
+    return c->n_rights ? rights_store_miscount(err) : REPLOG_OK;
 }
 
 replog_status continuity_scan_next(struct continuity *c, uint64_t number, struct store *store,

@@ -26,6 +26,7 @@ struct continuity {
     size_t n, capacity;
     bool is_sorted;
     uint64_t n_entries;
+    uint64_t n_rights;         /* see rights_store_count */
     struct continuity_gap gap; /* set by an error about a gap */
 };
 

@@ -26,6 +26,7 @@ struct log_table {
     size_t n_consumers; /* of all named logs */
     struct archive_state archive;
     struct open_txns txns;
+    struct rights *rights;
 };
 
 _Static_assert(offsetof(struct log_table, default_log) == 0, "for log_table_default");
@@ -56,6 +57,7 @@ void log_table_free(struct log_table *t) {
     for (size_t i = 0; i < t->n; i++) free_log(t->by_name[i].log);
     consumer_table_free(t->default_log.consumers);
     open_txns_free(&t->txns);
+    rights_unref(t->rights);
     free(t->by_name);
     free(t->by_hash);
     free(t);
@@ -140,6 +142,10 @@ struct archive_state *log_table_archive(const struct log_table *t) {
 
 struct open_txns *log_table_txns(const struct log_table *t) {
     return (struct open_txns *)&t->txns;
+}
+
+struct rights *log_table_rights(const struct log_table *t) {
+    return t->rights;
 }
 
 size_t log_table_count(const struct log_table *t) {
@@ -237,6 +243,11 @@ struct named_log *log_table_load(struct log_table *t, const struct log_state *st
     return &t->default_log;
 }
 
+void log_table_load_rights(struct log_table *t, struct rights *rights) {
+    rights_unref(t->rights);
+    t->rights = rights;
+}
+
 static int compare_hashes(const void *a, const void *b) {
     uint64_t x = ((const struct log_slot *)a)->hash, y = ((const struct log_slot *)b)->hash;
     return (x > y) - (x < y);
@@ -267,6 +278,7 @@ struct log_table *log_table_copy(const struct log_table *t) {
     copy->default_log.state = t->default_log.state;
     copy->default_log.epochs = t->default_log.epochs;
     copy->archive = t->archive;
+    copy->rights = rights_ref(t->rights);
     for (size_t i = 0; i < t->n; i++) {
         const struct named_log *log = t->by_name[i].log;
         struct named_log *twin =
@@ -442,8 +454,21 @@ bool log_state_has_settings(const struct log_state *s, const struct log_record *
            s->no_kv == ((r->flags & LOG_NO_KV) != 0);
 }
 
+static enum log_verdict change_rights(struct log_table *t, uint64_t seq,
+                                      const struct log_record *r) {
+    struct rights *next = rights_apply(t->rights, seq, r);
+    if (!next) return LOG_NO_MEMORY;
+    if (next->n_users > RIGHTS_MAX_USERS || next->n_acls > RIGHTS_MAX_ACLS) {
+        rights_unref(next);
+        return LOG_TOO_MANY;
+    }
+    log_table_load_rights(t, next);
+    return LOG_DONE;
+}
+
 enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_t seq,
                                  const struct log_record *r) {
+    if (r->change == LOG_ACCESS) return change_rights(t, seq, r);
     bool is_default = name.size_bytes == 0 && r->change == LOG_TRIM;
     struct named_log *log = is_default ? &t->default_log : log_table_find(t, name);
     if (!log) return r->change == LOG_CREATE ? create(t, name, seq, r) : LOG_UNKNOWN;
@@ -473,6 +498,7 @@ enum log_verdict log_table_apply(struct log_table *t, struct slice name, uint64_
     case LOG_SETTLE:
         return settle(log, seq, r);
     case LOG_KEEP:
+    case LOG_ACCESS:
         break;
     }
     return LOG_DONE;

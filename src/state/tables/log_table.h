@@ -24,6 +24,7 @@
 #include "state/tables/log_parts.h"
 #include "state/tables/timer.h"
 #include "state/tables/open_txns.h"
+#include "state/tables/rights.h"
 
 /* The text of errors about a log that does not exist. Takes the length of its name, and the
  * name. */
@@ -188,6 +189,7 @@ struct named_log *log_table_find_any(const struct log_table *t, struct slice nam
 struct named_log *log_table_find_id(const struct log_table *t, uint64_t id);
 struct archive_state *log_table_archive(const struct log_table *t);
 struct open_txns *log_table_txns(const struct log_table *t);
+struct rights *log_table_rights(const struct log_table *t);
 size_t log_table_count(const struct log_table *t);
 /* Returns the named log with that index in the order of the names; NULL beyond the last log. */
 struct named_log *log_table_at(const struct log_table *t, size_t i);
@@ -251,7 +253,7 @@ enum log_verdict {
     LOG_UNKNOWN,   /* there is no log with this name and id */
     LOG_DIFFERS,   /* CREATE: it exists with other settings. SET: it prevents compaction */
     LOG_COLLIDES,  /* CREATE: another name has the same hash */
-    LOG_TOO_MANY,  /* there are REPLOG_MAX_LOGS */
+    LOG_TOO_MANY,  /* there are REPLOG_MAX_LOGS, or there would be too many users or ACLs */
     LOG_NO_MEMORY  /* the table is unchanged, and differs from that of other members */
 };
 /* Applies the LOG record at `seq`. */
@@ -272,6 +274,8 @@ enum consumer_verdict log_table_apply_consumer(struct log_table *t, struct named
 
 /* Adds a log whose name follows all others. Returns NULL if out of memory. */
 struct named_log *log_table_load(struct log_table *t, const struct log_state *state);
+/* Takes over a reference to the users and ACLs. */
+void log_table_load_rights(struct log_table *t, struct rights *rights);
 /* Completes the table, after the logs have got their consumers. */
 void log_table_loaded(struct log_table *t);
 

@@ -10,7 +10,12 @@ void log_change_encode_request(struct buffer *out, const struct log_change_reque
     struct log_record rest = request->record;
     rest.topic_mask &= ~(1u << TOPIC_COMPRESSION);
     pb_put_text(out, PB_CHANGE_LOG_REQUEST_LOG, request->log);
-    pb_put_bytes(out, PB_CHANGE_LOG_REQUEST_RECORD, record, log_record_encode(&rest, record));
+    struct buffer whole = {0};
+    buffer_append(&whole, record, log_record_encode(&rest, record));
+    buffer_append(&whole, rest.kept.data, rest.kept.size_bytes);
+    pb_put_bytes(out, PB_CHANGE_LOG_REQUEST_RECORD, whole.data, whole.size_bytes);
+    out->failed |= whole.failed;
+    buffer_free(&whole);
     if (rest.topic_mask != request->record.topic_mask)
         pb_put_varint(out, PB_CHANGE_LOG_REQUEST_COMPRESSION, rest.topic[TOPIC_COMPRESSION] + 1);
     if (rest.given.size_bytes)
@@ -29,9 +34,10 @@ bool log_change_decode_request(const uint8_t *bytes, size_t size_bytes,
         if (f.number == PB_CHANGE_LOG_REQUEST_COMPRESSION) (void)pb_get_u64(&f, &compression);
         if (f.number == PB_CHANGE_LOG_REQUEST_GIVEN) (void)pb_get_bytes(&f, &given);
     }
-    if (r.failed || !log.data || !name_is_valid(log) || !given_is_valid(given)) return false;
+    if (r.failed || log_record_decode(record, &request->record, NULL) != REPLOG_OK) return false;
+    if (request->record.change == LOG_ACCESS) return record.size_bytes <= REPLOG_MAX_VALUE_BYTES;
+    if (!log.data || !name_is_valid(log) || !given_is_valid(given)) return false;
     memcpy(request->log, log.data, log.size_bytes);
-    if (log_record_decode(record, &request->record, NULL) != REPLOG_OK) return false;
     request->record.given = given;
     if (!compression) return request->record.change <= LOG_DELETE;
     log_record_set_topic(&request->record, TOPIC_COMPRESSION, compression - 1);

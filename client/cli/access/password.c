@@ -1,0 +1,92 @@
+#include "client/cli/access/password.h"
+
+#include <signal.h>
+#include <termios.h>
+#include <unistd.h>
+
+#include "base/error.h"
+
+static struct termios usual_mode;
+
+static void restore_echo(int number) {
+    (void)tcsetattr(STDIN_FILENO, TCSANOW, &usual_mode);
+    if (number) (void)raise(number);
+}
+
+/* Returns the number of bytes. */
+static size_t read_hidden(const char *prompt, const char *user, struct password *p) {
+    const struct sigaction action = {.sa_handler = restore_echo, .sa_flags = (int)SA_RESETHAND};
+    struct sigaction before;
+    if (tcgetattr(STDIN_FILENO, &usual_mode) != 0) return 0;
+    struct termios hidden = usual_mode;
+    hidden.c_lflag = (hidden.c_lflag & ~(tcflag_t)ECHO) | ECHONL;
+    (void)sigaction(SIGINT, &action, &before);
+    (void)tcsetattr(STDIN_FILENO, TCSAFLUSH, &hidden);
+    (void)fprintf(stderr, "%s %s: ", prompt, user);
+    (void)fflush(stderr);
+    bool has_line = fgets(p->text, sizeof p->text, stdin) != NULL;
+    restore_echo(0);
+    (void)sigaction(SIGINT, &before, NULL);
+    return has_line ? strlen(p->text) : 0;
+}
+
+/* Removes what an editor adds to a line. Returns the reason for a refusal, or NULL. */
+static const char *clean(struct password *p, size_t n) {
+    static const char mark[] = "\xef\xbb\xbf";
+    while (n > 0 && (p->text[n - 1] == '\n' || p->text[n - 1] == '\r')) n--;
+    p->text[n] = '\0';
+    if (strncmp(p->text, mark, strlen(mark)) == 0)
+        memmove(p->text, p->text + strlen(mark), (n -= strlen(mark)) + 1);
+    if (n == 0) return "the password is empty: type it, or give it on standard input";
+    if (n > PASSWORD_MAX_BYTES) return "a password has at most 1024 bytes";
+    for (size_t i = 0; i < n; i++)
+        if ((unsigned char)p->text[i] < ' ' || p->text[i] == 127)
+            return "a password is one line of UTF-8, without control characters";
+    if (p->text[0] == ' ' || p->text[n - 1] == ' ')
+        return "the password begins or ends with a space, which clients drop: remove it";
+    return NULL;
+}
+
+/* The name is not quoted, because it may be NAME:PASSWORD. */
+bool password_is_for_name(const char *user) {
+    if (user_is_name(slice_of_text(user)) && !strchr(user, ':')) return true;
+    (void)cli_usage(NULL, USER_NAME_RULES
+                    ", and no ':'. Omit the prefix User:, and give the password on standard input");
+    return false;
+}
+
+int password_read(const char *user, struct password *password) {
+    bool is_typed = isatty(STDIN_FILENO);
+    struct password again;
+    size_t n = is_typed ? read_hidden("New password of", user, password)
+                        : fread(password->text, 1, sizeof password->text - 1, stdin);
+    const char *flaw = clean(password, n);
+    if (!flaw && is_typed &&
+        (clean(&again, read_hidden("Repeat that of", user, &again)) ||
+         strcmp(again.text, password->text) != 0))
+        flaw = "the two passwords differ";
+    return flaw ? cli_failed(REPLOG_INVALID_ARGUMENT, flaw) : CLI_DONE;
+}
+
+replog_status password_set(struct kafka_caller *k, const struct password *password,
+                           uint32_t iterations) {
+    enum { N = MECHANISMS - MECHANISM_SHA_256 };
+    struct credential credentials[N];
+    uint8_t salted[N][CREDENTIAL_HASH_BYTES];
+    struct kafka_scram_upsertion items[N];
+    const struct kafka_alter_user_scram_credentials_request request = {.upsertions = {items, N}};
+    struct kafka_alter_user_scram_credentials_reply reply;
+    for (int i = 0; i < N; i++) {
+        struct credential *c = &credentials[i];
+        *c = credential_new((enum mechanism)(MECHANISM_SHA_256 + i));
+        c->iterations = iterations;
+        if (!credential_salt(c, slice_of_text(password->text), salted[i]))
+            return error_no_memory(&k->err, "a password");
+        items[i] = (struct kafka_scram_upsertion){slice_of_text(k->name),
+                                                  c->mechanism,
+                                                  iterations,
+                                                  {c->salt, c->salt_bytes},
+                                                  {salted[i], mechanism_hash_bytes(c->mechanism)}};
+    }
+    return kafka_call_alter_user_scram_credentials(k, &request, &reply);
+}

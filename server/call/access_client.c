@@ -1,0 +1,149 @@
+/* The callers of access.h that keep their rights between two checks: the connections of the Kafka
+ * port, and the calls that the leader serves for another member's client. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/error.h"
+#include "server/call/access_impl.h"
+
+void access_client_free(struct access_client *client) {
+    free(client->grants);
+    rights_unref(client->acls.rights);
+    client->grants = NULL;
+    client->acls = (struct holder){0};
+}
+
+/* Call it under the lock, if the caller has pointers. */
+static replog_status copy_rights(struct access_client *client, const struct access_caller *caller,
+                                 replog_error *err) {
+    if (caller->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+    if (!(client->grants = strdup(caller->grants)))
+        return error_no_memory(err, "the grants of a client");
+    client->role = caller->role;
+    client->acls = caller->acls;
+    (void)rights_ref(client->acls.rights);
+    client->has_only_acls = caller->has_only_acls;
+    client->is_anonymous = caller->is_anonymous;
+    return REPLOG_OK;
+}
+
+replog_status access_review_client(struct server *s, struct access_client *client,
+                                   replog_error *err) {
+    struct access *a = s->access;
+    struct access_caller caller = {
+        .name = "anonymous", .role = ROLE_MEMBER, .is_anonymous = true, .grants = ""};
+    replog_status status = REPLOG_OK;
+    uint64_t version = access_version(s);
+    if (client->version == version) return REPLOG_OK;
+    access_client_free(client);
+    client->role = ROLE_NONE;
+    if (a) {
+        access_lock(a);
+        const struct access_request request = {.identity = client->identity,
+                                               .authorization = client->authorization,
+                                               .trusts_anonymous = a->trusts_anonymous,
+                                               .ticket =
+                                                   client->ticket.user[0] ? &client->ticket : NULL,
+                                               .is_only_token = true,
+                                               .stored = &a->stored,
+                                               .peer = client->peer};
+        status = access_identify(a->rules, &request, &caller, err);
+    }
+    if (status == REPLOG_OK) status = copy_rights(client, &caller, err);
+    if (a) mutex_unlock(&a->lock);
+    if (status == REPLOG_OK && caller.role == ROLE_NONE)
+        status = error_set(err, REPLOG_PERMISSION_DENIED, "\"%s\" has no role", caller.name);
+    memcpy(client->name, caller.name, sizeof client->name);
+    client->version = status ? 0 : version;
+    return status;
+}
+
+bool access_client_may(const struct access_client *client, enum acl_resource resource,
+                       struct slice name, enum acl_operation operation) {
+    const char *grants = client->grants ? client->grants : "";
+    enum role role = client->has_only_acls ? ROLE_NONE : client->role;
+    if (role < ROLE_ADMIN && resource != ACL_CLUSTER && name.size_bytes)
+        role = (resource == ACL_TOPIC ? grants_level : grants_id_level)(grants, name);
+    return role >= stored_role_for(resource, operation) ||
+           stored_permits(&client->acls, resource, name, ACL_BIT(operation));
+}
+
+/* ---- Forwarded calls */
+
+static char *put_hex(char *at, const char *text) {
+    do at += snprintf(at, 3, "%02x", (unsigned char)*text);
+    while (*text++);
+    return at;
+}
+
+bool access_write_principal(struct server *s, const struct rpc_call *call,
+                            char text[ACCESS_PRINCIPAL_BYTES]) {
+    struct access_caller caller;
+    char peer[64];
+    if (!s->access) return false;
+    access_lock(s->access);
+    (void)access_identify_locked(s->access, call, &caller, NULL);
+    mutex_unlock(&s->access->lock);
+    if (!caller.acls.rights && !caller.has_only_acls && !caller.is_doubtful) return false;
+    bool has_subject = !caller.is_user && !caller.is_token;
+    (void)snprintf(peer, sizeof peer, "%s", rpc_call_peer(call));
+    text[0] = (char)(caller.is_user         ? PRINCIPAL_OF_USER
+                     : caller.has_only_acls ? PRINCIPAL_OF_ONLY_ACLS
+                                            : PRINCIPAL_OF_FILE);
+    (void)put_hex(put_hex(put_hex(text + 1, peer), access_own_name(&caller)),
+                  has_subject ? rpc_call_identity(call)->subject : "");
+    return true;
+}
+
+/* The three texts end within `bytes`, whatever the header has. */
+static struct principal read_principal(const char *header, char bytes[ACCESS_PRINCIPAL_BYTES]) {
+    size_t n = min_u64(strlen(header + 1), ACCESS_PRINCIPAL_BYTES) / 2;
+    memset(bytes, 0, ACCESS_PRINCIPAL_BYTES);
+    for (size_t i = 0; i < n; i++)
+        bytes[i] = (char)strtoul((char[]){header[1 + 2 * i], header[2 + 2 * i], 0}, NULL, 16);
+    const char *name = strchr(bytes, 0) + 1;
+    return (struct principal){name, strchr(name, 0) + 1, bytes};
+}
+
+static replog_status add_acls_locked(struct access *a, const struct rpc_call *call,
+                                     struct access_caller *caller, replog_error *err) {
+    const char *header = rpc_call_metadata(call, "replog-principal");
+    char bytes[ACCESS_PRINCIPAL_BYTES];
+    struct access_caller peer;
+    replog_status status = access_identify_locked(a, call, &peer, err);
+    /* With the setting insecure, anybody can claim to forward a call. */
+    caller->is_anonymous = peer.is_anonymous;
+    if (status != REPLOG_OK) return status;
+    if (!rpc_call_metadata(call, "replog-forwarded")) {
+        caller->acls = peer.acls;
+        caller->is_doubtful = peer.is_doubtful;
+        caller->has_only_acls = peer.has_only_acls;
+    } else if (header && *header) {
+        access_add_acls(&a->stored, read_principal(header, bytes), caller);
+        caller->has_only_acls = *header != PRINCIPAL_OF_FILE;
+    }
+    return REPLOG_OK;
+}
+
+replog_status access_client_of_call(struct server *s, const struct rpc_call *call,
+                                    struct access_client *client, replog_error *err) {
+    struct access *a = s->access;
+    struct access_caller caller;
+    char grants[GRANTS_BYTES];
+    const char *role = rpc_call_metadata(call, "replog-role");
+    access_find_caller(s, call, (struct slice){0}, &caller);
+    access_find_grants(s, call, grants);
+    /* While a cluster changes to TLS, only the member that forwards the call may have it. */
+    if (!a && role) (void)role_parse(role, strlen(role), &caller.role);
+    caller.grants = grants;
+    caller.is_anonymous = true;
+    memcpy(client->name, caller.name, sizeof client->name);
+    if (!a) return copy_rights(client, &caller, err);
+    access_lock(a);
+    replog_status status = add_acls_locked(a, call, &caller, err);
+    /* A member with TLS forwards an anonymous caller under that name. */
+    caller.is_anonymous |= caller.role == ROLE_MEMBER && strcmp(caller.name, "anonymous") == 0;
+    if (status == REPLOG_OK) status = copy_rights(client, &caller, err);
+    mutex_unlock(&a->lock);
+    return status;
+}

@@ -1,0 +1,127 @@
+#include "server/call/stored_rights.h"
+
+#include <openssl/crypto.h>
+#include <stdio.h>
+#include <strings.h>
+
+#include "kafka/groups/group_record.h"
+#include "record/control_record.h"
+#include "record/topic_names.h"
+
+/* ---- Users */
+
+struct right *stored_find(const struct stored_rights *s, struct slice user,
+                          enum mechanism mechanism) {
+    uint8_t key[USER_KEY_BYTES];
+    if (user.size_bytes == 0 || user.size_bytes > USER_MAX_NAME_BYTES) return NULL;
+    struct right *entry = rights_find(s->rights, user_key(user, mechanism, key));
+    return entry && !(s->needs_trust && right_is_unconfirmed(s->rights, entry)) ? entry : NULL;
+}
+
+struct login_ticket stored_ticket(const struct right *credential) {
+    const struct slice key = credential->key, user = user_of_key(key);
+    struct login_ticket ticket = {.mechanism = (enum mechanism)key.data[key.size_bytes - 1],
+                                  .since_seq = credential->since_seq};
+    memcpy(ticket.user, user.data, user.size_bytes);
+    return ticket;
+}
+
+bool stored_honours(const struct stored_rights *s, const struct login_ticket *ticket) {
+    const struct right *entry = stored_find(s, slice_of_text(ticket->user), ticket->mechanism);
+    return entry && entry->since_seq == ticket->since_seq;
+}
+
+static bool prove(const struct stored_rights *s, const struct right *credential,
+                  struct slice password, uint8_t proof[RIGHT_PROOF_BYTES]) {
+    uint8_t text[sizeof s->secret + 8 + PASSWORD_MAX_BYTES];
+    if (password.size_bytes > PASSWORD_MAX_BYTES) return false;
+    memcpy(text, s->secret, sizeof s->secret);
+    put_u64(text + sizeof s->secret, credential->seq);
+    memcpy(text + sizeof s->secret + 8, password.data, password.size_bytes);
+    return mechanism_hash(MECHANISM_SHA_256,
+                          (struct slice){text, sizeof s->secret + 8 + password.size_bytes}, proof);
+}
+
+void stored_remember(const struct stored_rights *s, struct right *credential,
+                     struct slice password) {
+    (void)prove(s, credential, password, credential->proof);
+}
+
+struct right *stored_recognize(const struct stored_rights *s, struct slice user,
+                               struct slice password) {
+    uint8_t proof[RIGHT_PROOF_BYTES];
+    for (enum mechanism m = MECHANISM_SHA_256; m < MECHANISMS; m++) {
+        struct right *entry = stored_find(s, user, m);
+        if (entry && prove(s, entry, password, proof) &&
+            CRYPTO_memcmp(proof, entry->proof, sizeof proof) == 0)
+            return entry;
+    }
+    return NULL;
+}
+
+bool stored_split_header(const char *authorization, struct slice *user, struct slice *password) {
+    static const char scheme[] = "Bearer ";
+    if (!authorization || strncasecmp(authorization, scheme, sizeof scheme - 1) != 0) return false;
+    const char *token = authorization + sizeof scheme - 1, *colon = strchr(token, ':');
+    if (!colon) return false;
+    *user = (struct slice){(const uint8_t *)token, (size_t)(colon - token)};
+    *password = slice_of_text(colon + 1);
+    return true;
+}
+
+/* ---- ACLs */
+
+struct slice stored_topic_of(struct slice log) {
+    struct log_name copy = {""};
+    struct slice topic;
+    if (log.size_bytes >= sizeof copy.text || !memchr(log.data, '#', log.size_bytes)) return log;
+    memcpy(copy.text, log.data, log.size_bytes);
+    if (strcmp(copy.text, GROUP_LOG) == 0) return (struct slice){0};
+    if (topics_split_mark(log, &topic) || topics_split_name(copy.text, &topic, &(uint64_t){0}))
+        log.size_bytes = topic.size_bytes;
+    return log;
+}
+
+unsigned stored_log_operations(const struct holder *h, struct slice log) {
+    if (!h->rights || log.size_bytes == 0) return 0;
+    return holder_operations(h, ACL_TOPIC, stored_topic_of(log));
+}
+
+unsigned stored_needs(const struct method *method, enum role role) {
+    if (role <= ROLE_READ) return ACL_BIT(role == ROLE_READ ? ACL_READ : ACL_DESCRIBE);
+    if (role == ROLE_APPEND)
+        return ACL_BIT(ACL_WRITE) | (method->flags & METHOD_APPENDS ? 0 : ACL_BIT(ACL_READ));
+    if (method->flags & METHOD_CREATES_LOG) return ACL_BIT(ACL_CREATE);
+    if (method->flags & METHOD_DROPS) return ACL_BIT(ACL_DELETE);
+    return ACL_BIT(ACL_ALTER_CONFIGS) | (method->flags & METHOD_IMPORTS ? ACL_BIT(ACL_WRITE) : 0);
+}
+
+bool stored_permits(const struct holder *h, enum acl_resource resource, struct slice name,
+                    unsigned operations) {
+    if (!h->rights || name.size_bytes == 0) return false;
+    if (resource == ACL_TOPIC) name = stored_topic_of(name);
+    if (!(operations & ~holder_operations(h, resource, name))) return true;
+    return resource == ACL_TOPIC && name.size_bytes && operations == ACL_BIT(ACL_CREATE) &&
+           (holder_operations(h, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)) & operations);
+}
+
+enum role stored_role_for(enum acl_resource resource, enum acl_operation operation) {
+    bool only_looks = operation == ACL_DESCRIBE || operation == ACL_DESCRIBE_CONFIGS;
+    if (operation == ACL_NOTHING) return ROLE_NONE;
+    if (resource == ACL_CLUSTER)
+        return only_looks || operation == ACL_IDEMPOTENT_WRITE ? ROLE_LOGS : ROLE_ADMIN;
+    if (only_looks || operation == ACL_READ) return ROLE_READ;
+    return operation == ACL_WRITE ? ROLE_APPEND : ROLE_ADMIN;
+}
+
+void stored_describe_lack(const char *caller, enum acl_resource resource, struct slice name,
+                          unsigned operations, char text[STORED_REFUSAL_BYTES]) {
+    const struct slice topic = resource == ACL_TOPIC ? stored_topic_of(name) : name;
+    int first = __builtin_ctz(operations), last = 31 - __builtin_clz(operations);
+    if (topic.size_bytes) name = topic;
+    (void)snprintf(text, STORED_REFUSAL_BYTES,
+                   "\"%.135s\" needs an ACL for %s%s%s on %s %.*s: see 'replog acl check'", caller,
+                   acl_operation_name(first), first < last ? " and " : "",
+                   first < last ? acl_operation_name(last) : "", acl_resource_name(resource),
+                   (int)min_u64(name.size_bytes, ACL_MAX_TEXT_BYTES), (const char *)name.data);
+}

@@ -1,0 +1,39 @@
+/* changes.h: reads and changes the users and ACLs for a request, at any member. */
+#ifndef SERVER_KAFKA_ACCESS_CHANGES_H
+#define SERVER_KAFKA_ACCESS_CHANGES_H
+
+#include "replica/peer/log_change.h"
+#include "server/kafka/connections/state.h"
+
+/* The `state` of such a request. */
+struct access_work {
+    struct log_changing changing; /* must be the first field */
+    struct request *r;
+    struct rights *rights; /* as of the request's last read index */
+    size_t at;             /* for the handler */
+    struct buffer changes; /* in any order */
+    uint64_t confirmed_seq;
+    /* The outcome of access_work_commit. After TIMED_OUT, the changes may still take effect. */
+    enum kafka_error error;
+    struct slice message;
+
+    step_fn *next;
+    struct slice rest; /* of the sorted changes */
+    uint64_t retry_ms;
+};
+
+/* Continues with `next` when the request has its state, with current rights. */
+enum step access_work_begin(struct request *r, step_fn *next);
+/* Returns true if an entry counts on this member. */
+bool access_work_counts(const struct access_work *w, const struct right *entry);
+/* Warns a caller of Admin.Kafka of the entries that do not. */
+void access_work_warn(const struct access_work *w);
+/* Returns CLUSTER_AUTHORIZATION_FAILED, with its reason, if the client may change nothing. */
+enum kafka_error access_work_permit(struct request *r, struct slice *message);
+/* Adds a change, and logs it with that text. Frees the three buffers; an empty value deletes. */
+void access_work_add(struct access_work *w, struct buffer *key, struct buffer *value,
+                     struct buffer *text);
+/* Replicates the changes, and continues with `next`. This member then uses them. */
+enum step access_work_commit(struct access_work *w, step_fn *next);
+
+#endif

@@ -1,0 +1,11 @@
+/* handlers.h: the first steps of the requests about users and ACLs. */
+#ifndef SERVER_KAFKA_ACCESS_HANDLERS_H
+#define SERVER_KAFKA_ACCESS_HANDLERS_H
+
+#include "server/kafka/connections/state.h"
+
+step_fn describe_acls_begin, create_acls_begin, delete_acls_begin;
+step_fn describe_user_scram_credentials_begin, alter_user_scram_credentials_begin;
+step_fn check_access_begin, confirm_access_begin;
+
+#endif

@@ -1,0 +1,55 @@
+/* logins.h: keeps the users and ACLs of this member current, and checks passwords.
+ *
+ * A member that lags or is cut off must not honour what was revoked. So while there are users or
+ * ACLs, it confirms them once a second with a read index, and uses none of them after
+ * LOGINS_VALID_MS without that. A login waits for a confirmation of its own, so that an outage or a
+ * lag never looks like a wrong password.
+ *
+ * The check of a password takes milliseconds. A worker does it, and rests after each wrong one. A
+ * flood therefore delays only passwords that this member has not seen yet, and never SCRAM.
+ *
+ * Thread-safe. Without s->access, there are no logins, and s->logins is NULL. */
+#ifndef SERVER_METHODS_LOGINS_H
+#define SERVER_METHODS_LOGINS_H
+
+#include <sys/queue.h>
+
+#include "server/call/access.h"
+
+enum { LOGINS_VALID_MS = 4000 };
+
+/* Starts the worker, which calls `review` after each change of the rights. */
+replog_status logins_start(struct server *s, void (*review)(struct server *s), replog_error *err);
+/* Ends the worker, and fails the waiting logins. */
+void logins_stop(struct server *s);
+void logins_free(struct server *s);
+/* For the replica's callback `tick`. */
+void logins_tick(struct server *s);
+/* Takes over a table from the reply to a read index. */
+void logins_adopt(struct server *s, struct rights *rights);
+
+/* The owner sets the first four fields. The login and its slices must exist until `done`. */
+struct login {
+    struct slice user, password; /* with a null password, the login only waits for a confirmation */
+    const char *peer;
+    void (*done)(struct login *login); /* called once, on any thread */
+    replog_error error;                /* OK, UNAUTHENTICATED or UNAVAILABLE */
+    struct login_ticket ticket;        /* if the password is right */
+    STAILQ_ENTRY(login) link;
+    uint64_t began_ms;
+};
+/* Returns false, with `error` set, if the login has ended at once. `done` is then not called. */
+bool logins_begin(struct server *s, struct login *login);
+/* Checks the password of a call for which access_permit has set is_deferred. Returns false if the
+ * call has to fail instead. */
+bool logins_defer(struct server *s, const struct rpc_call *call);
+
+/* Sets the credential of a user, which is invented if there is none, and its ticket. */
+void logins_find(struct server *s, const char *user, enum mechanism mechanism,
+                 struct credential *credential, struct login_ticket *ticket);
+/* Counts and logs the end of a login. `user` is empty unless it exists: an unknown name may be a
+ * password in the wrong field. */
+void logins_note(struct server *s, const char *mechanism, const char *user, const char *peer,
+                 const replog_error *outcome);
+
+#endif

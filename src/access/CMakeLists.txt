@@ -1,0 +1,1 @@
+replog_module(access replog_state OpenSSL::Crypto)

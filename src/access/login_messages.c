@@ -1,0 +1,147 @@
+/* A library for SASL would refuse librdkafka before 2.6.1, which repeats its own nonce before the
+ * whole one. */
+#include "access/login_messages.h"
+
+#include <inttypes.h>
+#include <openssl/crypto.h>
+#include <openssl/evp.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+
+/* Takes the bytes before the next separator, or else all. After all, *rest is null. */
+static struct slice take(struct slice *rest, uint8_t separator) {
+    const uint8_t *end = rest->size_bytes ? memchr(rest->data, separator, rest->size_bytes) : NULL;
+    const struct slice part = {rest->data, end ? (size_t)(end - rest->data) : rest->size_bytes};
+    *rest =
+        end ? (struct slice){end + 1, rest->size_bytes - part.size_bytes - 1} : (struct slice){0};
+    return part;
+}
+
+bool plain_parse(struct slice message, struct slice *user, struct slice *password) {
+    (void)take(&message, 0);
+    *user = take(&message, 0);
+    *password = take(&message, 0);
+    return !message.data && password->size_bytes > 0;
+}
+
+/* ---- SCRAM */
+
+/* Takes the next attribute. Returns its value, which is empty unless the attribute has that name. */
+static struct slice take_value(struct slice *rest, uint8_t name) {
+    const struct slice part = take(rest, ',');
+    bool has_name = part.size_bytes > 2 && part.data[0] == name && part.data[1] == '=';
+    return has_name ? (struct slice){part.data + 2, part.size_bytes - 2} : (struct slice){0};
+}
+
+static void put_base64(struct buffer *out, const uint8_t *data, size_t size_bytes) {
+    uint8_t *text = buffer_extend(out, (size_bytes + 2) / 3 * 4 + 1);
+    if (!text) return;
+    (void)EVP_EncodeBlock(text, data, (int)size_bytes);
+    out->size_bytes--; /* the NUL */
+}
+
+static bool unescape_user(struct slice name, char user[USER_MAX_NAME_BYTES + 1]) {
+    size_t n = 0;
+    for (size_t i = 0; i < name.size_bytes; i++, n++) {
+        if (n == USER_MAX_NAME_BYTES) return false;
+        user[n] = (char)name.data[i];
+        if (user[n] != '=') continue;
+        const uint8_t *code = name.size_bytes - i > 2 ? name.data + i + 1 : (const uint8_t *)"  ";
+        if (memcmp(code, "2C", 2) != 0 && memcmp(code, "3D", 2) != 0) return false;
+        user[n] = code[0] == '2' ? ',' : '=';
+        i += 2;
+    }
+    user[n] = '\0';
+    return user_is_name((struct slice){(const uint8_t *)user, n});
+}
+
+static replog_status malformed(replog_error *err, const char *what) {
+    return error_set(err, REPLOG_UNAUTHENTICATED, "the message of SCRAM is refused: %s", what);
+}
+
+replog_status scram_begin(struct scram *s, struct slice message, replog_error *err) {
+    struct slice rest = message;
+    if (message.size_bytes > SCRAM_MAX_MESSAGE_BYTES)
+        return malformed(err, "it exceeds 4096 bytes");
+    const struct slice binding = take(&rest, ',');
+    struct slice identity = take(&rest, ',');
+    s->header_bytes = message.size_bytes - rest.size_bytes;
+    const struct slice name = take_value(&rest, 'n'), nonce = take_value(&rest, 'r');
+    if (binding.size_bytes != 1 || (binding.data[0] != 'n' && binding.data[0] != 'y') ||
+        !nonce.data)
+        return malformed(err, "it needs a user and a nonce, and no channel binding");
+    if (!unescape_user(name, s->user)) return malformed(err, USER_NAME_RULES);
+    if (identity.size_bytes && slice_compare(take_value(&identity, 'a'), name) != 0)
+        return malformed(err, "a user cannot act as another one");
+    s->client_nonce_at = (size_t)(nonce.data - message.data);
+    s->client_nonce_bytes = nonce.size_bytes;
+    buffer_append(&s->text, message.data, message.size_bytes);
+    /* The challenge repeats the nonce, from this copy. */
+    buffer_append(&s->text, ",r=", 3);
+    s->nonce_at = s->text.size_bytes;
+    buffer_append(&s->text, nonce.data, nonce.size_bytes);
+    return s->text.failed ? error_no_memory(err, "a login") : REPLOG_OK;
+}
+
+void scram_challenge(struct scram *s, struct buffer *out) {
+    for (int i = 0; i < 2; i++) buffer_printf(&s->text, "%016" PRIx64, random_u64());
+    s->nonce_bytes = s->text.size_bytes - s->nonce_at;
+    buffer_append(&s->text, ",s=", 3);
+    put_base64(&s->text, s->credential.salt, s->credential.salt_bytes);
+    buffer_printf(&s->text, ",i=%" PRIu32, s->credential.iterations);
+    buffer_append(out, s->text.data + s->nonce_at - 2, s->text.size_bytes - s->nonce_at + 2);
+    out->failed |= s->text.failed;
+}
+
+static bool is_nonce(const struct scram *s, struct slice nonce) {
+    size_t n = s->client_nonce_bytes;
+    if (nonce.size_bytes == n + s->nonce_bytes &&
+        memcmp(nonce.data, s->text.data + s->client_nonce_at, n) == 0)
+        nonce = (struct slice){nonce.data + n, s->nonce_bytes};
+    return slice_compare(nonce, (struct slice){s->text.data + s->nonce_at, s->nonce_bytes}) == 0;
+}
+
+/* Returns the size of the message before its proof, which it decodes; 0 if it is malformed. */
+static size_t parse_final(const struct scram *s, struct slice message, uint8_t *proof) {
+    size_t n = mechanism_hash_bytes(s->credential.mechanism);
+    struct buffer header = {0};
+    struct slice rest = message, text = {0};
+    put_base64(&header, s->text.data, s->header_bytes);
+    bool fits = !header.failed && message.size_bytes <= SCRAM_MAX_MESSAGE_BYTES &&
+                slice_compare(take_value(&rest, 'c'),
+                              (struct slice){header.data, header.size_bytes}) == 0 &&
+                is_nonce(s, take_value(&rest, 'r'));
+    buffer_free(&header);
+    while (rest.data) text = take_value(&rest, 'p');
+    if (!fits || text.size_bytes != (n + 2) / 3 * 4 ||
+        EVP_DecodeBlock(proof, text.data, (int)text.size_bytes) < (int)n)
+        return 0;
+    return (size_t)(text.data - message.data) - 3;
+}
+
+replog_status scram_finish(struct scram *s, struct slice message, struct buffer *out,
+                           replog_error *err) {
+    const struct credential *c = &s->credential;
+    uint8_t key[CREDENTIAL_HASH_BYTES + 2], hash[CREDENTIAL_HASH_BYTES];
+    size_t n = mechanism_hash_bytes(c->mechanism), size_bytes = parse_final(s, message, key);
+    if (size_bytes == 0) return malformed(err, "it needs the header, the nonce and a proof");
+    buffer_u8(&s->text, ',');
+    buffer_append(&s->text, message.data, size_bytes);
+    const struct slice all = {s->text.data + s->header_bytes, s->text.size_bytes - s->header_bytes};
+    if (s->text.failed || !mechanism_hmac(c->mechanism, c->stored_key, all, hash))
+        return error_no_memory(err, "a login");
+    for (size_t i = 0; i < n; i++) key[i] ^= hash[i];
+    if (!mechanism_hash(c->mechanism, (struct slice){key, n}, hash))
+        return error_no_memory(err, "a login");
+    if (CRYPTO_memcmp(hash, c->stored_key, n) != 0)
+        return error_set(err, REPLOG_UNAUTHENTICATED, LOGIN_REFUSAL);
+    out->failed |= !mechanism_hmac(c->mechanism, c->server_key, all, hash);
+    buffer_append(out, "v=", 2);
+    put_base64(out, hash, n);
+    return REPLOG_OK;
+}
+
+void scram_free(struct scram *s) {
+    buffer_free(&s->text);
+}
