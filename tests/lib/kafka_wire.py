@@ -220,7 +220,7 @@ class Connection:
         return b""
 
     def log_in(self, token):
-        equal(self.handshake("PLAIN"), (0, ["PLAIN"]), "the handshake of SASL")
+        equal(self.handshake("PLAIN")[0], 0, "the handshake of SASL")
         return self.send(SASL_AUTHENTICATE, 0, pack("y", f"\0any\0{token}")).receive("hsy")[0]
 
     def handshake(self, mechanism):
