@@ -4,7 +4,7 @@
 #include "client/cli/topics/rows.h"
 
 const char help_user[] =
-    "usage: replog user set NAME [--iterations N]\n"
+    "usage: replog user set NAME [--iterations N] [--password-file FILE]\n"
     "       replog user delete NAME\n"
     "       replog user list\n"
     "\n"
@@ -18,7 +18,8 @@ const char help_user[] =
     "  delete  deletes a user, and ends its connections. Its ACLs stay\n"
     "  list    prints NAME<TAB>MECHANISM<TAB>ITERATIONS for each mechanism of each user\n"
     "\n"
-    "      --iterations N  of the password's hash: 4096 to 16384 (default 4096)\n"
+    "      --iterations N        of the password's hash: 4096 to 16384 (default 4096)\n"
+    "      --password-file FILE  has the password, in place of standard input\n"
     "\n"
     "JSON:\n"
     "list prints one object for each line. set and delete print one with the name.\n"
@@ -69,13 +70,18 @@ static replog_status delete_user(struct kafka_caller *k) {
 }
 
 int cmd_user(struct cli *cli, int argc, char **argv) {
-    static const struct option own[] = {{"iterations", required_argument, NULL, 'i'}, {0}};
+    static const struct option own[] = {{"iterations", required_argument, NULL, 'i'},
+                                        {"password-file", required_argument, NULL, 'f'},
+                                        {0}};
     enum { SET, DELETE, LIST };
     uint64_t iterations = 0;
+    const char *file = NULL;
     struct password password;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;)
-        if (option == '?' || !cli_number("--iterations", optarg, CREDENTIAL_LEAST_ITERATIONS,
-                                         CREDENTIAL_MOST_ITERATIONS, &iterations))
+        if (option == 'f')
+            file = optarg;
+        else if (option == '?' || !cli_number("--iterations", optarg, CREDENTIAL_LEAST_ITERATIONS,
+                                              CREDENTIAL_MOST_ITERATIONS, &iterations))
             return CLI_USAGE;
     if (cli->help) return CLI_DONE;
     int verb = verb_find(argv[optind], "set delete list");
@@ -85,9 +91,13 @@ int cmd_user(struct cli *cli, int argc, char **argv) {
         return cli_usage(NULL, "too many arguments%s",
                          verb == SET ? ": give the password on standard input" : "");
     if (iterations && verb != SET) return cli_usage(NULL, "--iterations is for set");
+    if (file && verb != SET) return cli_usage(NULL, "--password-file is for set");
     if (!name || !user_is_name(slice_of_text(name)))
         return cli_usage(NULL, "expected NAME: " USER_NAME_RULES);
     if (verb == SET && !password_is_for_name(name)) return CLI_USAGE;
+    if (file && !freopen(file, "r", stdin)) /* its name may be a password */
+        return cli_failed(REPLOG_INVALID_ARGUMENT,
+                          "cannot open --password-file: check its path and its permissions");
     int failed = verb == SET ? password_read(name, &password) : CLI_DONE;
     if (failed || (failed = cli_connect(cli, NULL))) return failed;
     struct kafka_caller k = kafka_caller_of(cli, "user", name);
