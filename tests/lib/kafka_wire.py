@@ -184,10 +184,10 @@ class Connection:
 
     client = "tests"
 
-    def __init__(self, port, tls=None):
-        self.socket = socket.create_connection(("127.0.0.1", port), WAIT_S)
+    def __init__(self, port, tls=None, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), WAIT_S)
         if tls:
-            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.input, self.n_sent, self.n_received = self.socket.makefile("rb"), 0, 0
 
     def close(self):
