@@ -25,6 +25,11 @@ MISTAKES = {
     "access: {logs: {ann: \"read a\\nread b\"}}": "ann.*read",
     "fullnameOverride: a.b": "cannot name pods",
     "podLabels: {app.kubernetes.io/name: a}": "identifies the members",
+    "users: {ann: {}}": "ann.*secret",
+    "users: {ann: {secret: a, password: b}}": "password.* not allowed",
+    "users: {'User:ann': {secret: a}}": "User:ann",
+    "users: {ann: {secret: a, acls: [\"--consumer --topic 'b*'\"]}}": "ann.acls",
+    "users: {ann: {secret: a, acls: [--topic --producer]}}": "ann.acls",
     "racks: ['a # b']": "racks",
     "{racks: [a], rackFromNode: true}": "keep one",
     "{racks: [a], settings: {rack: b}}": "keep one",
@@ -161,12 +166,17 @@ def issue_certificate(t):
     return spec["secretName"]
 
 
+def on_this_machine(t, text, env, ports):
+    """Replaces the variables, the ports and the paths of secrets in a text for a container."""
+    text = re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], text)
+    text = re.sub(r":(7400|7450|9092)\b", lambda m: f":{ports[m[1]]}", text)
+    return re.sub(r"/etc/replog(?=/tls|/users)", t.dir, text)
+
+
 def start_pod(t, objects, system, ports, member, zone):
     """Starts a pod on a loopback address of its own. Returns the words that run a program there."""
     def local(text):
-        text = re.sub(r"\$\((\w+)\)", lambda m: env[m[1]], text)
-        text = re.sub(r":(7400|7450|9092)\b", lambda m: f":{ports[m[1]]}", text)
-        return (text.replace("[::]", f"127.0.0.{member}").replace("/etc/replog/tls", f"{t.dir}/tls")
+        return (on_this_machine(t, text, env, ports).replace("[::]", f"127.0.0.{member}")
                 .replace("/etc/replog/settings", str(home)).replace("/var/lib/replog", str(home)))
 
     (home := Path(t.dir, f"pod-{member}")).mkdir()
@@ -216,3 +226,64 @@ def test_helm_restarts_the_pods_for_another_rack(t):
     pods = [render(t, values)["StatefulSet/bus"]["spec"]["template"]
             for values in ("racks: [a, b]", "{racks: [a, b], members: 5}", "racks: [a, c]")]
     check(pods[0] == pods[1] != pods[2], f"the templates of the pods: {pods}")
+
+
+USERS = """users:
+  billing:
+    secret: logins
+    acls: [--producer --topic orders, --consumer  --topic=pay* --group billing]
+  "007": {secret: logins, key: bond}
+"""
+
+
+def job_of(objects):
+    (job,) = (o for o in objects.values() if o["kind"] == "Job")
+    return job
+
+
+def test_helm_sets_users_from_secrets(t):
+    secrets = {"logins": {"password": "first one", "bond": "second one\n"}}
+    objects = render(t, USERS, release="replog")
+    issue_certificate(t)
+    system = FaultySystem(t, "pods")
+    ports = {port: free_port() for port in ("7400", "7450", "9092")}
+    system.wrap(t.replogd)
+    pods = [start_pod(t, objects, system, ports, member, "") for member in (1, 2, 3)]
+    replog, pod = system.wrap(t.replog), job_of(objects)["spec"]["template"]["spec"]
+    Path(t.dir, "users").mkdir()
+    for source in pod["volumes"][1]["projected"]["sources"]:
+        (item,) = source["secret"]["items"]
+        Path(t.dir, "users", item["path"]).write_text(
+            secrets[source["secret"]["name"]][item["key"]])
+    t.run(*pods[0], replog, "--timeout", "60000", "init", timeout=70).ok()
+    for container in (pod["initContainers"] + pod["containers"]) * 2:  # again for an upgrade
+        equal(container["command"], ["/usr/bin/replog"], "the program")
+        t.run(replog, *(on_this_machine(t, arg, {"NAMESPACE": "shop"}, ports)
+                        for arg in container["args"]), timeout=70).ok()
+
+    def as_user(token, *args):
+        return t.run(*pods[1], "env", "-u", "REPLOG_TLS_CERT", "-u", "REPLOG_TLS_KEY",
+                     f"REPLOG_TOKEN={token}", replog, "--log", "orders", *args)
+
+    t.run(*pods[0], replog, "topic", "create", "orders").ok()
+    as_user("billing:first one", "append", "key", "value").ok()
+    as_user("billing:first one", "read").fails("PERMISSION_DENIED")
+    as_user("007:second one", "append", "key", "value").fails("PERMISSION_DENIED")
+    as_user("007:first one", "append", "key", "value").fails("UNAUTHENTICATED")
+    t.run(*pods[0], replog, "acl", "check", "billing", "read", "topic", "payments").ok()
+
+
+def test_helm_gives_the_job_the_policies_but_not_the_labels_of_members(t):
+    values = "nodeSelector: {a: b}\nimage: {pullSecrets: [c]}\npodLabels: {team: d}\n"
+    objects = render(t, USERS + values)
+    job, members = job_of(objects)["spec"]["template"], pod_of(objects)
+    equal(members, pod_of(render(t, values)), "the members, with and without users")
+    equal(job["metadata"]["labels"], {"app.kubernetes.io/name": "bus-users", "team": "d"}, "labels")
+    for key in ("nodeSelector", "imagePullSecrets", "securityContext"):
+        equal(job["spec"][key], members[key], key)
+    for container in job["spec"]["initContainers"] + job["spec"]["containers"]:
+        for key in ("image", "securityContext"):
+            equal(container[key], members["containers"][0][key], key)
+    names = [job_of(render(t, text, release="a" * 52))["metadata"]["name"]
+             for text in (USERS, USERS, "users: {ann: {secret: a}}")]
+    check(names[0] == names[1] != names[2] and len(names[0]) <= 63, f"the Jobs are {names}")

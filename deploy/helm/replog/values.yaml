@@ -37,6 +37,16 @@ access:
   tokens: {}
   logs: {}
 
+# Users with a password. After each installation or upgrade, a Job sets their passwords and adds
+# their ACLs. It deletes nothing: use `replog user delete` and `replog acl delete` for that.
+#   billing:
+#     secret: billing-login
+#     # The entry of that secret with the password.
+#     key: password
+#     # Options of `replog acl add`, without quotes.
+#     acls: [--producer --topic orders, --consumer --topic pay* --group billing]
+users: {}
+
 kafka:
   # Opens port 9092 for clients within Kubernetes.
   enabled: false

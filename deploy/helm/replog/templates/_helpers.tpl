@@ -119,3 +119,26 @@ it. Only OpenShift would then give the pod a group that can read its secrets. */
 {{- end }}
 {{- with $affinity }}{{ toYaml . }}{{ end }}
 {{- end }}
+
+{{/* The entries that all pods share. */}}
+{{- define "replog.podSettings" -}}
+{{- range $key := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- $secrets := list }}
+{{- range concat (.Values.image.pullSecrets | default list) (get (.Values.global | default dict) "imagePullSecrets" | default list) }}
+{{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
+{{- end }}
+{{- with uniq $secrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+automountServiceAccountToken: false
+enableServiceLinks: false
+{{- end }}
+
+{{- define "replog.securityContext" -}}
+{{- $context := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
+{{- include "replog.overridden" (list $context .Values.securityContext) }}
+{{- end }}

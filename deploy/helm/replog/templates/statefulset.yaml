@@ -30,20 +30,7 @@ spec:
         {{- $sum := dict "checksum/settings" (sha256sum $settings) }}
         {{- merge $sum (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
     spec:
-      {{- range $key := list "serviceAccountName" "priorityClassName" "nodeSelector" "tolerations" }}
-      {{- with get $.Values $key }}
-      {{ $key }}: {{ toJson . }}
-      {{- end }}
-      {{- end }}
-      {{- $secrets := list }}
-      {{- range concat (.Values.image.pullSecrets | default list) (get (.Values.global | default dict) "imagePullSecrets" | default list) }}
-      {{- $secrets = append $secrets (kindIs "map" . | ternary . (dict "name" .)) }}
-      {{- end }}
-      {{- with uniq $secrets }}
-      imagePullSecrets: {{ toJson . }}
-      {{- end }}
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "replog.podSettings" . | trim | nindent 6 }}
       terminationGracePeriodSeconds: 30
       # On OpenShift, remove runAsUser, runAsGroup and fsGroup.
       securityContext: {{- include "replog.podSecurityContext" . | nindent 8 }}
@@ -121,8 +108,7 @@ spec:
             timeoutSeconds: 2
             failureThreshold: 2
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          {{- $context := dict "readOnlyRootFilesystem" true "allowPrivilegeEscalation" false "capabilities" (dict "drop" (list "ALL")) }}
-          securityContext: {{- include "replog.overridden" (list $context .Values.securityContext) | nindent 12 }}
+          securityContext: {{- include "replog.securityContext" . | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
           # Without subPath, which would hide renewed certificates.
           volumeMounts:
