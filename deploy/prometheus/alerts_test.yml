@@ -766,6 +766,47 @@ tests:
               summary: a1 has not finished a scrub for 48 hours.
               runbook: docs/operate/runbooks.md#the-scrub-is-overdue
 
+  - name: a member doubts its rights; an election does not count, nor a cluster without a leader
+    interval: 1m
+    input_series:
+      - series: replog_rights_doubtful{cluster="a",instance="a1"}
+        values: 1x30
+      - series: replog_rights_doubtful{cluster="a",instance="a2"}
+        values: 1 0x29
+      - series: replog_serving{cluster="a",instance="a2"}
+        values: 1x30
+      - series: replog_rights_doubtful{cluster="b",instance="b1"}
+        values: 1x30
+      - series: replog_serving{cluster="b",instance="b1"}
+        values: 0x30
+    alert_rule_test:
+      - {alertname: ReplogRightsDoubtful, eval_time: 4m, exp_alerts: []}
+      - alertname: ReplogRightsDoubtful
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, instance: a1, severity: warning}
+            exp_annotations:
+              summary: a1 cannot confirm the users and ACLs, and uses none.
+              runbook: docs/operate/runbooks.md#users-and-acls-do-not-count
+
+  - name: unconfirmed rights raise one alert for their cluster, until they are confirmed
+    interval: 1m
+    input_series:
+      - series: replog_rights_unconfirmed{cluster="a",instance="a1"}
+        values: 3x10 0x20
+      - series: replog_rights_unconfirmed{cluster="a",instance="a2"}
+        values: 3x10 0x20
+    alert_rule_test:
+      - {alertname: ReplogRightsUnconfirmed, eval_time: 4m, exp_alerts: []}
+      - {alertname: ReplogRightsUnconfirmed, eval_time: 11m, exp_alerts: []}
+      - alertname: ReplogRightsUnconfirmed
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {cluster: a, severity: warning}
+            exp_annotations:
+              summary: 3 passwords and ACLs were made without TLS, and do not count.
+              runbook: docs/operate/runbooks.md#users-and-acls-do-not-count
+
   - name: 13 days are left, and not 15
     interval: 1m
     input_series:

@@ -62,6 +62,7 @@ def lose_a_member(t, c, alerts):
     shutil.rmtree(lost.dir)
     lost.start()
     yield from alerts.fires("ReplogMemberNotServing", instance=instance(lost))
+    yield from alerts.fires("ReplogRightsDoubtful", instance=instance(lost))
     yield from alerts.fires("ReplogTruncationHeldByMember", peer=lost.id)
     yield from alerts.fires("ReplogTruncationHeldByConsumer", consumer="mailer")
     yield from alerts.fires("ReplogConsumerFallsBehind", consumer="mailer")
@@ -197,6 +198,18 @@ def shorten_a_certificate(t, c, alerts):
     yield from alerts.fires("ReplogCertificateExpiresSoon")
 
 
+def add_a_user_without_tls(t, c, alerts):
+    secured = c[1].extra, c.cli_options
+    c[1].kill()
+    c[1].extra, c.cli_options = [*SMALL, "--reserve-bytes", f"{RESERVE_MIB}M"], []
+    c[1].start()
+    c.cli("user", "set", "billing", stdin=b"tea").ok()
+    c[1].kill()
+    c[1].extra, c.cli_options = secured
+    c[1].start()
+    yield from alerts.fires("ReplogRightsUnconfirmed")
+
+
 def move_a_clock(t, c, alerts):
     c[1].kill()
     set_clock(c[1], 0)
@@ -245,7 +258,8 @@ def stall_a_kafka_group(t, c, alerts):
 SCENARIOS = {lose_a_member: 3, lose_the_majority: 2, slow_down_a_disk: 3, fill_a_disk: 1,
              damage_the_log: 1, crash_repeatedly: 1, shorten_a_certificate: 1, stop_a_store: 1,
              stop_a_consumer_of_a_named_log: 1, park_a_job: 1, lose_the_archive: 1, delay_timers: 1,
-             stall_a_kafka_group: 1, move_a_clock: 1, lose_records: 1, postpone_the_scrub: 1}
+             stall_a_kafka_group: 1, move_a_clock: 1, lose_records: 1, postpone_the_scrub: 1,
+             add_a_user_without_tls: 1}
 
 
 def new_cluster(t, keys, name, size):

@@ -343,6 +343,22 @@ groups:
           summary: "{{ $labels.instance }} has not finished a scrub for 48 hours."
           runbook: docs/operate/runbooks.md#the-scrub-is-overdue
 
+      - alert: ReplogRightsDoubtful
+        expr: replog_rights_doubtful == 1 and on (cluster) replog_serving == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot confirm the users and ACLs, and uses none."
+          runbook: docs/operate/runbooks.md#users-and-acls-do-not-count
+
+      - alert: ReplogRightsUnconfirmed
+        expr: max by (cluster) (replog_rights_unconfirmed) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} passwords and ACLs were made without TLS, and do not count."
+          runbook: docs/operate/runbooks.md#users-and-acls-do-not-count
+
       - alert: ReplogCertificateExpiresSoon
         expr: replog_certificate_expiry_timestamp_seconds - time() < 14 * 24 * 3600
         for: 5m
