@@ -1,16 +1,18 @@
 """Runs the settings of docs/use/kafka-clients.md and the program of docs/use/transactions.md."""
 
 import importlib.util
+import re
+import shlex
 import shutil
 import sys
-from collections.abc import Callable
 from pathlib import Path
+from typing import Any
 
 import clients
 import pytest
 from certificates import Certificates
-from documents import blocks_of
-from harness import Test, equal, needs, spawn, wait
+from documents import blocks_of, commands_of, text_of
+from harness import Cluster, Test, equal, needs, spawn, wait
 from kafka_clusters import bootstrap, connect, kafka_cluster
 from kafka_groups import Group
 from kafka_transactions import Producer, read_isolated
@@ -46,12 +48,16 @@ kafka.KafkaProducer(bootstrap_servers=sys.argv[1], **options).send("orders", b"t
 GO = """
 package main
 
-import ("context"; "crypto/tls"; "crypto/x509"; "errors"; "log"; "os")
-import "github.com/twmb/franz-go/pkg/kgo"
+import ("context"; "crypto/tls"; "crypto/x509"; "log"; "os")
+import ("github.com/twmb/franz-go/pkg/kgo"; "github.com/twmb/franz-go/pkg/sasl/scram")
+
+var _ scram.Auth
 
 func main() {
+    var options []kgo.Opt
     SETTINGS
-    client, err := kgo.NewClient(kgo.SeedBrokers(os.Args[1]), kgo.DialTLSConfig(config))
+    options = append(options, kgo.SeedBrokers(os.Args[1]), kgo.DialTLSConfig(config))
+    client, err := kgo.NewClient(options...)
     if err == nil {
         record := &kgo.Record{Topic: "orders", Value: []byte("tea")}
         err = client.ProduceSync(context.Background(), record).FirstErr()
@@ -64,51 +70,98 @@ func main() {
 NODE = """
 const fs = require("fs"), { Kafka } = require("kafkajs");
 SETTINGS
-const producer = new Kafka({ brokers: [process.argv[2]], ssl: files }).producer();
+const producer = new Kafka({ brokers: [process.argv[2]], ssl, ...login }).producer();
 producer.connect().then(() => producer.send({ topic: "orders", messages: [{ value: "tea" }] }))
     .then(() => producer.disconnect());
 """
 
 
-def saved(path: Path, program: str, language: str = "") -> Path:
-    path.write_text(program.replace("SETTINGS", blocks_of(PAGE, language)[0]) if language
+def saved(path: Path, program: str, language: str = "", more: str = "") -> Path:
+    path.write_text(program.replace("SETTINGS", blocks_of(PAGE, language)[0] + more) if language
                     else program)
     return path
 
 
-def java(here: Path) -> list[str]:
-    saved(here / "app.properties", blocks_of(PAGE, "properties")[0])
-    saved(here / "app.pem", (here / "app.key").read_text() + (here / "app.crt").read_text())
-    return [*clients.java(saved(here / "Secured.java", JAVA), "client.xml")]
+def quoted(beginning: str) -> str:
+    """Returns a piece of code from the text of the page."""
+    [code] = re.findall(f"`({re.escape(beginning)}[^`]*)`", text_of(PAGE))
+    return str(code)
 
 
-def kcat(here: Path) -> list[str]:
+def properties(index: int, has_password: bool) -> str:
+    password, certificate = blocks_of(PAGE, "properties")[2 * index:2 * index + 2]
+    trust = re.findall(r"^ssl\..*\n", password, re.M)
+    return str(password if has_password else "".join(trust) + certificate)
+
+
+def java(here: Path, has_password: bool) -> list[str]:
+    saved(here / "app.properties", properties(0, has_password))
+    return ["sh", "-c", f'{"true" if has_password else quoted("cat app.key")} && exec "$@"', "sh",
+            *clients.java(saved(here / "Secured.java", JAVA), "client.xml")]
+
+
+def kcat(here: Path, has_password: bool) -> list[str]:
     needs(shutil.which("kcat"), "no kcat")
-    settings = [f"-X{line}" for line in blocks_of(PAGE, "properties")[1].split()]
+    settings = [f"-X{line}" for line in properties(1, has_password).split()]
     return ["sh", "-c", f"echo tea | kcat -P -t orders {' '.join(settings)} -b $0"]
 
 
-COMMANDS: dict[str, Callable[[Path], list[str]]] = {
-    "java": java,
-    "kcat": kcat,
-    "python": lambda here: [*clients.python(), saved(here / "secured.py", PYTHON, "python")],
-    "go": lambda here: clients.franz(saved(here / "secured.go", GO, "go")),
-    "node": lambda here: clients.kafkajs(saved(here / "secured.cjs", NODE, "js"))}
+def python(here: Path, has_password: bool) -> list[str]:
+    more = "" if has_password else f"{quoted('context.')}; options['security_protocol'] = 'SSL'"
+    return [*clients.python(), str(saved(here / "secured.py", PYTHON, "python", more))]
 
 
-@pytest.mark.parametrize("client", COMMANDS)
+def go(here: Path, has_password: bool) -> list[str]:
+    more = (f"options = append(options, {quoted('kgo.SASL')})" if has_password else
+            f"pair, _ := {quoted('tls.Load')}; config.Certificates = []tls.Certificate{{pair}}")
+    name = "with_password.go" if has_password else "secured.go"
+    return clients.franz(saved(here / name, GO, "go", more))
+
+
+def node(here: Path, has_password: bool) -> list[str]:
+    more = ("const login = { sasl };" if has_password else
+            'const login = {}; ssl.cert = fs.readFileSync("app.crt"); '
+            'ssl.key = fs.readFileSync("app.key");')
+    return clients.kafkajs(saved(here / "secured.cjs", NODE, "js", more))
+
+
+CLIENTS = {client.__name__: client for client in (java, kcat, python, go, node)}
+
+
+def check_records(c: Cluster, keys: Certificates) -> None:
+    equal([record.value for record in as_admin(c, keys).read("orders")], [b"tea"], "the records")
+
+
+def as_admin(c: Cluster, keys: Certificates) -> Any:
+    context = keys.client_context("client")
+    context.set_alpn_protocols([])
+    return connect(c, context)
+
+
+@pytest.mark.parametrize("client", CLIENTS)
 def test_the_settings_for_tls_work(t: Test, client: str) -> None:
     keys = Certificates(t).for_cluster()
     keys.tls("client", "app", "--role", "logs").ok()
-    here = Path(keys.path("app.crt")).parent
-    command = COMMANDS[client](here)
+    command = CLIENTS[client](Path(keys.dir), False)
     access = saved(Path(t.dir, "access.conf"), "[logs]\napp = append topic orders\n")
     c = kafka_cluster(t, 1, ["--access", str(access)], tls=keys)
-    context = keys.client_context("client")
-    context.set_alpn_protocols([])
-    admin = connect(c, context).create("orders")
-    t.run(*command, bootstrap(c), cwd=here, timeout=90).ok()
-    equal([record.value for record in admin.read("orders")], [b"tea"], "the records")
+    as_admin(c, keys).create("orders")
+    t.run(*command, bootstrap(c), cwd=keys.dir, timeout=90).ok()
+    check_records(c, keys)
+
+
+@pytest.mark.parametrize("client", CLIENTS)
+def test_two_commands_and_the_settings_secure_an_application(t: Test, client: str) -> None:
+    keys = Certificates(t).for_cluster()
+    command = CLIENTS[client](Path(keys.dir), True)
+    c = kafka_cluster(t, 1, tls=keys)
+    lines = commands_of("docs/operate/security.md", "Security")[0].splitlines()
+    equal(len(lines), 2, "the commands of the page")
+    for line in lines:
+        c.cli(*shlex.split(line, comments=True)[1:], stdin=b"PASSWORD\n").ok()
+    as_admin(c, keys).create("orders")
+    t.run(*command, bootstrap(c), cwd=keys.dir, timeout=90).ok()
+    check_records(c, keys)
 
 
 def test_the_example_of_a_transaction_bills_each_order_once(t: Test) -> None:
