@@ -74,6 +74,7 @@ static enum step check_access(struct request *r) {
     bool by_file =
         is_in_file && access_client_may(&(struct access_client){.grants = grants}, resource,
                                         asked.name, (enum acl_operation)asked.operation);
+    out->is_known = has_password || is_in_file;
     out->is_permitted = by_acls || (by_file && !has_password);
     if (out->is_permitted && !by_acls)
         buffer_printf(&text, "by the line for %s in section [logs] of the leader's access file",

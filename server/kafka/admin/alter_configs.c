@@ -120,13 +120,17 @@ static enum step edit_all(struct request *r) {
     if (!x->usual || !KAFKA_FILL(&r->arena, x->plans, x->edits.resources.n)) return STEP_DONE;
     for (size_t i = 0; i < x->plans.n; i++) {
         int64_t type = x->edits.resources.items[i].resource_type;
+        const struct slice name = x->edits.resources.items[i].resource_name;
         if (type == TYPE_BROKER && r->c->client.has_only_acls)
             x->plans.items[i].error = rights_need_cluster(r, ACL_ALTER_CONFIGS);
+        if (type == TYPE_GROUP && r->c->client.has_only_acls &&
+            !rights_need(r, ACL_GROUP, name, ACL_ALTER_CONFIGS))
+            x->plans.items[i].error = KAFKA_GROUP_AUTHORIZATION_FAILED;
         if (type != TYPE_TOPIC)
             (void)plan_refuse(
                 r, &x->plans.items[i], KAFKA_INVALID_REQUEST,
                 "only the settings of topics can be changed: those of a member are in its configuration file");
-        x->plans.items[i].topic = x->edits.resources.items[i].resource_name;
+        x->plans.items[i].topic = name;
     }
     plans_refuse_repeated(r, &x->plans);
     for (size_t i = 0; i < x->plans.n; i++)

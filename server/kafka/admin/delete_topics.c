@@ -39,15 +39,16 @@ static bool has_id(const struct plan *plan) {
 }
 
 /* Gives a plan both the name and the id of its topic. An id can be computed from a name, so only a
- * reader of the topic learns that it exists. */
+ * reader of the topic learns that it exists. As in Kafka, DELETE on the cluster is enough. */
 static void identify(struct request *r, struct plan *plan) {
-    enum acl_operation first_need = r->c->client.has_only_acls ? ACL_DESCRIBE : ACL_DELETE;
+    enum acl_operation need = rights_over_cluster(r, ACL_DELETE) ? ACL_NOTHING : ACL_DELETE;
+    enum acl_operation first_need = need && r->c->client.has_only_acls ? ACL_DESCRIBE : need;
     const struct topic_log *log = has_id(plan) ? topics_find_id(r->topics, plan->id)
                                                : plan_find(r, plan, plan->topic, first_need);
-    if (!log || !partitions_may_know(r, log->name))
+    if (!log || (need && !partitions_may_know(r, log->name)))
         (void)plan_refuse(r, plan, KAFKA_UNKNOWN_TOPIC_ID,
                           "no topic that the client may read has this id");
-    else if (plan_name(r, plan, request_text(r, "%s", log->name), ACL_DELETE))
+    else if (plan_name(r, plan, request_text(r, "%s", log->name), need))
         plan->id = topics_id(log);
 }
 

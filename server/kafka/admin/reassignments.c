@@ -163,9 +163,17 @@ static enum step reassign(struct request *r) {
 }
 
 enum step alter_partition_reassignments_begin(struct request *r) {
+    const struct kafka_alter_partition_reassignments_request *in = r->in;
     struct kafka_alter_partition_reassignments_reply *out = r->out;
+    struct partitions list;
     if (r->c->client.has_only_acls) out->error_code = rights_need_cluster(r, ACL_ALTER);
-    return out->error_code ? STEP_DONE : partitions_index_topics(r, reassign);
+    if (!out->error_code) return partitions_index_topics(r, reassign);
+    /* Java takes a reply without the partitions for a fault of the server. */
+    out->allow_replication_factor_change = true;
+    if (!PARTITIONS_LIST(r, in->topics, out->responses, ACL_NOTHING, &list)) return STEP_DONE;
+    for (size_t i = 0; i < list.n; i++)
+        ((struct kafka_reassigned *)list.items[i].out)->error_code = out->error_code;
+    return STEP_DONE;
 }
 
 enum step list_partition_reassignments_begin(struct request *r) {

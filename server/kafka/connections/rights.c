@@ -9,8 +9,10 @@
 #define SEE_FILE ": see section [logs] of the access file"
 
 bool rights_over_cluster(const struct request *r, enum acl_operation operation) {
+    struct acl reason;
     return r->c->client.role >= ROLE_ADMIN ||
-           stored_permits(&r->c->client.acls, ACL_CLUSTER, CLUSTER, ACL_BIT(operation));
+           (holder_explain(&r->c->client.acls, ACL_CLUSTER, CLUSTER, operation, &reason) &&
+            reason.permission == ACL_ALLOW);
 }
 
 static struct log_name log_of(struct slice name) {

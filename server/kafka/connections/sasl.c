@@ -43,6 +43,10 @@ enum step sasl_handshake_begin(struct request *r) {
         c->mechanism = chosen;
     } else {
         out->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
+        if (is_offered) {
+            c->sasl = SASL_FAILED;
+            connection_close_soon(c);
+        }
         request_log_refusal(
             r, NULL,
             is_offered ? "the mechanisms of SASL are PLAIN, SCRAM-SHA-256 and SCRAM-SHA-512"
@@ -146,8 +150,12 @@ static enum step take_plain(struct request *r, struct slice message) {
         return note_and_refuse(r, "", &err);
     }
     replog_status status = try_token(r->c, password, &err);
-    if (status == REPLOG_UNAUTHENTICATED) return await_login(r, user, password, finish_plain);
-    return status ? note_and_refuse(r, "", &err) : admit(r);
+    if (status != REPLOG_UNAUTHENTICATED) return status ? note_and_refuse(r, "", &err) : admit(r);
+    const struct slice acts_as = {message.data, (size_t)(user.data - message.data) - 1};
+    if (acts_as.size_bytes == 0 || slice_equals(acts_as, user))
+        return await_login(r, user, password, finish_plain);
+    (void)error_set(&err, REPLOG_UNAUTHENTICATED, "a user cannot act as another one");
+    return note_and_refuse(r, "", &err);
 }
 
 /* ---- SCRAM */

@@ -250,6 +250,7 @@ static enum read_result plan_deletion(struct request *r, struct partition *p, st
         seq = reader.seq;
     }
     plan->topic = p->topic;
+    plan->operation = ACL_DELETE;
     plan->first = p->index;
     plan->end = p->index + 1;
     plan->record = (struct log_record){.change = LOG_SET, .id = p->log_id, .seq = seq - 1};

@@ -484,6 +484,8 @@ enum step produce_begin(struct request *r) {
     }
     enum kafka_error error =
         x->caller.name.data ? txn_permit(r, x->caller.name, ACL_WRITE) : KAFKA_OK;
+    for (struct partition *p = x->list.items; error && p < x->list.items + x->list.n; p++)
+        p->error = KAFKA_OK; /* as in Kafka, the error of the id comes first */
     if (error) return refuse_rest(r, error, NULL);
     if (n_permitted == 0) return await_all(r); /* must not raise the feature level */
     const struct topics_view view = replica_topics(r->s->replica);

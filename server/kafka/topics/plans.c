@@ -103,7 +103,7 @@ bool plan_create(struct request *r, struct plans *plans, struct plan *plan, size
     if (topics_is_copying(r->topics, plan->topic))
         return plan_refuse(
             r, plan, KAFKA_POLICY_VIOLATION,
-            "the log %s marks an unfinished copy: repeat 'replog topic copy', or delete the topic or that log",
+            "the log %s marks an unfinished copy: repeat 'replog topic copy' or replog-import, or delete the topic or that log",
             topics_log_name(plan->topic, TOPICS_COPY_MARK).text);
     if (logs_check_space(r->s, "topic", &err) != REPLOG_OK)
         return plan_refuse(r, plan, KAFKA_POLICY_VIOLATION, "%s", err.text);
