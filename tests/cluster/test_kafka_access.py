@@ -114,8 +114,9 @@ def test_nothing_is_served_without_credentials(t):
     k = shop.connect()
     k.socket.sendall(wire.pack("i", 65537))
     equal(k.rest(), b"", "the reply to a large request without credentials")
-    for mechanism in ("SCRAM-SHA-256", "GSSAPI", "OAUTHBEARER"):
-        equal(shop.connect().handshake(mechanism), (wire.NO_MECHANISM, ["PLAIN"]), mechanism)
+    for mechanism in ("SCRAM-SHA-1", "GSSAPI", "OAUTHBEARER"):
+        equal(shop.connect().handshake(mechanism),
+              (wire.NO_MECHANISM, ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"]), mechanism)
     for name, token in ((None, "wrong"), (None, ""), ("client", "wrong")):
         equal((k := shop.connect(name)).log_in(token), wire.WRONG_TOKEN, f"the token {token!r}")
         check(is_closed(k.topics), f"a request of {name} after the token {token!r}")

@@ -47,7 +47,7 @@ def test_old_versions_and_other_apis(t):
           "SASL without TLS")
     error, offered = k.send(wire.API_VERSIONS, 0).receive("h[hhh]")
     equal((error, {lowest for _, lowest, _ in offered}), (0, {0}), "the versions")
-    others = [30, 49, 76]  # new ACLs and quotas; share groups
+    others = [27, 76]  # of brokers; share groups
     equal([key for key, _, _ in offered if key in others], [], "the offered APIs")
     for key, version in [(key, 0) for key in others] + [(wire.PRODUCE, 99), (wire.FETCH, -1)]:
         equal(connect(c).send(key, version).rest(), b"", f"the reply to API {key}")
@@ -143,7 +143,7 @@ EXPLAINED = [
     ("ListOffsets .*too old", wire.NO_VERSION, lambda k: ask_in_version_0(
         k, wire.LIST_OFFSETS, pack("i[s[iqi]]", -1, [("a", [(0, -1, 1)])]), "[s[ih[q]]]")),
     ("ListOffsets log=a .*earliest", wire.NO_VERSION, lambda k: k.offset("a", -3)[0]),
-    ("SaslHandshake .*PLAIN", wire.NO_MECHANISM, lambda k: k.handshake("GSSAPI")[0]),
+    ("SaslHandshake .*needs TLS", wire.NO_MECHANISM, lambda k: k.handshake("GSSAPI")[0]),
     ("CreateTopics log=xx.*1 to 122", wire.INVALID_TOPIC, lambda k: k.try_create("x" * 5000)[0]),
     ("Metadata log=a/b .*1 to 122", wire.INVALID_TOPIC, lambda k: k.topics(["a/b"])["a/b"][0]),
     (r'Fetch log="\?\\u202e" .*1 to 122', wire.INVALID_TOPIC, lambda k: k.fetch("\udcfc\u202e")[0]),

@@ -11,10 +11,12 @@ from kafka_messages import call
 from kafka_wire import PAST, Connection, Record, numbered
 from test_kafka_access import Shop
 
-CLUSTER_DENIED, INVALID_REQUEST, SECURITY_DISABLED, NOT_NEEDED = 31, 42, 54, 84
+CLUSTER_DENIED, NOT_NEEDED = 31, 84
 UNKNOWN_TOPIC_ID = 100
 MAX_TIMESTAMP, EARLIEST_LOCAL = -3, -4
 READ, DESCRIBE, DESCRIBE_CONFIGS = 1 << 3, 1 << 8, 1 << 10
+ALL_ACLS = {"resource_type_filter": 1, "pattern_type_filter": 1, "operation": 1,
+            "permission_type": 1}
 
 
 def sizes(k, **request):
@@ -59,7 +61,8 @@ def test_a_follower_describes_the_cluster(t):
     wait(lambda: [b.broker_id for b in call(k, "DescribeCluster", 1).brokers]
          == [leader.id, follower.id], 10, "the brokers")
     equal(elections(k, "a"), [NOT_NEEDED, wire.UNKNOWN_TOPIC], "the elections")
-    equal(call(k, "DescribeAcls", 3).error_code, SECURITY_DISABLED, "the ACLs")
+    acls = call(k, "DescribeAcls", 3, **ALL_ACLS)
+    equal((acls.error_code, acls.resources), (0, []), "the ACLs")
     features = {f.name: f.max_version_level for f in call(k, "ApiVersions", 4).finalized_features}
     equal(features["replog.feature.level"], c.status()["feature_level"], "the level")
     equal(k.send(wire.API_VERSIONS, 99).receive("h[hhh]"),
@@ -78,7 +81,9 @@ def test_tools_show_only_what_a_client_may_read(t):
     equal(own.topic_authorized_operations, READ | DESCRIBE | DESCRIBE_CONFIGS, "the rights")
     equal(epoch_end(k, "secret", 0), (wire.DENIED, -1), "the end of an epoch")
     equal(elections(k, "secret"), [CLUSTER_DENIED] * 2, "the elections")
-    equal(call(shop.admin, "DescribeAcls", 3).error_code, INVALID_REQUEST, "the ACLs")
+    equal([(call(caller, "DescribeAcls", 3, **ALL_ACLS).error_code,
+            call(caller, "DescribeUserScramCredentials", 0).error_code)
+           for caller in (k, shop.admin)], [(CLUSTER_DENIED,) * 2, (0, 0)], "the ACLs and users")
 
 
 def test_the_latest_time_is_found(t):
