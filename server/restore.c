@@ -141,6 +141,9 @@ int restore_main(int argc, char **argv) {
                      "look for a complete copy of the file");
     if (status == REPLOG_OK && r.needs_archive && !archive)
         show_warning(BACKUP_ARCHIVE_WARNING, "start replogd with the same option archive");
+    if (status == REPLOG_OK && r.has_rights)
+        show_warning("users, passwords and ACLs are back as of the last restored record",
+                     "repeat later revocations; see 'replog user list' and 'replog acl list'");
     if (status == REPLOG_OK)
         print_result(&r, strcmp(argv[6], "json") == 0, archive, archive ? argv[8] : "");
     if (status == REPLOG_OK && fflush(stdout))

@@ -12,6 +12,7 @@
 #include "state/tables/ages.h"
 #include "state/entries/archived.h"
 #include "state/entries/history.h"
+#include "state/entries/rights_store.h"
 
 enum { PIECE_BYTES = 1 << 20, PATH_BYTES = 4096 };
 
@@ -120,8 +121,18 @@ static replog_status check_config(const struct backup_item *item, replog_error *
     return REPLOG_OK;
 }
 
+static bool changes_rights(const struct backup_item *item) {
+    struct log_record change;
+    replog_record r;
+    return block_first_op(item->bytes.data) == REPLOG_OP_LOG &&
+           block_next(item->bytes.data, &item->header, &(struct block_walk){0}, &r) &&
+           !log_record_decode((struct slice){r.value, r.value_bytes}, &change, NULL) &&
+           change.change == LOG_ACCESS;
+}
+
 static replog_status add_block(struct restorer *x, const struct backup_item *item,
                                replog_error *err) {
+    x->r->has_rights |= changes_rights(item);
     x->r->last =
         (struct wal_pos){block_last_seq(&item->header), item->header.term, item->header.hash};
     x->r->last_us = item->header.timestamp_us;
@@ -145,6 +156,8 @@ static replog_status add_entries(struct restorer *x, struct slice bytes, replog_
         if (!ARRAY_GROW(x->ops, x->n_ops, x->capacity)) return error_no_memory(err, "the store");
         x->ops[x->n_ops++] = op;
         note_entry(x, &op);
+        x->r->has_rights |= op.type == STORE_LOG_PUT && op.key.size_bytes > 1 &&
+                            op.key.data[0] == RIGHTS_STORE_KIND;
     }
     return x->store->ops->write(x->store, x->ops, x->n_ops, 0, err);
 }

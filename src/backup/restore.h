@@ -28,6 +28,7 @@ struct restore {
     uint64_t last_us;    /* its time */
     bool is_cut_off;     /* the backup ended early, and everything that it has was restored */
     bool needs_archive;  /* old records may be in an archive, and not in the backup */
+    bool has_rights;     /* the restored store or log has users or ACLs, or changes of them */
     replog_error gap;    /* the first one that was accepted; status OK: none */
 };
 

@@ -157,5 +157,10 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     else
         print_result(argv[optind], &a, cluster_id, supersedes);
     warn_of_archive(&a, archive, credentials, path);
+    if (a.level >= LEVEL_ACCESS) /* only the store, which is not opened, has their number */
+        fprintf(stderr,
+                "replog: warning: any users, passwords and ACLs are back as of seq %" PRIu64
+                ": repeat later revocations; see 'replog user list' and 'replog acl list'\n",
+                a.last.seq);
     return CLI_DONE;
 }
