@@ -407,7 +407,7 @@ static enum role role_for_log(const struct access_caller *caller, struct slice l
 void access_find_caller(struct server *s, const struct rpc_call *call, struct slice log,
                         struct access_caller *caller) {
     struct access *a = s->access;
-    const char *first = rpc_call_metadata(call, "replog-caller"),
+    const char *first = forwarded_header(call, "replog-caller"),
                *role = rpc_call_metadata(call, "replog-role");
     *caller = (struct access_caller){.name = "anonymous", .role = a ? ROLE_NONE : ROLE_MEMBER};
     if (first) {
