@@ -278,7 +278,7 @@ static void on_call(void *user, const struct rpc_call *call, const char *path,
     struct server *s = user;
     const struct method *method = methods_find(path);
     if (s->access) access_permit(s, call, path, method, permission);
-    if (permission->is_deferred) permission->is_deferred = logins_defer(s, call);
+    if (permission->is_deferred) logins_defer(s, call, permission);
     permission->is_reader = method && (method->flags & METHOD_FOLLOWS);
     bool has_credentials =
         s->access && (rpc_call_identity(call) || rpc_call_metadata(call, "authorization"));

@@ -44,7 +44,7 @@ static void wake(struct logins *l) {
     l->s->io.wake(l->s->io.ctx, l->worker);
 }
 
-/* Every member stores a level before the cluster rises to it. */
+/* A member that was absent while the level rose may not know of it. So no login relies on this. */
 static bool may_exist(struct server *s) {
     const struct wal *wal = replica_log(s->replica);
     return wal_level(wal) >= LEVEL_ACCESS || wal_identity(wal).bootstrap != WAL_BOOTSTRAPPED;
@@ -317,9 +317,7 @@ static bool enqueue(struct logins *l, struct login *login) {
 }
 
 bool logins_begin(struct server *s, struct login *login) {
-    bool is_possible =
-        s->logins && may_exist(s) && login->password.size_bytes <= PASSWORD_MAX_BYTES;
-    if (!is_possible)
+    if (!s->logins || login->password.size_bytes > PASSWORD_MAX_BYTES)
         conclude(s, login, login->password.data ? REPLOG_UNAUTHENTICATED : REPLOG_OK,
                  LOGIN_REFUSAL);
     else if (replica_lacks(s->replica, NEED_LOG) < AILMENT_NO_LEADER)
@@ -344,15 +342,19 @@ static void decide(struct login *login) {
     free(d);
 }
 
-bool logins_defer(struct server *s, const struct rpc_call *call) {
+void logins_defer(struct server *s, const struct rpc_call *call,
+                  struct rpc_permission *permission) {
     struct deferred *d = calloc(1, sizeof *d);
-    if (!d) return false;
+    permission->is_deferred = d != NULL;
+    if (!d) return;
     d->login = (struct login){.peer = rpc_call_peer(call), .done = decide};
     (void)stored_split_header(rpc_call_metadata(call, "authorization"), &d->login.user,
                               &d->login.password);
     d->call = rpc_call_ref((struct rpc_call *)call);
-    if (logins_begin(s, &d->login)) return true;
+    if (logins_begin(s, &d->login)) return;
+    permission->is_deferred = false;
+    permission->status = d->login.error.status;
+    (void)snprintf(permission->text, sizeof permission->text, "%.190s", d->login.error.text);
     rpc_call_unref(d->call);
     free(d);
-    return false;
 }

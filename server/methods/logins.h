@@ -40,9 +40,9 @@ struct login {
 };
 /* Returns false, with `error` set, if the login has ended at once. `done` is then not called. */
 bool logins_begin(struct server *s, struct login *login);
-/* Checks the password of a call for which access_permit has set is_deferred. Returns false if the
- * call has to fail instead. */
-bool logins_defer(struct server *s, const struct rpc_call *call);
+/* Checks the password of a call for which access_permit has set is_deferred. Clears that, and sets
+ * the error, if the call has to fail instead. */
+void logins_defer(struct server *s, const struct rpc_call *call, struct rpc_permission *permission);
 
 /* Sets the credential of a user, which is invented if there is none, and its ticket. */
 void logins_find(struct server *s, const char *user, enum mechanism mechanism,
