@@ -3,10 +3,13 @@
 
 #include "access/acl.h"
 #include "base/error.h"
+#include "base/visible.h"
 #include "client/cli/admin/confirm.h"
 #include "client/cli/common/verbs.h"
 #include "client/cli/topics/kafka_call.h"
 #include "client/cli/topics/rows.h"
+#include "kafka/groups/group_record.h"
+#include "record/topic_names.h"
 
 const char help_acl[] =
     "usage: replog acl add NAME RESOURCE... RIGHT... [--deny] [--host ADDRESS]\n"
@@ -26,7 +29,8 @@ const char help_acl[] =
     "  list     prints PRINCIPAL<TAB>PERMISSION<TAB>OPERATION<TAB>TYPE<TAB>PATTERN<TAB>NAME\n"
     "           <TAB>HOST for each ACL; with a RESOURCE, for those that apply to it\n"
     "  check    says which rule decides, as in 'check billing read topic orders'. TYPE is\n"
-    "           topic, group, transactional-id or cluster. Exits with 1 if it is denied\n"
+    "           topic, group, transactional-id or cluster. Exits with 1 if it is denied.\n"
+    "           Without --host, it considers only the ACLs for any host\n"
     "  confirm  lists the users and ACLs that were made without TLS. They count under TLS\n"
     "           only after an administrator has confirmed them here\n"
     "\n"
@@ -156,6 +160,29 @@ static int check_rights(const struct acl_options *o) {
     return unused ? cli_usage(NULL, "%s applies to none of these resources",
                               acl_operation_name(__builtin_ctz(unused)))
                   : CLI_DONE;
+}
+
+static bool is_visible(const char *text) {
+    char shown[4 * ACL_MAX_TEXT_BYTES];
+    visible_copy(shown, sizeof shown, text);
+    return strncmp(shown, text, strlen(shown)) == 0;
+}
+
+/* Returns CLI_DONE unless a name is certainly a mistake, although Kafka would accept it. */
+static int check_names(const struct acl_options *o) {
+    for (const struct acl *r = o->resources; r < o->resources + o->n; r++) {
+        const char *name = (const char *)r->name.data;
+        uint64_t index;
+        if (!is_visible(name) || !is_visible(o->principal))
+            return cli_usage(NULL, "a name has a control character, or is not in UTF-8");
+        if (r->resource != ACL_TOPIC || r->pattern != ACL_LITERAL) continue;
+        if (strcmp(name, GROUP_LOG) == 0)
+            return cli_usage(NULL, "no ACL covers the log of Kafka's groups: use --group");
+        if (topics_split_name(name, &(struct slice){0}, &index) && index > 0)
+            return cli_usage(NULL, "an ACL covers all partitions of a topic: omit '%s'",
+                             strrchr(name, '#'));
+    }
+    return CLI_DONE;
 }
 
 /* ---- Verbs */
@@ -339,6 +366,7 @@ static int check_usage(enum verb verb, int n, char **words, struct acl_options *
             return cli_usage(NULL, "a NAME has 1 to 255 bytes");
         (void)snprintf(o->principal, sizeof o->principal, ACL_USER_PREFIX "%s", name);
     }
+    if (verb == ADD && check_names(o)) return CLI_USAGE;
     return verb == ADD || has_rights ? check_rights(o) : CLI_DONE;
 }
 

@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/error.h"
+#include "base/json.h"
 
 static struct termios usual_mode;
 
@@ -33,12 +34,14 @@ static size_t read_hidden(const char *prompt, const char *user, struct password 
 /* Removes what an editor adds to a line. Returns the reason for a refusal, or NULL. */
 static const char *clean(struct password *p, size_t n) {
     static const char mark[] = "\xef\xbb\xbf";
+    bool is_cut = n == sizeof p->text - 1;
     while (n > 0 && (p->text[n - 1] == '\n' || p->text[n - 1] == '\r')) n--;
     p->text[n] = '\0';
     if (strncmp(p->text, mark, strlen(mark)) == 0)
         memmove(p->text, p->text + strlen(mark), (n -= strlen(mark)) + 1);
     if (n == 0) return "the password is empty: type it, or give it on standard input";
-    if (n > PASSWORD_MAX_BYTES) return "a password has at most 1024 bytes";
+    if (n > PASSWORD_MAX_BYTES || is_cut) return "a password has at most 1024 bytes";
+    if (!json_is_utf8(p->text, n)) return "the password is not in UTF-8: convert it";
     for (size_t i = 0; i < n; i++)
         if ((unsigned char)p->text[i] < ' ' || p->text[i] == 127)
             return "a password is one line of UTF-8, without control characters";
