@@ -35,11 +35,14 @@ def on_terminal(t: Test, *args: str) -> bytes:
 class Dev:
     """Runs `replog dev` with its default directory during a `with` block."""
 
-    def __init__(self, t, *args):
+    def __init__(self, t, *args, stdin=""):
         self.t, self.argv = t, [t.replog, "dev", "--base-port", str(free_hundred())]
         self.env = dict(os.environ, HOME=os.path.join(t.dir, "long" * 30), XDG_STATE_HOME="",
                         REPLOG_TLS_CA="/of/another/cluster")
-        self.process = spawn([*self.argv, *args], stdout=subprocess.PIPE, env=self.env)
+        self.process = spawn([*self.argv, *args], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
+                             env=self.env)
+        with self.process.stdin as pipe:
+            pipe.write(stdin.encode())
 
     def __enter__(self):
         return self
