@@ -20,6 +20,7 @@ enum sim_feature {
     SIM_NEW_POLICY,
     SIM_LARGE,
     SIM_TXNS,
+    SIM_USERS,
     SIM_STORE_ROT,
     SIM_N_FEATURES
 };
@@ -40,6 +41,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_NO_VIEW] = has[SIM_COMPACTION] && seed % 8 < 4; /* both kinds meet the archive */
     has[SIM_NEW_POLICY] = has[SIM_COMPACTION] && seed % 31 % 3 > 0;
     has[SIM_LARGE] = has[SIM_LOGS] && seed % 37 < 7;
+    has[SIM_USERS] = has[SIM_KAFKA] && seed % 41 % 3 < 2;
 }
 
 #endif

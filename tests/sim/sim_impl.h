@@ -61,6 +61,7 @@ struct sim {
     int64_t highest_epoch; /* that a client of Kafka has seen */
     bool wants_topics;     /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
     bool wants_no_view;    /* or of LEVEL_NO_VIEW, LEVEL_NEW_POLICY or LEVEL_LARGE */
+    bool wants_users;      /* or of LEVEL_ACCESS */
     bool wants_txns;       /* or of LEVEL_TXNS */
     bool wants_upgrade;    /* or for LEVEL_LAST itself */
     bool no_init;          /* nobody runs `replog init` when members start */
@@ -94,6 +95,7 @@ struct sim {
     bool has_no_view;          /* that compacted topic has no key-value view */
     bool has_large;            /* some named logs get a few values above 1 MiB */
     bool has_txns;             /* that client also uses transactions */
+    bool has_users;            /* and passwords and ACLs */
     bool has_store_rot;        /* runs and tables are damaged, also on all members at once */
     struct sim_rot_state *rot; /* sim_store_rot.h; may be NULL */
     uint64_t keep_ms;          /* of the archive; 0: the members have none */

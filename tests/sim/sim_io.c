@@ -121,8 +121,8 @@ static bool join(void *ctx, struct worker *w, uint64_t timeout_ms) {
     struct sim_member *m = ctx;
     (void)timeout_ms;
     CHECK(!w->runs);
-    for (unsigned i = 0; i < JOIN_STEPS && !w->ended && (!m->dying || w->kind == WORKER_ARCHIVE);
-         i++)
+    bool is_of_server = w->kind == WORKER_ARCHIVE || w->kind == WORKER_LOGINS;
+    for (unsigned i = 0; i < JOIN_STEPS && !w->ended && (!m->dying || is_of_server); i++)
         w->ended = w->step(w->user) == WORKER_ENDS;
     if (w->ended) w->generation++;
     return w->ended;

@@ -6,7 +6,7 @@
 #include "replica/workers/io.h"
 #include "sim_impl.h"
 
-enum { SIM_MAX_WORKERS = 38 };
+enum { SIM_MAX_WORKERS = 39 };
 
 struct worker {
     struct sim_member *member;

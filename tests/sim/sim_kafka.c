@@ -309,6 +309,7 @@ void sim_kafka_main(void *arg) {
     } else {
         start_others(c);
     }
+    if (c->sim->has_users) sim_kafka_start_users(c);
     if (c->sim->has_compaction) sim_tenant_start(c, create_compacted, 300000);
     sim_thread_sleep(c->sim->healed_us - c->sim->now_us);
     while (c->n_tasks > 0) {

@@ -46,6 +46,9 @@ void sim_kafka_validate(struct sim_tenant *t);
 /* Starts the threads that change and describe settings (sim_kafka_settings.c). */
 void sim_kafka_start_administrators(struct sim_client *c);
 
+/* Starts the threads that manage users and ACLs, and log in (sim_kafka_users.c). */
+void sim_kafka_start_users(struct sim_client *c);
+
 /* Runs one member of a group, until it leaves or falls silent. */
 void sim_kafka_consume(struct sim_tenant *t);
 /* Runs the only member of another group, which must never have to join again. */

@@ -121,6 +121,7 @@ const void *sim_kafka_receive(struct sim_kafka *k, const char *name, uint32_t ti
     if (kafka_get(k->reply.data + 4, 4) != k->n_taken++)
         sim_fail(k->t->sim, "[kafka-order] member %" PRIu64 " replies to a later %s first",
                  k->member, name);
+    sim_check_no_key(k->t->sim, name, (struct slice){k->reply.data, size_bytes});
     struct cursor in = {.data = k->reply.data + 8, .size_bytes = size_bytes - 8};
     kafka_arena_free(&k->arena);
     void *reply = kafka_allocate(&k->arena, 1, api->reply->size_bytes);

@@ -457,6 +457,9 @@ static void note_change(struct oracle *o, unsigned name, const replog_record *re
     struct oracle_log *log = oracle_find_log(o, name);
     CHECK(!log_record_decode((struct slice){record->value, record->value_bytes}, &r, NULL));
     if (r.change == LOG_CREATE && r.mark.records) oracle_need_extras_level(o, "a first offset");
+    if (r.change == LOG_ACCESS && o->level < LEVEL_ACCESS)
+        sim_fail(o->sim, "[version] seq %" PRIu64 " has users or ACLs, at level %" PRIu32,
+                 record->seq, o->level);
     if (name == 0 && r.change == LOG_TRIM) trim_default(o, record->seq, &r);
     if (name && !log && r.change == LOG_CREATE) create(o, name, record->seq, &r);
     if (r.flags & LOG_OF_TOPIC && o->level < (r.given.size_bytes ? LEVEL_EPOCHS : LEVEL_TOPICS))

@@ -102,6 +102,7 @@ static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
     sim->has_no_view = has[SIM_NO_VIEW];
     sim->has_new_policy = has[SIM_NEW_POLICY];
     sim->has_large = has[SIM_LARGE];
+    sim->has_users = has[SIM_USERS];
     sim->has_txns = has[SIM_TXNS];
     sim->has_store_rot = has[SIM_STORE_ROT];
 }

@@ -66,6 +66,7 @@ void watch_check_version(const struct sim_member *m) {
 void watch_check_level(const struct sim_member *m, uint32_t level) {
     const struct sim *sim = m->sim;
     uint32_t wanted = sim->wants_upgrade    ? LEVEL_LAST
+                      : sim->wants_users    ? LEVEL_ACCESS
                       : sim->wants_no_view  ? LEVEL_NO_VIEW
                       : sim->wants_txns     ? LEVEL_TXNS
                       : sim->wants_topics   ? LEVEL_EPOCHS

@@ -115,11 +115,11 @@ static void refusals_name_the_missing_role(void **state) {
     assert_decided((struct access_request){LOG_CALL("Status"), .identity = &stranger},
                    REPLOG_PERMISSION_DENIED, "Status needs the role logs; \"eve\" has no role");
     assert_decided((struct access_request){LOG_CALL("Status")}, REPLOG_UNAUTHENTICATED,
-                   "this member needs a client certificate or a token");
+                   "this member needs a client certificate or a token, or a user's password");
     assert_decided((struct access_request){LOG_CALL("Erase"), .identity = &member},
                    REPLOG_UNIMPLEMENTED, "no method /replog.v1.Log/Erase");
     assert_decided((struct access_request){LOG_CALL("Erase")}, REPLOG_UNAUTHENTICATED,
-                   "this member needs a client certificate or a token");
+                   "this member needs a client certificate or a token, or a user's password");
     struct rpc_identity long_name = {.units = "read\n"};
     memset(long_name.name, 'x', sizeof long_name.name - 1);
     struct rpc_permission p =
@@ -532,9 +532,9 @@ static void no_two_callers_have_the_same_owner(void **state) {
     (void)state;
     static struct server s;
     /* Their names are the same in headers and in log lines. */
-    static const struct rpc_identity twins[] = {{"token:shop", "logs\n", "serial:01"},
-                                                {"J\xc3\xb6rg", "logs\n", "serial:01"},
-                                                {"J??rg", "read\n", "serial:01"}};
+    static const struct rpc_identity twins[] = {{"token:shop", "logs\n", "serial:01", ""},
+                                                {"J\xc3\xb6rg", "logs\n", "serial:01", ""},
+                                                {"J??rg", "read\n", "serial:01", ""}};
     char text[ACCESS_OWNER_BYTES];
     start_with(&s,
                "[tokens]\nshop = logs " HASH "\n[logs]\nshop = append a\nserial:1 = append a\n");
