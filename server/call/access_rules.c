@@ -341,7 +341,7 @@ static replog_status identify_bearer(const struct access_rules *rules,
         return status;
     if (r->is_plain && !r->takes_passwords)
         return error_set(err, status, "a password needs TLS, or the setting plaintext_logins");
-    if (!r->stored->may_exist || password.size_bytes > PASSWORD_MAX_BYTES)
+    if (password.size_bytes > PASSWORD_MAX_BYTES)
         return error_set(err, status, "the token is unknown, or " LOGIN_REFUSAL);
     const struct right *credential = stored_recognize(r->stored, user, password);
     caller->awaits_check = !credential;
