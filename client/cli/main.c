@@ -1,16 +1,11 @@
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/parsers/address.h"
 #include "client/cli/common/cli.h"
 #include "client/cli/common/commands.h"
 #include "client/cli/common/table.h"
-#include "client/cli/common/terminal.h"
 #include "client/cli/common/verbs.h"
-
-enum { OUTPUT_BYTES = 256 * 1024 };
 
 static const char usage[] =
     "replog: the command line of replog, a replicated write-ahead log\n"
@@ -145,12 +140,6 @@ static const struct command commands[] = {
     {0},
 };
 
-/* Returns the value of a variable; NULL if it is empty or not set. */
-static const char *from_environment(const char *name) {
-    const char *value = getenv(name);
-    return value && *value ? value : NULL;
-}
-
 static int run(struct cli *cli, const struct command *command, int argc, char **argv) {
     cli_set_command(command->name);
     cli->refuses_log = command->scope != ONE_LOG;
@@ -213,33 +202,11 @@ static int dispatch(struct cli *cli, int argc, char **argv) {
     return command ? run(cli, command, argc, argv) : CLI_USAGE;
 }
 
-/* Occupies closed standard descriptors with ones on which every transfer fails. Otherwise a socket
- * or a log file would get that number, and receive the output. */
-static bool reserve_descriptors(void) {
-    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++) {
-        int mode = fd == STDIN_FILENO ? O_WRONLY : O_RDONLY;
-        if (fcntl(fd, F_GETFD) < 0 && open("/dev/null", mode) != fd) return false;
-    }
-    return true;
-}
-
 int main(int argc, char **argv) {
     static const struct option own[] = {{"version", no_argument, NULL, 'V'}, {0}};
-    static char clean[32 * (ADDRESS_MAX_BYTES + 1)];
-    const char *endpoints = from_environment("REPLOG_ENDPOINTS");
-    if (endpoints && strlen(endpoints) < sizeof clean &&
-        !address_list_clean(endpoints, clean, NULL))
-        endpoints = clean; /* otherwise connecting reports the error */
-    struct cli cli = {.endpoints = endpoints ? endpoints : cli_default_endpoints,
-                      .tls_ca = from_environment("REPLOG_TLS_CA"),
-                      .tls_cert = from_environment("REPLOG_TLS_CERT"),
-                      .tls_key = from_environment("REPLOG_TLS_KEY"),
-                      .token = from_environment("REPLOG_TOKEN")};
-    if (!reserve_descriptors()) return cli_failed(REPLOG_UNAVAILABLE, "cannot open /dev/null");
-    if (!terminal_guard()) return cli_failed(REPLOG_RESOURCE_EXHAUSTED, "out of memory");
-    const char *cluster = from_environment("REPLOG_CLUSTER_ID");
-    if (cluster && !cli_cluster_id(&cli, "REPLOG_CLUSTER_ID", cluster)) return CLI_USAGE;
-    if (!isatty(STDOUT_FILENO)) setvbuf(stdout, NULL, _IOFBF, OUTPUT_BYTES);
+    struct cli cli;
+    int failed = cli_begin(&cli);
+    if (failed) return failed;
     setenv("POSIXLY_CORRECT", "1", 1); /* options after the command belong to the command */
     for (int option; (option = cli_option(&cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;

@@ -579,7 +579,7 @@ void health_name_partition(replog_cluster_health *h, const struct topic_faults *
     (void)snprintf(
         h->advice, sizeof h->advice, "The log %s %s.", faults->log.text,
         faults->is_copying
-            ? "marks an unfinished copy. Repeat 'replog topic copy' if it has stopped, or delete the topic"
+            ? "marks an unfinished copy. Repeat 'replog topic copy' or replog-import if it has stopped, or delete the topic"
         : faults->is_stray
             ? "lies beyond the partitions of its topic. Raise their number with 'replog topic set', or delete that log"
             : "is missing. Bring it back with 'replog log copy', or delete the rest of its topic");

@@ -9,7 +9,7 @@
 enum { TOPICS_MAX_NAME_BYTES = REPLOG_MAX_NAME_BYTES - 6 }; /* leaves room for "#16383" */
 #define TOPICS_NAME_RULES "a topic's name has 1 to 122 letters, digits, '.', '_' or '-'"
 
-/* The index of the log `orders#copy`, which exists while `replog topic copy` has not finished
+/* The index of the log `orders#copy`, which exists while a copy or an import has not finished
  * the topic. Unlike a plain log with that name, it has a TOPIC_LAST_PARTITION above 0. */
 enum { TOPICS_COPY_MARK = REPLOG_MAX_LOGS };
 #define TOPICS_COPY_SUFFIX "#copy"

@@ -34,6 +34,11 @@ struct cli {
     replog_client *client;         /* set by cli_connect, closed by main */
 };
 
+/* Fills *cli from the environment, and prepares the standard streams. Returns CLI_DONE, or the exit
+ * status after an error message. */
+int cli_begin(struct cli *cli);
+extern const char *cli_program; /* whose help the errors of usage recommend */
+
 /* Runs a command and returns the exit status. argv[0] is the command's name. */
 int cmd_append(struct cli *cli, int argc, char **argv);
 int cmd_get(struct cli *cli, int argc, char **argv);

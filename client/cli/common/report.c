@@ -13,6 +13,8 @@ enum { TEXT_BYTES = 2 * CLI_PATH_BYTES };
 static const char *running_command = "";
 static int output_errno; /* of the last failed write to stdout; 0: none */
 
+const char *cli_program = "replog";
+
 void cli_set_command(const char *command) {
     running_command = command;
 }
@@ -38,7 +40,7 @@ int cli_usage(const char *command, const char *format, ...) {
     va_start(args, format);
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    snprintf(hint, sizeof hint, "; see replog %s%s--help", command, *command ? " " : "");
+    snprintf(hint, sizeof hint, "; see %s %s%s--help", cli_program, command, *command ? " " : "");
     print_error(REPLOG_INVALID_ARGUMENT, text, hint);
     return CLI_USAGE;
 }

@@ -35,7 +35,6 @@
 
 enum {
     KEY_BATCH_BYTES = 256 << 10, /* also keeps a batch below REPLOG_MAX_BATCH_RECORDS */
-    GAP_RECORDS = 16384,         /* in one append */
     SCAN_HOLD_MS = 12000,        /* a finished scan still delays the truncation of all logs */
     ATTEMPTS = 5, /* to begin the read before the source has compacted its first records */
     POLL_MS = 50
@@ -397,8 +396,8 @@ static replog_status copy_gap(struct copy *c, replog_reader **reader, uint64_t f
     bool is_first = !c->has_gaps;
     c->has_gaps = true;
     if (is_first && copy_await_answers(c, 0)) return c->err.status;
-    for (; !status && from < to; from += GAP_RECORDS) {
-        status = client_batch_hide(c->batch, min_u64(to - from, GAP_RECORDS), &c->err);
+    for (; !status && from < to; from += WINDOW_GAP_RECORDS) {
+        status = client_batch_hide(c->batch, min_u64(to - from, WINDOW_GAP_RECORDS), &c->err);
         if (!status) status = copy_send_batch(c, false);
         if (!status && is_first) status = copy_await_answers(c, 0);
     }
@@ -664,13 +663,11 @@ replog_status copy_run(struct copy *c, const struct cli *cli) {
     c->batch = replog_batch_new();
     if (c->batch) replog_batch_take_large(c->batch);
     c->extras = replog_extras_new();
-    mutex_init(&c->window.mu);
-    cond_init(&c->window.answer);
+    window_init(&c->window);
     replog_status status = run_steps(c, cli);
     replog_client_close(c->source);
     replog_client_close(c->target);
-    cond_destroy(&c->window.answer);
-    mutex_destroy(&c->window.mu);
+    window_free(&c->window);
     replog_batch_free(c->batch);
     replog_extras_free(c->extras);
     buffer_free(&c->skips);

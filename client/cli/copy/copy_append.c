@@ -5,12 +5,8 @@
 #include "base/error.h"
 #include "client/lib/calls/batch.h"
 #include "record/given.h"
-#include "client/lib/appends/halt.h"
 
-enum {
-    WINDOW_BYTES = 8 << 20, /* in flight */
-    CHECK_MS = 500          /* interval of the search for other writers */
-};
+enum { CHECK_MS = 500 }; /* interval of the search for other writers */
 
 void copy_permit_values(struct copy *c, size_t value_bytes) {
     uint8_t list[GIVEN_MAX_BYTES];
@@ -40,35 +36,8 @@ replog_status copy_add_record(struct copy *c, const replog_entry *e, const replo
                             (struct slice){e->value, e->value_bytes}, extras, &c->err);
 }
 
-static void on_answer(void *user, replog_status status, const replog_append_result *result,
-                      const replog_error *error) {
-    struct window *w = user;
-    mutex_lock(&w->mu);
-    w->size_bytes -= w->sizes_bytes[w->answered++ % REPLOG_MAX_INFLIGHT];
-    if (!status) w->last_seq = result->last_seq;
-    if (status && !w->failure.status) w->failure = *error;
-    if (status || w->sent - w->answered <= REPLOG_MAX_INFLIGHT / 2) cond_signal(&w->answer);
-    mutex_unlock(&w->mu);
-}
-
 replog_status copy_await_answers(struct copy *c, uint64_t appends) {
-    struct window *w = &c->window;
-    bool in_time = true;
-    mutex_lock(&w->mu);
-    while (in_time && !w->failure.status &&
-           (w->sent - w->answered > appends || w->size_bytes > WINDOW_BYTES)) {
-        uint64_t before = w->answered;
-        in_time = cond_wait_until(&w->answer, &w->mu, clock_mono_ms() + c->timeout_ms) ||
-                  w->answered > before;
-    }
-    replog_status status = w->failure.status;
-    if (status) c->err = w->failure;
-    mutex_unlock(&w->mu);
-    if (!in_time) {
-        replog_error last = client_last_failure(c->target);
-        status = error_set(&c->err, REPLOG_DEADLINE_EXCEEDED, "no answer within %u ms%s%s",
-                           c->timeout_ms, last.text[0] ? "; last failure: " : "", last.text);
-    }
+    replog_status status = window_await(&c->window, c->target, appends, c->timeout_ms, &c->err);
     return status == REPLOG_ABORTED ? copy_report_writer(c) : copy_explain(c, c->target, status);
 }
 
@@ -97,21 +66,12 @@ replog_status copy_check_target(struct copy *c, replog_log_info *log) {
 replog_status copy_send_batch(struct copy *c, bool single) {
     struct window *w = &c->window;
     const replog_condition unchanged = {.seq = c->found.last_seq};
-    const replog_append_options options = {.timeout_ms = UINT32_MAX,
-                                           .single = single,
+    const replog_append_options options = {.single = single,
                                            .conditions = &unchanged,
                                            .n_conditions = w->sent == 0 && !c->timers.had_timers};
     size_t size_bytes = replog_batch_bytes(c->batch);
-    mutex_lock(&w->mu);
-    w->sizes_bytes[w->sent++ % REPLOG_MAX_INFLIGHT] = size_bytes;
-    w->size_bytes += size_bytes;
-    mutex_unlock(&w->mu);
-    if (replog_append_async(c->target, c->batch, &options, on_answer, w, &c->err)) {
-        (void)replog_flush(c->target, 0, NULL); /* an earlier append may report the cause */
-        on_answer(w, c->err.status, NULL, &c->err);
-    }
     c->appended_records += replog_batch_count(c->batch);
-    replog_batch_clear(c->batch);
+    window_send(w, c->target, c->batch, options);
     c->timed_ms = 0;
     /* The target may reject a large value, and would then take the next batches. */
     if (size_bytes > REPLOG_MAX_VALUE_BYTES && copy_await_answers(c, 0)) return c->err.status;

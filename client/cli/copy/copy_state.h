@@ -7,6 +7,7 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/partition.h"
 #include "client/cli/copy/copy_table.h"
+#include "client/cli/copy/copy_window.h"
 #include "client/lib/logs.h"
 #include "replog/records.h"
 
@@ -30,16 +31,6 @@ void digest_entry(struct digest *d, const replog_reader *reader, const replog_en
  * They count from the start of each log. Zeros: there are none. */
 struct reordered {
     uint64_t begin, end;
-};
-
-/* The appends in flight. They have no deadlines, which could leave a gap (halt.h). */
-struct window {
-    struct mutex mu; /* guards the rest; only the main thread changes `sent` */
-    struct cond answer;
-    size_t sizes_bytes[REPLOG_MAX_INFLIGHT];
-    uint64_t sent, answered, size_bytes;
-    uint64_t last_seq;    /* of the last answered one */
-    replog_error failure; /* the first one; status 0: none */
 };
 
 enum { COPY_SLACK_US = 2000000 }; /* by which a deadline may differ without a warning */

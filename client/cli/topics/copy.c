@@ -142,13 +142,9 @@ static replog_status claim_target(struct topic_copy *t) {
     const char *taken = t->mark_id ? census.plain.text : c->found.id ? "" : census.last.text;
     if (*taken) return error_set(&c->err, REPLOG_ALREADY_EXISTS, NAME_TAKEN, taken);
     if (t->mark_id || (c->found.id && census.has_records)) return REPLOG_OK;
-    const struct log_name name = lookup_log(c->name, TOPICS_COPY_MARK);
-    const struct log_record record = {.change = LOG_CREATE, .topic[TOPIC_LAST_PARTITION] = 1};
-    replog_status status =
-        client_change_log(c->target, name.text, &record, 0, &(struct listed_log){0}, NULL, &c->err);
-    if (!status) status = lookup_mark(c->target, c->name, &t->mark_id, &c->err);
-    if (status == REPLOG_ALREADY_EXISTS || (!status && !t->mark_id))
-        return error_set(&c->err, REPLOG_ALREADY_EXISTS, NAME_TAKEN, name.text);
+    replog_status status = lookup_set_mark(c->target, c->name, &t->mark_id, &c->err);
+    if (status == REPLOG_ALREADY_EXISTS)
+        return error_set(&c->err, status, NAME_TAKEN, lookup_log(c->name, TOPICS_COPY_MARK).text);
     return copy_explain(c, c->target, status);
 }
 

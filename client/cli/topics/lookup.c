@@ -32,6 +32,17 @@ replog_status lookup_mark(replog_client *client, const char *topic, uint64_t *id
     return status;
 }
 
+replog_status lookup_set_mark(replog_client *client, const char *topic, uint64_t *id,
+                              replog_error *err) {
+    const struct log_name name = lookup_log(topic, TOPICS_COPY_MARK);
+    const struct log_record record = {.change = LOG_CREATE, .topic[TOPIC_LAST_PARTITION] = 1};
+    replog_status status =
+        client_change_log(client, name.text, &record, 0, &(struct listed_log){0}, NULL, err);
+    if (!status) status = lookup_mark(client, topic, id, err);
+    return status || *id ? status
+                         : error_set(err, REPLOG_ALREADY_EXISTS, "the log %s exists", name.text);
+}
+
 replog_status lookup_topic(replog_client *client, struct lookup *t, replog_error *err) {
     struct listed_log first;
     uint64_t old_id = t->first.info.base.id, mark_id = 0;

@@ -8,7 +8,7 @@
 
 #define ALL_PARTITIONS UINT64_MAX
 #define LOOKUP_UNFINISHED                                                                          \
-    "topic %s is an unfinished copy: wait for 'replog topic copy', or repeat it if it has stopped"
+    "topic %s is an unfinished copy: wait for 'replog topic copy' or replog-import, or repeat it if it has stopped"
 
 /* Set the first two fields, and leave the rest zero. */
 struct lookup {
@@ -29,6 +29,9 @@ replog_status lookup_topic(replog_client *client, struct lookup *t, replog_error
 /* Returns the id of a topic's TOPICS_COPY_MARK in *id; 0: it has none. */
 replog_status lookup_mark(replog_client *client, const char *topic, uint64_t *id,
                           replog_error *err);
+/* Creates that mark, and returns its id. ALREADY_EXISTS: a plain log has its name. */
+replog_status lookup_set_mark(replog_client *client, const char *topic, uint64_t *id,
+                              replog_error *err);
 /* Returns the partition that Kafka's Java client chooses for a key. */
 uint64_t lookup_partition_of(const struct lookup *t, struct slice key);
 

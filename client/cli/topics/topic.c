@@ -140,7 +140,7 @@ static bool check_retention(enum setting i, const char *given) {
         setting_rows[i].name, is_time ? "ms" : "B");
 }
 
-static bool take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
+bool topic_take_edit(struct topic_cmd *cmd, enum edit edit, const char *text) {
     size_t n = edit == EDIT_SET ? strcspn(text, "=") : strlen(text);
     const struct slice name = {(const uint8_t *)text, n};
     enum setting i = settings_find(name);
@@ -166,7 +166,7 @@ static bool take_option(struct topic_cmd *cmd, int option) {
     if (option == 'd') return cmd->is_dry_run = true;
     if (option == 'p')
         return cli_number("--partitions", optarg, 1, REPLOG_MAX_LOGS, &cmd->n_partitions);
-    return option != '?' && take_edit(cmd, option == 'c' ? EDIT_SET : EDIT_RESET, optarg);
+    return option != '?' && topic_take_edit(cmd, option == 'c' ? EDIT_SET : EDIT_RESET, optarg);
 }
 
 static int run(struct cli *cli, struct topic_cmd *cmd, const struct verb *verb) {

@@ -22,6 +22,9 @@ struct topic_cmd {
     struct rows rows;
 };
 
+/* Adds KEY=VALUE, or the KEY of a reset, to cmd->edits. Returns false after an error message. */
+bool topic_take_edit(struct topic_cmd *cmd, enum edit edit, const char *text);
+
 /* ---- topic_change.c */
 
 replog_status topic_create(struct topic_cmd *cmd);
