@@ -19,8 +19,9 @@ def bold(text):
 
 
 def prose(text):
-    """Returns a paragraph in which options, identifiers and `quoted` words are bold."""
-    return "".join(bold(part.strip("`")) if i % 2 else escape(part)
+    """Returns a paragraph in which options, identifiers and `quoted` words are bold. A line may end
+    after each <TAB>."""
+    return "".join(bold(part.strip("`")) if i % 2 else escape(part).replace("<TAB>", r"<TAB>\:")
                    for i, part in enumerate(LITERAL_RE.split(text)))
 
 
