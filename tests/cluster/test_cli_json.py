@@ -5,6 +5,7 @@ import os
 import re
 
 from archives import archiving, await_backup, load, place
+from certificates import Certificates
 from command_line import Dev, commands
 from harness import check, checkpoint_of, equal, wait
 from jobs import HOUR_MS, new_queue
@@ -144,6 +145,23 @@ def members(t, c, run):
     run("member", "lead", "1")
 
 
+def users(t, comparison):
+    def run(line):
+        words = line.split()
+        comparison.add(*words[:2], c.cli(*words, stdin=b"secret").ok().json)
+
+    c, keys = t.cluster(1, name="users"), Certificates(t).for_cluster()
+    for line in ("user set a", "user set b", "user list", "user delete b",
+                 "acl add a --producer --topic t", "acl list", "acl check a write topic t",
+                 "acl delete a --all"):
+        run(line)
+    c.stop()
+    c[1].extra, c.cli_options = keys.options("127.0.0.1"), keys.options("client")
+    c.start().leader()
+    run("acl confirm --yes")
+    c.stop()
+
+
 def with_old_records(t):
     os.mkdir(directory := f"{t.dir}/other-archive")
     c = archiving(t, ["--archive", directory], name="other")
@@ -164,6 +182,7 @@ def test_every_command_prints_the_fields_of_its_help(t):
     topic_records(c, run)
     job_settings(c, run)
     kafka_group(t, run)
+    users(t, comparison)
     members(t, c, run)
     run("archive", "enable")
     await_backup(c)

@@ -58,9 +58,11 @@ const char help_acl[] =
     "  permission, operation  ALLOW or DENY, and such as READ\n"
     "  type, pattern, name    the resource; the pattern is LITERAL or PREFIXED\n"
     "\n"
-    "check prints one object, and confirm one for each entry.\n"
+    "check prints one object.\n"
     "  verdict, reason  permitted or denied, and the rule\n"
-    "  entry            a user or an ACL, as a text\n";
+    "\n"
+    "confirm prints one object for each entry.\n"
+    "  entry  a user or an ACL, as a text\n";
 
 enum { MAX_RESOURCES = 256, PRODUCER = 1, CONSUMER = 2 };
 enum verb { ADD, DELETE, LIST, CHECK, CONFIRM };

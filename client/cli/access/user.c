@@ -22,11 +22,14 @@ const char help_user[] =
     "      --password-file FILE  has the password, in place of standard input\n"
     "\n"
     "JSON:\n"
-    "list prints one object for each line. set and delete print one with the name.\n"
+    "list prints one object for each line.\n"
     "  name        the user\n"
     "  mechanism   SCRAM-SHA-256 or SCRAM-SHA-512; either also permits PLAIN\n"
     "  iterations  of its hash\n"
-    "  deleted     true, for delete\n";
+    "\n"
+    "set and delete print one object.\n"
+    "  name     the user\n"
+    "  deleted  true; only for delete\n";
 
 static bool is_known(const struct kafka_credential_info *info) {
     return info->mechanism >= MECHANISM_SHA_256 && info->mechanism < MECHANISMS;
