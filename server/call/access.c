@@ -133,6 +133,17 @@ bool access_file_names(struct server *s, const char *name, char grants[GRANTS_BY
     return found != NULL;
 }
 
+bool access_has_tokens(struct server *s) {
+    if (!s->access) return false;
+    mutex_lock(&s->access->lock);
+    const struct access_rules *rules = s->access->rules;
+    size_t i = 0;
+    while (i < rules->n && rules->rules[i].section != ACCESS_TOKENS) i++;
+    bool has_one = i < rules->n;
+    mutex_unlock(&s->access->lock);
+    return has_one;
+}
+
 /* ---- The stored rights in force */
 
 static void judge_doubt_locked(struct access *a) {

@@ -29,6 +29,8 @@ bool access_has_tls(const struct server *s);
 uint64_t access_version(struct server *s);
 /* Copies the grants that the access file has for a name. Returns false if it lacks that name. */
 bool access_file_names(struct server *s, const char *name, char grants[GRANTS_BYTES]);
+/* Returns true if the access file has a token. */
+bool access_has_tokens(struct server *s);
 struct access_figures {
     size_t users, acls, unconfirmed;
     bool is_doubtful;

@@ -91,8 +91,8 @@ static void conclude(struct server *s, struct login *login, replog_status status
                      const char *text) {
     (void)error_set(&login->error, status, "%s", text);
     if (status || login->password.data)
-        logins_note(s, login->password.data ? "PLAIN" : "SCRAM", login->ticket.user, login->peer,
-                    &login->error);
+        logins_note(s, login->mechanism ? login->mechanism : "PLAIN", login->ticket.user,
+                    login->peer, &login->error);
 }
 
 static void finish_first(struct logins *l, struct login_queue *queue, replog_status status,

@@ -28,11 +28,12 @@ void logins_tick(struct server *s);
 /* Takes over a table from the reply to a read index. */
 void logins_adopt(struct server *s, struct rights *rights);
 
-/* The owner sets the first four fields. The login and its slices must exist until `done`. */
+/* The owner sets the first five fields. The login and its slices must exist until `done`. */
 struct login {
     struct slice user, password; /* with a null password, the login only waits for a confirmation */
     const char *peer;
     void (*done)(struct login *login); /* called once, on any thread */
+    const char *mechanism;             /* for the log; NULL: PLAIN */
     replog_error error;                /* OK, UNAUTHENTICATED or UNAVAILABLE */
     struct login_ticket ticket;        /* if the password is right */
     STAILQ_ENTRY(login) link;

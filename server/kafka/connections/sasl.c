@@ -23,6 +23,15 @@ void sasl_free(struct connection *c) {
     c->exchange = NULL;
 }
 
+static enum step await_login(struct request *r, struct slice user, struct slice password,
+                             step_fn *next);
+
+static enum step finish_handshake(struct request *r) {
+    const struct login *login = r->state;
+    if (login->error.status) connection_reset(r->c, NULL);
+    return STEP_DONE;
+}
+
 enum step sasl_handshake_begin(struct request *r) {
     const struct kafka_sasl_handshake_request *in = r->in;
     struct kafka_sasl_handshake_reply *out = r->out;
@@ -41,6 +50,10 @@ enum step sasl_handshake_begin(struct request *r) {
     } else if (chosen < MECHANISMS) {
         c->sasl = r->version == 0 ? SASL_BARE : SASL_FRAMED;
         c->mechanism = chosen;
+        /* KafkaJS takes a connection that ends after the handshake for a wrong password. So an
+         * outage ends it here, unless a token may follow: that needs no majority. */
+        if (chosen != MECHANISM_PLAIN || !c->stream->is_encrypted || !access_has_tokens(r->s))
+            return await_login(r, (struct slice){0}, (struct slice){0}, finish_handshake);
     } else {
         out->error_code = KAFKA_UNSUPPORTED_SASL_MECHANISM;
         if (is_offered) {
@@ -108,8 +121,9 @@ static enum step await_login(struct request *r, struct slice user, struct slice 
                              step_fn *next) {
     struct waiting_login *w = r->state = REQUEST_NEW(r, struct waiting_login);
     if (!w) return STEP_DONE;
-    *w =
-        (struct waiting_login){{user, password, r->c->peer, decided, .error.status = REPLOG_OK}, r};
+    *w = (struct waiting_login){{user, password, r->c->peer, decided,
+                                 mechanism_name(r->c->mechanism), .error.status = REPLOG_OK},
+                                r};
     request_expect(r);
     if (!logins_begin(r->s, &w->login)) request_answered(r);
     return request_await(r, next);
