@@ -68,7 +68,7 @@ def connect(name):
 
 
 def franz(source):
-    """Returns the command of the program in a .go file, which may import franz-go."""
+    """Returns the command of the program in a .go file, which may import franz-go or Sarama."""
     try:
         compiler = go()
     except Failed as error:

@@ -1,8 +1,17 @@
 // Drives KafkaJS for drivers.py: reads a job as JSON, and prints the records that it wrote or read.
 const { Kafka, CompressionTypes, ConfigResourceTypes, logLevel } = require("kafkajs");
+const { readFileSync } = require("node:fs");
 
-const job = JSON.parse(require("node:fs").readFileSync(0));
-const kafka = new Kafka({ brokers: job.Bootstrap, logLevel: logLevel.NOTHING });
+const job = JSON.parse(readFileSync(0));
+const login = ({ mechanism, user, password, ca }) => ({
+  ssl: { ca: readFileSync(ca) },
+  sasl: { mechanism: mechanism.toLowerCase(), username: user, password },
+});
+const kafka = new Kafka({
+  brokers: job.Bootstrap,
+  logLevel: logLevel.NOTHING,
+  ...(job.Login && login(job.Login)),
+});
 const bytes = (text) => (text === null ? null : Buffer.from(text, "base64"));
 
 function message(r) {
@@ -40,6 +49,7 @@ async function read() {
   await consumer.subscribe({ topic: job.Topic, fromBeginning: true });
   await new Promise((done, fail) => {
     const eachMessage = async (m) => records.push(record(m)) === job.Count && setImmediate(done);
+    consumer.on(consumer.events.CRASH, ({ payload }) => payload.restart || fail(payload.error));
     consumer.run({ eachMessage }).catch(fail);
   });
   await consumer.disconnect();
@@ -69,4 +79,6 @@ async function administer() {
 }
 
 const work = job.Admin ? administer : job.Count ? read : write;
-work().then((result) => process.stdout.write(JSON.stringify(result), () => process.exit()));
+work().then(
+  (result) => process.stdout.write(JSON.stringify(result), () => process.exit()),
+  (error) => process.stderr.write(`${error.name}: ${error.message}\n`, () => process.exit(1)));

@@ -3,6 +3,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"log"
 	"net"
@@ -12,6 +14,9 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 type record struct {
@@ -54,6 +59,20 @@ func must(err error) {
 	}
 }
 
+type login struct{ Mechanism, User, Password, Ca string }
+
+func (l login) options() []kgo.Opt {
+	ca, err := os.ReadFile(l.Ca)
+	must(err)
+	config := &tls.Config{RootCAs: x509.NewCertPool()}
+	config.RootCAs.AppendCertsFromPEM(ca)
+	auth := scram.Auth{User: l.User, Pass: l.Password}
+	return []kgo.Opt{kgo.DialTLSConfig(config), kgo.SASL(map[string]sasl.Mechanism{
+		"PLAIN":         plain.Auth{User: l.User, Pass: l.Password}.AsMechanism(),
+		"SCRAM-SHA-256": auth.AsSha256Mechanism(),
+		"SCRAM-SHA-512": auth.AsSha512Mechanism()}[l.Mechanism])}
+}
+
 func main() {
 	var job struct {
 		Bootstrap    []string
@@ -61,7 +80,8 @@ func main() {
 		Group        string
 		Records      []record
 		Count, Limit int
-		Lossy        bool
+		Lossy, Ping  bool
+		Login        *login
 	}
 	must(json.NewDecoder(os.Stdin).Decode(&job))
 	ctx := context.Background()
@@ -84,9 +104,15 @@ func main() {
 		return &lossy{Conn: conn}, err
 	}
 	add(job.Lossy, kgo.ProducerBatchMaxBytes(4096), kgo.Dialer(dial))
+	if job.Login != nil {
+		add(true, job.Login.options()...)
+	}
 	client, err := kgo.NewClient(options...)
 	must(err)
 	defer client.Close()
+	if job.Ping {
+		must(client.Ping(ctx))
+	}
 
 	var records []*kgo.Record
 	for _, r := range job.Records {

@@ -1,44 +1,89 @@
 """Gives Kafka's clients one interface. `write` returns its records with their acknowledged offsets,
 and `read` returns the first `count` records of a topic. With a `group`, it commits their offsets.
 Further keywords are settings of a client. All others keep their defaults, except that readers begin
-at the first record."""
+at the first record. A client with a `Login` uses TLS and a password."""
 
 import base64
 import itertools
 import json
+import logging.handlers
 import pathlib
+import queue
 import subprocess
+import uuid
+from typing import NamedTuple
 
 import clients
-from harness import Failure, Loss, equal, spawn, wait
-from kafka_clusters import bootstrap, kafka_cluster
+from harness import Failure, Loss, check, equal, spawn, wait
+from kafka_clusters import bootstrap, kafka_cluster, kcat
 from kafka_wire import CODECS, WAIT_S, Record, dotted
 
 LIMIT_S = 3 * WAIT_S
 
 
+class Login(NamedTuple):
+    mechanism: str
+    user: str
+    password: str
+    ca: str | None  # the file of the authority; None: without TLS
+
+    @property
+    def protocol(self):
+        return "SASL_SSL" if self.ca else "SASL_PLAINTEXT"
+
+    def for_java(self):
+        module = "plain.Plain" if self.mechanism == "PLAIN" else "scram.Scram"
+        return {"security_protocol": self.protocol, "sasl_mechanism": self.mechanism,
+                "sasl_jaas_config": f"org.apache.kafka.common.security.{module}LoginModule "
+                f'required username="{self.user}" password="{self.password}";',
+                **({"ssl_truststore_type": "PEM", "ssl_truststore_location": self.ca}
+                   if self.ca else {})}
+
+    def for_librdkafka(self):
+        return {"security_protocol": self.protocol, "sasl_mechanism": self.mechanism,
+                "sasl_username": self.user, "sasl_password": self.password,
+                **({"ssl_ca_location": self.ca} if self.ca else {})}
+
+    def for_kafka_python(self):
+        return {"security_protocol": self.protocol, "sasl_mechanism": self.mechanism,
+                "sasl_plain_username": self.user, "sasl_plain_password": self.password,
+                "ssl_cafile": self.ca}
+
+
 class Client:
     codecs = CODECS
 
-    def __init__(self, c):
-        self.c = c
+    def __init__(self, c, login=None):
+        self.c, self.login = c, login
 
     def can_write(self, record):
         return True
+
+    def try_login(self, topic):
+        """Raises the error with which the client reports a refused login."""
+        self.write(topic, [Record(None, b"value")])
 
 
 class Confluent(Client):
     """The reference: it reads what other clients write, and writes what they read."""
 
-    def __init__(self, c):
-        super().__init__(c)
+    def __init__(self, c, login=None):
+        super().__init__(c, login)
         self.module = clients.module("confluent_kafka")
         self.admin = clients.module("confluent_kafka.admin").AdminClient(self.options())
 
     def options(self, **settings):
+        settings |= self.login.for_librdkafka() if self.login else {}
         return {"bootstrap.servers": bootstrap(self.c),
                 **{name if callable(value) else name.replace("_", "."): value
                    for name, value in settings.items() if value is not None}}
+
+    def try_login(self, topic):
+        """This client repeats a refused login for ever, and only calls `error_cb`."""
+        errors = []
+        producer = self.producer(error_cb=errors.append)
+        wait(lambda: producer.poll(0.1) and errors, LIMIT_S, "an error")
+        raise self.module.KafkaException(errors[0])
 
     def refusal(self, action):
         """Returns the name of the error that action() raises."""
@@ -127,9 +172,22 @@ class KafkaPython(Client):
     def can_write(self, record):
         return record[:2] != (None, None) and all(v is not None for _, v in record.headers)
 
+    def options(self):
+        return {"bootstrap_servers": bootstrap(self.c),
+                **(self.login.for_kafka_python() if self.login else {})}
+
+    def try_login(self, topic):
+        """This client repeats a refused first login until a timeout. Only its log has the cause."""
+        lines = queue.SimpleQueue()
+        logging.getLogger("kafka").addHandler(logging.handlers.QueueHandler(lines))
+        try:
+            self.write(topic, [Record(None, b"value")], bootstrap_timeout_ms=3000)
+        except clients.module("kafka.errors").KafkaTimeoutError:
+            raise Failure(" ".join(lines.get().message for _ in range(lines.qsize()))) from None
+
     def write(self, topic, records, codec=None, **settings):
         producer = clients.module("kafka").KafkaProducer(
-            bootstrap_servers=bootstrap(self.c), compression_type=codec, **settings)
+            compression_type=codec, **self.options(), **settings)
         sent = [producer.send(topic, r.value, r.key, list(r.headers), r.partition, r.time)
                 for r in records]
         written = [r._replace(offset=s.get(LIMIT_S).offset) for r, s in zip(records, sent)]
@@ -141,8 +199,8 @@ class KafkaPython(Client):
         # only at the next refresh.
         settings.setdefault("metadata_max_age_ms", 10_000)
         consumer = clients.module("kafka").KafkaConsumer(
-            topic, bootstrap_servers=bootstrap(self.c), auto_offset_reset="earliest",
-            consumer_timeout_ms=LIMIT_S * 1000, group_id=group, **settings)
+            topic, auto_offset_reset="earliest", consumer_timeout_ms=LIMIT_S * 1000,
+            group_id=group, **self.options(), **settings)
         records = [Record(m.key, m.value, tuple(m.headers), m.timestamp, m.offset, m.partition)
                    for m in itertools.islice(consumer, count)]
         consumer.close()
@@ -154,6 +212,7 @@ class Program(Client):
 
     def run(self, topic, **job):
         job = {"Bootstrap": bootstrap(self.c).split(","), "Topic": topic,
+               "Login": self.login and self.login._asdict(),
                **{name.title(): value for name, value in job.items()}}
         text = json.dumps(job, default=lambda value: base64.b64encode(value).decode())
         return self.c.test.run(*self.command(), stdin=text.encode())
@@ -178,8 +237,19 @@ class Program(Client):
 
 
 class Franz(Program):
+    def try_login(self, topic):
+        """A producer of this client repeats a refused login for ever."""
+        self.run(topic, ping=True).ok()
+
     def command(self):
         return clients.franz(clients.HERE / "driver.go")
+
+
+class Sarama(Program):
+    """Transfers only values and their places, and reads only in a group."""
+
+    def command(self):
+        return clients.franz(clients.HERE / "sarama.go")
 
 
 class KafkaJS(Program):
@@ -190,6 +260,49 @@ class KafkaJS(Program):
 
     def command(self):
         return clients.kafkajs(clients.HERE / "driver.cjs")
+
+
+class Tool(Client):
+    """A program for lines of text. It needs a login, transfers only values, and reads only in a
+    group. `write` returns nothing."""
+
+    def write(self, topic, records):
+        result = self.produce(topic, text_of(records)).ok()
+        check(b"Exception" not in result.err, str(result))  # Java's status is still 0
+
+    def read(self, topic, count, group):
+        result = self.consume(topic, count, group).ok()
+        check(len(values := result.out.splitlines()) == count, str(result))
+        return [Record(None, value) for value in values]
+
+
+class Java(Tool):
+    def run(self, tool, *args, stdin=""):
+        settings = properties(self.c.test, uuid.uuid4().hex, **self.login.for_java())
+        return self.c.test.run(
+            *clients.java(), tool, "--bootstrap-server", bootstrap(self.c), "--command-config",
+            settings, *args, stdin=stdin.encode(), timeout=60)
+
+    def produce(self, topic, text):
+        return self.run("org.apache.kafka.tools.ConsoleProducer", "--topic", topic, stdin=text)
+
+    def consume(self, topic, count, group):
+        return self.run("org.apache.kafka.tools.consumer.ConsoleConsumer", "--topic", topic,
+                        "--group", group, "--from-beginning", "--max-messages", count)
+
+
+class Kcat(Tool):
+    """Has the librdkafka of Debian."""
+
+    def run(self, *args, stdin=""):
+        settings = (f"-X{name}={value}" for name, value in dotted(self.login.for_librdkafka()))
+        return kcat(self.c, *settings, *args, stdin=stdin)
+
+    def produce(self, topic, text):
+        return self.run("-P", "-t", topic, stdin=text)
+
+    def consume(self, topic, count, group):
+        return self.run("-E", "-Xauto.offset.reset=earliest", "-c", count, "-G", group, topic)
 
 
 def start(t):

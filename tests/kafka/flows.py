@@ -76,18 +76,20 @@ class Consumer(Program):
 
 class Flow:
     """A producer of numbered keys, a member of a group, and perhaps a consumer without one. The
-    topic and the group have the name of their client."""
+    topic and the group have the name of their client. All three get the settings in `shared`."""
 
     PARTITIONS = 3
 
-    def __init__(self, c, kind, has_loner, **settings):
+    def __init__(self, c, kind, has_loner, shared=None, **settings):
+        shared = shared or {}
         self.c, self.kind, self.keys = c, kind, []
         connect(c).create(kind, self.PARTITIONS)
-        self.producer = Program(c.test, f"{kind}-producer",
-                                [*clients.LOADS[kind](), "produce", bootstrap(c), kind])
-        self.consumers = [Consumer(c, kind, "member", kind, group_id=kind, **settings)]
+        self.producer = Program(c.test, f"{kind}-producer", [
+            *clients.LOADS[kind](), "produce", bootstrap(c), kind,
+            *(f"{key}={value}" for key, value in dotted(shared))])
+        self.consumers = [Consumer(c, kind, "member", kind, group_id=kind, **shared, **settings)]
         if has_loner:
-            self.consumers.append(Consumer(c, kind, "alone", kind, self.PARTITIONS))
+            self.consumers.append(Consumer(c, kind, "alone", kind, self.PARTITIONS, **shared))
 
     def feed(self, is_stopping):
         with contextlib.suppress(BrokenPipeError), self.producer.process.stdin as pipe:

@@ -127,7 +127,7 @@ public class KafkaLoad {
     public static void main(String[] args) throws InterruptedException {
         Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", args[1]));
         for (String arg : args) {
-            if (arg.contains("=")) settings.put(arg.split("=")[0], arg.split("=")[1]);
+            if (arg.contains("=")) settings.put(arg.split("=")[0], arg.split("=", 2)[1]);
         }
         switch (args[0]) {
             case "produce" -> produce(args[2], settings);

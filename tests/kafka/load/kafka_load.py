@@ -48,7 +48,7 @@ def say_record(m):
 
 
 def parse(settings):
-    return dict(setting.split("=") for setting in settings)
+    return dict(setting.split("=", 1) for setting in settings)
 
 
 def subscribe(consumer, topic, pending):
