@@ -441,10 +441,11 @@ replog_status server_start(struct server *s, replog_error *err) {
     if (status == REPLOG_OK) status = forwards_start(s, err);
     if (status == REPLOG_OK && s->io.archive)
         status = archiver_start(s->replica, &s->io, &s->archiver, err);
+    /* must precede start_rpc, or the first calls would find no user */
+    if (status == REPLOG_OK) status = logins_start(s, services_review_calls, err);
     /* must precede replica_run, whose watchdog sets the health status of the rpc server; until
      * then, requests wait */
     if (status == REPLOG_OK) status = start_rpc(s, err);
-    if (status == REPLOG_OK) status = logins_start(s, services_review_calls, err);
     if (status == REPLOG_OK) status = kafka_start(s, kafka_transport(s), err);
     if (status == REPLOG_OK) status = replica_run(s->replica, err);
     if (status == REPLOG_OK && s->options.trial) status = start_trial(s, err);

@@ -3,6 +3,7 @@
 import os
 import random
 import signal
+import socket
 import time
 
 import archives
@@ -207,6 +208,19 @@ def test_a_new_user_logs_in_at_once_at_each_member(t):
                 site.login(node, "ann", f"password {i}"),
                 site.login(node, "ann", f"password {i - 1}"))
                for node in site.c.nodes], [("OK", 0, WRONG_LOGIN)] * 3, "the logins")
+
+
+def test_a_member_that_starts_refuses_no_right_password(t):
+    site = with_readers(Site(t))
+    node, statuses = site.c[1], set()
+    for _ in range(3):
+        node.stop()
+        node.start()
+        wait(lambda: statuses.add(got := site.get(node, ANN)) or got == "OK", 10, "the get", 0)
+    check(statuses <= {"UNAVAILABLE", "OK"}, statuses)
+    node.stop()
+    with socket.create_server((node.host, node.port)):
+        t.run(*node.argv()).fails("in use")
 
 
 def test_a_member_stops_while_logins_wait(t):
