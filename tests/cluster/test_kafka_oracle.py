@@ -1,19 +1,24 @@
 """Kafka itself decides what is right on its port. tests/kafka/comparison/differences.txt lists the
 exceptions. A failed comparison of replies leaves all requests in oracle.out."""
 
+import re
+
 import pytest
 
-from comparison import accepted, admin, broker, groups, layouts, records, schemas, transactions
+import clients
+from comparison import (accepted, admin, broker, groups, layouts, logins, matrix, records, rights,
+                        schemas, transactions)
 from comparison.pair import Pair
-from harness import equal
-from kafka_clusters import kafka_cluster
+from harness import check, equal
+from kafka_clusters import bootstrap, kafka_cluster
 from kafka_messages import served_apis
 
 SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, admin.Tools: 2,
              admin.Topics: 16, admin.Settings: 24, groups.Offsets: 6, groups.Classic: 20,
              groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Patterns: 1,
              transactions.Transactions: 16, transactions.Timeouts: 1, transactions.OfClassic: 4,
-             transactions.OfConsumers: 4, transactions.Overtaken: 1, transactions.Inspected: 3}
+             transactions.OfConsumers: 4, transactions.Overtaken: 1, transactions.Inspected: 3,
+             rights.Acls: 8, rights.Users: 8}
 
 
 def expect_none(differences):
@@ -26,13 +31,34 @@ def test_layouts_and_errors_are_those_of_the_java_client(t):
     expect_none(line for line in found if not accepted.is_accepted(line))
 
 
+@pytest.mark.long
+def test_franz_go_takes_the_port_for_a_recent_kafka(t):
+    program = clients.franz(clients.HERE / "comparison/version.go")
+    guess = t.run(*program, bootstrap(kafka_cluster(t))).ok().out.decode()
+    check([*map(int, re.search(r"v(\d+)\.(\d+)", guess).groups())] >= [2, 8], guess)
+
+
 @pytest.mark.timeout(1200)
 def test_random_requests_get_the_replies_of_a_real_broker(t):
     with open(f"{t.dir}/oracle.out", "w", buffering=1) as trace:
-        pair = Pair(broker.start(t), kafka_cluster(t, calm=True)[1].kafka_port, trace)
+        pair = Pair(broker.start(t)[0], kafka_cluster(t, calm=True)[1].kafka_port, trace)
         equal(set(pair.offered), set(served_apis()), "the offered APIs")
         for sequence, count in SEQUENCES.items():
             for _ in range(count):
                 sequence(pair).run()
     expect_none(pair.unaccepted)
     equal(pair.never_compared(), [], "the offered versions without a comparison")
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1200)
+def test_logins_and_acls_have_the_effect_that_they_have_in_a_real_broker(t):
+    with open(f"{t.dir}/oracle.out", "w", buffering=1) as trace:
+        port, sasl_port = broker.start(t)
+        node = kafka_cluster(t, 1, ["--plaintext-logins", "kafka_listen"], calm=True)[1]
+        pair, ports = Pair(port, node.kafka_port, trace), (sasl_port, node.kafka_port)
+        logins.compare(pair, ports)
+        refused = matrix.Matrix(pair, ports).run()
+    expect_none(pair.unaccepted)
+    equal(pair.never_compared(), [], "the offered versions without a comparison")
+    equal(set(pair.offered) - refused, matrix.NEED_NO_RIGHT, "the APIs that no row has refused")

@@ -66,7 +66,7 @@ void partitions_fail(struct partitions list, enum kafka_error error);
 void partitions_check_epoch(struct partition *p, int64_t current_leader_epoch);
 /* Returns true if the client has that right to the log. Otherwise logs a refusal. */
 bool partitions_permit(struct request *r, const char *log, enum acl_operation operation);
-/* Checks the right to describe a log that the request has not named. A refusal reaches no client. */
+/* Checks DESCRIBE for a log that the request has not named. A refusal reaches no client. */
 bool partitions_may_know(struct request *r, const char *log);
 
 enum index_flag {

@@ -7,6 +7,7 @@ from kafka_wire import TOPIC
 
 BROKER, CLIENT_METRICS, GROUP = 4, 16, 32  # types of resources
 SET, DELETE, APPEND, SUBTRACT = range(4)
+FLOAT_1024 = 0x4090 << 48
 UNKNOWN_ID = b"an unknown topic"
 NAMES = "a", "b", "c", "d.e"
 ODD_NAMES = {"invalid name": {"name": "a b"}, "empty name": {"name": ""}, "dots": {"name": ".."},
@@ -177,7 +178,7 @@ class Settings(Sequence):
 
 
 class Tools(Sequence):
-    n_steps, odd_share = 250, 0.6
+    n_steps, odd_share = 350, 0.6
 
     def steps(self):
         return [self.ask_about_partitions, *[self.ask_about_cluster] * 3]
@@ -199,6 +200,15 @@ def quorum(*places):
     return {"topics": topics_of(places, lambda _: {})}
 
 
+def moves(*places):
+    return {"dirs": [{"path": "/other", "topics": topics_of(places)}]}
+
+
+def features(name, level):
+    return {"timeout_ms": TIMEOUT_MS,
+            "feature_updates": [{"feature": name, "max_version_level": level}]}
+
+
 # For each API, a usual request and its oddities.
 QUESTIONS = {
     "ApiVersions": ({"client_software_name": "tests", "client_software_version": "1"},
@@ -214,13 +224,23 @@ QUESTIONS = {
     "DescribeQuorum": (quorum(("__cluster_metadata", 0)), {
         "none": quorum(), "other topic": quorum(("a", 0)), "two": quorum(("a", 0), ("a", 1)),
         "missing partition": quorum(("__cluster_metadata", 1))}),
-    "DescribeAcls": ({"resource_type_filter": 1, "operation": 1, "permission_type": 1},
-                     {"user": {"principal_filter": "User:u"}}),
     "DescribeClientQuotas": ({}, {
         "user": {"components": [{"entity_type": "user", "match": "u"}]},
         "unknown type": {"components": [{"entity_type": "x", "match": "u"}]}}),
-    "DescribeUserScramCredentials": ({}, {"user": {"users": [{"name": "u"}]},
-                                          "none": {"users": []}}),
+    "AlterClientQuotas": ({"validate_only": 1, "entries": [{
+        "entity": [{"entity_type": "user", "entity_name": "u"}],
+        "ops": [{"key": "producer_byte_rate", "value": FLOAT_1024}]}]}, {"none": {"entries": []}}),
+    "CreateDelegationToken": ({"max_lifetime_ms": -1}, {
+        "owner": {"owner_principal_type": "User", "owner_principal_name": "u"}}),
+    "RenewDelegationToken": ({"hmac": b"x"}, {"empty": {"hmac": b""}}),
+    "ExpireDelegationToken": ({"hmac": b"x"}, {"empty": {"hmac": b""}}),
+    "DescribeDelegationToken": ({}, {"none": {"owners": []}}),
+    "AlterReplicaLogDirs": (moves(("a", 0), ("a", 1)), {
+        "none": {"dirs": []}, "missing topic": moves(("missing", 0))}),
+    "UpdateFeatures": (features("colour", 1), {
+        "none": {"feature_updates": []}, "present level": features("group.version", 1),
+        "future level": features("group.version", 99)}),
+    "UnregisterBroker": ({"broker_id": 7}, {"negative": {"broker_id": -1}}),
     "ListConfigResources": ({"resource_types": [TOPIC]}, {
         "all": {"resource_types": []}, "unknown type": {"resource_types": [3]},
         "others": {"resource_types": [BROKER, CLIENT_METRICS, GROUP]}})}

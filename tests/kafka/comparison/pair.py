@@ -18,11 +18,12 @@ IDS = {"topic_id", "member_id", "leader", "session_id"}
 EPOCHS = {"leader_epoch", "current_leader_epoch", "committed_leader_epoch"}
 INTERNAL = OFFSETS_TOPIC, _ = "__consumer_offsets", "__transaction_state"
 TIMEOUT_MS = 30_000
-CHANGE_TOPICS = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
-                 "IncrementalAlterConfigs", "Metadata"}
+CHANGE_RIGHTS = {"CreateAcls", "DeleteAcls", "AlterUserScramCredentials"}
+CHANGE_METADATA = {"CreateTopics", "DeleteTopics", "CreatePartitions", "AlterConfigs",
+                   "IncrementalAlterConfigs", "Metadata", *CHANGE_RIGHTS}
 WRITES = {"AlterConfigs", "IncrementalAlterConfigs", "Produce", "DeleteRecords", "OffsetCommit",
           "OffsetDelete", "JoinGroup", "SyncGroup", "LeaveGroup", "DeleteGroups",
-          "ConsumerGroupHeartbeat"}
+          "ConsumerGroupHeartbeat", *CHANGE_RIGHTS}
 ONE_SUCCESS = r"error_code: (0 ->|.*-> 0$)"
 
 Both = collections.namedtuple("Both", "kafka replog")  # in a request: a value for each server
@@ -46,9 +47,12 @@ class Server:
         self.name, self.port = name, port
         self.idle, self.ids, self.epochs = [], {}, {}
 
+    def connect(self):
+        return Connection(self.port)
+
     def take_connection(self):
         if not self.idle:
-            self.idle.append(Connection(self.port))
+            self.idle.append(self.connect())
             self.call("ApiVersions", 0)  # the server has accepted the connection
         return self.idle.pop()
 
@@ -193,7 +197,7 @@ class Pair:
             for name in ("member_id", "session_id"):
                 if all(name in reply for reply in both):
                     self.alias(*(reply[name] for reply in both))
-        if any(exchange.api in CHANGE_TOPICS for exchange in exchanges):
+        if any(exchange.api in CHANGE_METADATA for exchange in exchanges):
             self.settle()
         received = [Both(*(mapped(s.common_value, reply) for s, reply in zip(self.servers, both)))
                     for both in received]

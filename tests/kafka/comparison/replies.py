@@ -11,7 +11,8 @@ LOCAL = {"cluster_id", "port", "producer_id", "log_dir", "partition_size", "tota
          "usable_bytes", "finalized_features_epoch", "log_end_offset"}
 # An item of an array is known by the first of these fields that it has.
 KEYS = ("name", "partition_index", "group_id", "member_id", "resource_name", "topic_id", "api_key",
-        "user", "batch_index")
+        "user", "batch_index", "transactional_id", "mechanism")
+OF_ACLS = ("pattern_type", "principal", "host", "operation", "permission_type")  # also in the key
 HOUR_MS = 3_600_000
 
 
@@ -28,6 +29,7 @@ def by_key(items):
     for item in items:
         key = str(next((item[k] for k in KEYS if item.get(k) is not None), ""))
         key += f"/{item['resource_type']}" if "resource_type" in item else ""
+        key += "".join(f"/{item[k]}" for k in OF_ACLS if k in item and "port" not in item)
         if key in found and item.keys() == {"name", "partitions"}:
             found[key] = item | {"partitions": found[key]["partitions"] + item["partitions"]}
             continue
