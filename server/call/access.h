@@ -75,7 +75,7 @@ struct access_client {
     char name[ACCESS_CALLER_BYTES];
 };
 /* Finds its rights, unless the rules are unchanged. Fails like access_identify, or with
- * PERMISSION_DENIED if it has no role. UNAVAILABLE: its ACLs are doubtful. It then has no rights. */
+ * PERMISSION_DENIED if it has no role. UNAVAILABLE: its ACLs are doubtful, so it has no rights. */
 replog_status access_review_client(struct server *s, struct access_client *client,
                                    replog_error *err);
 /* Fills a client that is all zero with the caller of a call, also of a forwarded one. Fails with

@@ -172,8 +172,8 @@ static replog_status check_plaintext_logins(const struct options *o, replog_erro
         char name[sizeof o->plaintext_logins] = "";
         memcpy(name, entry, n);
         int n_ports = (listeners_find(&o->kafka_bound, name) != NULL) +
-                           (strcmp(name, OPTIONS_OWN_PORT) == 0) +
-                           (o->kafka_bound.n && strcmp(name, "kafka_listen") == 0);
+                      (strcmp(name, OPTIONS_OWN_PORT) == 0) +
+                      (o->kafka_bound.n && strcmp(name, "kafka_listen") == 0);
         if (n_ports != 1)
             return error_set(err, REPLOG_INVALID_ARGUMENT,
                              "--plaintext-logins: \"%s\" names %s: write listen, kafka_listen, or "

@@ -269,6 +269,7 @@ replog_status logins_start(struct server *s, void (*review)(struct server *s), r
     mutex_unlock(&s->access->lock);
     access_adopt(s->access, NULL, may_exist(s), 0);
     l->reviewed_version = access_version(s); /* there are no ports yet */
+
     mutex_lock(&l->lock); /* the first step waits for `worker` */
     replog_status status =
         s->io.start(s->io.ctx, WORKER_LOGINS, "logins", step, l, &l->worker, err);

@@ -23,7 +23,7 @@ replog_status logins_start(struct server *s, void (*review)(struct server *s), r
 /* Ends the worker, and fails the waiting logins. */
 void logins_stop(struct server *s);
 void logins_free(struct server *s);
-/* For the replica's callback `tick`. */
+/* Takes over the replica's table. For its callback `tick`. */
 void logins_tick(struct server *s);
 /* Takes over a table from the reply to a read index. */
 void logins_adopt(struct server *s, struct rights *rights);

@@ -332,7 +332,7 @@ def test_the_archive_has_users_and_revocations(t):
     archives.check_is_sound(site.c)
     site.c[1].kill()
     results = [archives.restore(t, where, *args)
-                for args in (["last"], ["early", "--to-seq", seq])]
+               for args in (["last"], ["early", "--to-seq", seq])]
     for (result, node), statuses in zip(results, ([UNKNOWN, DENIED, "OK"], ["OK"] * 3)):
         check(WARNING in result.ok().text, result)
         site.go_on_with(node)

@@ -281,8 +281,8 @@ def test_logins_and_changes_are_logged_and_counted_without_secrets(t):
                   "ALLOW User:ann READ on TOPIC orders", "call_denied"):
         wait(lambda: words in node.log(), 5, f"{words} in the log")
 
-    shown = [fetch(node, path, site.keys) for path in ("/", "/status.json", "/inventory.json",
-                                                        "/metrics")]
+    shown = [fetch(node, path, site.keys)
+             for path in ("/", "/status.json", "/inventory.json", "/metrics")]
     shown += [repr(call(k, "DescribeUserScramCredentials", 0)).encode()]
     shown += [site.c.cli(*command.split()).ok().out for command in (
         "user list", "status", "read --markers", "scan", "--log orders read --markers")]
