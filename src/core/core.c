@@ -591,7 +591,8 @@ bool core_find_producers(const struct core *c, const struct producer_table **tab
 }
 
 struct rights *core_rights(const struct core *c) {
-    return c->catalog.table ? log_table_rights(c->catalog.table) : NULL;
+    /* Until the store is filled, the table has only the changes that are still in the log. */
+    return c->catalog.table && !c->seeding.is_needed ? log_table_rights(c->catalog.table) : NULL;
 }
 
 uint64_t core_time_us(const struct core *c) {
