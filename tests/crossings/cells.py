@@ -7,7 +7,7 @@ import json
 
 import kafka_wire as wire
 from harness import becomes, checkpoint_of, equal, sound, wait
-from http_port import details, fetch
+from http_port import details, fetch, scrape
 from kafka_clusters import connect
 from kafka_groups import Group
 from kafka_wire import WAIT_S, Record, batch
@@ -343,6 +343,13 @@ def only_reads_with_new_member(row):
     only_reads(row)
 
 
+def changes_rights_and_reads(row):
+    for verb in ("add", "delete"):
+        equal(len(row.acl(verb, "--operation", "delete", "--topic", row.topic)), 1, "the changes")
+    row.stage.cli("user", "set", row.name, stdin=row.PASSWORD.encode()).ok()
+    only_reads_with_new_member(row)
+
+
 def commits_and_reads(row):
     row.commit()
     only_reads(row)
@@ -437,6 +444,19 @@ def denies_log(row, rows):
     open_readers_again(row)
     if row.topic:
         row.producer.refresh(row.topic)
+
+
+def denies_log_by_acl(row, rows):
+    def change(verb, n_acls):
+        row.acl(verb, "--deny", "--operation", "all", "--topic", row.topic)
+        becomes(lambda: {scrape(node, row.stage.keys)["replog_acls"] for node in row.stage.c.nodes},
+                {n_acls}, SOON_S, "the ACLs of all members")
+
+    change("add", len(row.acls) + 1)
+    check_log_is_denied(row, row.log)
+    change("delete", len(row.acls))
+    open_readers_again(row)
+    row.producer.refresh(row.topic)
 
 
 def denies_one_partition(row, rows):

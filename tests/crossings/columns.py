@@ -297,6 +297,7 @@ def upgrade(x):
     old = release(x.t, NEWEST)
     for node in x.stage.c.nodes:
         node.program = old.replogd
+    x.stage.configure(*SMALL_WAL)
     x.stage.has_old_members = True
     new_rows = [row for row in x.rows if old.level < row.LEVEL]
     x.rows = [row for row in x.rows if row not in new_rows]
@@ -304,6 +305,7 @@ def upgrade(x):
     x.stage.turn_over_wal()
     for node in x.stage.c.nodes:
         node.program = None
+    x.stage.configure(*SMALL_WAL)
     _restart_in_turn(x)
     x.stage.has_old_members = False
     with x.traffic():
@@ -344,13 +346,18 @@ def fill_disks(x):
 
 
 def turn_on_tls(x):
+    """Users that were made without TLS cannot work until their confirmation."""
     keys, options = x.stage.issue_certificates(row.name for row in x.rows)
     x.stage.write_access(x.rows)
     x.begin()
     x.stage.configure(*SMALL_WAL, *options, "--insecure")
+    rows, x.rows = x.rows, [row for row in x.rows if row.name not in x.stage.passwords]
     _restart_in_turn(x)
     x.stage.use_certificates(keys)
     x.stage.reconnect()
+    equal(x.stage.cli("user", "list").ok().json, [], "the users before the confirmation")
+    x.stage.cli("acl", "confirm", "--yes").ok()
+    x.rows = rows
     x.each("start")
     x.go_on()
     x.stage.configure(*SMALL_WAL, *options)
@@ -360,6 +367,8 @@ def turn_on_tls(x):
 
 def revoke_right(x):
     """Each cell takes a right from its row, while the others keep theirs."""
+    for node in x.stage.c.nodes:
+        node.http_port = free_port()
     keys, options = x.stage.issue_certificates(row.name for row in x.rows)
     x.stage.write_access(x.rows)
     x.stage.configure(*SMALL_WAL, *options)

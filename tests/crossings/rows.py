@@ -463,5 +463,32 @@ class Groups(Topic):
                 0 if lags else 5, "`group list`")  # the leader drops void offsets once a second
 
 
+class User(Row):
+    """Its clients log in with a password, and have only ACLs. A copy has neither."""
+
+    name = "user"
+    LOGS = [Log("bills", has_keys=True)]
+    LEVEL = 16
+    PASSWORD = "open-sesame"
+
+    def acl(self, verb, *args):
+        return self.stage.cli("acl", verb, self.name, *args).ok().json
+
+    def start(self):
+        if self.name not in self.stage.passwords:
+            self.stage.cli("user", "set", self.name, stdin=self.PASSWORD.encode()).ok()
+            self.acls = self.acl("add", "--operation", "read", "--operation", "write",
+                                 "--topic", self.topic, "--group", self.group)
+            self.stage.passwords[self.name] = self.PASSWORD
+        super().start()
+
+    def check(self):
+        super().check()
+        exists = self.name in self.stage.passwords
+        equal({user["name"] for user in self.stage.cli("user", "list").ok().json},
+              set(self.stage.passwords), "the users")
+        equal(self.acl("list"), self.acls if exists else [], "the ACLs")
+
+
 ROWS = [Default, Keyed, Keyless, Topic, Packed, Compressed, Compacted, Viewless, Large, Committed,
-        Aborted, Open, Queue, Timers, Groups]
+        Aborted, Open, Queue, Timers, Groups, User]

@@ -143,11 +143,15 @@ def kafka_settings(stage, user, **own):
     """Returns the settings of a client. Its pauses are short, to save time."""
     logger = logging.Logger(user)
     logger.addHandler(logging.FileHandler(f"{stage.t.dir}/{user}.client"))
-    if stage.keys:
+    own["bootstrap_servers"] = bootstrap(stage.c)
+    if user in stage.passwords:
+        own.update(bootstrap_servers=",".join(f"{n.host}:{n.users_port}" for n in stage.c.nodes),
+                   security_protocol="SASL_PLAINTEXT", sasl_mechanism="SCRAM-SHA-512",
+                   sasl_username=user, sasl_password=stage.passwords[user])
+    elif stage.keys:
         own.update(zip(("ssl_ca_location", "ssl_certificate_location", "ssl_key_location"),
                        stage.files_of(user)), security_protocol="SSL")
-    own.update(bootstrap_servers=bootstrap(stage.c), reconnect_backoff_max_ms=200,
-               allow_auto_create_topics=False)
+    own.update(reconnect_backoff_max_ms=200, allow_auto_create_topics=False)
     return dict(dotted(own), logger=logger)
 
 

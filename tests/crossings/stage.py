@@ -6,7 +6,7 @@ import pathlib
 import sys
 
 from certificates import Certificates
-from harness import Loss, equal, wait
+from harness import Loss, equal, free_port, wait
 from kafka_clusters import add_port
 from kafka_wire import WAIT_S, Connection
 from named_logs import SMALL_WAL, Logs
@@ -38,14 +38,19 @@ class Stage:
         self.keys = None  # the Certificates of clients; None: they connect without TLS
         self.access = pathlib.Path(t.dir, "access.conf")
         self.admin = None
+        self.passwords = {}  # of the users that exist
         for node in self.c.nodes:
-            node.port_option = add_port(node).extra
+            node.port_option, node.users_port = add_port(node).extra, free_port()
         self.configure(*SMALL_WAL)
 
     def configure(self, *options):
-        """Replaces the settings of all members, from their next start on."""
+        """Replaces the settings of all members, from their next start on. Those of this version
+        have a further Kafka listener, which never has TLS, for users with passwords."""
         for node in self.c.nodes:
             node.extra = [*node.port_option, *options]
+            if not node.program:
+                node.extra[len(node.port_option) - 1] += f",users=127.0.0.1:{node.users_port}"
+                node.extra += ["--plaintext-logins", "users"]
 
     def start(self):
         self.c.start()
@@ -64,6 +69,11 @@ class Stage:
         return [self.keys.path(name) for name in ("ca.crt", f"{user}.crt", f"{user}.key")]
 
     def client(self, user):
+        """Without TLS, replog's clients send no password."""
+        if self.keys and user in self.passwords:
+            return replog.Client(self.c.endpoints, timeout=WAIT_S,
+                                 tls=replog.Tls(ca=self.keys.path("ca.crt")),
+                                 token=f"{user}:{self.passwords[user]}")
         tls = self.keys and replog.Tls(**dict(zip(("ca", "cert", "key"), self.files_of(user))))
         return replog.Client(self.c.endpoints, timeout=WAIT_S, tls=tls)
 

@@ -16,49 +16,49 @@ from rows import ROWS, Row
 TABLE = {
     columns.set_retention: {
         "default": cells.set_refuses_empty_name,
-        "keyed compressed keyless topic packed queue timers open": cells.set_by_both_protocols,
+        "keyed user compressed keyless topic packed queue timers open": cells.set_by_both_protocols,
         "compacted large viewless committed aborted": cells.set_refuses_other_policy,
         "groups": cells.set_keeps_groups,
     },
     columns.describe: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": admin_cells.described,
     },
     columns.create_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": admin_cells.created_only_once,
     },
     columns.delete_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": admin_cells.deleted,
     },
     columns.set_topic: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed queue timers groups open":
+        "keyed user compressed keyless topic packed queue timers groups open":
             admin_cells.widened_with_new_retention,
         "compacted large viewless committed aborted": admin_cells.widened,
     },
     columns.change_policy: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed timers": admin_cells.refused_for_its_old_keys,
+        "keyed user compressed timers": admin_cells.refused_for_its_old_keys,
         "keyless topic packed groups open compacted large committed aborted": admin_cells.gets_view,
         "queue viewless": admin_cells.compacts_without_view,
     },
     columns.seek_group: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": admin_cells.skips_one_record,
     },
     columns.delete_group: {
         "default": admin_cells.is_no_topic,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": admin_cells.reads_from_the_start,
     },
     columns.list_and_abort_transaction: {
-        "default keyed compressed keyless topic packed compacted large viewless queue timers "
+        "default keyed user compressed keyless topic packed compacted large viewless queue timers "
         "groups":
             admin_cells.has_no_transactional_id,
         "committed aborted": admin_cells.has_nothing_to_abort,
@@ -66,7 +66,7 @@ TABLE = {
     },
     columns.truncate: {
         "default": cells.drops_read_records,
-        "keyed compressed keyless topic packed timers": cells.drops_by_both_protocols,
+        "keyed user compressed keyless topic packed timers": cells.drops_by_both_protocols,
         "open": cells.drops_read_records,
         "compacted large viewless committed aborted": cells.compacts_and_refuses_delete_records,
         "queue": cells.pending_job_holds_records,
@@ -74,7 +74,7 @@ TABLE = {
     },
     columns.delete_and_create: {
         "default": cells.delete_refuses_empty_name,
-        "keyed compressed keyless timers open": cells.begins_empty,
+        "keyed user compressed keyless timers open": cells.begins_empty,
         "topic packed compacted large viewless committed aborted":
             cells.unhealthy_until_deleted_whole,
         "queue": cells.refused_without_force,
@@ -82,99 +82,101 @@ TABLE = {
     },
     columns.copy: {
         "default": cells.copied_only_into_named_log,
-        "keyed compressed keyless queue timers open": cells.copied,
+        "keyed user compressed keyless queue timers open": cells.copied,
         "topic packed": cells.copied_into_existing_and_new_topic,
         "compacted large viewless committed aborted": cells.copied_but_refuses_plain_target,
         "groups": cells.copy_refuses_group_log,
     },
     columns.copy_with_compression: {
         "default": record_cells.compressed_in_named_log,
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": record_cells.copied_with_zstd,
     },
     columns.topic_copy: {
         "default": record_cells.is_no_topic("copy"),
-        "keyed compressed keyless topic packed compacted large queue timers "
+        "keyed user compressed keyless topic packed compacted large queue timers "
         "viewless committed aborted open": record_cells.copied_whole,
         "groups": record_cells.copied_with_groups,
     },
     columns.topic_produce: {
         "default": record_cells.is_no_topic("produce"),
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": record_cells.produced,
     },
     columns.topic_consume: {
         "default": record_cells.is_no_topic("consume"),
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": record_cells.consumed,
     },
     columns.topic_get: {
         "default": record_cells.is_no_topic("get"),
-        "keyed compressed keyless topic packed compacted large queue timers groups "
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": record_cells.last_values_found,
     },
     columns.export_and_import: {
-        "default keyed compressed compacted large committed aborted":
+        "default keyed user compressed compacted large committed aborted":
             cells.keys_and_records_imported,
         "keyless topic packed viewless queue open": cells.records_imported,
         "timers": cells.only_expiries_imported,
         "groups": cells.import_refuses_group_log,
     },
     columns.backup_and_restore: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.only_kafka_clients_go_on,
     },
     columns.recover: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.only_kafka_clients_go_on,
     },
     columns.archive: {
         "default": cells.default_records_move,
-        "keyed compressed keyless topic packed timers groups open": cells.records_move,
+        "keyed user compressed keyless topic packed timers groups open": cells.records_move,
         "queue": cells.waiting_jobs_move,
         "compacted large viewless committed aborted": cells.records_stay_local,
     },
     columns.replace_member: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
     columns.repair_damage: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
     columns.align_time: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
     columns.read_at_followers: {
-        "default keyed compressed keyless topic packed compacted large queue timers groups "
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
     columns.look_at_page: {
         "default": cells.page_has_its_consumer,
-        "keyed compressed keyless topic packed compacted large timers groups "
+        "keyed user compressed keyless topic packed compacted large timers groups "
         "viewless committed aborted open": cells.page_has_its_lags,
         "queue": cells.page_has_its_jobs,
     },
     columns.upgrade: {
         "default keyed keyless topic packed compressed compacted large": cells.all_clients_go_on,
-        "viewless queue timers groups committed aborted open": cells.all_clients_go_on,
+        "user viewless queue timers groups committed aborted open": cells.all_clients_go_on,
     },
     columns.fill_disks: {
         "default keyed compressed keyless compacted large viewless timers committed aborted":
             cells.only_reads,
         "open": cells.commits_and_reads,
+        "user": cells.changes_rights_and_reads,
         "topic packed groups": cells.only_reads_with_new_member,
         "queue": cells.refuses_leases,
     },
     columns.turn_on_tls: {
         "default keyed compressed keyless topic packed compacted large queue timers groups "
-        "viewless committed aborted open": cells.refuses_strangers,
+        "viewless committed aborted open user": cells.refuses_strangers,
     },
     columns.revoke_right: {
         "default keyed compressed keyless queue timers open": cells.denies_log,
         "topic packed compacted large viewless committed aborted": cells.denies_one_partition,
         "groups": cells.denies_group,
+        "user": cells.denies_log_by_acl,
     },
 }
 
