@@ -10,7 +10,11 @@
 #include "server/kafka/connections/request.h"
 #include "server/methods/logins.h"
 
-enum { REFUSAL_MS = 100 }; /* slows down guesses, as in Kafka */
+enum {
+    REFUSAL_MS = 100, /* slows down guesses, as in Kafka */
+    REFUSAL_SPACING_MS = 20,
+    REFUSAL_MOST_MS = 5000 /* KafkaJS waits for 10 s */
+};
 
 struct exchange {
     struct scram scram;
@@ -70,9 +74,21 @@ enum step sasl_handshake_begin(struct request *r) {
 
 /* ---- The end of a login */
 
+/* A refused client connects again, and its handshake of TLS delays the requests of others. So the
+ * refusals of all connections take turns. */
+static uint64_t schedule_refusal(struct request *r) {
+    uint64_t last_ms = atomic_load(&r->c->port->refusal_ms), due_ms;
+    do {
+        due_ms = min_u64(max_u64(r->began_ms + REFUSAL_MS, last_ms + REFUSAL_SPACING_MS),
+                         r->began_ms + REFUSAL_MOST_MS);
+    } while (due_ms > last_ms &&
+             !atomic_compare_exchange_weak(&r->c->port->refusal_ms, &last_ms, due_ms));
+    return due_ms;
+}
+
 static enum step send_refusal(struct request *r) {
-    if (r->c->now_ms < r->began_ms + REFUSAL_MS) {
-        r->due_ms = r->began_ms + REFUSAL_MS;
+    if (r->c->now_ms < r->c->refusal_ms) {
+        r->due_ms = r->c->refusal_ms;
         return request_idle(r);
     }
     if (r->is_bare) connection_drop(r->c, NULL);
@@ -91,6 +107,7 @@ static enum step refuse(struct request *r, const replog_error *err) {
     }
     out->error_code = KAFKA_SASL_AUTHENTICATION_FAILED;
     out->error_message = request_text(r, "%s", err->text);
+    r->c->refusal_ms = schedule_refusal(r);
     return request_continue(r, send_refusal);
 }
 

@@ -214,6 +214,7 @@ struct connection {
     enum sasl_state sasl;
     enum mechanism mechanism;
     struct exchange *exchange; /* sasl.c */
+    uint64_t refusal_ms;       /* when its wrong password is answered */
     char *authorization;       /* of `client` */
     uint64_t
         doubt_ms; /* until then, a request waits for a confirmation of the rights; 0: none does */
@@ -248,6 +249,7 @@ struct kafka_port {
     struct steering steering;
     uint64_t access_version;                           /* only for the tick */
     _Atomic uint64_t waking_pause_ms, waking_until_ms; /* waking.c */
+    _Atomic uint64_t refusal_ms; /* sasl.c: the latest one of all connections */
     atomic_bool is_draining, is_stopped;
     atomic_bool is_handing_over; /* requests wait, so that refusals can name the next leader */
     atomic_bool is_closed;       /* while the member cannot serve (entrance.h) */
