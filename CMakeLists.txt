@@ -79,7 +79,7 @@ if(has_client)
 endif()
 if(REPLOG_PROGRAMS)
   foreach(part src/raft src/store src/backup src/archive src/state src/runs src/core src/replica
-               src/kafka src/access server client/cli)
+               src/kafka src/access server client/cli client/import)
     add_subdirectory(${part})
   endforeach()
 endif()

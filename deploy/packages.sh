@@ -23,7 +23,7 @@ build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
     libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev libzstd-dev libsnappy-dev
-    libisal-dev libpcre2-dev)
+    libisal-dev libpcre2-dev librdkafka-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     procps util-linux iproute2 strace binutils openssl kcat python3-kafka python3-confluent-kafka)

@@ -173,7 +173,7 @@ replog_status kafka_call(struct kafka_caller *k, struct kafka_api api, const voi
     }
     if (x.most_progress || x.last.total) progress_end(&x.progress);
     for (char *rest = x.last.warnings, *line; !status && (line = strsep(&rest, "\n")) && *line;)
-        fprintf(stderr, "replog: warning: %s\n", line);
+        if (!k->is_quiet) fprintf(stderr, "replog: warning: %s\n", line);
     buffer_free(&x.request);
     buffer_free(&x.reply);
     return status;

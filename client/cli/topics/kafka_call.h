@@ -18,6 +18,7 @@ struct kafka_caller {
     uint32_t timeout_ms;     /* for a call without progress; 0: the default */
     const char *kind, *name; /* for errors and progress, such as "topic" and "orders" */
     struct kafka_arena arena;
+    bool is_quiet; /* the warnings of the leader are not printed */
     /* Of the last call: */
     replog_error err;
     enum kafka_error code; /* the first error code at any depth of the reply */

@@ -1,0 +1,14 @@
+# replog-import: moves topics from Kafka. Only this program needs librdkafka.
+add_library(replog_properties STATIC properties.c trust_store.c)
+target_link_libraries(replog_properties PUBLIC replog_base OpenSSL::Crypto PRIVATE replog_options)
+target_include_directories(replog_properties PUBLIC ${PROJECT_SOURCE_DIR})
+
+pkg_check_modules(RDKAFKA QUIET IMPORTED_TARGET rdkafka>=2.0.2)
+if(NOT RDKAFKA_FOUND)
+  message(STATUS "no librdkafka 2.0.2 or later (librdkafka-dev): built without replog-import")
+  return()
+endif()
+add_executable(replog-import acls.c compare.c connection.c groups.c import.c main.c plan.c run.c
+                             source.c target.c topic_settings.c transfer.c)
+target_link_libraries(replog-import PRIVATE replog_cli replog_properties PkgConfig::RDKAFKA
+                                            PkgConfig::PCRE2 replog_options)

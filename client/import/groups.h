@@ -1,0 +1,11 @@
+/* groups.h: the positions of Kafka's groups in the imported topics. */
+#ifndef CLIENT_IMPORT_GROUPS_H
+#define CLIENT_IMPORT_GROUPS_H
+
+#include "client/import/import.h"
+
+/* Replaces the positions of all topics that are not finished, and counts the groups that have some.
+ * Reports each of these groups that has members as `kind`. Fails with im->k.err. */
+replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups);
+
+#endif

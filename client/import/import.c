@@ -1,0 +1,82 @@
+#include "client/import/import.h"
+
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include "base/array.h"
+#include "base/error.h"
+#include "base/json.h"
+#include "base/visible.h"
+
+enum { TEXT_BYTES = 1400 };
+
+struct import_topic *import_find(const struct import *im, const char *name) {
+    size_t i = 0;
+    ARRAY_SKIP_WHILE(i, im->n_topics, strcmp(im->topics[i].name, name) < 0);
+    return i < im->n_topics && strcmp(im->topics[i].name, name) == 0 ? &im->topics[i] : NULL;
+}
+
+bool import_selects(const struct import *im, const char *name) {
+    if (!im->pattern) return strncmp(name, "__", 2) != 0;
+    if (!strcmp(name, "__consumer_offsets") || !strcmp(name, "__transaction_state") ||
+        !strcmp(name, "__share_group_state"))
+        return false;
+    pcre2_match_data *match = pcre2_match_data_create(1, NULL);
+    int n = pcre2_match(im->pattern, (PCRE2_SPTR)name, PCRE2_ZERO_TERMINATED, 0, 0, match, NULL);
+    pcre2_match_data_free(match);
+    return n >= 0;
+}
+
+void import_forget(struct import *im) {
+    EACH_TOPIC (im, t) {
+        if (t->handle) rd_kafka_topic_destroy(t->handle);
+        positions_free(&t->positions);
+    }
+    if (im->metadata) rd_kafka_metadata_destroy(im->metadata);
+    free(im->topics);
+    free(im->lanes);
+    im->metadata = NULL;
+    im->topics = NULL;
+    im->lanes = NULL;
+    im->n_topics = im->n_lanes = im->turn = im->n_problems = 0;
+}
+
+void import_say(struct import *im, const char *kind, const char *subject, const char *format, ...) {
+    char text[TEXT_BYTES], shown[2][2 * TEXT_BYTES];
+    struct buffer line = {0};
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    im->n_problems += strcmp(kind, "refused") == 0;
+    if (im->cli.json) {
+        buffer_u8(&line, '{');
+        json_text_member(&line, "kind", kind);
+        json_text_member(&line, "subject", subject);
+        json_text_member(&line, "text", text);
+        buffer_u8(&line, '}');
+    } else {
+        visible_copy(shown[0], sizeof *shown, subject);
+        visible_copy(shown[1], sizeof *shown, text);
+        buffer_printf(&line, "%-9s %s: %s", kind, shown[0], shown[1]);
+    }
+    (void)cli_print(&line);
+    (void)cli_flush();
+    buffer_free(&line);
+}
+
+void import_stop(struct import *im, struct lane *l, const char *format, ...) {
+    char text[TEXT_BYTES];
+    va_list args;
+    va_start(args, format);
+    (void)vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    if (!l->is_stopped)
+        import_say(im, "refused", l->topic->name, "partition %d: %s", l->index, text);
+    l->is_stopped = true;
+}
+
+replog_status import_check_signal(struct import *im) {
+    if (!cli_interrupted()) return REPLOG_OK;
+    return error_set(&im->k.err, REPLOG_CANCELLED, "interrupted: the same command continues");
+}

@@ -1,0 +1,126 @@
+/* import.h: the state of replog-import, which moves topics from Kafka with their offsets.
+ *
+ * A target partition always has a prefix of its source's committed records, and hidden records take
+ * the other offsets. So its end is the place to continue, and an interruption needs no cleaning up.
+ * Only the progress of the comparison is saved. The topic keeps its TOPICS_COPY_MARK, and has no
+ * retention, until `finish` has proved it. Everything runs on one thread. */
+#ifndef CLIENT_IMPORT_IMPORT_H
+#define CLIENT_IMPORT_IMPORT_H
+
+#include <librdkafka/rdkafka.h>
+#define PCRE2_CODE_UNIT_WIDTH 8
+#include <pcre2.h>
+
+#include "client/cli/copy/copy_window.h"
+#include "client/cli/topics/positions.h"
+#include "client/cli/topics/topic.h"
+#include "replog/records.h"
+
+#define IMPORT_LOG   "kafka:import" /* has the saved state of each topic. Also the session's name */
+#define IMPORT_AGAIN "delete the topic with 'replog topic delete', and import it again"
+
+/* What the log IMPORT_LOG has for a partition. */
+struct receipt {
+    uint64_t log_id;
+    /* The last record that was compared. Each comparison begins there, and so notices a source that
+     * was truncated or created again. */
+    uint64_t anchor;
+    uint64_t reached_ms; /* the last time, since 1970, whose end of the source was copied */
+    uint64_t needs_keys; /* 1: only the last records of all keys can prove a compacted partition */
+    uint64_t end;        /* of the source, when this was saved */
+};
+
+/* One partition on its way. */
+struct lane {
+    struct import_topic *topic;
+    int32_t index;
+    uint64_t low, end, high; /* of the source: first offset, last stable offset, high watermark */
+    uint64_t start, next;    /* of the target: first offset, and end with the appends in flight */
+    uint32_t max_value_bytes;
+    bool has_appends; /* so the target takes no more kept records */
+    bool is_stopped;  /* by a problem that was reported */
+    struct receipt receipt;
+    uint64_t compared;   /* the end of this process's last comparison; 0: there was none */
+    bool has_tried_keys; /* this process has compared all keys */
+
+    uint64_t from, to; /* the offsets that source_read has left to read */
+    bool is_reading;
+    uint64_t tally, last_record; /* for the present visitor */
+};
+
+enum topic_stage { STAGE_NEW, STAGE_BEGUN, STAGE_FINISHED, STAGE_REFUSED };
+struct import_topic {
+    char *name;
+    enum topic_stage stage;
+    rd_kafka_topic_t *handle;
+    struct lane *lanes;
+    size_t n_lanes;
+    struct settings settings; /* the values in effect; `own` has those that the topic overrides */
+    uint64_t mark_id;
+    uint64_t saved_hash; /* of its state in IMPORT_LOG */
+    struct positions positions;
+};
+
+enum acl_choice { ACLS_NARROW, ACLS_ALL, ACLS_NONE };
+struct import {
+    /* The options */
+    struct cli cli;
+    const char *from, *servers;
+    pcre2_code *pattern; /* NULL: all topics whose names do not begin with "__" */
+    struct topic_cmd overrides;
+    enum acl_choice acls;
+    uint64_t still_ms;
+    bool explains; /* reports what will differ, too */
+
+    rd_kafka_t *source, *uncommitted; /* the second one only finds high watermarks */
+    replog_error source_error;        /* the last one of a connection */
+    uint64_t source_id;               /* the hash of its cluster id */
+    const rd_kafka_metadata_t *metadata;
+    uint64_t surveyed_ms; /* since 1970, before the lanes got their `end` */
+    struct catalog catalog;
+    struct kafka_caller k; /* its client is cli.client, and its err that of the import */
+    uint64_t session;
+    struct window window;
+
+    struct import_topic *topics; /* in the order of their names */
+    struct lane *lanes;
+    size_t n_topics, n_lanes, turn; /* turn: the lane with which the next limited read begins */
+    size_t n_problems;
+    uint64_t n_copied, n_compared, copied_bytes; /* by this process */
+};
+
+static inline bool lane_is_open(const struct lane *l) {
+    return l->topic->stage == STAGE_BEGUN && !l->is_stopped;
+}
+static inline bool lane_compacts(const struct lane *l) {
+    return strstr(l->topic->settings.texts[SETTING_POLICY].text, "compact");
+}
+static inline struct log_name lane_log(const struct lane *l) {
+    return topics_log_name(slice_of_text(l->topic->name), (uint64_t)l->index);
+}
+#define EACH_TOPIC(im, t)                                                                          \
+    for (struct import_topic *t = (im)->topics; t < (im)->topics + (im)->n_topics; t++)
+#define EACH_LANE(owner, l)                                                                        \
+    for (struct lane *l = (owner)->lanes; l < (owner)->lanes + (owner)->n_lanes; l++)
+
+/* Returns the selected topic with that name, or NULL. */
+struct import_topic *import_find(const struct import *im, const char *name);
+bool import_selects(const struct import *im, const char *name);
+/* Frees the topics and their lanes. */
+void import_forget(struct import *im);
+
+/* Prints one finding, as a line or a JSON object. The kind "refused" counts as a problem. */
+void import_say(struct import *im, const char *kind, const char *subject, const char *format, ...)
+    __attribute__((format(printf, 4, 5)));
+/* Reports a problem of a partition, and leaves that partition alone from then on. */
+void import_stop(struct import *im, struct lane *l, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Returns CANCELLED after a signal. */
+replog_status import_check_signal(struct import *im);
+
+/* The commands. Each fails with im->k.err. */
+replog_status plan_print(struct import *im);
+replog_status run_follow(struct import *im);
+replog_status run_finish(struct import *im);
+
+#endif

@@ -1,0 +1,273 @@
+/* The commands run and finish. Both repeat a round: copy for some seconds, compare, and save. */
+#include "client/import/run.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/hash.h"
+#include "base/json.h"
+#include "client/import/acls.h"
+#include "client/import/compare.h"
+#include "client/import/groups.h"
+#include "client/import/source.h"
+#include "client/import/target.h"
+#include "client/import/topic_settings.h"
+#include "client/import/transfer.h"
+
+enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
+
+replog_status run_load(struct import *im) {
+    import_forget(im);
+    if (source_list(im) || topic_settings_fetch(im) || target_inspect(im) ||
+        source_survey(im, true))
+        return im->k.err.status;
+    if (im->n_topics == 0)
+        return error_set(
+            &im->k.err, REPLOG_NOT_FOUND,
+            "Kafka shows no such topic: check --topics, which must match a whole name, "
+            "and the rights of Kafka's user");
+    EACH_LANE (im, l)
+        if (l->topic->stage == STAGE_FINISHED && l->high > l->receipt.end)
+            import_say(im, "differs", l->topic->name,
+                       "partition %d has grown in Kafka since its import, from offset %" PRIu64
+                       " to %" PRIu64 ": a producer still writes there",
+                       l->index, l->receipt.end, l->high);
+    return REPLOG_OK;
+}
+
+static replog_status pause_until(struct import *im, uint64_t until_ms) {
+    while (clock_mono_ms() < until_ms && !cli_interrupted()) thread_sleep_ms(STEP_MS);
+    return import_check_signal(im);
+}
+
+/* ---- Rounds */
+
+static uint64_t count_lag(const struct import *im) {
+    uint64_t lag = 0;
+    EACH_LANE (im, l) lag += lane_is_open(l) ? l->end - l->next : 0;
+    return lag;
+}
+
+static void report(struct import *im) {
+    struct buffer line = {0};
+    char size[QUANTITY_BYTES], lag[48];
+    (void)snprintf(lag, sizeof lag, "%" PRIu64 " offsets are left", count_lag(im));
+    if (!im->cli.json) {
+        import_say(im, "progress", count_lag(im) ? lag : "caught up",
+                   "%" PRIu64 " records with %s copied, and %" PRIu64
+                   " compared, since this start; problems: %zu",
+                   im->n_copied, cli_format_size("", im->copied_bytes, size), im->n_compared,
+                   im->n_problems);
+        return;
+    }
+    buffer_u8(&line, '{');
+    json_text_member(&line, "kind", "progress");
+    json_number_member(&line, "lag", count_lag(im));
+    json_number_member(&line, "copied", im->n_copied);
+    json_number_member(&line, "compared", im->n_compared);
+    json_number_member(&line, "problems", im->n_problems);
+    buffer_u8(&line, '}');
+    (void)cli_print(&line);
+    (void)cli_flush();
+    buffer_free(&line);
+}
+
+static replog_status run_round(struct import *im) {
+    return target_check_claim(im) || target_align(im) || transfer_round(im) || compare_round(im) ||
+                   target_save(im)
+               ? im->k.err.status
+               : REPLOG_OK;
+}
+
+/* Repeats a command after an outage of either side, once both have answered. A patience of 0 has no
+ * limit. */
+static replog_status persist(struct import *im, replog_status (*command)(struct import *im),
+                             uint64_t patience_ms) {
+    replog_error last = {0};
+    uint64_t failed_ms = 0, n_done = 0;
+    if (target_claim(im)) return im->k.err.status;
+    for (replog_status status = run_load(im); !status || failed_ms;) {
+        if (!status && !(status = command(im))) return REPLOG_OK;
+        if (!failed_ms || im->n_copied + im->n_compared > n_done) failed_ms = clock_mono_ms();
+        n_done = im->n_copied + im->n_compared;
+        bool passes = status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
+                      status == REPLOG_RESOURCE_EXHAUSTED;
+        if (!passes || (patience_ms && clock_mono_ms() > failed_ms + patience_ms)) break;
+        if (strcmp(last.text, im->k.err.text) != 0)
+            import_say(im, "waiting", "to try again", "%s", im->k.err.text);
+        last = im->k.err;
+        im->explains = false;
+        if (pause_until(im, clock_mono_ms() + PAUSE_MS) || target_await(im, 0)) break;
+        status = run_load(im);
+    }
+    return im->k.err.status;
+}
+
+/* ---- run */
+
+static replog_status follow(struct import *im) {
+    uint64_t list_ms = clock_mono_ms() + LIST_MS, report_ms = 0, reported = UINT64_MAX;
+    for (bool has_changed = false;; has_changed = false) {
+        uint64_t began_ms = clock_mono_ms(), lag;
+        if (run_round(im)) return im->k.err.status;
+        uint64_t done = im->n_copied + im->n_problems + (lag = count_lag(im));
+        if (done != reported && (lag || began_ms >= report_ms)) {
+            report(im);
+            reported = done;
+            report_ms = lag ? 0 : began_ms + REPORT_MS;
+        }
+        if (pause_until(im, lag ? 0 : began_ms + PAUSE_MS)) return REPLOG_CANCELLED;
+        if (began_ms >= list_ms) {
+            if (source_check_list(im, &has_changed)) return im->k.err.status;
+            list_ms = began_ms + LIST_MS;
+        }
+        if (has_changed ? run_load(im) : source_survey(im, false)) return im->k.err.status;
+    }
+}
+
+replog_status run_follow(struct import *im) {
+    replog_status status = persist(im, follow, 0);
+    if (status != REPLOG_CANCELLED) return status;
+    if (!im->n_problems) return REPLOG_OK;
+    return error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+                     "the lines with 'refused' name what was not copied");
+}
+
+/* ---- finish */
+
+/* What must not change in a partition while `finish` runs. */
+struct rest {
+    uint64_t high, positions;
+};
+
+/* Needs a survey with the high watermarks. */
+static replog_status observe(struct import *im, struct rest *rests, size_t *n_groups) {
+    if (groups_fetch(im, "refused", n_groups)) return im->k.err.status;
+    EACH_LANE (im, l) {
+        rests[l - im->lanes].high = l->high;
+        if (l->topic->stage <= STAGE_BEGUN && l->high > l->end)
+            import_stop(
+                im, l,
+                "it has an open transaction or a running producer in Kafka, from offset %" PRIu64
+                " on: stop the producer, and wait until its transaction has ended",
+                l->end);
+    }
+    EACH_TOPIC (im, t)
+        for (const struct position *p = t->positions.items;
+             p && p < t->positions.items + t->positions.n; p++)
+            rests[t->lanes + p->partition - im->lanes].positions +=
+                hash128(p->group.data, p->group.size_bytes, p->offset).low;
+    return REPLOG_OK;
+}
+
+/* Checks the logs themselves, so that the proof does not rest on this program's own counts. */
+static void check_lane(struct import *im, struct lane *l, struct rest before, struct rest after) {
+    const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
+    if (before.high != after.high)
+        import_stop(im, l,
+                    "it still changes in Kafka, where its end has moved from %" PRIu64
+                    " to %" PRIu64 ": stop its producers",
+                    before.high, after.high);
+    else if (before.positions != after.positions)
+        import_stop(im, l, "a group still commits offsets for it in Kafka: stop its consumers");
+    else if (!log || log->info.base.id != l->receipt.log_id ||
+             log->info.base.appended_records != l->high ||
+             catalog_offsets(log).start_offset != l->low || !compare_is_proved(l))
+        import_stop(im, l,
+                    "the copy does not have the offsets %" PRIu64 " to %" PRIu64
+                    " alone: a program "
+                    "changes it. To go on, " IMPORT_AGAIN,
+                    l->low, l->high);
+}
+
+static replog_status prove(struct import *im, struct rest *rests, size_t *n_groups) {
+    struct rest *later = rests + im->n_lanes;
+    bool has_changed = false;
+    if (observe(im, rests, n_groups)) return im->k.err.status;
+    if (im->n_problems) return REPLOG_OK;
+    uint64_t still_ms = clock_mono_ms() + im->still_ms;
+    do {
+        if (run_round(im)) return im->k.err.status;
+        report(im);
+    } while (count_lag(im));
+    if (im->n_problems) return REPLOG_OK;
+    if (pause_until(im, still_ms) || source_check_list(im, &has_changed)) return im->k.err.status;
+    if (has_changed)
+        return error_set(&im->k.err, REPLOG_UNAVAILABLE,
+                         "Kafka has other topics or partitions now");
+    if (source_survey(im, true) || target_check_claim(im) || target_align(im) ||
+        observe(im, later, n_groups) || target_list(im))
+        return im->k.err.status;
+    EACH_LANE (im, l)
+        if (lane_is_open(l)) check_lane(im, l, rests[l - im->lanes], later[l - im->lanes]);
+    EACH_TOPIC (im, t)
+        if (t->stage == STAGE_BEGUN) topic_settings_check_size(im, t);
+    return REPLOG_OK;
+}
+
+static replog_status hand_over(struct import *im, const struct chosen_acls *acls) {
+    EACH_TOPIC (im, t) {
+        if (t->stage != STAGE_BEGUN) continue;
+        if (import_check_signal(im) ||
+            positions_commit(&t->positions, im->k.client, im->k.timeout_ms, t->name, &im->k.err))
+            return im->k.err.status;
+        if (t->positions.n_ahead)
+            return error_set(
+                &im->k.err, REPLOG_FAILED_PRECONDITION,
+                "topic %s: a group is further on in replog than in Kafka: delete it with "
+                "'replog group delete', and repeat the command",
+                t->name);
+    }
+    EACH_TOPIC (im, t)
+        if (t->stage == STAGE_BEGUN && (import_check_signal(im) || topic_settings_apply(im, t)))
+            return im->k.err.status;
+    return acls_create(im, acls) ? im->k.err.status : target_release(im);
+}
+
+static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
+    EACH_TOPIC (im, t) {
+        uint64_t n = 0;
+        EACH_LANE (t, l) n += l->end - l->low;
+        if (t->stage == STAGE_FINISHED)
+            import_say(im, "finished", t->name, "it was imported before");
+        else
+            import_say(
+                im, "proved", t->name,
+                "%zu partitions with %" PRIu64 " offsets have Kafka's first offsets and ends, and "
+                "%s; %zu positions of groups are equal",
+                t->n_lanes, n,
+                lane_compacts(t->lanes) ? "the last record of each key" : "all committed records",
+                t->positions.n);
+    }
+    import_say(im, "finished", "the import",
+               "%zu topics, %zu groups and %zu new ACLs. A second read of both sides has compared "
+               "offsets, keys, values, headers and times, and Kafka stood still for %" PRIu64
+               " s. Start the programs "
+               "with replog's address",
+               im->n_topics, n_groups, n_acls, im->still_ms / 1000);
+}
+
+static replog_status finish(struct import *im) {
+    struct rest *rests = calloc(2 * im->n_lanes, sizeof *rests);
+    struct chosen_acls acls = {0};
+    size_t n_groups = 0;
+    if (!rests) return error_no_memory(&im->k.err, "the partitions");
+    replog_status status = prove(im, rests, &n_groups);
+    if (!status && !im->n_problems) status = acls_choose(im, &acls, false);
+    if (!status && im->n_problems)
+        status = error_set(
+            &im->k.err, REPLOG_FAILED_PRECONDITION,
+            "no topic was released: mend what the lines with 'refused' name, and repeat the command");
+    if (!status) status = hand_over(im, &acls);
+    if (!status) print_proof(im, n_groups, acls.n);
+    acls_free(&acls);
+    free(rests);
+    return status;
+}
+
+replog_status run_finish(struct import *im) {
+    im->explains = true;
+    return persist(im, finish, PATIENCE_MS);
+}

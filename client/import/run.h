@@ -1,0 +1,11 @@
+/* run.h: the step with which all commands begin. */
+#ifndef CLIENT_IMPORT_RUN_H
+#define CLIENT_IMPORT_RUN_H
+
+#include "client/import/import.h"
+
+/* Finds the topics, their settings and their offsets on both sides anew, and reports those that
+ * cannot be imported. Changes nothing. Fails with im->k.err. */
+replog_status run_load(struct import *im);
+
+#endif

@@ -1,0 +1,11 @@
+/* transfer.h: copies records from Kafka to the same offsets in replog. */
+#ifndef CLIENT_IMPORT_TRANSFER_H
+#define CLIENT_IMPORT_TRANSFER_H
+
+#include "client/import/import.h"
+
+/* Raises `next` of the open lanes towards their `end`, for some seconds. All of that is committed
+ * when it returns OK. Otherwise it fails with im->k.err, and the lanes must be inspected again. */
+replog_status transfer_round(struct import *im);
+
+#endif
