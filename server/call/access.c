@@ -320,7 +320,7 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
     if (role >= method->role) return REPLOG_OK;
     if ((method->flags & METHOD_OF_SESSIONS) && grants_highest(ticket->grants) >= method->role)
         return REPLOG_OK;
-    const unsigned operations = stored_needs(method, method->role);
+    const unsigned operations = stored_needs(method, log);
     if (method->flags & METHOD_OF_SESSIONS
             ? holder_may_write(&ticket->acls)
             : stored_permits(&ticket->acls, ACL_TOPIC, log, operations))

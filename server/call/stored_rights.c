@@ -87,11 +87,14 @@ unsigned stored_log_operations(const struct holder *h, struct slice log) {
     return holder_operations(h, ACL_TOPIC, stored_topic_of(log));
 }
 
-unsigned stored_needs(const struct method *method, enum role role) {
+unsigned stored_needs(const struct method *method, struct slice log) {
+    const enum role role = method->role;
     if (role <= ROLE_READ) return ACL_BIT(role == ROLE_READ ? ACL_READ : ACL_DESCRIBE);
     if (role == ROLE_APPEND)
         return ACL_BIT(ACL_WRITE) | (method->flags & METHOD_APPENDS ? 0 : ACL_BIT(ACL_READ));
-    if (method->flags & METHOD_CREATES_LOG) return ACL_BIT(ACL_CREATE);
+    if (method->flags & METHOD_CREATES_LOG)
+        return ACL_BIT(ACL_CREATE) |
+               (stored_topic_of(log).size_bytes < log.size_bytes ? ACL_BIT(ACL_ALTER) : 0);
     if (method->flags & METHOD_DROPS) return ACL_BIT(ACL_DELETE);
     return ACL_BIT(ACL_ALTER_CONFIGS) | (method->flags & METHOD_IMPORTS ? ACL_BIT(ACL_WRITE) : 0);
 }

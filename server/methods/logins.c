@@ -5,6 +5,7 @@
 #include "access/login_messages.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/hash.h"
 #include "record/levels.h"
 #include "server/call/access_impl.h"
 
@@ -114,8 +115,11 @@ static void expire(struct logins *l, struct login_queue *queue, uint64_t began_b
 
 /* ---- Passwords */
 
-static uint64_t salt_secret(struct server *s) {
-    return wal_identity(replica_log(s->replica)).cluster_id;
+/* Returns a number that all members have, and no client: it comes from the last credential. */
+static uint64_t salt_secret(const struct stored_rights *stored) {
+    size_t n = rights_count(stored->rights);
+    const struct slice value = n ? stored->rights->items[n - 1]->value : slice_of_text("");
+    return hash64(value.data, value.size_bytes);
 }
 
 void logins_find(struct server *s, const char *user, enum mechanism mechanism,
@@ -124,7 +128,7 @@ void logins_find(struct server *s, const char *user, enum mechanism mechanism,
     const struct right *entry = stored_find(&stored, slice_of_text(user), mechanism);
     *ticket = entry ? stored_ticket(entry) : (struct login_ticket){0};
     if (!entry || !credential_decode(entry, credential))
-        *credential = credential_invent(mechanism, slice_of_text(user), salt_secret(s));
+        *credential = credential_invent(mechanism, slice_of_text(user), salt_secret(&stored));
     rights_unref(stored.rights);
 }
 
@@ -146,7 +150,7 @@ static replog_status check_password(struct server *s, struct login *login) {
         struct credential credential;
         if (entry) login->ticket = stored_ticket(entry);
         if (!entry || !credential_decode(entry, &credential))
-            credential = credential_invent(m, login->user, salt_secret(s));
+            credential = credential_invent(m, login->user, salt_secret(&stored));
         status = credential_check(&credential, login->password);
         if (status || !entry) continue;
         mutex_lock(&s->access->lock);

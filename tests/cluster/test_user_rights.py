@@ -65,7 +65,8 @@ def test_each_command_needs_its_operations(t):
             "scan": "reader both", "timer list": "reader both", "consumer list": "reader both",
             "consumer create new --hold": "both", "read --consumer old": "both",
             "consumer delete old": "both", "log set orders --retain-ms 9d": "setter",
-            "log create orders2": "creator", "truncate --upto 1": "deleter",
+            "log create orders2": "creator", "log create orders#1": "",
+            "truncate --upto 1": "deleter",
             "log delete orders2": "deleter"}.items():
         for name in users:
             args = [*([] if command.startswith("log") else ["--log", "orders"]), *command.split()]
