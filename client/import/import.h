@@ -118,7 +118,7 @@ void import_stop(struct import *im, struct lane *l, const char *format, ...)
 /* Returns CANCELLED after a signal. */
 replog_status import_check_signal(struct import *im);
 
-/* The commands. Each fails with im->k.err. */
+/* Runs one of the commands, and fails with im->k.err. */
 replog_status plan_print(struct import *im);
 replog_status run_follow(struct import *im);
 replog_status run_finish(struct import *im);

@@ -4,7 +4,7 @@
 
 #include "client/import/import.h"
 
-/* Finds the topics, their settings and their offsets on both sides anew, and reports those that
+/* Finds the topics, their settings and their offsets on both sides again, and reports those that
  * cannot be imported. Changes nothing. Fails with im->k.err. */
 replog_status run_load(struct import *im);
 

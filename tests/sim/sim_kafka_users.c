@@ -1,5 +1,6 @@
-/* An administrator who grants and revokes rights, and clients that log in with passwords. The rules:
- * a revoked right ends within 5 s, an unchanged one is never refused, and no reply has a key.
+/* An administrator who grants and revokes rights, and clients that log in with passwords. The
+ * rules: a revoked right ends within 5 s, an unchanged one is never refused, and no reply has a
+ * key.
  *
  * Grant i is DESCRIBE on the group "gI" for the user "uI". An odd one is revoked by the deletion of
  * its user, an even one by that of its ACL. Grant 0 is never revoked. */

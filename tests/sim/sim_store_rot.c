@@ -276,7 +276,7 @@ void sim_store_rot_check_aside(struct sim_member *m) {
     sim_member_damaged(m, SIM_STORE_WIPED);
 }
 
-/* A member without a store counts for no majority, so it keeps a damaged table while it is needed. */
+/* A member without a store counts for no majority, so it keeps a needed, damaged table. */
 static bool is_needed(const struct sim_member *m) {
     uint64_t n_others = 0;
     for (uint64_t id = 1; id <= m->sim->n_nodes; id++)

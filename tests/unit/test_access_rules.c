@@ -1,5 +1,5 @@
-/* Tests the decisions of ACLs against a plain model, the stored table, and SCRAM against the example
- * of RFC 7677. */
+/* Tests the decisions of ACLs against a plain model, the stored table, and SCRAM against the
+ * example of RFC 7677. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,5 +1,5 @@
-/* copy_window.h: the appends of a copy that are in flight. They have no deadlines, which could leave
- * a gap, so their client must halt at a failure (client/lib/appends/halt.h). */
+/* copy_window.h: the appends of a copy that are in flight. They have no deadlines, which could
+ * leave a gap, so their client must halt at a failure (client/lib/appends/halt.h). */
 #ifndef CLIENT_CLI_COPY_COPY_WINDOW_H
 #define CLIENT_CLI_COPY_COPY_WINDOW_H
 
@@ -16,9 +16,9 @@ struct window {
     uint64_t last_seq;    /* of the last answered one */
     replog_error failure; /* the first one; status 0: none */
 };
-/* The window must be all zeros before. */
+/* Prepares a window that is all zeros. */
 void window_init(struct window *w);
-/* Call it after the client was closed. */
+/* Frees a window, after its client was closed. */
 void window_free(struct window *w);
 
 /* Sends a batch, and clears it. window_await reports the outcome, and must follow. */
