@@ -2,8 +2,10 @@
 
 import json
 import os
+import pathlib
 import random
 import string
+import subprocess
 from functools import cache
 
 import install
@@ -54,7 +56,68 @@ class Released(Replog):
         return members
 
 
-SYSTEMS = {kind.name.split()[1]: kind for kind in (Replog, Released, KafkaFsync, Kafka)}
+class Secured(systems.Peer):
+    """Has TLS and ACLs. Loads run as the administrator, unless they get the options of `login`."""
+
+    def create_keys(self, directory: str) -> None:
+        self.keys = pathlib.Path(directory, "keys")
+        subprocess.run([f"{self.o.bin}/replog", "tls", "init", self.keys, "--members", "127.0.0.1"],
+                       check=True, capture_output=True)
+
+    def login(self) -> tuple[str, ...]:
+        addresses = (f"127.0.0.1:{self.members.base + KAFKA_PORT + i}" for i in NODES)
+        return "-e", ",".join(addresses), "--tls", str(self.keys), "--login"
+
+
+class SecuredReplog(Secured, Replog):
+    name = f"{GROUP} replog-secured"
+
+    def new_members(self, directory: str) -> Members:
+        def flags(name: str) -> tuple[str, ...]:
+            return ("--tls-ca", f"{self.keys}/ca.crt", "--tls-cert", f"{self.keys}/{name}.crt",
+                    "--tls-key", f"{self.keys}/{name}.key")
+
+        self.create_keys(directory)
+        members = Brokers(directory, self.o.bin, *flags("127.0.0.1"))
+        members.client_flags = flags("client")
+        return members
+
+    def command(self, *args: object) -> list[str]:
+        return super().command("--tls", self.keys, *args)
+
+
+class SecuredKafka(Secured, Kafka):
+    """Its brokers and its administrator use a listener without TLS. The load warms it up."""
+
+    name = f"{GROUP} kafka-secured"
+
+    def begin(self) -> None:
+        systems.System.begin(self)
+
+    def new_members(self, directory: str) -> Members:
+        self.create_keys(directory)
+        (self.keys / "broker.pem").write_text("".join(
+            (self.keys / f"127.0.0.1.{kind}").read_text() for kind in ("key", "crt")))
+        return super().new_members(directory)
+
+    def server(self, i: int) -> list[str]:
+        m = self.members
+        self.more = (
+            f"listeners=PLAINTEXT://{m.address(i)},CONTROLLER://{m.second_address(i)},"
+            f"SASL_SSL://127.0.0.1:{m.base + KAFKA_PORT + i}",
+            "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,"
+            "SASL_SSL:SASL_SSL", "ssl.keystore.type=PEM",
+            f"ssl.keystore.location={self.keys}/broker.pem",
+            "sasl.enabled.mechanisms=SCRAM-SHA-256",
+            "listener.name.sasl_ssl.scram-sha-256.sasl.jaas.config="
+            "org.apache.kafka.common.security.scram.ScramLoginModule required;",
+            "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+            "super.users=User:ANONYMOUS", "socket.listen.backlog.size=4096")
+        return super().server(i)
+
+
+SYSTEMS = {kind.name.split()[1]: kind
+           for kind in (Replog, Released, KafkaFsync, Kafka, SecuredReplog, SecuredKafka)}
 
 
 def new_topic(s: systems.Peer, n_partitions: int = 1, *settings: str) -> tuple[str, int]:

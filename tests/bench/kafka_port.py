@@ -18,10 +18,11 @@ from typing import NamedTuple
 
 import install
 import kafka_costs as costs
+import kafka_logins as logins
 import kafka_txns as txns
 import systems
-from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Released, Replog, events, kcat, letters,
-                     new_topic, scaled, send_events)
+from brokers import (CODECS, GROUP, Kafka, KafkaFsync, Released, Replog, SecuredKafka,
+                     SecuredReplog, events, kcat, letters, new_topic, scaled, send_events)
 from cluster import MIB, NODES, Cluster, Load
 from figures import Figure, Figures
 from processes import Failed
@@ -466,6 +467,15 @@ ROWS = {
         Goal(limit, is_upper=True, parts=(f"{what} in quarter 4",), base=f"{what} in quarter 2")
         for what, limit in (("memory", 1.2), ("disk", 1.2), ("failover", 2))),
         tuple(txns.GROWTH), is_default=False, kinds=ALONE),
+    "acls": Row("{}", "/s", logins.acls, tuple(
+        Goal(0.95, parts=(logins.RATES[i + 1],), base=logins.RATES[i]) for i in (0, 2)),
+        logins.RATES, kinds=(SecuredReplog,)),
+    "logins": Row("1,000 clients log in after a failover: {}", " ms", logins.failover,
+                  (Goal(1, NO_FSYNC, True),), logins.RETURNS, kinds=(SecuredReplog, SecuredKafka)),
+    "guesses": Row("p99 of 1,000 appends a second, with {}", " ms", logins.guesses,
+                   (Goal(1.5, is_upper=True, parts=(*logins.GUESSES,)[1:],
+                         base=next(iter(logins.GUESSES))),), tuple(logins.GUESSES),
+                   kinds=(SecuredReplog,)),
     # These are last, because a restarted Java is slow.
     "rolling": Row("pause in a rolling restart: {}", " ms", rolling, (Goal(500, is_upper=True),),
                    tuple(ROLLING), kinds=PAIR),
@@ -480,9 +490,10 @@ PARTS = {row.title.format(part): (row, part) for row in ROWS.values() for part i
 
 
 def rows_of(kind: type[systems.Peer], o: argparse.Namespace) -> dict[str, Row]:
-    """Returns the rows that a system runs. If --systems names the old release, it runs all."""
+    """Returns the rows that a system runs. If --systems names the old release, it runs all rows
+    that need no passwords."""
     return {name: row for name, row in ROWS.items() if name in o.rows
-            and (kind in row.kinds or kind is Released and o.systems)}
+            and (kind in row.kinds or kind is Released and o.systems and Replog in row.kinds)}
 
 
 def prepare(o: argparse.Namespace) -> None:

@@ -101,6 +101,7 @@ TABLES = (
     Published("kafka-changes", [brokers.GROUP], kafka_rows("join", "rolling")),
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "aborted")),
+    Published("kafka-logins", [brokers.GROUP], kafka_rows("acls", "logins", "guesses")),
     Published("trial-start", ["trial"], [
         Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [

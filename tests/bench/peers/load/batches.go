@@ -23,13 +23,14 @@ import (
 const lengthAt, epochAt, crcAt, attributesAt, lastDeltaAt, countAt, recordsAt = 8, 12, 17, 21, 23, 57, 61
 
 var (
-	prepared = flag.String("prepared", "", "Kafka: send prepared batches of the lines of this file")
-	codec    = flag.String("codec", "lz4", "of these batches: lz4 or zstd")
-	nKeys    = flag.Int("keys", 8000, "different records in these batches")
-	nRecords = flag.Int("records", 0, "send this number in order, instead of sending for --seconds")
-	firstMs  = flag.Int64("first-ms", began.UnixMilli()-3_600_000, "record i of --keys has this time plus i")
-	isScan   = flag.Bool("scan", false, "Kafka: fetch the whole log until --seconds have passed, undecoded")
-	searches = flag.Int("searches", 0, "Kafka: search for this number of the times of --first-ms")
+	prepared   = flag.String("prepared", "", "Kafka: send prepared batches of the lines of this file")
+	codec      = flag.String("codec", "lz4", "of these batches: lz4 or zstd")
+	nKeys      = flag.Int("keys", 8000, "different records in these batches")
+	nRecords   = flag.Int("records", 0, "send this number in order, instead of sending for --seconds")
+	firstMs    = flag.Int64("first-ms", began.UnixMilli()-3_600_000, "record i of --keys has this time plus i")
+	isScan     = flag.Bool("scan", false, "Kafka: fetch the whole log until --seconds have passed, undecoded")
+	fetchBytes = flag.Int("fetch-bytes", 1<<20, "of each fetch with --scan")
+	searches   = flag.Int("searches", 0, "Kafka: search for this number of the times of --first-ms")
 )
 
 // Returns the attributes and the body of a batch. The frames are like those of librdkafka.
@@ -112,7 +113,7 @@ func skim(data []byte) (next, n int64) {
 func (k kafka) scan() {
 	leader, id := k.target()
 	request, partition := kmsg.NewFetchRequest(), kmsg.NewFetchRequestTopicPartition()
-	request.MaxWaitMillis, request.MinBytes, partition.PartitionMaxBytes = 500, 1, 1<<20
+	request.MaxWaitMillis, request.MinBytes, partition.PartitionMaxBytes = 500, 1, int32(*fetchBytes)
 	total, end, first := int64(0), k.held(), time.Now()
 	for total == 0 || time.Since(first).Seconds() < float64(*seconds) {
 		before := total

@@ -34,6 +34,7 @@ type kafka struct {
 }
 
 func dialKafka(options ...kgo.Opt) *kgo.Client {
+	options = append(options, credentials()...)
 	if *isLarge {
 		options = append(options, kgo.ProducerBatchMaxBytes(largeBytes))
 	}

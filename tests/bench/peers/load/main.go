@@ -273,6 +273,12 @@ func main() {
 		result["leader"] = s.leader() + 1
 	case *isHeld:
 		result["held"] = s.held()
+	case *nAcls > 0:
+		s.(kafka).grant()
+	case *nWaiting > 0:
+		s.(kafka).reconnect()
+	case *nGuessers > 0:
+		s.(kafka).guess()
 	case *nTransactors > 0:
 		s.(kafka).transactions()
 	case *nJoins > 0:
