@@ -130,7 +130,7 @@ def test_an_outage_never_looks_like_a_wrong_password(t, kind):
         return s.client(kind, "app").read("orders", 2, group="billing")
 
     s, errors = Secured(t), []
-    s.add("app", "--producer", "--consumer", "--topic", "*", "--group", "billing")
+    s.add("app", "--producer", "--consumer", "--topic", "*", "--group", "billing*")
     s.admin().create("orders").create("noise")
     s.client(kind, "app").write("orders", records("before"))
     with concurrent.futures.ThreadPoolExecutor(4) as pool:
@@ -143,6 +143,8 @@ def test_an_outage_never_looks_like_a_wrong_password(t, kind):
         member.result()
     equal([e for e in errors if e and re.search(f"{REFUSALS[kind]}|(?i:authoriz)", e)], [],
           "the errors")
+    equal(values_of(s.client(kind, "app").read("orders", 2, group="billing-2")),
+          ["before", "after"], "the records")
     check_no_refusals(s.c)
 
 
