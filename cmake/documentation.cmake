@@ -22,4 +22,7 @@ block()
   add_custom_target(documentation ALL COMMAND ${generate} COMMENT "Updating the documentation"
                     VERBATIM)
   add_dependencies(documentation replog replogd)
+  if(TARGET replog-import)
+    add_dependencies(documentation replog-import)
+  endif()
 endblock()

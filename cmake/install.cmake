@@ -58,6 +58,9 @@ if(NOT REPLOG_PROGRAMS)
   return()
 endif()
 install(TARGETS replogd replog)
+if(TARGET replog-import)
+  install(TARGETS replog-import)
+endif()
 
 # replog_unit(FILE CONFIG STATE SUFFIX COMMENT): writes and installs a unit of systemd.
 function(replog_unit file config state suffix comment)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Builds the container image from the package that deploy/package.sh has built, without a registry.
+# Builds the container image from the packages that deploy/package.sh has built, without a registry.
 # usage: deploy/image.sh [--out DIR] [--tag NAME] [--sources FILE] [--no-install]
-#   --out DIR       has the package, and receives replog-image.tar (default: build-packages)
+#   --out DIR       has the packages, and receives replog-image.tar (default: build-packages)
 #   --tag NAME      name of the image in that archive (default: localhost/replog:latest)
 #   --sources FILE  apt sources for the libraries (default: Debian's, for this machine's release)
 #   --no-install    do not install the packages that the build needs
@@ -24,11 +24,14 @@ while [ $# -gt 0 ]; do
     shift
 done
 
-packages=("$out"/replog_*.deb)
-package=${packages[0]}
-if [ ${#packages[@]} != 1 ] || [ ! -f "$package" ]; then
-    fail 1 "$out must contain exactly one replog_*.deb: run deploy/package.sh"
-fi
+packages=()
+for name in replog replog-import; do
+    found=("$out/$name"_*.deb)
+    if [ ${#found[@]} != 1 ] || [ ! -f "${found[0]}" ]; then
+        fail 1 "$out must contain exactly one ${name}_*.deb: run deploy/package.sh"
+    fi
+    packages+=("${found[0]}")
+done
 [ "$EUID" = 0 ] || fail 1 "the build needs root: run it with sudo"
 [ "$install" = 0 ] || bash "$root/deploy/packages.sh" --image
 
@@ -42,11 +45,12 @@ logged() {
     "$@" >>"$log" 2>&1 </dev/null || { tail -n 30 "$log" >&2; fail 1 "the build failed"; }
 }
 
-# Unpacks the libraries that the package depends on. Scanners for vulnerabilities find their
+# Unpacks the libraries that the packages depend on. Scanners for vulnerabilities find their
 # versions in status.d.
 unpack_libraries() {
     local libraries release deb
-    libraries=$(dpkg-deb --field "$package" Depends | tr , '\n' | awk '$1 ~ /^z?lib/ {print $1}')
+    libraries=$(for deb in "${packages[@]}"; do dpkg-deb --field "$deb" Depends; done |
+        tr , '\n' | awk '$1 ~ /^z?lib/ {print $1}' | sort -u)
     release=$(sed -n 's/^VERSION_CODENAME=//p' /etc/os-release)
     # shellcheck disable=SC2016 # mmdebstrap sets $1
     logged timeout 900 mmdebstrap --variant=extract --include="${libraries//$'\n'/,}" \
@@ -56,7 +60,7 @@ unpack_libraries() {
     tar -xf "$work/libraries.tar" --no-same-owner -C "$work" ./debs
     mkdir -p "$tree/var/lib/dpkg/status.d"
     (cd "$work/debs" && logged apt-get -o Acquire::Retries=3 download ca-certificates)
-    for deb in "$work"/debs/*.deb "$package"; do
+    for deb in "$work"/debs/*.deb "${packages[@]}"; do
         dpkg-deb --extract "$deb" "$tree"
         dpkg-deb --field "$deb" >"$tree/var/lib/dpkg/status.d/$(dpkg-deb --field "$deb" Package)"
     done
@@ -90,7 +94,7 @@ unpack_libraries
 finish_tree
 # The format of OCI has no health check.
 logged "${buildah[@]}" bud --isolation chroot --format docker --tag "$tag" \
-    --label "org.opencontainers.image.version=$(dpkg-deb --field "$package" Version)" \
+    --label "org.opencontainers.image.version=$(dpkg-deb --field "${packages[0]}" Version)" \
     --file "$root/deploy/image/Containerfile" "$work/context"
 logged "${buildah[@]}" push "$tag" "docker-archive:$work/image.tar:$tag"
 mv "$work/image.tar" "$out/replog-image.tar"

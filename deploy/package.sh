@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# Builds the Debian packages replog, libreplog0 and libreplog-dev, for the release and the processor
-# of this machine.
+# Builds the Debian packages replog, replog-import, libreplog0 and libreplog-dev, for the release
+# and the processor of this machine.
 # usage: deploy/package.sh [--out DIR] [--version VERSION] [--no-install]
 #   --out DIR          where the packages replace earlier ones (default: build-packages)
 #   --version VERSION  default: that of the project; before its release with the time of the commit
@@ -67,7 +67,8 @@ if ! (cd "$work/replog" && dpkg-buildpackage --build=binary --no-sign) >"$out/bu
     tail -n 30 "$out/build.log" >&2
     fail 1 "the build failed"
 fi
-rm -f "$out"/{replog,libreplog0,libreplog-dev}_*.deb "$out"/debug/{replog,libreplog0}-dbgsym_*.deb
+rm -f "$out"/{replog,replog-import,libreplog0,libreplog-dev}_*.deb \
+    "$out"/debug/{replog,replog-import,libreplog0}-dbgsym_*.deb
 find "$work" -maxdepth 1 -name '*-dbgsym_*' -exec mv -t "$out/debug" {} +
 mv "$work"/*.deb "$out"
 ls "$out"/*_"$version"_*.deb

@@ -95,7 +95,8 @@ has_header() {
 }
 
 # Returns false if the machine lacks the content of a package, from whatever source. Packages that
-# are not named here are optional: a test that needs one is skipped.
+# are not named here are optional: a test that needs one is skipped. Without librdkafka-dev, the build
+# leaves out replog-import.
 is_usable() {
     case $1 in
     build-essential) has_program "${CC:-cc}" ;;

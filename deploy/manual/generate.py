@@ -45,6 +45,8 @@ def main():
     date = time.strftime("%Y-%m-%d", time.gmtime(epoch_s))
     pages = [*program_pages.pages(*programs, ROOT, args.docdir),
              *header_pages.pages(ROOT, args.docdir)]
+    if (importer := args.bin.resolve() / "replog-import").exists():
+        pages.append(program_pages.import_page(Help(importer), programs[0], args.docdir))
     update(args.output / "man", {f"man{page.number}/{page.name}.{page.number}":
                                  page.render(args.version, date).encode() for page in pages})
     update(args.output / "completions",

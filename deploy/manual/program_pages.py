@@ -67,7 +67,7 @@ def add_last_sections(page, command, program):
     page.section("files", command.sections.get("files", []))
 
 
-def command_page(command, program, everything, docdir):
+def command_page(command, program, everything, docdir, has_files=True):
     page = roff.Page(page_name(command), int(reference(command)[-2]), command.summary)
     page.section("synopsis")
     for usage in command.usages:
@@ -81,9 +81,14 @@ def command_page(command, program, everything, docdir):
     text = " ".join(command.text.split())
     related = [reference(other) for other in everything if other in command.children
                or " " not in other.name or re.search(rf"\b{other.name}\b", text)]
-    page.see_also(related + (FILE_PAGES if command is program else []),
+    page.see_also(related + (FILE_PAGES if command is program and has_files else []),
                   f"{docdir}/docs/operate/")
     return page
+
+
+def import_page(importer, client, docdir):
+    """No other page refers to this one, because it has a package of its own."""
+    return command_page(importer, importer, list(client.walk()), docdir, has_files=False)
 
 
 def uncomment(text):

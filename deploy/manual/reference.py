@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Writes the reference of commands and settings from the output of --help: OUTPUT/commands.md, and
-a page for each command in OUTPUT/commands. Removes all other pages from that directory."""
+a page for each command in OUTPUT/commands. Removes all other pages from that directory. A build
+without replog-import keeps the committed page of that program."""
 
 import argparse
 import pathlib
@@ -17,7 +18,8 @@ INDEX = "commands.md"
 NOTICE = "<!-- Generated from --help by deploy/manual/reference.py. Do not edit. -->"
 INTRODUCTION = ("These pages have the text of `--help`, as do the manual pages. This one describes "
                 "the command line `replog`. [`replogd`](commands/replogd.md) has the settings of a "
-                "member.")
+                "member. [`replog-import`](commands/replog-import.md) moves topics from Kafka.")
+IMPORT_PAGE = "commands/replog-import.md"
 NO_SETTINGS = ("config", "help", "version")
 # Words that are shown as code: quoted commands, options, identifiers, and fields with <TAB>.
 LITERAL_RE = re.compile(r"`([^`]+)`|(?<!\w)'(replogd? [^']+)'"
@@ -98,6 +100,13 @@ def command_pages(parent: Help) -> Iterator[tuple[str, str]]:
         yield from command_pages(command)
 
 
+def import_page(program: pathlib.Path) -> str:
+    if not program.exists():
+        return (ROOT / "docs/reference" / IMPORT_PAGE).read_text(encoding="utf-8")
+    return page(Help(program), program.name,  # type: ignore[no-untyped-call]
+                f"[`replog`](../{INDEX}) has the options that select the cluster.")
+
+
 def pages(programs: pathlib.Path) -> dict[str, str]:
     """Returns the text of each page, by its path in the output."""
     client, server = (Help(programs / name)  # type: ignore[no-untyped-call]
@@ -106,6 +115,7 @@ def pages(programs: pathlib.Path) -> dict[str, str]:
             f"commands/{file_of(server)}": page(
                 server, "replogd and its settings",
                 "[Settings](../../operate/settings.md) explains how to change them."),
+            IMPORT_PAGE: import_page(programs / "replog-import"),
             **dict(command_pages(client))}
 
 

@@ -43,6 +43,8 @@ def test_pages_contain_every_command_option_and_function(t):
     for command in [*commands, "wal bench", "log copy", "topic produce", "topic consume",
                     "topic get", "topic copy"]:
         pages[f"man1/replog-{command.replace(' ', '-')}.1"] = [t.replog, *command.split()]
+    if (importer := Path(t.replog).with_name("replog-import")).exists():
+        pages["man1/replog-import.1"] = [man.parents[1] / "bin" / importer.name]
     for page, argv in pages.items():
         source, text = output(t, *argv, "--help"), plain(man / page)
         equal(missing_words(source, text), set(), f"words that {page} lacks")
@@ -118,8 +120,12 @@ def test_the_reference_of_commands_is_current(t: Test) -> None:
     new, old = reference_in(directory), reference_in(Path(ROOT, "docs/reference"))
     equal(sorted(name for name in new | old if new.get(name) != old.get(name)), [],
           "stale pages in docs/reference (build, run deploy/manual/reference.py, and commit them)")
+    importer = Path(t.replog).with_name("replog-import")
+    if not importer.exists():
+        del new["commands/replog-import.md"]
     for name, text in new.items():
-        argv = {"commands.md": [t.replog], "commands/replogd.md": [t.replogd]}.get(name)
+        argv = {"commands.md": [t.replog], "commands/replogd.md": [t.replogd],
+                "commands/replog-import.md": [str(importer)]}.get(name)
         usage = re.findall(r"(?m)^# replog (.*)", text)
         source = output(t, *(argv or [t.replog, *usage[0].split()]), "--help")
         source = source[source.lower().index("usage:") + len("usage:"):]

@@ -11,7 +11,7 @@ from harness import check, equal, needs, wait
 from machines import Machines, package
 from s3_site import lose_all_machines
 
-NAMES = ("replog", "libreplog0", "libreplog-dev")
+NAMES = ("replog", "replog-import", "libreplog0", "libreplog-dev")
 PAGE = "docs/operate/install.md"
 LINKING = "docs/use/linking.md"
 
@@ -21,8 +21,16 @@ def test_lintian_finds_no_errors_and_no_warnings(t):
     t.run("lintian", "--fail-on", "error,warning", *map(package, NAMES), timeout=120).ok()
 
 
+def test_only_the_package_of_the_importer_has_it_and_needs_librdkafka(t):
+    for name in NAMES:
+        files = t.run("dpkg-deb", "--contents", package(name)).ok().text
+        depends = t.run("dpkg-deb", "--field", package(name), "Depends", "Recommends").ok().text
+        equal(["bin/replog-import" in files, "man1/replog-import.1" in files, "rdkafka" in depends],
+              [name == "replog-import"] * 3, f"the importer, its page and its library in {name}")
+
+
 def test_the_shared_library_has_the_public_functions_and_structs_of_its_version(t):
-    for name in NAMES[1:]:
+    for name in NAMES[2:]:
         t.run("dpkg-deb", "-x", package(name), t.dir).ok()
     headers = sorted(os.listdir(os.path.join(t.dir, "usr", "include", "replog")))
     includes = "".join(f"#include <replog/{header}>\n" for header in headers)
@@ -148,6 +156,13 @@ def build_programs(site):
               f"whether {program} uses the shared library")
 
 
+def install_the_importer(site):
+    """Runs before the upgrade, which installs all packages without a network."""
+    server = site.servers[0]
+    server.run("apt install -y ./replog-import_*.deb", online=True)
+    check("librdkafka" in server.run("replog-import --version"), "the importer runs")
+
+
 def upgrade(site):
     """Installs the same files with a higher version."""
     site.desk.run(r"""mkdir next; for deb in *.deb; do dpkg-deb -R $deb tree
@@ -201,6 +216,6 @@ def test_a_cluster_from_the_packages_survives_upgrade_and_removal(t):
     package("replog")
     with Machines(t) as machines:  # one test, because the systems take long to create
         site = Site(machines)
-        for step in (start_cluster, check_sandbox, build_programs, upgrade,
+        for step in (start_cluster, check_sandbox, build_programs, install_the_importer, upgrade,
                      upgrade_from_a_dynamic_user, remove, lose_all_machines):
             step(site)

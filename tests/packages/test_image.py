@@ -68,7 +68,26 @@ def test_the_trial_runs_as_process_1_without_privileges(t):
               ["replogd", "1", "7400", "7400", "0" * 16], "the process")
         root = os.path.join(process, "root")
         check(os.statvfs(root).f_flag & os.ST_RDONLY, "the root is read-only")
-        equal(sorted(os.listdir(root + "/usr/bin")), ["replog", "replogd"], "programs")
+        equal(sorted(os.listdir(root + "/usr/bin")), ["replog", "replog-import", "replogd"],
+              "programs")
+
+
+def test_the_importer_moves_a_topic_between_two_containers(t):
+    with machines(t, 0):
+        addresses = []
+        for name in "old", "new":
+            podman(t, "run", "-d", f"--name={name}", "localhost/replog",
+                   "--config=/etc/replog/trial.conf")
+            addresses.append(podman(t, "inspect", "-f", "{{.NetworkSettings.IPAddress}}",
+                                    name).strip())
+        old, new = addresses
+        inside = neighbour(t, "podman")
+        equal(exchange(t, f"{old}:19092", inside), ["again"], "the records of the source")
+        said = podman(t, "run", "--rm", "--read-only", "--entrypoint=replog-import",
+                      "localhost/replog", "finish", f"--bootstrap-server={old}:19092", "-e",
+                      f"{new}:7400", "--still=1s", "--acls=none")
+        check("proved" in said, f"a proof: {said}")
+        equal(exchange(t, f"{new}:19092", inside), ["again"] * 2, "the records of the target")
 
 
 def test_health_signals_and_a_new_container_with_tls(t):

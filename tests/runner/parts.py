@@ -63,9 +63,9 @@ FUZZERS = sorted(path.stem.removeprefix("fuzz_")
                  for path in pathlib.Path(__file__).parents[1].glob("fuzz/fuzz_*.c"))
 TARGETS = {"tsan": ["replogd", "replog", *THREAD_TESTS],
            "fuzz": [f"fuzz_{name}" for name in FUZZERS]}
-# A whole run of --ci builds only these targets.
-CI_TARGETS = {"release": ["replogd", "replog", "replog-import", "replog_archive", "replog-wal_archive",
-                          "documentation", "test-tools", *WITHOUT_ASAN],
+# A whole run of --ci builds only these targets. replog-import is none without librdkafka.
+CI_TARGETS = {"release": ["replogd", "replog", "client/import/all", "replog_archive",
+                          "replog-wal_archive", "documentation", "test-tools", *WITHOUT_ASAN],
               "asan": ["unit-tests", "rpc_server"]}
 
 _built = set()
