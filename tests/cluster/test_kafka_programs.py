@@ -5,7 +5,6 @@ import json
 import pathlib
 import re
 import time
-import types
 import urllib.request
 
 import pytest
@@ -13,6 +12,7 @@ import pytest
 import clients
 from drivers import Confluent, background, equal_records, finish, properties, start, text_of
 from harness import Loss, becomes, equal, free_port, sound, wait
+from importing import source_of, transact
 from kafka_clusters import ODD, bootstrap, connect, lines
 from kafka_groups import Group
 from kafka_messages import call
@@ -206,25 +206,8 @@ def test_a_source_of_connect_writes_each_line_once_through_kills(t):
         becomes(copy, source.read_text(), 120, "the committed lines")
 
 
-def real_kafka(t):
-    """Starts a Kafka with one broker, and returns the reference client for it."""
-    port, controller = free_port(), f"127.0.0.1:{free_port()}"
-    path = properties(
-        t, "kafka", process_roles="broker,controller", node_id=1, log_dirs=f"{t.dir}/kafka",
-        listeners=f"PLAINTEXT://127.0.0.1:{port},CONTROLLER://{controller}",
-        controller_quorum_voters=f"1@{controller}", controller_listener_names="CONTROLLER",
-        offsets_topic_replication_factor=1, offsets_topic_num_partitions=1, log_retention_ms=-1,
-        log_cleaner_backoff_ms=200, log_cleaner_dedupe_buffer_size=4 << 20)
-    t.run(*clients.java(), "kafka.tools.StorageTool", "format", "-t", "cmVwbG9nLXBlZXJzLTAwMQ",
-          "-c", path).ok()
-    background(t, "kafka", *clients.java(), "kafka.Kafka", path)
-    wait(lambda: Connection(port).metadata()[0], 60, "Kafka", 0.5)
-    return Confluent(types.SimpleNamespace(nodes=[types.SimpleNamespace(host="127.0.0.1",
-                                                                        kafka_port=port)]))
-
-
 def test_mirror_maker_copies_topics_and_translates_positions(t):
-    (c, new), old = start(t), real_kafka(t)
+    (c, new), old = start(t), source_of(t, "kafka")
     place = old.module.TopicPartition
     # Kafka may refuse the first batch of a new topic, which only idempotence keeps in order.
     plain = old.write(old.create("plain", 2, retention_ms=10**13),
@@ -239,6 +222,7 @@ def test_mirror_maker_copies_topics_and_translates_positions(t):
                      + [Record(b"k0", None, (), now_ms)])[-5:]
     kept += old.write("keyed", [Record(b"last", b"begins a segment", (), now_ms + 1000)])
     becomes(lambda: old.read("keyed", 6), kept, 30, "the records after Kafka's compaction")
+    transact(old, old.create("txns"), (numbered(3, 100), "abort"), (numbered(4), "commit"))
 
     def commit(group, keyed, *offsets):
         consumer = old.module.Consumer(old.options(group_id=group))
@@ -248,6 +232,7 @@ def test_mirror_maker_copies_topics_and_translates_positions(t):
 
     commit("done", 52, 1000 + len(ODD), 1000)
     commit("lagging", 48, 600, 990)
+    commit("connect-sink", 52, 1000 + len(ODD), 1000)
     recipe = RECIPE.read_text()
     for name, client in (("kafka", old), ("replog", new)):
         recipe, n = re.subn(rf"(?<=\n{name}.bootstrap.servers = ).*", bootstrap(client.c), recipe)
@@ -255,14 +240,16 @@ def test_mirror_maker_copies_topics_and_translates_positions(t):
     pathlib.Path(t.dir, RECIPE.name).write_text(
         recipe + "sync.topic.configs.interval.seconds=5\nrefresh.topics.interval.seconds=5\n")
     mirror = background(t, "mirror", *clients.connect("mirror.MirrorMaker"), RECIPE.name)
-    becomes(lambda: [connect(c).offset(topic)[1] for topic in ("keyed", "plain")],
-            [6, 900 + len(ODD)], 60, "the ends of the copies")
+    becomes(lambda: [connect(c).offset(topic)[1] for topic in ("keyed", "plain", "txns")],
+            [6, 900 + len(ODD), 4], 60, "the ends of the copies")
     equal_records(new.read("plain", len(plain)), plain, "the plain topic")
     equal(new.read("keyed", 6), [r._replace(offset=i) for i, r in enumerate(kept)], "without gaps")
     equal((connect(c).settings("plain")[1]["retention.ms"],
            connect(c).settings("keyed")[1]["cleanup.policy"]), (str(10**13), "compact"),
           "the settings")
-    becomes(lambda: new.committed("done"), [6, 900 + len(ODD), 1000], 30, "a group without lag")
+    equal([r.value for r in new.read("txns", 4)], [r.value for r in numbered(4)], "only commits")
+    for group in ("done", "connect-sink"):
+        becomes(lambda: new.committed(group), [6, 900 + len(ODD), 1000], 30, f"the group {group}")
     # A group with lag gets an earlier position, or none at all for a partition.
     wait(lambda: Group(connect(c), "lagging").offsets(), 30, "a position of a group with lag")
     got, exact = Group(connect(c), "lagging").offsets(), {"keyed": 2, "plain": 500, "plain#1": 990}
