@@ -76,8 +76,9 @@ static replog_status save_topic(struct import *im, struct import_topic *t, replo
     buffer_u64(&value, is_finished);
     uint64_t hash = is_finished;
     EACH_LANE (t, l) {
-        const struct receipt *r = &l->receipt;
-        const uint64_t numbers[] = {r->log_id, r->anchor, r->needs_keys, l->next, r->reached_ms};
+        struct receipt *r = &l->receipt;
+        r->end = l->next;
+        const uint64_t numbers[] = {r->log_id, r->anchor, r->needs_keys, r->end, r->reached_ms};
         for (size_t i = 0; i < RECEIPT_BYTES / 8; i++) buffer_u64(&value, numbers[i]);
         hash = hash128(numbers, RECEIPT_BYTES - 8, hash).low; /* the time alone is no change */
     }

@@ -174,11 +174,18 @@ static replog_status take_record(void *user, struct lane *l, const struct import
     return REPLOG_OK;
 }
 
-/* Kafka keeps a tombstone for delete.retention.ms. A copy that was slower may have missed one. */
-static void note_time(const struct import *im, struct lane *l, bool has_moved) {
-    uint64_t tombstone_ms = (uint64_t)l->topic->settings.values[SETTING_TOMBSTONE_MS];
-    if (has_moved && lane_compacts(l) &&
-        clock_wall_us() / 1000 - l->receipt.reached_ms >= tombstone_ms)
+/* Returns for how long Kafka keeps a tombstone, or 0 if --config has replaced that value. */
+static uint64_t tombstone_ms(const struct import *im, const struct lane *l) {
+    for (size_t i = 0; i < im->overrides.n_edits; i++)
+        if (settings_find(im->overrides.edits[i].name) == SETTING_TOMBSTONE_MS) return 0;
+    return (uint64_t)l->topic->settings.values[SETTING_TOMBSTONE_MS];
+}
+
+/* A copy that was too slow may have missed a tombstone. That concerns all records after the saved
+ * end, also those of an interrupted round. */
+static void note_time(const struct import *im, struct lane *l) {
+    if (l->next > l->receipt.end && lane_compacts(l) &&
+        clock_wall_us() / 1000 - l->receipt.reached_ms >= tombstone_ms(im, l))
         l->receipt.needs_keys = 1;
     if (l->next == l->end) l->receipt.reached_ms = im->surveyed_ms;
 }
@@ -189,7 +196,7 @@ replog_status transfer_round(struct import *im) {
     if (!x.batch) return error_no_memory(&im->k.err, "a batch");
     replog_batch_take_large(x.batch);
     EACH_LANE (im, l) {
-        l->from = l->tally = l->next;
+        l->from = l->next;
         l->to = lane_is_open(l) ? l->end : 0;
         if (l->next == l->start) l->receipt.reached_ms = im->surveyed_ms;
     }
@@ -199,7 +206,7 @@ replog_status transfer_round(struct import *im) {
         if (status || !lane_is_open(l)) continue;
         if (l->from > l->next && (turn_to(&x, l) || end_kept(&x, l->from - 1) || hide(&x, l->from)))
             status = im->k.err.status;
-        note_time(im, l, l->next > l->tally);
+        note_time(im, l);
     }
     if (!status) status = flush(&x);
     if (!status) status = target_await(im, 0);

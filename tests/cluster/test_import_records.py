@@ -131,9 +131,11 @@ def test_a_topic_that_was_created_again_is_named(t, kind, n_records):
     imp.check_equal("a")
 
 
-@sources
-def test_a_tombstone_that_the_source_has_removed_is_missed_by_no_proof(t, kind):
+@pytest.mark.parametrize("kind,twist", [("replog", "none"), ("kafka", "none"), ("replog", "kill"),
+                                        ("replog", "config")])
+def test_a_tombstone_that_the_source_has_removed_is_missed_by_no_proof(t, kind, twist):
     old, imp = begin(t, kind)
+    imp.options += ["--config", "delete.retention.ms=86400000"] * (twist == "config")
     old.create("a", cleanup_policy="compact", segment_ms=100, delete_retention_ms=100,
                max_compaction_lag_ms=100, min_cleanable_dirty_ratio=0.01)
 
@@ -144,8 +146,12 @@ def test_a_tombstone_that_the_source_has_removed_is_missed_by_no_proof(t, kind):
     put(b"stays", b"1")
     imp.start().await_copied(2).stop()
     put(b"deleted", None)
-    wait(lambda: put(b"filler", b"") and b"deleted" not in [r[2] for r in snapshot(old, "a")[1]],
+    wait(lambda: put(b"%d" % time.time_ns(), b"") and b"deleted" not in [r[2] for r in snapshot(old, "a")[1]],
          90, "the removal of the tombstone", 0.5)
+    if twist == "kill":  # after the records were appended, and before the state was saved
+        state = imp.c.cli("--log", "kafka:import", "scan").ok().out
+        imp.call("finish").fails("refused")
+        imp.c.cli("--log", "kafka:import", "append", "--file", "-", "--format", "json", stdin=state).ok()
     check("1 keys differ" in findings(imp.call("finish").fails("refused"), "refused")["a"], "the reason")
 
 
