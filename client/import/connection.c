@@ -2,13 +2,12 @@
 
 #include <errno.h>
 #include <stdlib.h>
-#include <strings.h>
 
 #include "base/error.h"
 #include "client/import/properties.h"
 #include "client/import/trust_store.h"
 
-enum { FILE_BYTES = 4 << 20, MENDED_SCRAM = 0x02060100 };
+enum { FILE_BYTES = 4 << 20, FIRST_WAIT_MS = 250, REFUSED_WAIT_MS = 2000 };
 
 /* The first four make any loss an error. The sizes bound the memory, also for small records. */
 static const char *const fixed[][2] = {
@@ -30,7 +29,8 @@ struct setup {
 
 static replog_status read_file(const char *path, struct buffer *content, replog_error *err) {
     FILE *file = fopen(path, "rbe");
-    if (!file) return error_errno(err, errno, "cannot open %s", path);
+    if (!file)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "cannot open %s: %s", path, strerror(errno));
     uint8_t *room = buffer_extend(content, FILE_BYTES);
     if (room) content->size_bytes = fread(room, 1, FILE_BYTES, file);
     bool is_whole = room && feof(file);
@@ -39,16 +39,26 @@ static replog_status read_file(const char *path, struct buffer *content, replog_
     return error_set(err, REPLOG_INVALID_ARGUMENT, "%s is no readable file of up to 4 MiB", path);
 }
 
-/* Does nothing for NULL. The error of librdkafka quotes a value only if it is none of a few words. */
+static replog_status refuse(struct setup *s, const char *why) {
+    return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT, "%s: %s",
+                     s->im->from ? s->im->from : "source", why);
+}
+
+/* Does nothing for NULL. */
 static replog_status set(struct setup *s, const char *name, const char *value) {
     char why[300];
-    if (!value || rd_kafka_conf_set(s->conf, name, value, why, sizeof why) == RD_KAFKA_CONF_OK)
-        return REPLOG_OK;
-    return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT, "%s: %s", s->im->from, why);
+    return value && rd_kafka_conf_set(s->conf, name, value, why, sizeof why) ? refuse(s, why)
+                                                                             : REPLOG_OK;
+}
+
+/* Returns NULL for an empty value, too, which templates leave behind. */
+static const char *take(struct setup *s, const char *name) {
+    const char *value = properties_take(&s->file, name);
+    return value && *value ? value : NULL;
 }
 
 static replog_status set_pem(struct setup *s, const char *name, const char *java_name) {
-    const char *text = properties_take(&s->file, java_name);
+    const char *text = take(s, java_name);
     struct buffer pem = {0};
     if (text) properties_mend_pem(text, &pem);
     replog_status status = pem.failed ? error_no_memory(&s->im->k.err, "%s", java_name)
@@ -63,8 +73,8 @@ static bool is_pem(const struct buffer *file) {
 
 /* The content of a store decides its type, as in Java. */
 static replog_status set_trust_store(struct setup *s) {
-    const char *path = properties_take(&s->file, "ssl.truststore.location");
-    const char *password = properties_take(&s->file, "ssl.truststore.password");
+    const char *path = take(s, "ssl.truststore.location");
+    const char *password = path ? take(s, "ssl.truststore.password") : NULL;
     struct buffer file = {0}, pem = {0};
     (void)properties_take(&s->file, "ssl.truststore.type");
     if (!path) return set_pem(s, "ssl.ca.pem", "ssl.truststore.certificates");
@@ -85,7 +95,7 @@ static replog_status set_trust_store(struct setup *s) {
 }
 
 static replog_status set_key_store(struct setup *s) {
-    const char *path = properties_take(&s->file, "ssl.keystore.location");
+    const char *path = take(s, "ssl.keystore.location");
     const char *password = properties_take(&s->file, "ssl.keystore.password");
     struct buffer file = {0};
     (void)properties_take(&s->file, "ssl.keystore.type");
@@ -111,7 +121,7 @@ static replog_status set_key_store(struct setup *s) {
 }
 
 static replog_status set_login(struct setup *s) {
-    const char *jaas = properties_take(&s->file, "sasl.jaas.config");
+    const char *jaas = take(s, "sasl.jaas.config");
     struct buffer user = {0}, password = {0};
     replog_status status = REPLOG_OK;
     if (jaas && properties_jaas_option(jaas, "username", &user) &&
@@ -128,24 +138,66 @@ static replog_status set_login(struct setup *s) {
     return status;
 }
 
-/* Passes on librdkafka's own entries for TLS and SASL. Others could change what is read. */
+/* Java ignores a protocol before an address. librdkafka would drop the address if they differ. */
+static replog_status set_servers(struct setup *s) {
+    const char *own = take(s, "metadata.broker.list"), *list = take(s, "bootstrap.servers");
+    struct buffer plain = {0};
+    list = s->im->servers ? s->im->servers : list ? list : own ? own : "";
+    for (size_t n; *(list += strspn(list, ", \t")); list += n) {
+        const char *mark = memmem(list, n = strcspn(list, ", \t"), "://", 3);
+        const char *from = mark ? mark + 3 : list;
+        buffer_printf(&plain, "%s%.*s", plain.size_bytes ? "," : "", (int)(list + n - from), from);
+    }
+    buffer_u8(&plain, 0);
+    replog_status status =
+        plain.failed  ? error_no_memory(&s->im->k.err, "the addresses")
+        : *plain.data ? set(s, "bootstrap.servers", (const char *)plain.data)
+                      : refuse(s, "Kafka's address is missing: give --bootstrap-server, or "
+                                  "bootstrap.servers in the file");
+    buffer_free(&plain);
+    return status;
+}
+
+/* Only these entries reach librdkafka. Others could change what is read. Its ssl.cipher.suites has
+ * other names than Java's. */
+static bool is_for_login(const char *name) {
+    return (!strncmp(name, "ssl.", 4) && strcmp(name, "ssl.cipher.suites") != 0) ||
+           !strncmp(name, "sasl.", 5) || !strncmp(name, "enable.ssl.", 11) ||
+           !strcmp(name, "client.id") || !strcmp(name, "security.protocol");
+}
+
 static replog_status set_rest(struct setup *s) {
+    char why[300], line[32];
     for (const struct property *p = s->file.items; p && p < s->file.items + s->file.n; p++) {
-        bool is_check = strcmp(p->name, "ssl.endpoint.identification.algorithm") == 0;
-        bool is_for_login = !strncmp(p->name, "ssl.", 4) || !strncmp(p->name, "sasl.", 5) ||
-                            !strncmp(p->name, "enable.ssl.", 11) || !strcmp(p->name, "client.id") ||
-                            !strcmp(p->name, "security.protocol");
+        bool is_off = !*p->value && !strcmp(p->name, "ssl.endpoint.identification.algorithm");
         if (p->is_taken) continue;
-        if (!is_for_login || !strcmp(p->name, "ssl.cipher.suites") ||
-            rd_kafka_conf_get(s->conf, p->name, NULL, &(size_t){0}) == RD_KAFKA_CONF_UNKNOWN) {
-            bool is_known =
-                is_for_login && strcmp(p->name, "ssl.cipher.suites") != 0 &&
-                rd_kafka_conf_set(s->conf, p->name, p->value, NULL, 0) == RD_KAFKA_CONF_OK;
-            if (!is_known)
-                import_say(s->im, "unused", p->name, "this entry of %s has no effect", s->im->from);
-        } else if (set(s, p->name, is_check && !*p->value ? "none" : p->value)) {
-            return s->im->k.err.status;
-        }
+        rd_kafka_conf_res_t result =
+            is_for_login(p->name) && (*p->value || is_off)
+                ? rd_kafka_conf_set(s->conf, p->name, is_off ? "none" : p->value, why, sizeof why)
+                : RD_KAFKA_CONF_UNKNOWN;
+        if (result == RD_KAFKA_CONF_INVALID) return refuse(s, why);
+        if (result == RD_KAFKA_CONF_OK) continue;
+        (void)snprintf(line, sizeof line, "line %zu", p->line);
+        import_say(s->im, "unused", properties_may_show_name(p) ? p->name : line,
+                   "this entry of %s has no effect", s->im->from);
+    }
+    return REPLOG_OK;
+}
+
+/* Errors quote values such as paths, addresses and mechanisms, so these must contain no secret. */
+static replog_status check_values(struct setup *s) {
+    for (const struct property *p = s->file.items; p && p < s->file.items + s->file.n; p++) {
+        bool is_quoted = (is_for_login(p->name) || !strcmp(p->name, "bootstrap.servers") ||
+                          !strcmp(p->name, "metadata.broker.list")) &&
+                         !strstr(p->name, "password") && !strstr(p->name, ".config") &&
+                         strcmp(p->name, "ssl.keystore.key") != 0 &&
+                         strcmp(p->name, "ssl.key.pem") != 0;
+        bool has_password = strstr(p->value, "password") && strchr(p->value, '=');
+        if (is_quoted && (has_password || strstr(p->value, "PRIVATE KEY")))
+            return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT,
+                             "%s: the value in line %zu includes a password or a key: give each "
+                             "entry its own line, and check the backslashes at their ends",
+                             s->im->from, p->line);
     }
     return REPLOG_OK;
 }
@@ -154,20 +206,14 @@ static replog_status configure(struct setup *s) {
     struct import *im = s->im;
     struct buffer text = {0};
     replog_status status = im->from ? read_file(im->from, &text, &im->k.err) : REPLOG_OK;
+    if (!status && text.size_bytes && memchr(text.data, 0, text.size_bytes))
+        status = refuse(s, "it is binary, or in UTF-16: save the properties as UTF-8");
     if (!status && !properties_parse(&s->file, (struct slice){text.data, text.size_bytes}))
-        status = error_no_memory(&im->k.err, "%s", im->from);
+        status = error_no_memory(&im->k.err, "the properties");
     buffer_free(&text);
-    if (status) return status;
-    const char *servers = properties_take(&s->file, "bootstrap.servers");
-    if (im->servers) servers = im->servers;
-    if (!servers || !*servers)
-        return error_set(
-            &im->k.err, REPLOG_INVALID_ARGUMENT,
-            "Kafka's address is missing: give --bootstrap-server, or bootstrap.servers "
-            "in the file");
     for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++) /* old versions lack some */
         (void)rd_kafka_conf_set(s->conf, fixed[i][0], fixed[i][1], NULL, 0);
-    if (set(s, "bootstrap.servers", servers) || set_trust_store(s) || set_key_store(s) ||
+    if (status || check_values(s) || set_servers(s) || set_trust_store(s) || set_key_store(s) ||
         set_login(s))
         return im->k.err.status;
     return set_rest(s);
@@ -177,17 +223,34 @@ static void note_error(rd_kafka_t *handle, int code, const char *reason, void *u
     struct import *im = user;
     bool is_refusal = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
     char mechanism[32] = "";
+    im->is_source_down |= code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
     if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && im->source_error.status) return;
     (void)rd_kafka_conf_get(rd_kafka_conf(handle), "sasl.mechanisms", mechanism,
                             &(size_t){sizeof mechanism});
     bool is_old =
-        is_refusal && !strncmp(mechanism, "SCRAM", 5) && rd_kafka_version() < MENDED_SCRAM;
+        is_refusal && !strncmp(mechanism, "SCRAM", 5) && rd_kafka_version() < MENDED_LIBRDKAFKA;
     (void)error_set(
-        &im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE, "%.240s%s%s",
-        reason,
-        is_old ? ". SCRAM with Kafka 3.8 or later needs librdkafka 2.6.1, as in Debian 13; this is "
+        &im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE, "%.*s%s%s",
+        is_old ? 240 : 400, reason,
+        is_old ? ". Note that SCRAM with Kafka 4 needs librdkafka 2.6.1, as in Debian 13; this is "
                : "",
         is_old ? rd_kafka_version_str() : "");
+}
+
+/* librdkafka repeats a refused login or connection until the timeout. Short waits end that sooner. */
+static replog_status greet(struct import *im) {
+    const rd_kafka_metadata_t *metadata;
+    rd_kafka_resp_err_t code;
+    for (int wait_ms = FIRST_WAIT_MS;
+         (code = rd_kafka_metadata(im->source, 0, NULL, &metadata, wait_ms)); wait_ms *= 2) {
+        (void)rd_kafka_poll(im->source, 0);
+        if (im->source_error.status == REPLOG_UNAUTHENTICATED || 2 * wait_ms > SOURCE_TIMEOUT_MS ||
+            (im->is_source_down && wait_ms >= REFUSED_WAIT_MS))
+            return connection_fail(im, code, "no connection");
+        if (import_check_signal(im)) return REPLOG_CANCELLED;
+    }
+    rd_kafka_metadata_destroy(metadata);
+    return REPLOG_OK;
 }
 
 static replog_status open_handle(struct setup *s, const char *isolation, rd_kafka_t **handle) {
@@ -196,7 +259,7 @@ static replog_status open_handle(struct setup *s, const char *isolation, rd_kafk
     rd_kafka_conf_t *conf = rd_kafka_conf_dup(s->conf);
     if ((*handle = rd_kafka_new(RD_KAFKA_CONSUMER, conf, why, sizeof why))) return REPLOG_OK;
     rd_kafka_conf_destroy(conf);
-    return error_set(&s->im->k.err, REPLOG_INVALID_ARGUMENT, "source: %s", why);
+    return refuse(s, why);
 }
 
 replog_status connection_open(struct import *im) {
@@ -208,7 +271,7 @@ replog_status connection_open(struct import *im) {
     if (!status) status = open_handle(&s, "read_uncommitted", &im->uncommitted);
     rd_kafka_conf_destroy(s.conf);
     properties_free(&s.file);
-    return status;
+    return status ? status : greet(im);
 }
 
 void connection_close(struct import *im) {

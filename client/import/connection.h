@@ -6,8 +6,11 @@
 #include "client/import/import.h"
 
 enum { SOURCE_TIMEOUT_MS = 15000 };
+/* librdkafka 2.6.1 logs in to Kafka 4 with SCRAM, and reads the ACLs of transactional ids. */
+enum { MENDED_LIBRDKAFKA = 0x02060100 };
 
-/* Opens im->source and im->uncommitted, and names each entry of the file that it does not use. */
+/* Opens im->source and im->uncommitted, and waits for the first answer of a broker. Names each
+ * entry of the file that it does not use. */
 replog_status connection_open(struct import *im);
 void connection_close(struct import *im);
 

@@ -74,6 +74,7 @@ struct import {
 
     rd_kafka_t *source, *uncommitted; /* the second one only finds high watermarks */
     replog_error source_error;        /* the last one of a connection */
+    bool is_source_down;              /* once, no broker was reachable */
     uint64_t source_id;               /* the hash of its cluster id */
     const rd_kafka_metadata_t *metadata;
     uint64_t surveyed_ms; /* since 1970, before the lanes got their `end` */

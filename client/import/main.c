@@ -59,11 +59,21 @@ static bool take_pattern(struct import *im) {
     return !cli_usage(NULL, "--topics needs a regular expression, such as 'orders.*': %s", why);
 }
 
+static bool take_setting(struct import *im) {
+    struct settings s = settings_default(1);
+    replog_error why;
+    if (!topic_take_edit(&im->overrides, EDIT_SET, optarg)) return false;
+    const struct kafka_alterable_config *e = &im->overrides.edits[im->overrides.n_edits - 1];
+    if (!settings_edit(&s, e->name, EDIT_SET, e->value, &why) && !settings_check(&s, &s, &why))
+        return true;
+    return !cli_usage(NULL, "--config: %s", why.text);
+}
+
 static bool take_option(struct import *im, int option) {
     if (option == 'f') im->from = optarg;
     if (option == 'b') im->servers = optarg;
     if (option == 't') return take_pattern(im);
-    if (option == 'c') return topic_take_edit(&im->overrides, EDIT_SET, optarg);
+    if (option == 'c') return take_setting(im);
     if (option == 's')
         return cli_quantity("--still", optarg, UNIT_MS, 1000, MOST_STILL_MS, &im->still_ms);
     if (option != 'a') return option != '?';

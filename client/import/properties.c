@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/json.h"
 
 enum { PEM_LINE_BYTES = 64 };
 
@@ -60,23 +61,38 @@ static char *take_text(const char **from, const char *ends) {
             put_utf8(&out, code);
             continue;
         }
-        bool is_escaped = at[0] == '\\' && at[1];
-        const char *letter = is_escaped ? strchr(letters, *++at) : NULL;
+        bool is_escaped = *at == '\\';
+        if (is_escaped && !*++at) break;
+        const char *letter = is_escaped ? strchr(letters, *at) : NULL;
         buffer_u8(&out, (uint8_t)(letter ? controls[letter - letters] : *at));
         at++;
     }
     *from = at;
-    while (out.size_bytes && out.data[out.size_bytes - 1] == ' ')
-        out.size_bytes--; /* as in Kafka */
+    while (out.size_bytes && isspace(out.data[out.size_bytes - 1])) /* as in Kafka */
+        out.size_bytes--;
+    buffer_u8(&out, 0);
+    if (out.failed) buffer_free(&out);
+    return (char *)out.data;
+}
+
+/* Java reads Latin-1, in which a text is hardly ever valid UTF-8. Returns NULL if out of memory. */
+static char *to_utf8(struct slice text) {
+    struct buffer out = {0};
+    if (json_is_utf8(text.data, text.size_bytes))
+        buffer_append(&out, text.data, text.size_bytes);
+    else
+        for (size_t i = 0; i < text.size_bytes; i++) put_utf8(&out, text.data[i]);
     buffer_u8(&out, 0);
     if (out.failed) buffer_free(&out);
     return (char *)out.data;
 }
 
 bool properties_parse(struct properties *all, struct slice text) {
-    char *copy = strndup(text.data ? (const char *)text.data : "", text.size_bytes);
+    bool has_bom = text.size_bytes >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0;
+    char *copy = to_utf8(has_bom ? (struct slice){text.data + 3, text.size_bytes - 3} : text);
     bool is_whole = copy != NULL;
-    const char *at = copy && strncmp(copy, "\xef\xbb\xbf", 3) == 0 ? copy + 3 : copy;
+    const char *at = copy, *counted = copy;
+    size_t line = 1;
     while (is_whole && *(at += strspn(at, " \t\f\r\n"))) {
         if (*at == '#' || *at == '!') {
             at += strcspn(at, "\r\n");
@@ -84,7 +100,9 @@ bool properties_parse(struct properties *all, struct slice text) {
         }
         if (!(is_whole = ARRAY_GROW(all->items, all->n, all->capacity))) break;
         struct property *p = &all->items[all->n++];
-        *p = (struct property){.name = take_text(&at, "=: \t\f\r\n")};
+        for (; counted < at; counted++)
+            line += *counted == '\n' || (*counted == '\r' && counted[1] != '\n');
+        *p = (struct property){.name = take_text(&at, "=: \t\f\r\n"), .line = line};
         at = skip_breaks(skip_blanks(at));
         at = skip_blanks(at + (*at == '=' || *at == ':'));
         p->value = take_text(&at, "\r\n");
@@ -102,6 +120,14 @@ const char *properties_take(struct properties *all, const char *name) {
         value = p->value;
     }
     return value;
+}
+
+bool properties_may_show_name(const struct property *p) {
+    static const char *const words[] = {"acks", "retries", "debug", "username", "password"};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++)
+        if (strcmp(p->name, words[i]) == 0) return true;
+    return *p->value && strchr(p->name, '.') &&
+           !p->name[strspn(p->name, "abcdefghijklmnopqrstuvwxyz0123456789._-")];
 }
 
 /* ---- Values */

@@ -9,16 +9,21 @@
 struct properties {
     struct property {
         char *name, *value;
+        size_t line; /* where it begins, from 1 */
         bool is_taken;
     } * items;
     size_t n, capacity;
 };
 void properties_free(struct properties *all);
 
-/* Adds the entries of a text. Returns false if out of memory. */
+/* Adds the entries of a text in UTF-8 or Latin-1, up to its first NUL. Returns false if out of memory. */
 bool properties_parse(struct properties *all, struct slice text);
 /* Returns the last value with this name, or NULL. Sets is_taken in all entries with that name. */
 const char *properties_take(struct properties *all, const char *name);
+
+/* Returns true if an entry looks like a setting. Others may be pieces of a password or a key, from
+ * a line that has lost its continuation. */
+bool properties_may_show_name(const struct property *p);
 
 /* Appends the value of an option in a sasl.jaas.config, with a NUL. Returns false if it has none. */
 bool properties_jaas_option(const char *jaas, const char *name, struct buffer *value);

@@ -44,7 +44,9 @@ static bool convert_jks(struct slice file, BIO *out) {
 static bool convert_pkcs12(struct slice file, const char *password, BIO *out) {
     PKCS12 *store = d2i_PKCS12(NULL, &file.data, (long)file.size_bytes);
     STACK_OF(X509) *all = NULL;
-    bool is_read = store && PKCS12_parse(store, password, NULL, NULL, &all);
+    /* Java ignores the password of a store that has none, such as its own cacerts. */
+    bool is_read = store && (PKCS12_parse(store, password, NULL, NULL, &all) ||
+                             PKCS12_parse(store, NULL, NULL, NULL, &all));
     for (int i = 0; is_read && i < sk_X509_num(all); i++)
         is_read = PEM_write_bio_X509(out, sk_X509_value(all, i));
     sk_X509_pop_free(all, X509_free);
