@@ -12,6 +12,8 @@ enum {
     SURVEY_LANES = 512, /* in one request: the lists of librdkafka take quadratic time */
     READ_LANES = 256,   /* at the same time */
     POLL_MS = 100,
+    DRY_MS = 5, /* before wake_fetchers */
+    MENDED_PAUSE = 0x02020000,
     STALL_MS = 2 * SOURCE_TIMEOUT_MS
 };
 
@@ -215,13 +217,26 @@ static replog_status dispatch(struct read *r, const rd_kafka_message_t *m) {
     return begin_lanes(r);
 }
 
+/* After its queue was full, librdkafka before 2.2 fetches again only a second later, or when it has
+ * another request for that broker. */
+static void wake_fetchers(struct read *r) {
+    rd_kafka_topic_partition_list_t *list = rd_kafka_topic_partition_list_new((int)r->n_reading);
+    EACH_LANE (&r->of, l)
+        if (l->is_reading)
+            rd_kafka_topic_partition_list_add(list, l->topic->name, l->index)->offset =
+                RD_KAFKA_OFFSET_END;
+    (void)rd_kafka_offsets_for_times(r->im->source, list, POLL_MS);
+    rd_kafka_topic_partition_list_destroy(list);
+}
+
 replog_status source_read(struct import *im, struct source_reading reading) {
     struct read r = {im, reading, rd_kafka_queue_new(im->source), replog_extras_new(),
                      .first = reading.limit_ms ? im->turn : 0};
     uint64_t began_ms = clock_mono_ms(), moved_ms = began_ms;
     replog_status status = r.extras ? begin_lanes(&r) : error_no_memory(&im->k.err, "a record");
     while (!status && r.n_reading && !(status = import_check_signal(im))) {
-        rd_kafka_message_t *m = rd_kafka_consume_queue(r.queue, POLL_MS);
+        bool may_pause = !moved_ms && rd_kafka_version() < MENDED_PAUSE;
+        rd_kafka_message_t *m = rd_kafka_consume_queue(r.queue, may_pause ? DRY_MS : POLL_MS);
         uint64_t now_ms = clock_mono_ms();
         if (m) {
             status = dispatch(&r, m);
@@ -229,6 +244,7 @@ replog_status source_read(struct import *im, struct source_reading reading) {
             moved_ms = 0; /* the visitor may have waited long */
         } else if (!moved_ms) {
             moved_ms = now_ms;
+            if (may_pause) wake_fetchers(&r);
         } else if (now_ms > moved_ms + STALL_MS) {
             status = connection_fail(im, RD_KAFKA_RESP_ERR__TIMED_OUT, "its records");
         }
