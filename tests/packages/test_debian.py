@@ -23,8 +23,8 @@ def test_lintian_finds_no_errors_and_no_warnings(t):
 
 def test_only_the_package_of_the_importer_has_it_and_needs_librdkafka(t):
     for name in NAMES:
-        files = t.run("dpkg-deb", "--contents", package(name)).ok().text
-        depends = t.run("dpkg-deb", "--field", package(name), "Depends", "Recommends").ok().text
+        files = t.run("dpkg-deb", "--contents", package(name)).ok().out.decode()
+        depends = t.run("dpkg-deb", "--field", package(name), "Depends").ok().out.decode()
         equal(["bin/replog-import" in files, "man1/replog-import.1" in files, "rdkafka" in depends],
               [name == "replog-import"] * 3, f"the importer, its page and its library in {name}")
 
