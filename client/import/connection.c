@@ -68,7 +68,7 @@ static replog_status set_pem(struct setup *s, const char *name, const char *java
 }
 
 static bool is_pem(const struct buffer *file) {
-    return memmem(file->data, file->size_bytes, "-----BEGIN ", 11);
+    return file->data && memmem(file->data, file->size_bytes, "-----BEGIN ", 11);
 }
 
 /* The content of a store decides its type, as in Java. */
@@ -202,6 +202,20 @@ static replog_status check_values(struct setup *s) {
     return REPLOG_OK;
 }
 
+static bool begins_with(const rd_kafka_conf_t *conf, const char *name, const char *prefix) {
+    char value[32] = "";
+    return !rd_kafka_conf_get(conf, name, value, &(size_t){sizeof value}) &&
+           !strncmp(value, prefix, strlen(prefix));
+}
+
+static replog_status check_mechanism(struct setup *s) {
+    if (!begins_with(s->conf, "security.protocol", "sasl") ||
+        !begins_with(s->conf, "sasl.mechanisms", "GSSAPI") ||
+        !begins_with(s->conf, "sasl.username", ""))
+        return REPLOG_OK;
+    return refuse(s, "a password needs sasl.mechanism=PLAIN, SCRAM-SHA-256 or SCRAM-SHA-512");
+}
+
 static replog_status configure(struct setup *s) {
     struct import *im = s->im;
     struct buffer text = {0};
@@ -214,21 +228,20 @@ static replog_status configure(struct setup *s) {
     for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++) /* old versions lack some */
         (void)rd_kafka_conf_set(s->conf, fixed[i][0], fixed[i][1], NULL, 0);
     if (status || check_values(s) || set_servers(s) || set_trust_store(s) || set_key_store(s) ||
-        set_login(s))
+        set_login(s) || set_rest(s))
         return im->k.err.status;
-    return set_rest(s);
+    return check_mechanism(s);
 }
 
 static void note_error(rd_kafka_t *handle, int code, const char *reason, void *user) {
     struct import *im = user;
     bool is_refusal = code == RD_KAFKA_RESP_ERR__AUTHENTICATION;
-    char mechanism[32] = "";
     im->is_source_down |= code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN;
     if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN && im->source_error.status) return;
-    (void)rd_kafka_conf_get(rd_kafka_conf(handle), "sasl.mechanisms", mechanism,
-                            &(size_t){sizeof mechanism});
-    bool is_old =
-        is_refusal && !strncmp(mechanism, "SCRAM", 5) && rd_kafka_version() < MENDED_LIBRDKAFKA;
+    if (code == RD_KAFKA_RESP_ERR__ALL_BROKERS_DOWN)
+        reason = "no broker answers: check bootstrap.servers and security.protocol";
+    bool is_old = is_refusal && rd_kafka_version() < MENDED_LIBRDKAFKA &&
+                  begins_with(rd_kafka_conf(handle), "sasl.mechanisms", "SCRAM");
     (void)error_set(
         &im->source_error, is_refusal ? REPLOG_UNAUTHENTICATED : REPLOG_UNAVAILABLE, "%.*s%s%s",
         is_old ? 240 : 400, reason,
@@ -237,7 +250,8 @@ static void note_error(rd_kafka_t *handle, int code, const char *reason, void *u
         is_old ? rd_kafka_version_str() : "");
 }
 
-/* librdkafka repeats a refused login or connection until the timeout. Short waits end that sooner. */
+/* librdkafka repeats a refused login or connection until the timeout. Short waits end that
+ * sooner. */
 static replog_status greet(struct import *im) {
     const rd_kafka_metadata_t *metadata;
     rd_kafka_resp_err_t code;

@@ -87,13 +87,15 @@ static int run(struct import *im, int verb) {
                                                                  run_finish};
     const replog_client_options options = {
         .session_name = IMPORT_LOG, .window = REPLOG_MAX_INFLIGHT, .window_bytes = UINT64_MAX};
-    int failed = cli_connect(&im->cli, &options);
+    cli_catch_signals();
+    /* Before cli_connect, whose hints for errors concern replog. */
+    int failed = connection_open(im) ? cli_failed(im->k.err.status, im->k.err.text)
+                                     : cli_connect(&im->cli, &options);
+    if (failed) connection_close(im);
     if (failed) return failed;
     im->k = kafka_caller_of(&im->cli, "target", "");
     window_init(&im->window);
-    cli_catch_signals();
-    replog_status status = connection_open(im);
-    if (!status) status = commands[verb](im);
+    replog_status status = commands[verb](im);
     failed = status ? cli_failed(status, im->k.err.text) : cli_finish_output();
     replog_client_close(im->cli.client);
     window_free(&im->window);

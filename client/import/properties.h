@@ -16,7 +16,8 @@ struct properties {
 };
 void properties_free(struct properties *all);
 
-/* Adds the entries of a text in UTF-8 or Latin-1, up to its first NUL. Returns false if out of memory. */
+/* Adds the entries of a text in UTF-8 or Latin-1, up to its first NUL. Returns false if out of
+ * memory. */
 bool properties_parse(struct properties *all, struct slice text);
 /* Returns the last value with this name, or NULL. Sets is_taken in all entries with that name. */
 const char *properties_take(struct properties *all, const char *name);
@@ -25,9 +26,11 @@ const char *properties_take(struct properties *all, const char *name);
  * a line that has lost its continuation. */
 bool properties_may_show_name(const struct property *p);
 
-/* Appends the value of an option in a sasl.jaas.config, with a NUL. Returns false if it has none. */
+/* Appends the value of an option in a sasl.jaas.config, with a NUL. Returns false if it has
+ * none. */
 bool properties_jaas_option(const char *jaas, const char *name, struct buffer *value);
-/* Appends a text in PEM's form, with a NUL. It may have lost its line breaks, which Java accepts. */
+/* Appends a text in PEM's form, with a NUL. It may have lost its line breaks, which Java
+ * accepts. */
 void properties_mend_pem(const char *text, struct buffer *pem);
 
 #endif

@@ -33,7 +33,8 @@ class Desk:
         self.site.acl("add mover --operation all --topic * --group * --cluster").ok()
         self.imp = Import(t, None, kafka_cluster(t, name="target"), "--from", str(self.file))
         self.servers = f"bootstrap.servers={bootstrap(self.site.c)}\n"
-        self.trust = f"ssl.truststore.type=PEM\nssl.truststore.location={self.keys.path('ca.crt')}\n"
+        self.trust = ("ssl.truststore.type=PEM\n"
+                      f"ssl.truststore.location={self.keys.path('ca.crt')}\n")
         self.tls = f"{self.servers}security.protocol=SSL\n"
         self.plain = f"{self.servers}security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n"
         self.login = self.plain + jaas("plain.Plain")
@@ -152,7 +153,9 @@ def test_a_wrong_file_fails_at_once(t):
     d.fails(d.login + store("trust", t.dir), "no readable file")
     d.fails(d.login + store("trust", d.file), "no certificate is readable")
     d.fails(d.tls + d.trust + store("key", d.key_store(), SECRET), "PKCS#12")
-    d.fails(d.plain + jaas("plain.Plain", SECRET) + d.trust, "UNAUTHENTICATED", "password")
+    d.fails(d.plain + jaas("plain.Plain", SECRET) + d.trust, "UNAUTHENTICATED", "password",
+            "^(?!.*REPLOG_TLS)")
+    d.fails(d.login.replace("sasl.mechanism=PLAIN", "") + d.trust, "needs sasl.mechanism")
     d.fails(f"{d.plain}sasl.mechanism=SCRAM-SHA-512\n{jaas('scram.Scram', SECRET)}{d.trust}",
             "UNAUTHENTICATED", "password")
     for args, words in ((["--topics", "*"], "regular expression"), (["--acls", "yes"], "narrow"),
@@ -168,7 +171,7 @@ def test_a_wrong_file_fails_at_once(t):
 def test_a_wrong_address_or_certificate_fails_soon(t):
     d = Desk(t)
     d.fails(f"bootstrap.servers=127.0.0.1:{free_port()}\n", "127.0.0.1", "refused")
-    d.fails(d.servers, "SSL")
+    d.fails(d.servers, "security.protocol")
     d.fails(d.login, "certificate verify failed")
     d.fails(d.login + store("trust", Certificates(t, "other").for_cluster().path("ca.crt")),
             "certificate verify failed")
@@ -195,7 +198,8 @@ def test_no_entry_changes_what_is_read_or_lets_it_write(t):
                "allow.auto.create.topics": "true", "topic.auto.offset.reset": "latest"}
     (file := pathlib.Path(t.dir, "kafka.properties")).write_text(
         "".join(f"{name}={value}\n" for name, value in entries.items()))
-    imp = Import(t, old, kafka_cluster(t), "--from", str(file), "--bootstrap-server", bootstrap(old.c))
+    imp = Import(t, old, kafka_cluster(t), "--from", str(file),
+                 "--bootstrap-server", bootstrap(old.c))
     equal(list(findings(imp.call("finish").ok(), "unused")), list(entries), "the unused entries")
     imp.check_equal("orders")
     equal(len(snapshot(imp.new, "orders")[1]), 4, "the records of the copy")
