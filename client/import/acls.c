@@ -9,17 +9,18 @@
 #include "client/cli/copy/copy_table.h"
 #include "client/import/connection.h"
 
-enum { ACLS_A_REQUEST = 1000, NAME_BYTES = ACL_MAX_TEXT_BYTES + 1 };
+enum { ACLS_A_REQUEST = 1000, NAME_BYTES = ACL_MAX_TEXT_BYTES + 1, WHY_BYTES = 2 * NAME_BYTES };
 
 /* What is known about a principal, a name or a whole ACL. */
 enum fact_flag {
     IN_KAFKA = 1,  /* of an ACL */
     IN_REPLOG = 2, /* likewise. Of a principal: replog has an ACL for it that Kafka lacks */
-    IS_CONCERNED =
-        4, /* of a principal: an ALLOW gives it an imported topic. Of a group: it has a position */
+    /* Of a principal: an ALLOW gives it an imported topic. Of a topic: an ALLOW applies to it. Of a
+     * group: it has a position. */
+    IS_CONCERNED = 4,
     WAS_ASKED = 8,
-    IS_KNOWN = 16,  /* of a principal: replog has a user or a line of the access file for it */
-    LACKS_DENY = 32 /* of a principal and a type of resources: one of its DENYs is withheld */
+    IS_KNOWN = 16,   /* of a principal: replog has a user or a line of the access file for it */
+    IS_WITHHELD = 32 /* of an ACL */
 };
 struct fact {
     uint64_t hash, flags;
@@ -27,8 +28,8 @@ struct fact {
 
 struct choice {
     struct import *im;
-    struct acl *acls; /* of Kafka */
-    size_t n;
+    struct acl *acls; /* of Kafka; the DENYs come first */
+    size_t n, n_denies;
     struct copy_table facts;
     struct fact spare; /* stands in if memory is lacking */
     bool has_failed;
@@ -66,6 +67,22 @@ static bool applies(const struct acl *acl, struct slice name) {
            (acl->pattern == ACL_LITERAL && is_text(acl->name, "*"));
 }
 
+static bool is_anybody(const struct acl *acl) {
+    return is_text(acl->principal, ACL_USER_PREFIX "*");
+}
+
+/* Returns true if a DENY takes a right from an ALLOW. Other operations imply those that
+ * describe. */
+static bool limits(const struct acl *deny, const struct acl *allow) {
+    const int64_t denied = deny->operation;
+    return deny->resource == allow->resource &&
+           (denied == allow->operation || allow->operation == ACL_ALL || denied == ACL_ALL ||
+            denied == ACL_DESCRIBE || denied == ACL_DESCRIBE_CONFIGS) &&
+           (!slice_compare(deny->principal, allow->principal) || is_anybody(deny) ||
+            is_anybody(allow)) &&
+           (applies(deny, allow->name) || applies(allow, deny->name));
+}
+
 static void say(struct choice *c, const char *kind, const struct acl *acl, const char *text,
                 const char *more) {
     struct buffer subject = {0};
@@ -77,6 +94,29 @@ static void say(struct choice *c, const char *kind, const struct acl *acl, const
 }
 
 /* ---- Both sides */
+
+/* librdkafka returns no ACLs and no error if Kafka denies the request. The settings of a broker
+ * show that case: a user who reads topics without any ACL may read those, too. */
+static rd_kafka_resp_err_t probe_cluster(struct import *im) {
+    char id[16];
+    (void)snprintf(id, sizeof id, "%d", im->metadata->brokers[0].id);
+    rd_kafka_ConfigResource_t *broker = rd_kafka_ConfigResource_new(RD_KAFKA_RESOURCE_BROKER, id);
+    rd_kafka_AdminOptions_t *options = connection_options(im);
+    rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
+    rd_kafka_event_t *event;
+    size_t n = 0;
+    rd_kafka_DescribeConfigs(im->source, &broker, 1, options, queue);
+    rd_kafka_resp_err_t code = connection_await(queue, &event);
+    const rd_kafka_ConfigResource_t **found =
+        code ? NULL : rd_kafka_DescribeConfigs_result_resources(event, &n);
+    if (n &&
+        rd_kafka_ConfigResource_error(*found) == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED)
+        code = RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED;
+    rd_kafka_event_destroy(event);
+    rd_kafka_ConfigResource_destroy(broker);
+    rd_kafka_AdminOptions_destroy(options);
+    return code;
+}
 
 static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
     struct import *im = c->im;
@@ -90,15 +130,21 @@ static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
     rd_kafka_resp_err_t code = connection_await(queue, event);
     rd_kafka_AdminOptions_destroy(options);
     rd_kafka_AclBinding_destroy(all);
+    const rd_kafka_AclBinding_t **found =
+        code ? NULL : rd_kafka_DescribeAcls_result_acls(*event, &n);
+    if (!code && !n && im->metadata->broker_cnt) code = probe_cluster(im);
     if (code == RD_KAFKA_RESP_ERR_CLUSTER_AUTHORIZATION_FAILED)
         import_say(im, "refused", "ACLs",
                    "Kafka's user needs DESCRIBE on the cluster, without which Kafka "
                    "also hides groups: add that ACL, or give --acls none");
     else if (code && code != RD_KAFKA_RESP_ERR_SECURITY_DISABLED)
         return connection_fail(im, code, "its ACLs");
-    if (code) return REPLOG_OK;
-    const rd_kafka_AclBinding_t **found = rd_kafka_DescribeAcls_result_acls(*event, &n);
-    if (!(c->acls = calloc(n + 1, sizeof *c->acls))) return error_no_memory(&im->k.err, "the ACLs");
+    else if (!n)
+        import_say(im, "differs", "ACLs",
+                   "Kafka shows none. If it has some, its user needs DESCRIBE on the cluster. With "
+                   "TLS, replog's users need ACLs: see 'replog acl add'");
+    if (!n) return REPLOG_OK;
+    if (!(c->acls = calloc(n, sizeof *c->acls))) return error_no_memory(&im->k.err, "the ACLs");
     for (size_t i = 0; i < n; i++) {
         const rd_kafka_AclBinding_t *b = found[i]; /* its numbers are Kafka's */
         const struct acl acl = {rd_kafka_AclBinding_restype(b),
@@ -111,7 +157,8 @@ static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
         replog_error why;
         if (!acl_check(&acl, &why))
             c->acls[c->n++] = acl;
-        else if (acl.resource == RD_KAFKA_RESOURCE_UNKNOWN && rd_kafka_version() < 0x02060100)
+        else if (acl.resource == RD_KAFKA_RESOURCE_UNKNOWN &&
+                 rd_kafka_version() < MENDED_LIBRDKAFKA)
             n_unknown++;
         else
             import_say(im, acl.permission == ACL_DENY ? "refused" : "withheld",
@@ -123,7 +170,13 @@ static replog_status ask_kafka(struct choice *c, rd_kafka_event_t **event) {
                    "librdkafka %s cannot read %zu ACLs, such as those of transactional ids: use "
                    "2.6.1 or later, as in Debian 13, or give --acls none",
                    rd_kafka_version_str(), n_unknown);
-    for (size_t i = 0; i < c->n; i++) *facts_of_acl(c, &c->acls[i]) |= IN_KAFKA;
+    for (size_t i = 0; i < c->n; i++) {
+        const struct acl acl = c->acls[i];
+        *facts_of_acl(c, &acl) |= IN_KAFKA;
+        if (acl.permission != ACL_DENY) continue;
+        c->acls[i] = c->acls[c->n_denies];
+        c->acls[c->n_denies++] = acl;
+    }
     return REPLOG_OK;
 }
 
@@ -151,25 +204,35 @@ static replog_status ask_replog(struct choice *c) {
     return REPLOG_OK;
 }
 
-/* Asks replog once whether it knows a principal, and reports one that still needs a password. */
-static replog_status ask_principal(struct choice *c, struct slice principal) {
-    const size_t n = strlen(ACL_USER_PREFIX);
-    struct kafka_check_access_reply reply;
-    if ((*facts_of(c, 0, principal) & WAS_ASKED) || is_text(principal, ACL_USER_PREFIX "*") ||
-        strncmp((const char *)principal.data, ACL_USER_PREFIX, n) != 0)
-        return REPLOG_OK;
+static replog_status ask_name(struct choice *c, struct slice name, bool *is_known) {
     const struct kafka_check_access_request request = {
-        {principal.data + n, principal.size_bytes - n},
-        slice_of_text(""),
-        ACL_DESCRIBE,
-        ACL_CLUSTER,
-        slice_of_text(ACL_CLUSTER_NAME)};
+        name, slice_of_text(""), ACL_DESCRIBE, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)};
+    struct kafka_check_access_reply reply;
     if (kafka_call_check_access(&c->im->k, &request, &reply)) return c->im->k.err.status;
-    *facts_of(c, 0, principal) |= WAS_ASKED | (reply.is_known ? IS_KNOWN : 0);
-    if (!reply.is_known)
-        import_say(
-            c->im, "password", (const char *)request.user.data,
-            "Kafka gives out no passwords: after 'finish', run 'replog user set', unless it has a certificate");
+    *is_known |= reply.is_known;
+    return REPLOG_OK;
+}
+
+/* Asks replog once whether it knows a principal, and reports one that still needs a password. The
+ * access file has a certificate by its common name, but an ACL may have its whole subject. */
+static replog_status ask_principal(struct choice *c, const struct acl *acl) {
+    const char *name = (const char *)acl->principal.data;
+    bool is_known = false;
+    if ((*facts_of(c, 0, acl->principal) & WAS_ASKED) || is_anybody(acl) ||
+        strncmp(name, ACL_USER_PREFIX, strlen(ACL_USER_PREFIX)) != 0)
+        return REPLOG_OK;
+    const char *common = strstr(name += strlen(ACL_USER_PREFIX), "CN=");
+    if (ask_name(c, slice_of_text(name), &is_known) ||
+        (common &&
+         ask_name(c, (struct slice){(const uint8_t *)common + 3, strcspn(common + 3, ",")},
+                  &is_known)))
+        return c->im->k.err.status;
+    *facts_of(c, 0, acl->principal) |= WAS_ASKED | (is_known ? IS_KNOWN : 0);
+    if (!is_known)
+        import_say(c->im, "password", name, "%s",
+                   common ? "it needs a certificate with this subject that replog trusts"
+                          : "Kafka gives out no passwords: after 'finish', run 'replog user set', "
+                            "unless it has a certificate");
     return REPLOG_OK;
 }
 
@@ -194,7 +257,7 @@ static bool is_other_topic(const struct import *im, const struct acl *acl, const
                            struct slice *found) {
     struct log_name name = {""};
     *found = slice_of_text(log);
-    if (!applies(acl, *found) || *log == '#' || !strcmp(log, IMPORT_LOG)) return false;
+    if (!applies(acl, *found) || *log == '#') return false;
     if (!topics_split_mark(*found, found)) (void)topics_split_name(log, found, &(uint64_t){0});
     memcpy(name.text, found->data, min_u64(found->size_bytes, sizeof name.text - 1));
     const struct import_topic *t = import_find(im, name.text);
@@ -209,7 +272,9 @@ static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     if (acl->resource == ACL_CLUSTER)
         return slice_of_text(acl->operation == ACL_IDEMPOTENT_WRITE ? "" : "the whole cluster");
     if (acl->pattern == ACL_LITERAL && is_text(acl->name, "*")) return slice_of_text("every name");
+    if (acl->resource == ACL_TOPIC && !applies_to_import(c, acl)) return acl->name;
     bool is_of_topics = acl->resource == ACL_TOPIC && acl->pattern == ACL_PREFIXED;
+    if (is_of_topics && applies(acl, name = slice_of_text(IMPORT_LOG))) return name;
     for (size_t i = 0; is_of_topics && i < im->catalog.n; i++)
         if (is_other_topic(im, acl, im->catalog.logs[i].info.base.name, &name)) return name;
     for (int i = 0; is_of_topics && i < im->metadata->topic_cnt; i++)
@@ -224,41 +289,49 @@ static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     return slice_of_text("");
 }
 
-/* Writes why an ACL needs ACLS_ALL. Returns false if it does not. */
-static bool is_wide(struct choice *c, const struct acl *acl, char why[2 * NAME_BYTES]) {
-    const struct slice beyond = find_beyond(c, acl), anybody = slice_of_text(ACL_USER_PREFIX "*");
-    uint64_t denies = *facts_of(c, -acl->resource, acl->principal);
-    denies |= *facts_of(c, -acl->resource, anybody);
-    if (beyond.size_bytes)
-        return snprintf(why, 2 * NAME_BYTES, "it also applies to %.*s",
-                        (int)min_u64(beyond.size_bytes, NAME_BYTES), beyond.data);
-    const char *text = !slice_compare(acl->principal, anybody)
-                           ? "it applies to all callers of replog"
-                       : *facts_of(c, 0, acl->principal) & (IS_KNOWN | IN_REPLOG)
-                           ? "replog has a caller with this name"
-                       : acl->permission == ACL_ALLOW && (denies & LACKS_DENY)
-                           ? "a DENY that limits it is withheld"
-                           : "";
-    return snprintf(why, 2 * NAME_BYTES, "%s", text);
+static bool lacks_deny(struct choice *c, const struct acl *acl) {
+    for (size_t i = 0; acl->permission == ACL_ALLOW && i < c->n_denies; i++)
+        if (limits(&c->acls[i], acl) && (*facts_of_acl(c, &c->acls[i]) & IS_WITHHELD)) return true;
+    return false;
 }
 
-static bool belongs(struct choice *c, const struct acl *acl) {
+/* Writes why an ACL needs ACLS_ALL. Returns false if it does not. */
+static bool is_wide(struct choice *c, const struct acl *acl, char why[WHY_BYTES]) {
+    const struct slice beyond = find_beyond(c, acl);
+    if (beyond.size_bytes)
+        return snprintf(why, WHY_BYTES, "it also applies to %.*s",
+                        (int)min_u64(beyond.size_bytes, NAME_BYTES), beyond.data);
+    bool exists = *facts_of(c, 0, acl->principal) & (IS_KNOWN | IN_REPLOG);
+    return snprintf(why, WHY_BYTES, "%s",
+                    is_anybody(acl)      ? "it applies to all callers of replog"
+                    : exists             ? "replog has a caller with this name"
+                    : lacks_deny(c, acl) ? "a DENY that limits it is withheld"
+                                         : "");
+}
+
+static bool is_concerned(struct choice *c, const struct acl *acl) {
     if (acl->resource == ACL_TOPIC) return applies_to_import(c, acl);
     uint64_t flags = *facts_of(c, 0, acl->principal);
     flags |= *facts_of(c, 0, slice_of_text(ACL_USER_PREFIX "*"));
-    return acl->resource <= ACL_TXN &&
-           ((flags & IS_CONCERNED) || is_text(acl->principal, ACL_USER_PREFIX "*"));
+    return acl->resource <= ACL_TXN && ((flags & IS_CONCERNED) || is_anybody(acl));
+}
+
+static bool belongs(struct choice *c, const struct acl *acl) {
+    if (is_concerned(c, acl)) return true;
+    for (size_t i = c->n_denies; acl->permission == ACL_DENY && i < c->n; i++)
+        if (limits(acl, &c->acls[i]) && is_concerned(c, &c->acls[i])) return true;
+    return false;
 }
 
 static replog_status judge(struct choice *c, const struct acl *acl, struct chosen_acls *chosen,
                            bool lists_all) {
-    char why[2 * NAME_BYTES];
+    char why[WHY_BYTES];
     if (!belongs(c, acl)) return REPLOG_OK;
-    if (ask_principal(c, acl->principal)) return c->im->k.err.status;
+    if (ask_principal(c, acl)) return c->im->k.err.status;
     if (*facts_of_acl(c, acl) & IN_REPLOG) return REPLOG_OK;
     bool needs_option = is_wide(c, acl, why);
     if (needs_option && c->im->acls != ACLS_ALL) {
-        if (acl->permission == ACL_DENY) *facts_of(c, -acl->resource, acl->principal) |= LACKS_DENY;
+        *facts_of_acl(c, acl) |= IS_WITHHELD;
         say(c, "withheld", acl, why, "; --acls all copies it");
         return REPLOG_OK;
     }
@@ -286,16 +359,16 @@ static replog_status choose(struct choice *c, struct chosen_acls *chosen, bool l
             import_say(im, "differs", t->name,
                        "no ACL permits it. replog has no super.users and no "
                        "allow.everyone.if.no.acl.found: see 'replog acl add'");
-    for (int64_t permission = ACL_DENY; permission <= ACL_ALLOW; permission++)
-        for (const struct acl *acl = c->acls; acl < c->acls + c->n; acl++)
-            if (acl->permission == permission && judge(c, acl, chosen, lists_all))
-                return im->k.err.status;
+    for (const struct acl *acl = c->acls; acl < c->acls + c->n; acl++)
+        if (judge(c, acl, chosen, lists_all)) return im->k.err.status;
     return c->has_failed ? error_no_memory(&im->k.err, "the ACLs") : REPLOG_OK;
 }
 
 replog_status acls_choose(struct import *im, struct chosen_acls *chosen, bool lists_all) {
     struct choice c = {.im = im};
-    if (im->acls == ACLS_NONE) return REPLOG_OK;
+    bool is_over = true; /* then an ACL that replog lacks may have been revoked */
+    EACH_TOPIC (im, t) is_over &= t->stage > STAGE_BEGUN;
+    if (im->acls == ACLS_NONE || is_over) return REPLOG_OK;
     im->k.kind = "target";
     im->k.name = "ACLs";
     im->k.is_quiet = true;

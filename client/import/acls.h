@@ -1,6 +1,7 @@
 /* acls.h: chooses and copies the ACLs that belong to the imported topics. These are the ACLs that
  * apply to such a topic, and the ACLs of the same principals for groups, transactional ids and the
- * cluster. One that could give a right to something or somebody else needs ACLS_ALL. */
+ * cluster. Each DENY that limits one of these belongs to them. An ACL that applies to something or
+ * somebody else needs ACLS_ALL, and so does an ALLOW that such a DENY limits. */
 #ifndef CLIENT_IMPORT_ACLS_H
 #define CLIENT_IMPORT_ACLS_H
 
@@ -12,8 +13,8 @@ struct chosen_acls {
     size_t n;
     rd_kafka_event_t *event;
 };
-/* Chooses those that replog lacks. Reports the others, and the users that need a password. Needs the
- * positions of the topics. Both functions fail with im->k.err. */
+/* Chooses those that replog lacks. Reports the others, and the users that need a password. Needs
+ * the positions of the topics. Both functions fail with im->k.err. */
 replog_status acls_choose(struct import *im, struct chosen_acls *chosen, bool lists_all);
 replog_status acls_create(struct import *im, const struct chosen_acls *chosen);
 void acls_free(struct chosen_acls *chosen);
