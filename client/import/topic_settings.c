@@ -142,12 +142,15 @@ static replog_status find_edits(struct import *im, const struct import_topic *t,
             own |= UINT64_C(1) << settings_find(c->name);
     }
     *n = 0;
-    for (enum setting i = 0; i < SETTINGS; i++)
-        if (settings_has(s->own, i)
-                ? !settings_has(own, i) || strcmp(found.texts[i].text, s->texts[i].text) != 0
-                : i < SETTINGS_OF_LOGS && found.values[i] != s->values[i])
+    for (enum setting i = 0; i < SETTINGS; i++) {
+        bool has_text = strcmp(found.texts[i].text, s->texts[i].text) == 0;
+        bool has_value = i == SETTING_COMPRESSION ? has_text /* several codecs share a value */
+                                                  : found.values[i] == s->values[i];
+        if (settings_has(s->own, i) ? !settings_has(own, i) || !has_text
+                                    : i < SETTINGS_OF_LOGS && !has_value)
             edits[(*n)++] = (struct kafka_alterable_config){
                 slice_of_text(setting_rows[i].name), EDIT_SET, slice_of_text(s->texts[i].text)};
+    }
     return REPLOG_OK;
 }
 

@@ -1,5 +1,5 @@
-/* topic_settings.h: carries the settings of topics from Kafka to replog. The value in effect counts,
- * also if it is a default of Kafka's brokers. Functions fail with im->k.err. */
+/* topic_settings.h: carries the settings of topics from Kafka to replog. The value in effect
+ * counts, also if it is a default of Kafka's brokers. Functions fail with im->k.err. */
 #ifndef CLIENT_IMPORT_TOPIC_SETTINGS_H
 #define CLIENT_IMPORT_TOPIC_SETTINGS_H
 
