@@ -106,14 +106,18 @@ def created_only_once(row):
 # ---- Groups
 
 
-def change_stopped_group(row, *command):
+def stop_member(row):
     """A static member stays in its group until it is removed."""
-    group(row, *command).fails("FAILED_PRECONDITION", "has members")
-    row.check()
     row.member.client.close()
     row.member, outsider = None, Group(row.stage.kafka(), row.group)
     for outsider.id in outsider.describe()[2]:
         outsider.leave()
+
+
+def change_stopped_group(row, *command):
+    group(row, *command).fails("FAILED_PRECONDITION", "has members")
+    row.check()
+    stop_member(row)
     group(row, *command).ok()
 
 

@@ -7,10 +7,12 @@ import shutil
 
 import archives
 import cells
+import record_cells
 from clocks import set_clock
 from damage import flip_runs, flip_table
-from harness import equal, free_port, wait
+from harness import equal, free_port, needs, wait
 from http_port import metric
+from kafka_clusters import bootstrap
 from named_logs import SMALL_WAL
 from operations import LAST_LEVEL, change, waits_at
 from rows import records
@@ -109,6 +111,19 @@ def copy_with_compression(x):
 def topic_copy(x):
     """Likewise."""
     copy(x)
+
+
+def import_from_kafka(x):
+    """The Kafka port is the source of replog-import. Only its users stop for that."""
+    program = os.path.join(os.path.dirname(x.t.replog), "replog-import")
+    needs(os.path.exists(program), "replog-import was not built: no librdkafka-dev")
+    target = Stage(x.t, 1, "target").start()
+    x.begin()
+    x.each("check", record_cells.stop_for_import)
+    x.t.run(program, "finish", "-e", target.c.endpoints, "--bootstrap-server", bootstrap(x.stage.c),
+            "--still", "1s", timeout=90).ok()
+    x.cross(target)
+    x.each(lambda row: row.topic and row.start_member())
 
 
 def topic_produce(x):

@@ -1,7 +1,11 @@
 """The cells for the commands that move the records of whole topics, and for compressed copies."""
 
+import dataclasses
+
+import admin_cells
 import cells
 from harness import equal
+from kafka_groups import Group
 from kafka_wire import PAST, Record
 from topic_commands import bytes_of, consume, produce_lines
 
@@ -52,6 +56,37 @@ def copied_with_groups(row, twins):
     cells.expect_copy(row, twins)
     for log, twin in zip(row.logs, twins[row].logs):
         twin.commits.update(log.commits)
+
+
+def stop_for_import(row):
+    if row.topic:
+        admin_cells.stop_member(row)
+    if row.name == "open":
+        row.commit()
+    if row.name == "groups":
+        row.consumer.k = row.stage.kafka()
+        equal(row.consumer.beat(member_epoch=-1), 0, "the departure of the member of KIP-848")
+        row.beaten = -row.SESSION_S
+
+
+def not_imported(row, target):
+    equal([row for row in target.cli("scan").ok().json if "key" in row], [],
+          "the keys of the default log")
+
+
+def imported(row, target):
+    """The copy of a compacted topic may lose its replaced records at once."""
+    k = target.kafka()
+    for log in row.logs:
+        twin = dataclasses.replace(log, first=log.end) if log.is_compacted else log
+        twin.check_fetched([r for r in consume(target, log.topic) if r.partition == log.partition],
+                           log.start, log.end, "the import")
+    for group in row.log.commits:
+        equal({name: place[0] for name, place in Group(k, group).fetch()[1].items()},
+              {log.name: log.commits[group] for log in row.partitions if group in log.commits},
+              f"the imported offsets of {group}")
+    row.check_settings(k)
+    equal(target.cli("acl", "list", row.name).ok().json, getattr(row, "acls", []), "the ACLs")
 
 
 def check_zstd(stage, topic):

@@ -98,6 +98,11 @@ TABLE = {
         "viewless committed aborted open": record_cells.copied_whole,
         "groups": record_cells.copied_with_groups,
     },
+    columns.import_from_kafka: {
+        "default": record_cells.not_imported,
+        "keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open": record_cells.imported,
+    },
     columns.topic_produce: {
         "default": record_cells.is_no_topic("produce"),
         "keyed user compressed keyless topic packed compacted large queue timers groups "
