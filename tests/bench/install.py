@@ -46,7 +46,7 @@ def versions() -> str:
 def replog(source: pathlib.Path = ROOT, *targets: str) -> pathlib.Path:
     step("cmake", "--preset", "release", cwd=source)
     step("cmake", "--build", "build", "-j", len(os.sched_getaffinity(0)), "--target",
-         *(targets or ("replog", "replogd", "bench-workers")), cwd=source)
+         *(targets or ("replog", "replogd", "bench-workers", "client/import/all")), cwd=source)
     return source / "build/bin"
 
 
@@ -138,7 +138,7 @@ def prepare(groups: list[str], loads: list[str], bin_dir: str) -> None:
              ("archive",): lambda: s3_servers.program("minio"),
              ("bare",): lambda: (c_program("floor"), c_program("libraft")),
              ("wal",): lambda: (c_program("rocksdb"), c_program("sqlite")),
-             ("kafka", "libraries"): kafka_classes,
+             ("kafka", "libraries", "imports"): kafka_classes,
              ("jetstream",): lambda: (go_program("nats"), nats_tool()),
              ("etcd", "links"): lambda: go_program("etcd"),
              ("instructions", "empty-jobs"): release}

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 import brokers
 import costs
+import imports
 import kafka_port
 import loads
 import repairs
@@ -102,6 +103,9 @@ TABLES = (
     Published("kafka-transactions", [brokers.GROUP], kafka_rows(
         "transactions-16", "transactions-1", "commit-latency", "aborted")),
     Published("kafka-logins", [brokers.GROUP], kafka_rows("acls", "logins", "guesses")),
+    Published("kafka-import", ["imports"], [
+        Row("", imports.TABLE, row, imports.columns_of(row), unit)
+        for row, unit in imports.UNITS.items()], rounds=1),
     Published("trial-start", ["trial"], [
         Row("", "trial", row, [*trial.COLUMNS], unit) for row, unit in trial.UNITS.items()]),
     Published("native-codecs", ["compression"], [

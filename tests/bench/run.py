@@ -19,6 +19,7 @@ import costs
 import count
 import distance
 import extras
+import imports
 import install
 import kafka_port
 import libraries
@@ -41,7 +42,7 @@ from tables import render
 GROUPS = {kind.name: kind for kind in SYSTEMS} | {kafka_port.GROUP: brokers.SYSTEMS} | {
     group.__name__.replace("_", "-"): group
     for module in (loads, libraries, logs, queues, extras, archive, upkeep, distance, wal, count,
-                   costs, status_page, trial, repairs)
+                   costs, status_page, trial, repairs, imports)
     for group in module.GROUPS}
 
 
@@ -74,6 +75,9 @@ def parse() -> argparse.Namespace:
     p.add_argument("--systems", type=lambda text: text.split(","), metavar="SYSTEM,...", default=[],
                    help=f"for that group, of {', '.join(brokers.SYSTEMS)} (default: those that "
                    "each row compares)")
+    p.add_argument("--import-gib", type=lambda text: [*map(float, filter(None, text.split(",")))],
+                   default=imports.SIZES_GIB, metavar="GIB,...",
+                   help="for the group imports, the sizes before `finish` (default: 1,10)")
     p.add_argument("--rounds", type=int,
                    help="repeats the groups in turn (default: 1, and 3 for published tables)")
     p.add_argument("--scale", type=float, default=1, help="of sizes and times")
