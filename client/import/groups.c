@@ -30,6 +30,17 @@ static int compare_groups(const void *a, const void *b) {
     return order ? order : y->has_members - x->has_members;
 }
 
+/* A broker lists only its own groups, so those of a partition without a leader would be missing. */
+static replog_status check_coordinators(struct import *im) {
+    const rd_kafka_metadata_t *m = im->metadata;
+    for (const rd_kafka_metadata_topic_t *t = m->topics; t < m->topics + m->topic_cnt; t++)
+        for (int i = 0; i < t->partition_cnt && strcmp(t->topic, "__consumer_offsets") == 0; i++)
+            if (t->partitions[i].leader < 0)
+                return connection_fail(im, RD_KAFKA_RESP_ERR_COORDINATOR_NOT_AVAILABLE,
+                                       "its groups");
+    return REPLOG_OK;
+}
+
 /* Only the first listing has the state of a group of KIP-848. Only the second one has the groups
  * whose protocol is not that of consumers, such as those of KIP-1071. */
 static replog_status list_groups(struct import *im, struct groups *all) {
@@ -80,13 +91,18 @@ static replog_status take_positions(struct import *im, const char *group,
     return REPLOG_OK;
 }
 
-/* A group of another type, such as a share group, is not found. */
-static replog_status fetch_group(struct import *im, const char *group, bool *has_any) {
+/* A group of another type, such as a share group, is not found. An open transaction may still
+ * commit positions for an empty group, so Kafka must then refuse the request. */
+static replog_status fetch_group(struct import *im, const struct group *g, bool is_last,
+                                 bool *has_any) {
+    const char *group = g->name;
     rd_kafka_ListConsumerGroupOffsets_t *asked = rd_kafka_ListConsumerGroupOffsets_new(group, NULL);
     rd_kafka_AdminOptions_t *options = connection_options(im);
     rd_kafka_queue_t *queue = rd_kafka_queue_new(im->source);
     rd_kafka_event_t *event;
     size_t n = 0;
+    rd_kafka_error_destroy(
+        rd_kafka_AdminOptions_set_require_stable_offsets(options, is_last && !g->has_members));
     rd_kafka_ListConsumerGroupOffsets(im->source, &asked, 1, options, queue);
     rd_kafka_resp_err_t code = connection_await(queue, &event);
     const rd_kafka_group_result_t **found =
@@ -106,7 +122,8 @@ static replog_status fetch_group(struct import *im, const char *group, bool *has
 
 replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups) {
     struct groups all = {0};
-    replog_status status = list_groups(im, &all);
+    replog_status status = check_coordinators(im);
+    if (!status) status = list_groups(im, &all);
     EACH_TOPIC (im, t) {
         positions_free(&t->positions);
         t->positions = (struct positions){0};
@@ -116,7 +133,7 @@ replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups
         const struct group *g = &all.items[i];
         bool has_any = false;
         if (i > 0 && strcmp(g[-1].name, g->name) == 0) continue;
-        status = fetch_group(im, g->name, &has_any);
+        status = fetch_group(im, g, strcmp(kind, "refused") == 0, &has_any);
         *n_groups += has_any;
         if (has_any && g->has_members)
             import_say(im, kind, g->name,

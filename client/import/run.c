@@ -92,8 +92,9 @@ static replog_status persist(struct import *im, replog_status (*command)(struct 
         if (!status && !(status = command(im))) return REPLOG_OK;
         if (!failed_ms || im->n_copied + im->n_compared > n_done) failed_ms = clock_mono_ms();
         n_done = im->n_copied + im->n_compared;
+        /* For librdkafka, a broker that ends during a login has refused it. */
         bool passes = status == REPLOG_UNAVAILABLE || status == REPLOG_DEADLINE_EXCEEDED ||
-                      status == REPLOG_RESOURCE_EXHAUSTED;
+                      status == REPLOG_RESOURCE_EXHAUSTED || status == REPLOG_UNAUTHENTICATED;
         if (!passes || (patience_ms && clock_mono_ms() > failed_ms + patience_ms)) break;
         if (strcmp(last.text, im->k.err.text) != 0)
             import_say(im, "waiting", "to try again", "%s", im->k.err.text);
@@ -112,7 +113,7 @@ static replog_status follow(struct import *im) {
     for (bool has_changed = false;; has_changed = false) {
         uint64_t began_ms = clock_mono_ms(), lag;
         if (run_round(im)) return im->k.err.status;
-        uint64_t done = im->n_copied + im->n_problems + (lag = count_lag(im));
+        uint64_t done = im->n_copied + im->n_problems - (lag = count_lag(im));
         if (done != reported && (lag || began_ms >= report_ms)) {
             report(im);
             reported = done;
