@@ -10,7 +10,7 @@ import urllib.request
 import pytest
 
 import clients
-from drivers import Confluent, background, equal_records, finish, properties, start, text_of
+from drivers import background, equal_records, finish, properties, start, text_of
 from harness import Loss, becomes, equal, free_port, sound, wait
 from importing import source_of, transact
 from kafka_clusters import ODD, bootstrap, connect, lines

@@ -21,11 +21,13 @@ class Broker:
         self.t, self.host, self.kafka_port = t, "127.0.0.1", free_port()
         self.path = pathlib.Path(t.dir, "broker.properties")
         self.path.write_text("\n".join([
-            *kafka_broker.properties(1, f"{t.dir}/kafka", f"{self.host}:{self.kafka_port}{listeners}",
+            *kafka_broker.properties(1, f"{t.dir}/kafka",
+                                     f"{self.host}:{self.kafka_port}{listeners}",
                                      {1: f"127.0.0.1:{free_port()}"}),
             "offsets.topic.replication.factor=1", "transaction.state.log.replication.factor=1",
             "transaction.state.log.min.isr=1", "transaction.state.log.num.partitions=1",
-            "group.initial.rebalance.delay.ms=0", "log.retention.ms=-1", "log.initial.task.delay.ms=0",
+            "group.initial.rebalance.delay.ms=0", "log.retention.ms=-1",
+            "log.initial.task.delay.ms=0",
             "log.cleaner.backoff.ms=200", "log.cleaner.dedupe.buffer.size=4194304", *settings]))
         t.run(*clients.java(), *kafka_broker.FORMAT, self.path, timeout=120).ok()
         self.start()
@@ -105,7 +107,7 @@ def findings(result, kind):
     return found
 
 
-def snapshot(client, topic):
+def snapshot(client, topic, may_grow=False):
     """Returns the bounds of each partition, and all committed records in their order."""
     consumer = client.consumer(topic, enable_partition_eof=True, fetch_wait_max_ms=20)
     places = client.partitions(topic)
@@ -124,7 +126,8 @@ def snapshot(client, topic):
 
     wait(has_all, 60, f"the end of {topic}", 0)
     consumer.close()
-    equal([ends[i] for i in sorted(ends)], [end for _, end in bounds], "where a consumer ends")
+    if not may_grow:
+        equal([ends[i] for i in sorted(ends)], [end for _, end in bounds], "where a consumer ends")
     return bounds, sorted(records, key=lambda r: r[:2])
 
 
