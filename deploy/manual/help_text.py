@@ -47,8 +47,9 @@ class Help:
             children = [(block.tag, block.text) for block in self.body if block.kind == "item"]
         else:
             children = [(word, "") for word in self.subcommands
-                        if words and any(usage.startswith(f"{word} ")
-                                         and usage.endswith("[OPTION...]") for usage in self.usages)]
+                        if words and any(
+                            usage.startswith(f"{word} ") and usage.endswith("[OPTION...]")
+                            for usage in self.usages)]
         self.children = [Help(program, (*words, word), text) for word, text in children]
 
     def walk(self):

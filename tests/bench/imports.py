@@ -71,7 +71,7 @@ class Source(Members):
         for topic in topics:
             for i in range(n_partitions):
                 if k.offset(topic, partition=i)[0]:
-                    self.group.wait_for("a leader", lambda: not k.offset(topic, partition=i)[0], 300)
+                    self.group.wait_for(topic, lambda: not k.offset(topic, partition=i)[0], 300)
             body = wire.produce_body(topic, dict.fromkeys(range(n_partitions), data))
             for _ in range(n_batches):
                 if errors := {error for error, _ in k.send(wire.PRODUCE, 3, body).produced()} - {0}:
