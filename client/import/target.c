@@ -1,5 +1,5 @@
-/* The key of a topic in IMPORT_LOG is its name. The value has little-endian numbers of 8 bytes: those
- * of struct head, and those of struct receipt for each partition. */
+/* The key of a topic in IMPORT_LOG is its name. The value has little-endian numbers of 8 bytes:
+ * those of struct head, and those of struct receipt for each partition. */
 #include "client/import/target.h"
 
 #include <inttypes.h>

@@ -1,4 +1,4 @@
-/* target.h: the logs, marks and saved state of an import in replog. Functions fail with im->k.err. */
+/* target.h: the logs, marks and saved state in replog. Functions fail with im->k.err. */
 #ifndef CLIENT_IMPORT_TARGET_H
 #define CLIENT_IMPORT_TARGET_H
 

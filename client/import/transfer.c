@@ -190,7 +190,7 @@ static void note_time(const struct import *im, struct lane *l) {
     if (l->next == l->end) l->receipt.reached_ms = im->surveyed_ms;
 }
 
-/* The last offset of a gap is always appended: Kafka's consumers could not reach the end otherwise. */
+/* The last offset of a gap is always appended, or Kafka's consumers could not reach the end. */
 replog_status transfer_round(struct import *im) {
     struct transfer x = {im, .batch = replog_batch_new()};
     if (!x.batch) return error_no_memory(&im->k.err, "a batch");
