@@ -47,7 +47,7 @@ struct acl {
     int64_t operation, permission;
 };
 
-/* The names that Kafka has for valid numbers, in capital letters. */
+/* Both return the name that Kafka has for a valid number, in capital letters. */
 const char *acl_resource_name(int64_t resource);
 const char *acl_operation_name(int64_t operation);
 /* Returns the operations that have a meaning for a resource. */

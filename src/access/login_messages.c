@@ -27,7 +27,8 @@ bool plain_parse(struct slice message, struct slice *user, struct slice *passwor
 
 /* ---- SCRAM */
 
-/* Takes the next attribute. Returns its value, which is empty unless the attribute has that name. */
+/* Takes the next attribute. Returns its value, which is empty unless the attribute has that
+ * name. */
 static struct slice take_value(struct slice *rest, uint8_t name) {
     const struct slice part = take(rest, ',');
     bool has_name = part.size_bytes > 2 && part.data[0] == name && part.data[1] == '=';

@@ -1,5 +1,6 @@
 """Runs replog-import, and compares both sides with an independent client."""
 
+import functools
 import json
 import os
 import pathlib
@@ -52,11 +53,15 @@ class Import:
     """The commands of one import from the cluster of the client `old` into the cluster c."""
 
     def __init__(self, t, old, c, *options):
-        self.t, self.old, self.c, self.new = t, old, c, Confluent(c)
+        self.t, self.old, self.c = t, old, c
         self.program = os.path.join(os.path.dirname(t.replog), "replog-import")
         needs(os.path.exists(self.program), "replog-import was not built: no librdkafka-dev")
         self.options = list(options) or ["--bootstrap-server", bootstrap(old.c)]
         self.env = None
+
+    @functools.cached_property
+    def new(self):
+        return Confluent(self.c)
 
     def argv(self, verb, *args):
         return [self.program, verb, "-e", self.c.endpoints, *self.c.cli_options, "--json",

@@ -58,16 +58,17 @@ struct sim {
     } leader_times[64];
     /* Returns true if a committed timer up to `seq` waits; NULL: the run has no such oracle. */
     bool (*has_timer)(struct sim *sim, uint64_t seq);
-    int64_t highest_epoch; /* that a client of Kafka has seen */
-    bool wants_topics;     /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
-    bool wants_no_view;    /* or of LEVEL_NO_VIEW, LEVEL_NEW_POLICY or LEVEL_LARGE */
-    bool wants_users;      /* or of LEVEL_ACCESS */
-    bool wants_txns;       /* or of LEVEL_TXNS */
-    bool wants_upgrade;    /* or for LEVEL_LAST itself */
-    bool no_init;          /* nobody runs `replog init` when members start */
-    bool unchecked;        /* the checkers are off: a test makes a member lie, which no member of a
+    int64_t highest_epoch;         /* that a client of Kafka has seen */
+    bool wants_topics;             /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
+    bool wants_no_view;            /* or of LEVEL_NO_VIEW, LEVEL_NEW_POLICY or LEVEL_LARGE */
+    bool wants_users;              /* or of LEVEL_ACCESS */
+    const uint8_t *secret_keys[2]; /* of the users, with SHA-256; NULL: there are none */
+    bool wants_txns;               /* or of LEVEL_TXNS */
+    bool wants_upgrade;            /* or for LEVEL_LAST itself */
+    bool no_init;                  /* nobody runs `replog init` when members start */
+    bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */
-    char refused[240];     /* the text of the last refused stream */
+    char refused[240]; /* the text of the last refused stream */
     void (*on_new_leader)(struct sim *sim, uint64_t id); /* may be NULL */
     /* Called for answers to sim_node_post that are not the watcher's; may be NULL. */
     void (*on_reply)(struct sim *sim, uint64_t id, const struct replica_reply *reply);

@@ -2,7 +2,7 @@
  * rules: a revoked right ends within 5 s, an unchanged one is never refused, and no reply has a
  * key.
  *
- * Grant i is DESCRIBE on the group "gI" for the user "uI". An odd one is revoked by the deletion of
+ * Grant i is READ on the group "gI" for the user "uI". An odd one is revoked by the deletion of
  * its user, an even one by that of its ACL. Grant 0 is never revoked. */
 #include <inttypes.h>
 #include <stdio.h>
@@ -32,14 +32,6 @@ static struct slice user_of(const struct grant *g) {
     return slice_of_text(g->principal + strlen(ACL_USER_PREFIX));
 }
 
-void sim_check_no_key(struct sim *sim, const char *call, struct slice reply) {
-    size_t n = mechanism_hash_bytes(credential.mechanism);
-    if (!sim->has_users || !sim->wants_users || reply.size_bytes < n) return;
-    if (memmem(reply.data, reply.size_bytes, credential.stored_key, n) ||
-        memmem(reply.data, reply.size_bytes, credential.server_key, n))
-        sim_fail(sim, "[users] a reply to %s has the key of a user", call);
-}
-
 /* ---- The administrator */
 
 static bool change_user(struct sim_kafka *k, const struct grant *g, bool deletes) {
@@ -60,7 +52,7 @@ static bool change_user(struct sim_kafka *k, const struct grant *g, bool deletes
 static bool create_acl(struct sim_kafka *k, const struct grant *g) {
     struct kafka_acl_creation acl = {ACL_GROUP,          slice_of_text(g->group),
                                      ACL_LITERAL,        slice_of_text(g->principal),
-                                     slice_of_text("*"), ACL_DESCRIBE,
+                                     slice_of_text("*"), ACL_READ,
                                      ACL_ALLOW};
     const struct kafka_create_acls_reply *reply =
         sim_kafka_call(k, "CreateAcls", &(struct kafka_create_acls_request){{&acl, 1}});
@@ -124,10 +116,9 @@ static enum verdict log_in(struct sim_kafka *k, const struct grant *g) {
 
 /* A member answers this request without the others. */
 static enum verdict probe(struct sim_kafka *k, const char *group) {
-    sim_kafka_send(k, "FindCoordinator",
-                   &(struct kafka_find_coordinator_request){.key = slice_of_text(group)});
-    const struct kafka_find_coordinator_reply *reply =
-        sim_kafka_receive(k, "FindCoordinator", 4000);
+    sim_kafka_send(k, "Heartbeat",
+                   &(struct kafka_heartbeat_request){.group_id = slice_of_text(group)});
+    const struct kafka_heartbeat_reply *reply = sim_kafka_receive(k, "Heartbeat", 4000);
     if (!reply) return NO_REPLY;
     return reply->error_code == KAFKA_GROUP_AUTHORIZATION_FAILED ? REFUSED : PERMITTED;
 }
@@ -158,7 +149,7 @@ static void visit(struct sim_tenant *t) {
     enum verdict verdict = log_in(&k, g);
     if (verdict == REFUSED) check_refusal(&k, g, "login");
     if (verdict == PERMITTED && probe(&k, "other") == PERMITTED)
-        sim_fail(t->sim, "[users] %s may describe a group without an ACL", g->principal);
+        sim_fail(t->sim, "[users] %s may use a group without an ACL", g->principal);
     while (verdict == PERMITTED && k.conn && t->sim->now_us < until_us &&
            sim_client_goes_on(t->client)) {
         uint64_t sent_us = t->sim->now_us;
@@ -176,6 +167,8 @@ void sim_kafka_start_users(struct sim_client *c) {
     n_grants = 0;
     CHECK(credential_salt(&credential, slice_of_text(PASSWORD), salted));
     CHECK(credential_derive(&credential, salted));
+    c->sim->secret_keys[0] = credential.stored_key;
+    c->sim->secret_keys[1] = credential.server_key;
     sim_tenant_start(c, administer, 1500000);
     for (int i = 0; i < 6; i++) sim_tenant_start(c, visit, 300000);
 }

@@ -54,6 +54,7 @@ static void report_failure(const struct sim *sim, const char *text) {
            command);
 }
 
+enum { TURN_STEP_US = 2000000 };
 enum { SCRUB_AFTER_US = 1000000 /* between the end of all faults and a search for damage */ };
 
 static uint64_t give_up_us = UINT64_MAX; /* at this time, an attempt of --shrink counts as passed */
@@ -92,6 +93,10 @@ static void run_one(const struct sim_options *options, struct result *result) {
     run_until(sim, sim->quiet_us + SCRUB_AFTER_US);
     sim_watch_find_damage(sim);
     run_until(sim, sim->healed_us);
+    while (sim_store_rot_takes_turns(sim)) {
+        sim->end_us += TURN_STEP_US;
+        run_until(sim, sim->now_us + TURN_STEP_US);
+    }
     sim_store_rot_check_repaired(sim);
     sim_watch_healed(sim);
     sim_priority_watch(sim);

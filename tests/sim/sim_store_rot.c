@@ -27,6 +27,8 @@ struct runs_list {
     size_t n, capacity;
 };
 
+enum { TURN_US = 30000000 }; /* between two replaced stores: failed trials lengthen the pause */
+
 struct sim_rot_state {
     uint64_t rng;
     struct runs_list rotten;
@@ -292,6 +294,13 @@ static uint64_t find_damaged(const struct sim *sim) {
             return id;
     }
     return 0;
+}
+
+bool sim_store_rot_takes_turns(const struct sim *sim) {
+    for (uint64_t id = 1; sim->rot && id <= sim->n_nodes; id++)
+        if (sim->rot->aside_us[id] && sim->now_us < sim->rot->aside_us[id] + TURN_US)
+            return find_damaged(sim) != 0;
+    return false;
 }
 
 void sim_store_rot_check_repaired(struct sim *sim) {

@@ -8,6 +8,9 @@
 
 /* Does nothing unless the run has that feature. Puts off the phases after the faults. */
 void sim_store_rot_start(struct sim *sim);
+/* Returns true if a store is damaged, and another one was just replaced: members do that in
+ * turn. */
+bool sim_store_rot_takes_turns(const struct sim *sim);
 /* Checks at healed_us that no damage is left. */
 void sim_store_rot_check_repaired(struct sim *sim);
 void sim_store_rot_free(struct sim *sim);

@@ -1,4 +1,5 @@
-/* log_change.h: changes a named log, or users and ACLs, from any member. A follower calls Peer.ChangeLog. */
+/* log_change.h: changes a named log, or users and ACLs, from any member. A follower calls
+ * Peer.ChangeLog. */
 #ifndef REPLICA_PEER_LOG_CHANGE_H
 #define REPLICA_PEER_LOG_CHANGE_H
 
