@@ -120,7 +120,7 @@ static replog_status fetch_group(struct import *im, const struct group *g, bool 
     return status;
 }
 
-replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups) {
+replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups) {
     struct groups all = {0};
     replog_status status = check_coordinators(im);
     if (!status) status = list_groups(im, &all);
@@ -133,14 +133,27 @@ replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups
         const struct group *g = &all.items[i];
         bool has_any = false;
         if (i > 0 && strcmp(g[-1].name, g->name) == 0) continue;
-        status = fetch_group(im, g, strcmp(kind, "refused") == 0, &has_any);
+        status = fetch_group(im, g, is_last, &has_any);
         *n_groups += has_any;
         if (has_any && g->has_members)
-            import_say(im, kind, g->name,
+            import_say(im, is_last ? "refused" : "running", g->name,
                        "this group has members in Kafka: stop them before 'finish'");
     }
     if (all.others) rd_kafka_group_list_destroy(all.others);
     rd_kafka_event_destroy(all.listing);
     free(all.items);
     return status;
+}
+
+void groups_explain(struct import *im, size_t n_groups) {
+    if (im->acls == ACLS_NONE)
+        import_say(
+            im, "differs", "groups",
+            "Kafka hides those that its user may not describe: %zu have positions in these topics",
+            n_groups);
+    if (n_groups && rd_kafka_version() < MENDED_LIBRDKAFKA)
+        import_say(
+            im, "differs", "groups",
+            "librdkafka %s does not see positions in an open transaction: wait until those have ended, or use 2.6.1 or later",
+            rd_kafka_version_str());
 }

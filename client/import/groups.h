@@ -5,7 +5,10 @@
 #include "client/import/import.h"
 
 /* Replaces the positions of all topics that are not finished, and counts the groups that have some.
- * Reports each of these groups that has members as `kind`. Fails with im->k.err. */
-replog_status groups_fetch(struct import *im, const char *kind, size_t *n_groups);
+ * Reports each of these groups that has members; with is_last, as a problem. Fails with
+ * im->k.err. */
+replog_status groups_fetch(struct import *im, bool is_last, size_t *n_groups);
+/* Reports which positions this import could miss. */
+void groups_explain(struct import *im, size_t n_groups);
 
 #endif

@@ -90,11 +90,13 @@ static replog_status print_space(struct import *im) {
 
 replog_status plan_print(struct import *im) {
     struct chosen_acls acls = {0};
+    size_t n_groups = 0;
     im->explains = true;
-    bool has_failed = run_load(im) || groups_fetch(im, "running", &(size_t){0}) ||
+    bool has_failed = run_load(im) || groups_fetch(im, false, &n_groups) ||
                       acls_choose(im, &acls, true) || print_space(im);
     acls_free(&acls);
     if (has_failed) return im->k.err.status;
+    groups_explain(im, n_groups);
     if (!im->n_problems) return REPLOG_OK;
     return error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
                      "'finish' would fail for the lines with 'refused'");

@@ -145,7 +145,7 @@ struct rest {
 
 /* Needs a survey with the high watermarks. */
 static replog_status observe(struct import *im, struct rest *rests, size_t *n_groups) {
-    if (groups_fetch(im, "refused", n_groups)) return im->k.err.status;
+    if (groups_fetch(im, true, n_groups)) return im->k.err.status;
     EACH_LANE (im, l) {
         rests[l - im->lanes].high = l->high;
         if (l->topic->stage <= STAGE_BEGUN && l->high > l->end)
@@ -262,6 +262,7 @@ static replog_status finish(struct import *im) {
             &im->k.err, REPLOG_FAILED_PRECONDITION,
             "no topic was released: mend what the lines with 'refused' name, and repeat the command");
     if (!status) status = hand_over(im, &acls);
+    if (!status) groups_explain(im, n_groups);
     if (!status) print_proof(im, n_groups, acls.n);
     acls_free(&acls);
     free(rests);

@@ -155,6 +155,7 @@ static void a_table_that_lacks_an_entry_does_not_load(void **state) {
     acl_encode(&acl, key);
     assert_int_equal(store_batch_write(&batch, store, 2, NULL), REPLOG_OK);
     assert_int_equal(rights_store_load(store, &loaded, NULL), REPLOG_DATA_LOSS);
+    rights_unref(loaded);
     store_batch_free(&batch);
     rights_unref(t);
     store_close(store);

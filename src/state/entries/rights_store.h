@@ -13,7 +13,8 @@ enum { RIGHTS_STORE_KIND = 'y' };
 
 /* Adds the changes of a record to a batch. `t` is the table after that record. */
 void rights_store_apply(struct store_batch *b, const struct rights *t, struct slice changes);
-/* Reads the table, and leaves *t NULL if there is none. DATA_LOSS: an entry is missing. */
+/* Reads the table, and leaves *t NULL if there is none. DATA_LOSS: an entry is missing. The caller
+ * releases *t also after an error. */
 replog_status rights_store_load(struct store *store, struct rights **t, replog_error *err);
 /* Counts an entry of a scan. *n_left begins at 0, and is 0 again after a complete scan. */
 void rights_store_count(const struct store_op *entry, uint64_t *n_left);
