@@ -37,7 +37,7 @@ static const char *clean(struct password *p, size_t n) {
     bool is_cut = n == sizeof p->text - 1;
     while (n > 0 && (p->text[n - 1] == '\n' || p->text[n - 1] == '\r')) n--;
     p->text[n] = '\0';
-    if (strncmp(p->text, mark, strlen(mark)) == 0)
+    if (n >= strlen(mark) && memcmp(p->text, mark, strlen(mark)) == 0)
         memmove(p->text, p->text + strlen(mark), (n -= strlen(mark)) + 1);
     if (n == 0) return "the password is empty: type it, or give it on standard input";
     if (n > PASSWORD_MAX_BYTES || is_cut) return "a password has at most 1024 bytes";
