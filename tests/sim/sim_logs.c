@@ -110,6 +110,8 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
         r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);
         t->sim->wants_extras = true;
     }
+    /* That log may change to compaction, whose oracle has a byte for each offset from 0 on. */
+    if (t->sim->has_new_policy && log == SIM_N_LOGS) r.mark.records = 0;
     if (t->sim->has_compression && !sim_tenant_one_in(t, 4)) {
         static const enum topic_compression kinds[] = {TOPIC_LZ4, TOPIC_ZSTD, TOPIC_AS_SENT};
         log_record_set_topic(&r, TOPIC_COMPRESSION, kinds[sim_tenant_pick(t, 0, 2)]);
