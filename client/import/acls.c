@@ -11,7 +11,7 @@
 
 enum { ACLS_A_REQUEST = 1000, NAME_BYTES = ACL_MAX_TEXT_BYTES + 1, WHY_BYTES = 2 * NAME_BYTES };
 
-/* What is known about a principal, a name or a whole ACL. */
+/* The flags of a principal, a name or a whole ACL. */
 enum fact_flag {
     IN_KAFKA = 1,  /* of an ACL */
     IN_REPLOG = 2, /* likewise. Of a principal: replog has an ACL for it that Kafka lacks */

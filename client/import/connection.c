@@ -158,8 +158,8 @@ static replog_status set_servers(struct setup *s) {
     return status;
 }
 
-/* Only these entries reach librdkafka. Others could change what is read. Its ssl.cipher.suites has
- * other names than Java's. */
+/* Only these entries reach librdkafka. Other entries could change which records it returns.
+ * Java and librdkafka have different names for the values of ssl.cipher.suites. */
 static bool is_for_login(const char *name) {
     return (!strncmp(name, "ssl.", 4) && strcmp(name, "ssl.cipher.suites") != 0) ||
            !strncmp(name, "sasl.", 5) || !strncmp(name, "enable.ssl.", 11) ||

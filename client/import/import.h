@@ -19,7 +19,7 @@
 #define IMPORT_LOG   "kafka:import" /* has the saved state of each topic. Also the session's name */
 #define IMPORT_AGAIN "delete the topic with 'replog topic delete', and import it again"
 
-/* What the log IMPORT_LOG has for a partition. */
+/* The saved state of a partition in IMPORT_LOG. */
 struct receipt {
     uint64_t log_id;
     /* The last record that was compared. Each comparison begins there, and so notices a source that

@@ -138,7 +138,7 @@ replog_status run_follow(struct import *im) {
 
 /* ---- finish */
 
-/* What must not change in a partition while `finish` runs. */
+/* The figures of a partition that must not change while `finish` runs. */
 struct rest {
     uint64_t high, positions;
 };

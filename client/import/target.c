@@ -237,7 +237,7 @@ replog_status target_inspect(struct import *im) {
 
 /* ---- Changes */
 
-/* The log has no retention, so it neither drops nor compacts what is appended. */
+/* The log has no retention, so it neither drops nor compacts the appended records. */
 static replog_status create_log(struct import *im, struct lane *l) {
     struct settings s = l->topic->settings;
     struct log_record record = settings_record(&s);

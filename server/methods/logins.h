@@ -1,6 +1,6 @@
 /* logins.h: keeps the users and ACLs of this member current, and checks passwords.
  *
- * A member that lags or is cut off must not honour what was revoked. So while there are users or
+ * A member that lags or is cut off must not honour a revoked right. So while there are users or
  * ACLs, it confirms them once a second with a read index, and uses none of them after
  * LOGINS_VALID_MS without that. A login waits for a confirmation of its own, so that an outage or a
  * lag never looks like a wrong password.
