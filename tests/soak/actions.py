@@ -2,20 +2,24 @@
 
 import math
 import os
+import random
 import shutil
 import time
 
 import archives
 import operations
+from damage import flip_a_record, flip_runs, flip_table
 from harness import equal, paused, wait
 
 OUTAGE_S = 3
+REPAIR_S = 60
 
 
 class Actions:
     NAMES = ("kill_follower", "kill_leader", "kill_majority", "pause_follower", "pause_leader",
              "restart_follower", "restart_leader", "transfer", "replace_disk", "back_up", "verify",
-             "check_archive", "renew_certificates", "change_topic", "delete_groups")
+             "check_archive", "renew_certificates", "change_topic", "delete_groups",
+             "change_user", "damage_runs", "damage_table", "damage_wal")
     ELECTIONS = ("kill_leader", "kill_majority", "pause_leader", "restart_leader", "transfer")
 
     def __init__(self, c, keys):
@@ -76,6 +80,35 @@ class Actions:
         operations.waits_at(self.c, node.start().id)
         self.cli("member", "replace", node.id, "--wait")
 
+    def await_repair(self, node, event, before, is_dropped=lambda: False):
+        """`verify` also finds damage, because it reads every store."""
+        wait(lambda: self.c.cli("verify", call_ms=60_000, timeout=60).rc == 0
+             and (event in node.log()[before:] or is_dropped()), REPAIR_S,
+             f"member {node.id} logs {event}", 1)
+
+    def damage_runs(self, node):
+        """Damages two members while they run. The third has every record."""
+        before = len(node.log())
+        for member in (self.c[1], node):
+            flip_runs(member, [(k + random.random()) / 20 for k in range(20)])
+        self.await_repair(node, "run_repaired", before)
+
+    def damage_table(self, node):
+        equal(node.stop(), 0, f"exit status of member {node.id}")
+        flip_table(node, random.uniform(0.1, 0.6))
+        before = len(node.log())
+        self.await_repair(node.start(), "store_filled", before)
+
+    def damage_wal(self, node):
+        """The default log's values are hexadecimal, so every segment with records has "abc".
+        The member repairs the segment, or sets its WAL aside, unless a truncation comes first."""
+        node.kill()
+        segments = sorted(file for file in self.c.test.files(node) if file.endswith(".seg"))
+        file = flip_a_record(node, random.sample(segments[-2:], len(segments[-2:])), b"abc")
+        before = len(node.log())
+        self.await_repair(node.start(), "segment_repaired", before,
+                          lambda: not os.path.exists(os.path.join(node.dir, file)))
+
     def back_up(self, _):
         self.cli("backup", path := f"{self.c.test.dir}/backup")
         self.cli("backup", "verify", path)
@@ -98,6 +131,28 @@ class Actions:
         self.cli("topic", "set", "passing", "--partitions", 30)
         equal([r["value"] for r in self.cli("topic", "consume", "passing")], ["value"], "the topic")
         self.cli("topic", "delete", "passing")
+
+    def change_user(self, node):
+        """Each change reaches a follower, and leaves the user of the traffic undisturbed."""
+        def await_answer(password, refusal):
+            def is_as_expected():
+                got = self.c.test.run("env", f"REPLOG_TOKEN=guest:{password}", self.c.replog, "-e",
+                                      node.address, *self.keys.options(None), "--log", "state",
+                                      "get", "--stale", "1")
+                return refusal in got.text if refusal else got.rc == 0
+
+            wait(is_as_expected, 10, f"the guest gets {refusal or 'a value'}", 0.3)
+
+        rule = ("guest", "--topic", "state", "--operation", "read")
+        self.cli("acl", "add", *rule)
+        for password in ("first", "second"):
+            self.c.cli("user", "set", "guest", stdin=password.encode()).ok()
+            await_answer(password, "")
+        await_answer("first", "UNAUTHENTICATED")
+        self.cli("acl", "delete", *rule)
+        await_answer("second", "PERMISSION_DENIED")
+        self.cli("user", "delete", "guest")
+        await_answer("second", "UNAUTHENTICATED")
 
     def delete_groups(self, _):
         for group in self.cli("group", "list"):

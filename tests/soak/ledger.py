@@ -9,11 +9,12 @@ from harness import Loss, sound
 
 KEYS, COLD_KEYS = 800, 100  # of a stream. A cold key is written once, at the beginning
 ABORTED = b"aborted"  # the value in a transaction that aborts
+LARGE_MIB = 9, 1, 3, 2  # of successive large values
 
 
 class Stream:
-    def __init__(self, name, has_tombstones=False):
-        self.name, self.has_tombstones = name, has_tombstones
+    def __init__(self, name, has_tombstones=False, is_large=False):
+        self.name, self.has_tombstones, self.is_large = name, has_tombstones, is_large
         self.sent = self.acknowledged = 0
 
     def record(self, n):
@@ -21,7 +22,9 @@ class Stream:
         key = b"%d" % (n if n < COLD_KEYS else COLD_KEYS + n % KEYS)
         if self.has_tombstones and n % 7 == 0:
             return key, None
-        return key, f"{n} {hashlib.shake_128(f'{self.name} {n}'.encode()).hexdigest(500)}".encode()
+        size = LARGE_MIB[n % len(LARGE_MIB)] << 20 if self.is_large else 1000
+        digits = hashlib.shake_128(f"{self.name} {n}".encode()).hexdigest(size // 2)
+        return key, f"{n} {digits}".encode()
 
     def number_of(self, key, value, offset=None):
         """Checks a record. Pass `offset` unless the log has aborted records or other streams."""

@@ -15,11 +15,25 @@ from gauges import Gauges, memory_limit_mib
 from harness import check
 from kafka_clusters import add_port, bootstrap
 from s3_servers import BUCKET, S3Server
-from traffic import BOOKS, COMPACTED, GRANTS, LANES, PATIENCE_S, TOPICS, Traffic
+from traffic import (
+    BOOKS,
+    COMPACTED,
+    GRANTS,
+    LANES,
+    LARGE,
+    MAX_MESSAGE_BYTES,
+    MECHANISMS,
+    PASSWORD,
+    PATIENCE_S,
+    TOPICS,
+    USER,
+    Traffic,
+)
 
 LEAST_MINUTES = 3  # retention and compaction need this time
 LEVEL_MINUTES = 120  # a shorter run is still filling its buffers in the second quarter
 SAMPLE_S = 5
+DAMAGE_EVENTS = "(scrub|read)_found_damage|store_damaged|damaged_(log|store)_set_aside"
 
 
 def draw_plan(minutes):
@@ -30,13 +44,14 @@ def draw_plan(minutes):
 
 
 def start_cluster(t, keys, retention_s):
-    """Only the limits for the disk are smaller than their defaults."""
+    """Only the limits for the disk and the scrub's first wait are below their defaults."""
     keys.tls("client", "app", "--role", "append").ok()
     (access := pathlib.Path(t.dir, "access.conf")).write_text(f"[logs]\napp = {GRANTS}\n")
     os.environ["AWS_CA_BUNDLE"], age = keys.path("ca.crt"), f"{retention_s}s"
     c = t.cluster(3, [*archives.place(t, S3Server(t.dir, "minio", keys).location),
                       "--access", str(access), "--retain-ms", age, "--transactional-id-ms", age,
-                      "--segment-bytes", "8M", "--local-bytes", f"{retention_s * 100}K"],
+                      "--segment-bytes", "8M", "--local-bytes", f"{retention_s * 100}K",
+                      "--scrub-start-ms", "1s"],
                   start=False, tls=keys)
     for node in c.nodes:
         add_port(node).extra += ["--rack", str(node.id)]
@@ -45,8 +60,12 @@ def start_cluster(t, keys, retention_s):
     for topic in (*TOPICS, *BOOKS):
         settings = ([f"retention.ms={age}"] if topic not in COMPACTED else [
             "cleanup.policy=compact", "max.compaction.lag.ms=10s", f"delete.retention.ms={age}"])
+        settings += [f"max.message.bytes={MAX_MESSAGE_BYTES}"] * (topic == LARGE)
         c.cli("topic", "create", topic, "--partitions", len(LANES),
               *(f"--config={setting}" for setting in settings)).ok()
+    c.cli("user", "set", USER, stdin=PASSWORD.encode()).ok()
+    c.cli("acl", "add", USER, "--operation=read", "--operation=write", "--group=app-*",
+          *(f"--topic={topic}" for topic in MECHANISMS)).ok()
     return c
 
 
@@ -109,6 +128,6 @@ def test_everything_at_once(t, pytestconfig):
     c.stop()
     for node in c.nodes:
         verify(t, node.dir)
-    check_said(c.nodes, "majority_lost")
+    check_said(c.nodes, f"majority_lost|{DAMAGE_EVENTS}")
     if minutes >= LEVEL_MINUTES:
         gauges.check_level(minutes)

@@ -4,6 +4,7 @@ import collections
 import concurrent.futures
 import contextlib
 import datetime
+import functools
 import itertools
 import random
 import sys
@@ -19,14 +20,18 @@ sys.path.insert(0, MODULE)
 LANES = range(2)  # the partitions of each topic, and the keys of the ordered jobs
 # Records a second in each lane, and the codec. Transactions copy the orders to both BOOKS.
 TOPICS = {"events": (60, "zstd"), "clicks": (40, "lz4"), "state": (10, "snappy"),
-          "orders": (10, "none")}
+          "orders": (10, "none"), "photos": (1 / 30, "none")}
 BOOKS, COMPACTED = ("debits", "credits"), ("state", "credits")
-LOGS = {"default": 10, "app-timers": 5, "app-jobs": 1}  # likewise, through replog's own port
+LARGE, MAX_MESSAGE_BYTES = "photos", 12 << 20
+# The clients of these topics log in with a password, and have only ACLs. Others have a certificate.
+MECHANISMS, USER, PASSWORD = {"clicks": "SCRAM-SHA-512", LARGE: "PLAIN"}, "ann", "open-sesame"
+LOGS = {"default": 10, "app-timers": 5, "app-jobs": 1}  # like TOPICS, through replog's own port
 TICK_S, DELAY_S = 0.3, 3
 LIFE_S = 20  # of a client that comes and goes, on average
 PATIENCE_S = 75  # without progress
 SESSION_S = 45 + 5  # of a member of a group, and the rebalance after its end
-GRANTS = ", ".join([*(f"append topic {name}" for name in (*TOPICS, *BOOKS)), "admin app-*"])
+GRANTS = ", ".join([*(f"append topic {name}" for name in (*TOPICS, *BOOKS)
+                      if name not in MECHANISMS), "admin app-*"])
 COORDINATOR_ERRORS = ("NOT_COORDINATOR", "COORDINATOR_NOT_AVAILABLE", "_WAIT_COORD", "_TRANSPORT",
                       "COORDINATOR_LOAD_IN_PROGRESS", "_TIMED_OUT", "_TIMED_OUT_QUEUE")
 
@@ -39,19 +44,30 @@ class Traffic:
     def __init__(self, c, brokers, keys, retention_s):
         import replog  # only in the process of the test, because it starts threads
         self.lib, self.k, self.retention_s = replog, clients.module("confluent_kafka"), retention_s
-        files = [keys.path(name) for name in ("ca.crt", "app.crt", "app.key")]
-        self.connect = lambda: replog.Client(c.endpoints, timeout=PATIENCE_S,
-                                             tls=replog.Tls(*files))
-        self.settings = {"bootstrap.servers": brokers, "security.protocol": "SSL", "log_level": 2,
-                         "reconnect.backoff.max.ms": 1000, "socket.timeout.ms": 10_000,
-                         **{f"ssl.{kind}.location": path
-                            for kind, path in zip(("ca", "certificate", "key"), files)}}
-        self.streams = {name: [Stream(f"{name}/{i}", name == "state") for i in LANES]
+        self.endpoints, self.brokers = c.endpoints, brokers
+        self.files = [keys.path(name) for name in ("ca.crt", "app.crt", "app.key")]
+        self.streams = {name: [Stream(f"{name}/{i}", name == "state", name == LARGE) for i in LANES]
                         for name in (*TOPICS, *LOGS)}
         self.cursors, self.tasks, self.counts = [], [], collections.Counter()
         self.group_counters = []
         self.latencies = {"Kafka": [], "gRPC": []}  # in seconds, since the last sample
         self.is_writing, self.ended, self.began = True, threading.Event(), time.monotonic()
+
+    def connect(self, topic=None):
+        is_user = topic in MECHANISMS
+        return self.lib.Client(self.endpoints, timeout=PATIENCE_S,
+                               tls=self.lib.Tls(*self.files[:1 if is_user else None]),
+                               token=f"{USER}:{PASSWORD}" if is_user else None)
+
+    def settings(self, topic):
+        ca, certificate, key = self.files
+        login = {"security.protocol": "SSL", "ssl.certificate.location": certificate,
+                 "ssl.key.location": key}
+        if topic in MECHANISMS:
+            login = {"security.protocol": "SASL_SSL", "sasl.mechanism": MECHANISMS[topic],
+                     "sasl.username": USER, "sasl.password": PASSWORD}
+        return {"bootstrap.servers": self.brokers, "log_level": 2, "ssl.ca.location": ca,
+                "reconnect.backoff.max.ms": 1000, "socket.timeout.ms": 10_000, **login}
 
     def start(self, function, *args):
         """Unlike the threads of a pool, a daemon cannot delay the end of a failed test."""
@@ -100,15 +116,16 @@ class Traffic:
 
     # -- Kafka's port
 
-    def producer(self, codec, more=()):
-        made = self.k.Producer({**self.settings, "enable.idempotence": True,
-                                "compression.type": codec, **dict(more)})
+    def producer(self, topic, codec, more=()):
+        limit = {"message.max.bytes": MAX_MESSAGE_BYTES} if topic == LARGE else {}
+        made = self.k.Producer({**self.settings(topic), "enable.idempotence": True,
+                                "compression.type": codec, **limit, **dict(more)})
         return contextlib.nullcontext(made)
 
     @contextlib.contextmanager
-    def consumer(self, group, more=()):
+    def consumer(self, topic, group, more=()):
         made = self.k.Consumer({
-            **self.settings, "group.id": f"app-{group}", "enable.auto.commit": False,
+            **self.settings(topic), "group.id": f"app-{group}", "enable.auto.commit": False,
             "auto.offset.reset": "earliest", "isolation.level": "read_committed",
             "queued.max.messages.kbytes": 1024, "fetch.queue.backoff.ms": 100, "check.crcs": True,
             "max.partition.fetch.bytes": 256 << 10, **dict(more)})
@@ -133,7 +150,7 @@ class Traffic:
                                          None if m.topic() in BOOKS else m.offset())
 
     def consume(self, topic, cursors, rack):
-        with self.consumer("unused", {"client.rack": rack}) as consumer:
+        with self.consumer(topic, "unused", {"client.rack": rack}) as consumer:
             consumer.assign([self.k.TopicPartition(topic, i, 0) for i in LANES])
             for _ in self.ticks():
                 for lane, n in self.polled(consumer):
@@ -142,7 +159,7 @@ class Traffic:
     def member(self, protocol, topic, cursors, member, life_s):
         while not self.ended.is_set():
             ends = {}
-            with self.consumer(protocol, {"group.protocol": protocol}) as consumer:
+            with self.consumer(topic, protocol, {"group.protocol": protocol}) as consumer:
                 consumer.subscribe([topic], lambda _, new: [cursors[p.partition].assign(member)
                                                             for p in new], lambda *_: ends.clear())
                 for _ in self.ticks(life_s=life_s):
@@ -159,8 +176,8 @@ class Traffic:
     def visit(self, protocol):
         """Each new group reads the oldest records, which are archived, and commits as it leaves."""
         for i, _ in enumerate(self.ticks(LIFE_S / 2)):
-            with self.consumer(f"visit-{protocol}-{i}", {"group.protocol": protocol,
-                                                         "enable.auto.commit": True}) as consumer:
+            settings = {"group.protocol": protocol, "enable.auto.commit": True}
+            with self.consumer("events", f"visit-{protocol}-{i}", settings) as consumer:
                 consumer.subscribe(["events"])
                 any([*itertools.islice(self.polled(consumer), 100)] for _ in self.ticks())
                 self.counts[f"{protocol} visits"] += 1
@@ -193,7 +210,8 @@ class Traffic:
         i = 0
         for _ in self.ticks():
             settings = {"transactional.id": f"app-teller-{i}", "transaction.timeout.ms": 20_000}
-            with self.producer("gzip", settings) as producer, self.consumer("tellers") as consumer:
+            with (self.producer("debits", "gzip", settings) as producer,
+                  self.consumer("orders", "tellers") as consumer):
                 try:
                     self.book(producer, consumer, cursors)
                     i += 1
@@ -205,7 +223,7 @@ class Traffic:
         for _, lane in zip(self.ticks(LIFE_S), itertools.cycle(LANES)):
             # librdkafka reports the end only after an empty fetch, so that must not await a write.
             settings = {"enable.partition.eof": True, "fetch.wait.max.ms": 5}
-            with self.consumer("unused", settings) as consumer:
+            with self.consumer(topic, "unused", settings) as consumer:
                 least_end = cursors[lane].next
                 consumer.assign([self.k.TopicPartition(topic, lane, self.k.OFFSET_BEGINNING)])
                 numbers = [*itertools.takewhile(lambda n: n is not None, (
@@ -245,10 +263,10 @@ class Traffic:
                 cursors[lane].see(stream.number_of(stream.record(n)[0], r.value))
                 sound(not expiries or time.time() * 1000 >= r.event_time_ms, f"{r} is early")
 
-    def reread(self, client, topic, cursors):
+    def reread(self, topic, cursors):
         """Reads each record again before its retention ends, and so after further faults."""
         offsets, rate = [0 for _ in LANES], TOPICS.get(topic, TOPICS["orders"])[0]
-        lag = rate * (self.retention_s - PATIENCE_S - LIFE_S)
+        client, lag = self.connect(topic), int(rate * (self.retention_s - PATIENCE_S - LIFE_S))
         for _, lane in zip(self.ticks(3), itertools.cycle(LANES)):
             log, cursor = client.log(f"{topic}#{lane}" if lane else topic), cursors[lane]
             count = cursor.stream.acknowledged - self.is_writing * lag - cursor.next
@@ -265,8 +283,8 @@ class Traffic:
         client.log("app-jobs").create_consumer("app", shared=True, ordered=True, lease_ms=5000,
                                                attempts=1000)
         for name, (rate, codec) in TOPICS.items():
-            self.start(self.write, name, rate, "Kafka", lambda c=codec: self.producer(c),
-                       self.produce)
+            self.start(self.write, name, rate, "Kafka",
+                       functools.partial(self.producer, name, codec), self.produce)
         for name, rate in LOGS.items():
             self.start(self.write, name, rate, "gRPC", self.connect, self.append)
         self.writers = self.tasks[:]
@@ -279,7 +297,7 @@ class Traffic:
             self.start(self.work, client)
             self.counts.update({f"{protocol} commits": 0, f"{protocol} visits": 0})
         self.start(self.teller, self.track("the teller", "orders"))
-        for rack, topic in enumerate(("state", *BOOKS), 1):
+        for rack, topic in zip((1, 2, 3, 2), ("state", *BOOKS, LARGE)):
             self.start(self.consume, topic, cursors := self.track(topic, topic), str(rack))
             if topic in COMPACTED:
                 self.counts[f"audits of {topic}"] = 0
@@ -289,8 +307,8 @@ class Traffic:
         self.start(self.follow, client.log("app-timers"), self.track("timers", "app-timers"),
                    self.track("expiries", "app-timers"))
         self.live_cursors = self.cursors[:]
-        for topic in ("events", "clicks", "debits"):
-            self.start(self.reread, client, topic, self.track("the late reader", topic))
+        for topic in ("events", "clicks", "debits", LARGE):
+            self.start(self.reread, topic, self.track("the late reader", topic))
 
     def progress(self):
         """Returns counters that must keep rising. A stalled late reader fails by the retention."""
