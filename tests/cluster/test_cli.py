@@ -15,9 +15,10 @@ DOWN = "127.0.0.1:1,127.0.0.1:2"
 
 def test_usage_errors_have_one_form(t):
     for command in commands(t):
+        prefix = "--tls-" if command == "dev" else "--tls"  # dev has the option --tls
         for args, text in (("--nothing=1", "unknown option '--nothing'"),
                            ("--json -Zh", "unknown option '-Z'"),
-                           ("--tls", "ambiguous option '--tls'"),
+                           (prefix, f"ambiguous option '{prefix}'"),
                            ("--timeout", "option '--timeout' needs a value"),
                            ("--json=1", "option '--json' takes no value"),
                            ("--timeout x", "--timeout needs .*"), ("a b c d e", ".*")):
