@@ -273,7 +273,9 @@ static void verify(struct sim_tenant *t) {
     struct sim *sim = t->sim;
     struct archive_status s = {0};
     uint64_t until_us = sim->now_us + SETTLES_US;
-    while (waits(sim, until_us, find_undone(sim))) continue;
+    /* The laps of a tiny table append records for a long time. */
+    for (uint64_t laps = 0; waits(sim, until_us, find_undone(sim)); laps = sim_counters(sim)->laps)
+        if (sim_counters(sim)->laps > laps) until_us = sim->now_us + SETTLES_US;
     sim_logs_put_off_end(sim, 3000000);
     while (
         waits(sim, until_us,
