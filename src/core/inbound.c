@@ -23,6 +23,7 @@
 #include "core/log/vitals.h"
 #include "core/requests/admission.h"
 #include "core/requests/reads.h"
+#include "core/retention/settler.h"
 #include "core/checkpoint/checkpoint.h"
 
 enum {
@@ -222,7 +223,10 @@ static void take_message(struct core *c, struct core_peer *p, const struct peer_
         report->applied_seq = msg->applied_seq;
         checkpoint_advance(c, fx);
     }
-    if (msg->kind == PEER_READ_ASK) reads_asked(c, p, msg->context, fx);
+    if (msg->kind == PEER_READ_ASK) {
+        settler_hurry(c);
+        reads_asked(c, p, msg->context, fx);
+    }
     if (copies_has_diverged(c)) return; /* the seqs of others mean other records here */
     if (msg->kind == PEER_READ_ANSWER) reads_answered(c, p, msg, fx);
     if (is_from_leader(c, p, msg)) checkpoint_from_leader(c, msg, fx);

@@ -8,6 +8,7 @@ from harness import becomes, check, equal, wait
 from kafka_clusters import add_port, connect, kafka_cluster
 from kafka_transactions import Producer
 from kafka_wire import INVALID_RECORD, STORAGE, Record, batch
+from named_logs import Logs
 from small_disks import SMALL, fill, free_mib, small_disk
 from test_kafka_access import Shop
 from test_kafka_transactions import words
@@ -105,3 +106,17 @@ def test_a_timeout_names_only_a_permitted_id(t):
         result = shop.c.cli(*command.replace("N", "hidden").split(), call_ms=500)
         result.fails("an open transaction holds back the records from offset 0 on")
         check("tx/" not in result.text, f"{command} reveals the id: {result}")
+
+
+def test_a_get_at_a_follower_shortens_the_pause_between_rounds(t):
+    """Without a read, each round would wait for a second."""
+    c = kafka_cluster(t, 3)
+    c.cli("log", "create", "a").ok()
+    p, logs = Producer(connect(c)).init(), Logs(t, c.others(c.leader())[0])
+    waits = []
+    for n in range(9):
+        p.write("a", f"ann={n}").commit()
+        began = time.monotonic()
+        equal(logs("Get", log="a", key=b"ann").value, b"%d" % n, "the committed value")
+        waits.append(time.monotonic() - began)
+    check(min(waits[1:]) < 0.5, f"each get has waited for a whole pause: {waits}")

@@ -56,6 +56,7 @@ struct settler {
     uint64_t term;
     uint64_t calm_seq;   /* no log had decided blocks to settle at this commit seq */
     uint64_t record_seq; /* of the last SETTLE */
+    uint64_t began_ms;   /* of the last round */
     uint64_t due_ms;
     uint64_t spent_bytes; /* of the reserve, since the disks became too full for deletes */
     uint64_t rest_ms;     /* a round has lacked space, so none begins until then */

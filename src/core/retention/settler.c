@@ -10,7 +10,7 @@
 #include "core/log/local_log.h"
 #include "core/checkpoint/space.h"
 
-enum { PAUSE_MS = 1000, REST_MS = 500, ROUND_BYTES = 2 << 20 };
+enum { PAUSE_MS = 1000, ASKED_PAUSE_MS = 100, REST_MS = 500, ROUND_BYTES = 2 << 20 };
 /* A log may have millions of aborts. This rate keeps their counts from delaying the rounds. */
 enum { COUNTED_ABORTS_PER_MS = 100 };
 
@@ -37,6 +37,7 @@ void settler_tick(struct core *c, struct core_effects *fx) {
         c->replay.applied_seq < k->record_seq ||
         (c->now_ms < k->due_ms && !c->reads.queues[READS_DECIDING].first))
         return;
+    k->began_ms = c->now_ms;
     k->due_ms = c->now_ms + PAUSE_MS;
     if (!(k->round = calloc(1, sizeof *k->round))) return;
     k->round->max_bytes = min_u64(c->options.pending_bytes / 8, ROUND_BYTES);
@@ -48,6 +49,11 @@ void settler_tick(struct core *c, struct core_effects *fx) {
     }
     k->calm_seq = raft_commit(c->raft);
     settler_free(c);
+}
+
+void settler_hurry(struct core *c) {
+    struct settler *k = &c->settler;
+    k->due_ms = min_u64(k->due_ms, k->began_ms + ASKED_PAUSE_MS);
 }
 
 /* Returns false if the disks have no room for a record. Leaves room for a flush and a compaction of

@@ -6,6 +6,8 @@
 #include "core/common/state.h"
 
 void settler_tick(struct core *c, struct core_effects *fx);
+/* Shortens the pause, because a follower has a read that may wait for a view. */
+void settler_hurry(struct core *c);
 void settler_gathered(struct core *c, struct core_effects *fx);
 void settler_free(struct core *c);
 
