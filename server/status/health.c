@@ -477,8 +477,13 @@ static void judge_with_leader(const struct survey *s, const struct sets *sets,
         set_state(
             h, PARTITION_MISSING, "warning",
             "Kafka's clients cannot use it. 'replog status' names its log to a caller with a grant for that log.");
-        add(h, "%" PRIu64 " %s a partition", s->topic_faults.n_topics,
-            s->topic_faults.n_topics > 1 ? "topics lack" : "topic lacks");
+        uint64_t n = s->topic_faults.n_topics, n_lacking = n - s->topic_faults.n_copying;
+        if (n_lacking)
+            add(h, "%" PRIu64 " %s a partition", n_lacking,
+                n_lacking > 1 ? "topics lack" : "topic lacks");
+        else
+            add(h, "%" PRIu64 " %s", n,
+                n > 1 ? "topics are unfinished copies" : "topic is an unfinished copy");
     } else if (s->timer_late_ms >= VERY_LATE_MS) {
         set_state(
             h, "timers_late", "warning",

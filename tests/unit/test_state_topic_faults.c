@@ -23,6 +23,7 @@ static void a_marked_topic_is_not_whole(void **state) {
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         const struct topic_faults faults = create(t, steps[i], 1);
         assert_int_equal(faults.n_topics, 1);
+        assert_int_equal(faults.n_copying, 1);
         assert_true(faults.is_copying);
         assert_string_equal(faults.log.text, "b#copy");
     }

@@ -20,6 +20,7 @@ static void count(struct census *c, const struct log_state *log, uint64_t index)
 }
 
 static void judge(const struct log_table *table, const struct census *c, struct topic_faults *f) {
+    f->n_copying += c->is_copying;
     if ((c->n_found == c->n_partitions && !c->stray_index && !c->is_copying) || f->n_topics++ > 0)
         return;
     if (c->is_copying) {

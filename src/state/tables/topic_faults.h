@@ -7,8 +7,8 @@
 #include "state/tables/log_table.h"
 
 struct topic_faults {
-    uint64_t n_topics;
-    struct log_name log; /* of the first fault */
+    uint64_t n_topics, n_copying; /* the second ones are among the first */
+    struct log_name log;          /* of the first fault */
     /* false: that log is missing. true: it has records, but its topic has too few partitions. */
     bool is_stray;
     bool is_copying; /* instead, that log is a TOPICS_COPY_MARK */
