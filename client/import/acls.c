@@ -332,7 +332,8 @@ static replog_status judge(struct choice *c, const struct acl *acl, struct chose
     bool needs_option = is_wide(c, acl, why);
     if (needs_option && c->im->acls != ACLS_ALL) {
         *facts_of_acl(c, acl) |= IS_WITHHELD;
-        say(c, "withheld", acl, why, "; --acls all copies it");
+        say(c, "withheld", acl, why,
+            lists_all ? "; --acls all copies it" : "; if it is needed, use 'replog acl add'");
         return REPLOG_OK;
     }
     if (lists_all || needs_option)

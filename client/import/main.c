@@ -45,7 +45,7 @@ static const char help[] =
     "\n"
     "exit status:\n"
     "  0  done\n"
-    "  1  the command failed, or something was refused\n"
+    "  1  the command failed, something was refused, or finish has found later records\n"
     "  2  wrong usage\n";
 
 static bool take_pattern(struct import *im) {

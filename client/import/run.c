@@ -18,6 +18,10 @@
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 
+static bool has_late_records(const struct lane *l) {
+    return l->topic->stage == STAGE_FINISHED && l->high > l->receipt.end;
+}
+
 replog_status run_load(struct import *im) {
     import_forget(im);
     if (source_list(im) || topic_settings_fetch(im) || target_inspect(im) ||
@@ -29,7 +33,7 @@ replog_status run_load(struct import *im) {
             "Kafka shows no such topic: check --topics, which must match a whole name, "
             "and the rights of Kafka's user");
     EACH_LANE (im, l)
-        if (l->topic->stage == STAGE_FINISHED && l->high > l->receipt.end)
+        if (has_late_records(l))
             import_say(im, "differs", l->topic->name,
                        "partition %d has grown in Kafka since its import, from offset %" PRIu64
                        " to %" PRIu64 ": a producer still writes there",
@@ -228,8 +232,10 @@ static replog_status hand_over(struct import *im, const struct chosen_acls *acls
 }
 
 static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
+    size_t n_proved = 0;
     EACH_TOPIC (im, t) {
         uint64_t n = 0;
+        n_proved += t->stage != STAGE_FINISHED;
         EACH_LANE (t, l) n += l->end - l->low;
         if (t->stage == STAGE_FINISHED)
             import_say(im, "finished", t->name, "it was imported before");
@@ -242,12 +248,18 @@ static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
                 lane_compacts(t->lanes) ? "the last record of each key" : "all committed records",
                 t->positions.n);
     }
+    if (n_proved == 0) {
+        import_say(im, "finished", "the import",
+                   "it copies nothing more, whatever its options are: change settings with "
+                   "'replog topic set', and ACLs with 'replog acl add'");
+        return;
+    }
     import_say(im, "finished", "the import",
                "%zu topics, %zu groups and %zu new ACLs. A second read of both sides has compared "
                "offsets, keys, values, headers and times, and Kafka stood still for %" PRIu64
                " s. Start the programs "
                "with replog's address",
-               im->n_topics, n_groups, n_acls, im->still_ms / 1000);
+               n_proved, n_groups, n_acls, im->still_ms / 1000);
 }
 
 static replog_status finish(struct import *im) {
@@ -264,6 +276,12 @@ static replog_status finish(struct import *im) {
     if (!status) status = hand_over(im, &acls);
     if (!status) groups_explain(im, n_groups);
     if (!status) print_proof(im, n_groups, acls.n);
+    EACH_LANE (im, l)
+        if (!status && has_late_records(l))
+            status = error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
+                               "all topics are released, but replog lacks records that reached "
+                               "Kafka later: see the lines with 'differs', stop their producers, "
+                               "and copy those records yourself");
     acls_free(&acls);
     free(rests);
     return status;
