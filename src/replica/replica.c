@@ -436,6 +436,7 @@ static bool make_workers(struct replica *r) {
                                        .inbox = &r->inbox,
                                        .wal = r->wal,
                                        .store = r->store,
+                                       .holes = &r->holes,
                                        .log_damaged = report_log_damage,
                                        .store_damaged = report_store_damage,
                                        .user = r};

@@ -4,9 +4,11 @@ import pathlib
 import re
 import shutil
 import subprocess
+import time
 
+import pytest
 from damage import flip_bit, flip_runs, flip_table, run_files
-from harness import Node, Test, check, equal, sound, spawn, wait
+from harness import Node, Test, becomes, check, equal, sound, spawn, wait
 from http_port import metric
 from long_history import MIB, History
 from named_logs import Logs
@@ -114,6 +116,39 @@ def test_records_that_no_member_has_are_named_and_cost_no_store(t: Test) -> None
     (record,) = h.c.read("--log", "a", "--from-offset", 120, "--count", 1)
     h.c.cli("--log", "a", "truncate", "--upto", record["seq"] - 1).ok()
     h.values["a"] = h.values["a"][120:]
+    h.await_whole()
+
+
+@pytest.mark.parametrize("view", ["true", "false"])
+def test_only_a_truncation_lets_compaction_pass_records_that_no_member_has(t: Test, view) -> None:
+    h = History(t)
+    h.c.cli("topic", "create", "a", "--config=cleanup.policy=compact",
+            "--config=min.compaction.lag.ms=1d", f"--config=replog.kv.view={view}").ok()
+    h.values["a"] = values = []
+    h.write("a", 4)
+    h.settle()
+    h.c.stop()
+    for node in h.c.nodes:
+        path = next(path for path in run_files(node) if values[100][:40] in path.read_bytes())
+        flip_bit(path, path.read_bytes().index(values[100][:40]))
+    h.start(*SCRUB)
+    first, end, last_seq = map(int, wait(lambda: re.search(
+        r"records_lost.* first_offset=(\d+) end_offset=(\d+).* last_seq=(\d+)",
+        h.c.leader().log()), 20, "the leader names the records").groups())
+
+    def untrimmed():
+        return h.c.cli("log", "list", "a").ok().json[0]["records"]
+
+    h.c.cli("topic", "set", "a", "--config=min.compaction.lag.ms=0",
+            "--config=max.compaction.lag.ms=1").ok()
+    becomes(untrimmed, len(values) - first, 20, "the records from the gap on")
+    time.sleep(2)
+    equal(untrimmed(), len(values) - first, "the records from the gap on, later")
+    h.c.cli("--log", "a", "truncate", "--upto", last_seq, "--yes").ok()
+    becomes(untrimmed, 0, 20, "the records that are not compacted")
+    sound([r["value"].encode() for r in h.c.cli("topic", "consume", "a").ok().json]
+          == values[:first] + values[end:], "the topic has all other records")
+    del h.values["a"]
     h.await_whole()
 
 

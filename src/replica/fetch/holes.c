@@ -115,6 +115,21 @@ size_t holes_unrepaired(struct holes *h, struct unrepaired *ranges, size_t capac
     return n;
 }
 
+struct unrepaired holes_lost_at(struct holes *h, uint64_t log_id, uint64_t offset) {
+    struct unrepaired range = {0};
+    bool is_found = false;
+    size_t i;
+    mutex_lock(&h->lock);
+    (void)find_locked(h, (struct run_place){log_id, 0}, &i);
+    while (!is_found && i < h->n && h->items[i].place.id == log_id) {
+        bool has_ends = unite_locked(h, &i, &range);
+        is_found = has_ends && range.verdict == HOLE_IS_LOST && range.first_offset <= offset &&
+                   offset < range.end_offset;
+    }
+    mutex_unlock(&h->lock);
+    return is_found ? range : (struct unrepaired){0};
+}
+
 /* ---- For the mender */
 
 uint64_t holes_next(struct holes *h, uint64_t now_ms, struct run_place *place,

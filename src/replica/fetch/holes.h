@@ -48,6 +48,8 @@ size_t holes_count(struct holes *h, enum hole_verdict verdict);
 size_t holes_list(struct holes *h, struct run_place *places, size_t capacity);
 /* Sets up to `capacity` ranges, and returns the number of all. */
 size_t holes_unrepaired(struct holes *h, struct unrepaired *ranges, size_t capacity);
+/* Returns the range of HOLE_IS_LOST that has this offset of a log. It is all 0 if there is none. */
+struct unrepaired holes_lost_at(struct holes *h, uint64_t log_id, uint64_t offset);
 
 /* ---- For the mender */
 

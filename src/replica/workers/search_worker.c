@@ -35,8 +35,13 @@ static void run(struct task *task) {
         report(k, s->kind, &s->settling->error);
     } else {
         for (unsigned i = 0; i < s->trim.n; i++) {
-            trim_point_find_for_leader(k->store, &s->trim.points[i], &s->trim.budget);
-            report(k, s->kind, &s->trim.points[i].error);
+            struct trim_point *point = &s->trim.points[i];
+            const struct unrepaired lost =
+                holes_lost_at(k->holes, point->log.id, point->log.dropped.records);
+            point->lost_seq = lost.last_seq;
+            point->lost_end_offset = lost.end_offset;
+            trim_point_find_for_leader(k->store, point, &s->trim.budget);
+            report(k, s->kind, &point->error);
         }
     }
     inbox_post(k->inbox, &(struct core_event){.type = CORE_EV_SEARCHED, .searched = s->kind});

@@ -4,6 +4,7 @@
 #ifndef REPLICA_WORKERS_SEARCH_WORKER_H
 #define REPLICA_WORKERS_SEARCH_WORKER_H
 
+#include "replica/fetch/holes.h"
 #include "replica/workers/inbox.h"
 #include "replica/workers/read_workers.h"
 
@@ -13,6 +14,7 @@ struct search_worker {
     struct inbox *inbox;
     struct wal *wal;
     struct store *store;
+    struct holes *holes;
     /* Report damage. */
     void (*log_damaged)(void *user, const replog_error *err);
     void (*store_damaged)(void *user, const replog_error *err);

@@ -374,7 +374,8 @@ static void look_ahead(struct step *s, uint64_t cleanable_seq, uint64_t trimmed_
     spend(&s->budget->read_bytes, (max_bytes - limit.plain_bytes) / AHEAD_TIMES / 2);
 }
 
-/* Only a client's truncation drops a block that cannot be decoded. Other trims end before it. */
+/* Only a client's truncation drops a block that cannot be decoded. Other trims end before it, and
+ * all end before a hole. */
 replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
@@ -406,7 +407,8 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
         if (!may_read(&s)) status = keep_read(&s, cleanable_seq, tally, err);
     }
     decided_close(&cursor);
-    if (is_undecodable(status, err) && done.seq > log->first_seq) status = REPLOG_OK;
+    bool is_hole = status == REPLOG_DATA_LOSS && cause_is_hole(replog_error_cause(err));
+    if ((is_hole || is_undecodable(status, err)) && done.seq > log->first_seq) status = REPLOG_OK;
     if (status == REPLOG_OK) status = keep_read(&s, cleanable_seq, tally, err);
     if (done.before.records < place->before.records) *place = done;
     if (is_omitted && budget->slab_bytes) { /* the last slab covers these offsets */
@@ -414,6 +416,19 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
         s.is_changed = true;
     }
     return finish_step(&s, status, err);
+}
+
+replog_status compaction_keep_none(struct store *store, const struct log_state *log,
+                                   uint64_t end_offset, struct compaction_budget *budget,
+                                   struct buffer *kept, replog_error *err) {
+    struct step s = {store,
+                     log,
+                     budget,
+                     kept,
+                     .first_offset = log->dropped.records,
+                     .end_offset = end_offset,
+                     .is_changed = budget->slab_bytes > 0};
+    return finish_step(&s, remove_invalid(&s, err), err);
 }
 
 /* ---- Passes */

@@ -87,6 +87,10 @@ replog_status compaction_keep(struct store *store, const struct log_state *log,
                               uint64_t cleanable_seq, struct history_place *place,
                               struct compaction_budget *budget, struct compaction_tally *tally,
                               struct buffer *kept, replog_error *err);
+/* Fills `kept` for a trim to end_offset whose records are lost. */
+replog_status compaction_keep_none(struct store *store, const struct log_state *log,
+                                   uint64_t end_offset, struct compaction_budget *budget,
+                                   struct buffer *kept, replog_error *err);
 
 /* Without a view, a pass consists of laps. No two kept records below the log's *clean offset* have
  * the same key. A lap reads the keys from there on into its table, until that is full. It then

@@ -121,6 +121,24 @@ static replog_status list_kept(struct store *store, struct trim_point *point,
     return status;
 }
 
+/* Only a client's truncation gives up the keys of lost records. */
+static bool gives_up_lost(const struct trim_point *point) {
+    return point->lost_seq && point->lost_seq <= point->log.drop_upto &&
+           point->lost_end_offset <= point->place.before.records;
+}
+
+static replog_status pass_lost(struct store *store, struct trim_point *point,
+                               struct compaction_budget *budget) {
+    uint64_t end_offset = point->lost_end_offset;
+    replog_error *err = &point->error;
+    replog_status status =
+        history_find(store, &point->log, HISTORY_BY_COUNT, end_offset, &point->place, err);
+    if (status) return status;
+    if (point->place.before.records != end_offset)
+        return error_set(err, REPLOG_ABORTED, "the lost records have another end now");
+    return compaction_keep_none(store, &point->log, end_offset, budget, &point->kept, err);
+}
+
 void trim_point_find_for_leader(struct store *store, struct trim_point *point,
                                 struct compaction_budget *budget) {
     replog_error *err = &point->error;
@@ -135,7 +153,8 @@ void trim_point_find_for_leader(struct store *store, struct trim_point *point,
     trim_point_find(store, point);
     uint64_t end_offset = point->place.before.records;
     if (err->status || end_offset <= point->log.dropped.records) return;
-    if (log_state_compacts(&point->log)) err->status = list_kept(store, point, budget);
+    if (log_state_compacts(&point->log))
+        err->status = (gives_up_lost(point) ? pass_lost : list_kept)(store, point, budget);
     point->is_partial = !err->status && point->place.before.records < end_offset;
     if (!err->status && point->log.txns.n_aborted &&
         point->place.before.records > point->log.dropped.records)

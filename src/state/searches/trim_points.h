@@ -31,6 +31,8 @@ struct trim_point {
     struct compaction_pass pass;
     uint64_t cleanable_seq;
     uint64_t divisor; /* a trim uses at most this fraction of the budget; 0: all of it */
+    /* The log begins with records that no member has, up to this seq and offset; 0: it does not. */
+    uint64_t lost_seq, lost_end_offset;
     struct compaction_tally tally; /* of a trim */
     struct buffer kept; /* the records for KEEP records; the owner of the struct frees the buffer */
     struct buffer forgotten; /* the transactions for the TRIM of any log; likewise */
