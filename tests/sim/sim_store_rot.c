@@ -297,9 +297,11 @@ static uint64_t find_damaged(const struct sim *sim) {
 }
 
 bool sim_store_rot_takes_turns(const struct sim *sim) {
-    for (uint64_t id = 1; sim->rot && id <= sim->n_nodes; id++)
-        if (sim->rot->aside_us[id] && sim->now_us < sim->rot->aside_us[id] + TURN_US)
-            return find_damaged(sim) != 0;
+    for (uint64_t id = 1; sim->rot && id <= sim->n_nodes; id++) {
+        /* Each trial waits for a lost member, and meanwhile refuses the trials of the others. */
+        uint64_t from_us = sim_member(sim, id)->lost ? sim->healed_us : sim->rot->aside_us[id];
+        if (from_us && sim->now_us < from_us + TURN_US) return find_damaged(sim) != 0;
+    }
     return false;
 }
 
