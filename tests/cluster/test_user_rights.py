@@ -36,10 +36,11 @@ def a_user_has_its_acls_through_a_follower(t, connect):
     site.add("ann", "--producer --topic orders")
     site.add("bob", "--consumer --topic ord* --group bob")
     follower = site.c.others(site.c.leader())[0]
-    site.await_get(token_of("bob"), "OK")
+    site.set_user("bob", phrase := "two words").ok()
+    site.await_get(token_of("bob", phrase), "OK")
     ann, bob, stranger = (
         connect(follower.address, fixed=1, tls_ca=site.keys.path("ca.crt"), token=token)
-        for token in (token_of("ann"), token_of("bob"), token_of("bob", "wrong")))
+        for token in (token_of("ann"), token_of("bob", phrase), token_of("bob", "wrong")))
     for client in (ann, bob, stranger):
         client.call("use", "orders")
     seq, _ = ann.append(("put", b"a", b"1"))

@@ -66,7 +66,10 @@ export class Cluster {
 
   constructor(addresses: readonly string[], readonly options: ClientOptions) {
     validate(!options.token || options.tls, "a token needs TLS: set the option tls");
-    validate(/^[!-~]*$/.test(options.token ?? ""), "token must be ASCII without white space");
+    validate(
+      /^([!-~]([ -~]*[!-~])?)?$/.test(options.token ?? ""),
+      "token must be one line of ASCII without spaces at its ends",
+    );
     credentials(options.tls); // reports unusable files before the first call
     this.timeoutMs = positive("timeoutMs", options.timeoutMs ?? 10000);
     this.members = addresses.map((address) => new Member(address, options.tls));

@@ -128,9 +128,9 @@ class Members:
                               'an integer, such as int("0123456789abcdef", 16)')
         if token and not isinstance(token, str):
             raise TypeError(f"token is of type {type(token).__name__}: pass a str")
-        if token and not (tls and re.fullmatch(r"[!-~]+", token)):
-            raise ReplogError("INVALID_ARGUMENT",
-                              "a token needs TLS, and must be ASCII without spaces or newlines")
+        if token and not (tls and re.fullmatch(r"[!-~]([ -~]*[!-~])?", token)):
+            raise ReplogError("INVALID_ARGUMENT", "a token needs TLS, and must be one line of "
+                              "ASCII without spaces at its ends")
         if tls:
             _tls.read_files(tls)
         self._cluster = f"{cluster_id:016x}" if cluster_id else ""
