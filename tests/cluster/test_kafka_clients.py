@@ -183,10 +183,10 @@ def test_clients_report_what_is_refused(t):
     reference = start(t)[1]
     reference.create("a")
     one_batch = {"message_max_bytes": 20_000_000, "batch_size": 9_000_000, "linger_ms": 60_000,
-                 "batch_num_messages": 99_000}
+                 "batch_num_messages": 300_000, "queue_buffering_max_messages": 300_000}
     for what, records in (("a large key", [Record(random.randbytes(100_000), b"v")]),
                           ("a value that expands", [Record(None, bytes(5_000_000))]),
-                          ("many records", [Record(None, b"")] * 70_000)):
+                          ("many records", [Record(None, b"")] * 270_000)):
         equal(reference.refusal(lambda r=records: reference.write("a", r, "zstd", **one_batch)),
               "MSG_SIZE_TOO_LARGE", what)
     producer = reference.producer(**one_batch)
