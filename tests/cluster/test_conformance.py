@@ -252,7 +252,7 @@ def a_cut_connection_repeats_no_append_and_no_record(t, connect):
     results = [client.append(numbered(0), ("if", b"n0", 0))]
     check_next(reader, [0])
     for first in (1, 11, 21):
-        proxy.lose_replies()
+        proxy.lose_replies(until_cut=True)
         for n in range(first, first + 10):  # a second execution would fail the condition
             client.send("submit", numbered(n), ("if", b"n%d" % n, 0))
         wait(lambda: len(logged(c)) >= first + 8, 10, "a whole window is sent without replies")

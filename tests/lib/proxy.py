@@ -15,7 +15,7 @@ class Proxy:
         port = free_port()
         self.node, self.address = node, f"127.0.0.1:{port}"
         self.listener = socket.create_server(("127.0.0.1", port))
-        self.sockets, self.muted = [], set()
+        self.sockets, self.muted, self.mutes_new = [], set(), False
         self.bytes_per_s = None  # of each connection; None: no limit
         self.rewrite = lambda data: data
         node.extra += ["--advertise", self.address]
@@ -30,6 +30,8 @@ class Proxy:
                 client.close()
                 continue
             self.sockets.append(client)
+            if self.mutes_new:
+                self.muted.add(client)
             for pair in ((client, member), (member, client)):
                 threading.Thread(target=self.copy, args=pair, daemon=True).start()
 
@@ -43,11 +45,14 @@ class Proxy:
                     time.sleep(len(data) / limit)
         shut_down(target)
 
-    def lose_replies(self):
-        """Discards all bytes for the clients that are connected now. Their requests still arrive."""
+    def lose_replies(self, until_cut=False):
+        """Discards all bytes for the clients that are connected now. Their requests still arrive.
+        With `until_cut`, a client that connects again gets no bytes either."""
+        self.mutes_new = until_cut
         self.muted.update(self.sockets)
 
     def cut(self):
+        self.mutes_new = False
         while self.sockets:
             shut_down(self.sockets.pop())
 
