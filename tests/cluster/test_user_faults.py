@@ -240,8 +240,6 @@ def test_a_member_stops_while_logins_wait(t):
 @pytest.mark.long
 def test_a_revocation_works_on_full_disks(t):
     def is_full():
-        for node in site.c.nodes:
-            fill(os.path.dirname(node.dir), 8)
         line = b'{"op":"DELETE","key":"a"}\n'
         return "RESOURCE_EXHAUSTED" in site.c.cli("append", "--file", "-", "--format", "json",
                                                   stdin=line, call_ms=1000).text
@@ -251,6 +249,8 @@ def test_a_revocation_works_on_full_disks(t):
         small_disk(node.dir, 160)
         node.dir += "/data"
     with_readers(site)
+    for node in site.c.nodes:
+        fill(os.path.dirname(node.dir), 8)
     wait(is_full, 20, "full disks")
     revoke(site, site.c.others(site.c.leader())[0])
     check_revoked(site)
