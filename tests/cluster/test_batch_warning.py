@@ -53,8 +53,9 @@ def check_loops(t, loops, argv_of):
 
 
 def test_in_python(t):
-    check_loops(t, PYTHON_LOOPS,
-                lambda _, loop: [*PYTHON, "-W", "error", "-c", PYTHON_PROGRAM % loop])
+    """Debian 13's protobuf causes a DeprecationWarning of its own."""
+    strict = [*PYTHON, "-W", "error", "-W", "ignore::DeprecationWarning"]
+    check_loops(t, PYTHON_LOOPS, lambda _, loop: [*strict, "-c", PYTHON_PROGRAM % loop])
 
 
 def test_in_node(t):
