@@ -260,9 +260,10 @@ void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
     const struct oracle_log *log = q->log ? oracle_find_log(oracle_of(sim), q->log) : NULL;
     bool is_exact =
         !log || before->n_opened == q->n || q->jobs[before->n_opened].seq > log->moved_seq;
-    bool counts_aborted = log && log->first_txn_seq;
+    /* Aborted records count, too. So do all of a damaged run in which the place lies. */
+    bool may_be_high = log && (log->first_txn_seq || sim_counters(sim)->rotten_runs);
     if ((is_exact && c->jobs.waiting + q->n_opened + q->n_skipped < before->n_jobs) ||
-        (is_exact && before->is_counted && !counts_aborted &&
+        (is_exact && before->is_counted && !may_be_high &&
          c->jobs.waiting > q->n - before->n_opened - before->n_skipped) ||
         (is_same && (c->jobs.open != q->tally.n_open || c->jobs.parked != q->tally.n_parked)))
         sim_fail(sim,

@@ -179,6 +179,7 @@ static void hit_run(struct sim_member *m) {
                   cuts ? "cut" : "flipped", at);
         for (size_t i = 0; i < hit.n; i++) add(&s->rotten, hit.items[i]);
         s->has_hit[m->id] = true;
+        sim_counters(m->sim)->rotten_runs += hit.n;
     }
     free(all.items);
     free(hit.items);
