@@ -97,8 +97,9 @@ void scram_challenge(struct scram *s, struct buffer *out) {
 
 static bool is_nonce(const struct scram *s, struct slice nonce) {
     size_t n = s->client_nonce_bytes;
+    const struct slice own = {s->text.data + s->client_nonce_at, n};
     if (nonce.size_bytes == n + s->nonce_bytes &&
-        memcmp(nonce.data, s->text.data + s->client_nonce_at, n) == 0)
+        slice_compare((struct slice){nonce.data, n}, own) == 0)
         nonce = (struct slice){nonce.data + n, s->nonce_bytes};
     return slice_compare(nonce, (struct slice){s->text.data + s->nonce_at, s->nonce_bytes}) == 0;
 }

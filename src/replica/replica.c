@@ -686,7 +686,7 @@ void replica_mark(struct replica *r, void (*done)(void *user, uint64_t seq), voi
     if (replica_ask(r, &m->request, &(struct core_event){.type = CORE_EV_CHECKPOINT_NOW},
                     clock_mono_ms() + MARK_MS, NULL) != REPLOG_OK)
         marked(&m->request, NULL);
-}
+} // NOLINT(clang-analyzer-unix.Malloc): marked frees the request
 
 void replica_transfer(struct replica *r, uint64_t to) {
     inbox_post(&r->inbox, &(struct core_event){.type = CORE_EV_TRANSFER, .transfer.id = to});

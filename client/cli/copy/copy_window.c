@@ -38,7 +38,7 @@ void window_send(struct window *w, replog_client *client, replog_batch *batch,
     options.timeout_ms = UINT32_MAX;
     if (replog_append_async(client, batch, &options, on_answer, w, &err)) {
         (void)replog_flush(client, 0, NULL); /* an earlier append may report the cause */
-        on_answer(w, err.status, NULL, &err);
+        on_answer(w, err.status, &(replog_append_result){0}, &err);
     }
     replog_batch_clear(batch);
 }

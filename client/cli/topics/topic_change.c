@@ -186,7 +186,7 @@ static replog_status find_limits(struct topic_cmd *cmd, struct log_record *limit
 static replog_status preview(struct topic_cmd *cmd, uint64_t n, struct drops *drops,
                              uint64_t *n_records) {
     struct kafka_caller *k = &cmd->k;
-    struct log_record limits;
+    struct log_record limits = {0};
     struct progress progress;
     uint32_t timeout_ms = k->timeout_ms;
     if (!cmd->is_dry_run) k->timeout_ms = drops_brief_timeout_ms(cmd->cli);

@@ -185,7 +185,7 @@ static void build_table(const struct alphabet *a, const struct counts *counts,
             while (at >= n_spread);
         }
     }
-    for (uint32_t i = 0; i < n_rows; i++) {
+    for (uint32_t i = 0; i < n_rows && counts->n; i++) {
         uint32_t s = symbols[i], state = states[s]++, n_bits = counts->log - top_bit(state);
         t->rows[i] = (struct fse_row){values[s], (uint16_t)((state << n_bits) - n_rows),
                                       (uint8_t)n_bits, a->n_extra[s]};
@@ -227,7 +227,8 @@ static unsigned take_weights(struct decoder *d, struct cursor *c, uint8_t *weigh
     for (unsigned i = 0; i < n; i++) weights[i] = own.data[i / 2] >> (i % 2 ? 0 : 4) & 15;
     if (n || !take_table(d, &own, WEIGHTS, MODE_FSE) || own.offset == own.size_bytes) return n;
     const struct fse_table *t = &d->tables[WEIGHTS];
-    struct bits b = open_bits(d, take_rest(&own));
+    struct bits b =
+        open_bits(d, (struct slice){own.data + own.offset, own.size_bytes - own.offset});
     const struct fse_row *rows[2];
     for (unsigned i = 0; i < 2; i++) rows[i] = first_row(t, &b);
     note(d, KAFKA_AMBIGUOUS, b.n_left < 0);
@@ -444,7 +445,8 @@ static bool add_compressed(struct decoder *d, struct slice block) {
     note(d, KAFKA_INVALID, (modes & 3) != 0);
     for (unsigned kind = LITERAL_LENGTHS; kind <= MATCH_LENGTHS; kind++)
         if (c.failed || !take_table(d, &c, kind, modes >> (6 - 2 * kind) & 3)) return false;
-    return c.offset < c.size_bytes && run_sequences(d, open_bits(d, take_rest(&c)), n);
+    if (c.failed || c.offset == c.size_bytes) return false;
+    return run_sequences(d, open_bits(d, take_rest(&c)), n);
 }
 
 /* ---- Frames */

@@ -42,7 +42,7 @@ bool newest_keys_resize(struct newest_keys *t, uint64_t first_offset, uint64_t n
     if (next.n >= room_of(next.n_slots)) return false;
     next.slots = calloc(next.n_slots, sizeof *next.slots);
     if (!next.slots) return false;
-    for (size_t i = 0; i < t->n_slots; i++)
+    for (size_t i = 0; t->slots && i < t->n_slots; i++)
         if (t->slots[i].end_offset > first_offset) *slot_of(&next, t->slots[i].hash) = t->slots[i];
     free(t->slots);
     *t = next;
