@@ -6,6 +6,7 @@
 #include "base/error.h"
 #include "base/logger.h"
 #include "replica/replica_impl.h"
+#include "replica/store_damage.h"
 #include "wire/peers/repair.h"
 
 enum {
@@ -157,7 +158,8 @@ static uint64_t examine(struct mender *m, struct store *store) {
     }
     if (m->n_failures == 0)
         log_problem(r->io->log, LOG_ERROR, m->hole.is_run ? "store_damaged" : "store_has_gap",
-                    log_object(log_text("log", m->log.name)), log_u64("last_seq", m->hole.to_seq));
+                    log_object(log_text("log", m->log.name)), log_u64("last_seq", m->hole.to_seq),
+                    log_text("action", store_damage_action_for_hole(r)));
     m->has_hole = true;
     m->n_in_vain = 0;
     m->has_silent_source = m->has_old_source = false;

@@ -74,15 +74,17 @@ static void give_up_state(struct replica *r, const char *text) {
     scrub_worker_wake(r->scrub);
 }
 
+const char *store_damage_action_for_hole(const struct replica *r) {
+    return atomic_load(&r->can_repair) ? "the blocks are fetched from the other members"
+                                       : "no other member has these records: restore a backup";
+}
+
 static void report_hole(struct replica *r, const replog_error *err) {
     bool can_repair = atomic_load(&r->can_repair);
     if (!can_repair && wal_base(r->wal).seq == 0) replace_store(r, err->text, false);
     log_problem(r->io->log, LOG_ERROR,
                 replog_error_cause(err) == CAUSE_RUN_DAMAGED ? "store_damaged" : "store_has_gap",
-                log_text("error", err->text),
-                log_text("action", can_repair
-                                       ? "the blocks are fetched from the other members"
-                                       : "no other member has these records: restore a backup"));
+                log_text("error", err->text), log_text("action", store_damage_action_for_hole(r)));
 }
 
 void replica_report_store_damage(struct replica *r, const replog_error *err) {

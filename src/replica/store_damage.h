@@ -27,6 +27,8 @@ bool store_damage_admits_trial(struct replica *r);
 
 /* Returns true if a new store can be built from the log, or filled by another member. */
 bool store_damage_can_fill(const struct replica *r);
+/* Returns the next step for a hole in the history, as a text for the log of events. */
+const char *store_damage_action_for_hole(const struct replica *r);
 /* Handles damage at which the store worker cannot go on. `replica` is a struct replica *. */
 void store_damage_stops_writes(void *replica, const char *text);
 
