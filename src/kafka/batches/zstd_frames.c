@@ -226,9 +226,9 @@ static unsigned take_weights(struct decoder *d, struct cursor *c, uint8_t *weigh
     if (!(own.data = cursor_bytes(c, own.size_bytes))) return 0;
     for (unsigned i = 0; i < n; i++) weights[i] = own.data[i / 2] >> (i % 2 ? 0 : 4) & 15;
     if (n || !take_table(d, &own, WEIGHTS, MODE_FSE) || own.offset == own.size_bytes) return n;
+    if (own.failed) return 0;
     const struct fse_table *t = &d->tables[WEIGHTS];
-    struct bits b =
-        open_bits(d, (struct slice){own.data + own.offset, own.size_bytes - own.offset});
+    struct bits b = open_bits(d, take_rest(&own));
     const struct fse_row *rows[2];
     for (unsigned i = 0; i < 2; i++) rows[i] = first_row(t, &b);
     note(d, KAFKA_AMBIGUOUS, b.n_left < 0);
