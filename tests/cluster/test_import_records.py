@@ -70,7 +70,8 @@ def test_finish_alone_moves_everything(t, kind):
     write(old, "plain", numbered(1))
     check("still writes" in findings(imp.call("plan").ok(), "differs")["plain"],
           "a forgotten producer")
-    equal(findings(imp.call("finish").ok(), "proved"), {}, "what a second finish does")
+    again = imp.call("finish").fails("replog lacks records")
+    equal(findings(again, "proved"), {}, "what a second finish does")
 
 
 @sources
