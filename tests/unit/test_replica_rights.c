@@ -36,10 +36,17 @@ static const void *call(struct sim_kafka *k, const char *api, const void *reques
 }
 
 /* The client has a certificate with the name "kafka", and no role. */
+static void admit_to_group(const char *group) {
+    struct kafka_acl_creation acl = {ACL_GROUP,          slice_of_text(group),
+                                     ACL_LITERAL,        slice_of_text("User:kafka"),
+                                     slice_of_text("*"), ACL_READ,
+                                     ACL_ALLOW};
+    const struct kafka_create_acls_reply *reply =
+        call(&admin, "CreateAcls", &(struct kafka_create_acls_request){{&acl, 1}});
+    assert_true(reply && !reply->results.items->error_code && world_settle(w, 5000));
+}
+
 static int start_with_acl(void **state) {
-    struct kafka_acl_creation acl = {
-        ACL_GROUP,          slice_of_text("g"), ACL_LITERAL, slice_of_text("User:kafka"),
-        slice_of_text("*"), ACL_READ,           ACL_ALLOW};
     (void)state;
     w = world_new(3, 1);
     w->sim->has_kafka = w->sim->has_users = w->sim->unchecked = true;
@@ -51,9 +58,7 @@ static int start_with_acl(void **state) {
     admin.member = world_leader(w, 90000);
     client.member = follower = admin.member % 3 + 1;
     assert_true(world_settle(w, 5000));
-    const struct kafka_create_acls_reply *reply =
-        call(&admin, "CreateAcls", &(struct kafka_create_acls_request){{&acl, 1}});
-    assert_true(reply && !reply->results.items->error_code && world_settle(w, 5000));
+    admit_to_group("g");
     return 0;
 }
 
@@ -100,8 +105,30 @@ static void a_member_that_lags_refuses_no_password(void **state) {
              &(struct kafka_sasl_authenticate_request){{(const uint8_t *)"\0new\0user", 9}}));
 }
 
+static void a_member_has_no_rights_until_its_store_is_filled(void **state) {
+    struct sim_member *m = sim_member(w->sim, follower);
+    const struct rights *rights = NULL;
+    (void)state;
+    world_fill(w, 20, 100);
+    uint64_t token = world_ask(w, admin.member, CORE_EV_TRUNCATE, 20, false);
+    assert_int_equal(world_wait(w, token, 10000), REPLOG_OK);
+    world_run(w, 2000);
+    admit_to_group("still in the log");
+    world_crash(w, follower);
+    sim_disk_wipe(&m->disk, false, true);
+    sim_member_damaged(m, SIM_STORE_WIPED);
+    world_start(w, follower);
+    for (unsigned ms = 0; ms < 30000 && !rights; ms++) {
+        world_run(w, 1);
+        rights = m->running ? replica_rights(m->replica) : NULL;
+    }
+    assert_int_equal(rights_count(rights), 2);
+}
+
 int main(void) {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_member_has_no_rights_until_its_store_is_filled,
+                                        start_with_acl, finish),
         cmocka_unit_test_setup_teardown(a_member_that_lags_ends_a_revoked_right_in_time,
                                         start_with_acl, finish),
         cmocka_unit_test_setup_teardown(a_member_that_lags_refuses_no_password, start_with_acl,
