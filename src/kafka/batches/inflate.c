@@ -86,8 +86,8 @@ static enum kafka_error inflate_snappy(struct slice in, struct kafka_inflated *o
     return error;
 }
 
-static bool begins_lz4_frame(struct slice in) {
-    uint32_t magic = in.size_bytes >= 4 ? get_u32(in.data) : 0;
+static bool begins_lz4_frame(struct cursor c) {
+    uint32_t magic = cursor_u32(&c);
     return magic == LZ4_MAGIC || (magic & ~15u) == LZ4_SKIPPABLE_MAGIC;
 }
 
@@ -110,8 +110,7 @@ static enum kafka_flaw judge_lz4_block(const uint8_t *at, const uint8_t *end) {
 /* Finds the flaws of the frames that liblz4 has decoded. */
 static void check_lz4(struct slice in, struct kafka_inflated *out) {
     struct cursor c = {.data = in.data, .size_bytes = in.size_bytes};
-    while (begins_lz4_frame((struct slice){c.data + c.offset, c.size_bytes - c.offset}) &&
-           !c.failed) {
+    while (begins_lz4_frame(c)) {
         bool is_skipped = cursor_u32(&c) != LZ4_MAGIC;
         note_unusual(out, is_skipped || c.offset > 4);
         if (is_skipped) {
@@ -144,7 +143,9 @@ static enum kafka_error inflate_lz4(struct slice in, struct kafka_inflated *out)
     const struct slice whole = in;
     for (size_t taken = 1; in.size_bytes > 0 && taken > 0 && !LZ4F_isError(result);) {
         size_t written = kafka_inflated_limit(out) - out->size_bytes;
-        if (result == 0 && !begins_lz4_frame(in)) break;
+        if (result == 0 &&
+            !begins_lz4_frame((struct cursor){.data = in.data, .size_bytes = in.size_bytes}))
+            break;
         taken = in.size_bytes;
         result = LZ4F_decompress(context, out->data + out->size_bytes, &written, in.data, &taken,
                                  &options);
