@@ -72,7 +72,7 @@ static void members_that_have_lost_different_keys_repair_each_other(void **state
         .log = {.name = "a", .record = &(struct log_record){.change = LOG_CREATE}}};
     uint64_t token = world_post(w, world_leader(w, 10000), create);
     assert_true(world_wait(w, token, 10000) == REPLOG_OK && world_settle(w, 5000));
-    /* Each follower asks the other one first, which fails at once, but has the leader's lost keys. */
+    /* A follower first asks the other one, which fails at once, but has what the leader lacks. */
     for (unsigned id = 1; id <= w->n; id++) {
         struct sim_member *m = sim_member(w->sim, id);
         lose_first_entry(&m->disk);
