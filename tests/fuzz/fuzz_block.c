@@ -18,6 +18,8 @@ static void rebuild(const uint8_t *bytes, const struct block_header *h) {
     replog_error err;
     uint32_t n = 0;
     block_begin(&b);
+    b.may_be_large = h->flags & BLOCK_LARGE;
+    b.flags |= h->flags & BLOCK_LARGE; /* the flag permits large records, and needs none */
     while (block_next(bytes, h, &at, &r)) {
         struct slice key = {r.key, r.key_bytes}, value = {r.value, r.value_bytes};
         struct extras extras = block_extras_of(&r);

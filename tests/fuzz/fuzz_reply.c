@@ -25,7 +25,8 @@ enum { SLOTS = 8 };
 static void on_answer(void *user, replog_status status, const replog_append_result *result,
                       const replog_error *error) {
     CHECK(!user && error);
-    bool is_for_log = status == REPLOG_NOT_FOUND || status == REPLOG_FAILED_PRECONDITION;
+    bool is_for_log = status == REPLOG_NOT_FOUND || status == REPLOG_FAILED_PRECONDITION ||
+                      replog_error_cause(error) == REPLOG_CAUSE_LARGE_VALUE;
     CHECK(status == REPLOG_OK ? result != NULL : status == REPLOG_ABORTED || is_for_log);
 }
 
