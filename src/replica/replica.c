@@ -304,6 +304,7 @@ static replog_status open_store(struct replica *r, replog_error *err) {
     if (status == REPLOG_OK)
         log_event(r->io->log, LOG_INFO, "store_opened",
                   log_u64("applied_seq", apply_seq(r->applier)));
+    if (status == REPLOG_OK && r->skips_compactions) store_damage_report_mark(r);
     return status;
 }
 

@@ -60,17 +60,24 @@ static bool is_dispensable(const struct replica *r) {
 
 /* ---- Reports */
 
+static void log_damaged_table(struct replica *r, const char *text, bool can_fill) {
+    log_event(
+        r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
+        log_text("action", can_fill ? "it is kept until the other members can send all of its state"
+                                    : "no other member has these records: restore a backup"));
+}
+
+void store_damage_report_mark(struct replica *r) {
+    log_damaged_table(r, "a table was found damaged before this start", true);
+}
+
 static void give_up_state(struct replica *r, const char *text) {
     if (is_dispensable(r)) {
         replace_store(r, text, true);
         return;
     }
     if (atomic_exchange(&r->has_damaged_store, true)) return;
-    log_event(
-        r->io->log, LOG_ERROR, "store_damaged", log_text("error", text),
-        log_text("action", store_damage_can_fill(r)
-                               ? "it is kept until the other members can send all of its state"
-                               : "no other member has these records: restore a backup"));
+    log_damaged_table(r, text, store_damage_can_fill(r));
     scrub_worker_wake(r->scrub);
 }
 

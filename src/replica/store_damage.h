@@ -29,6 +29,8 @@ bool store_damage_admits_trial(struct replica *r);
 bool store_damage_can_fill(const struct replica *r);
 /* Returns the next step for a hole in the history, as a text for the log of events. */
 const char *store_damage_action_for_hole(const struct replica *r);
+/* Logs that the store was opened with the mark STORE_DAMAGED. */
+void store_damage_report_mark(struct replica *r);
 /* Handles damage at which the store worker cannot go on. `replica` is a struct replica *. */
 void store_damage_stops_writes(void *replica, const char *text);
 

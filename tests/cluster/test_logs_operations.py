@@ -219,6 +219,11 @@ def test_two_members_do_not_replace_their_damaged_stores_at_once(t: Test) -> Non
     wait(lambda: c.cli("verify", call_ms=2000) and all(
         node in having(" store_damaged") + having("damaged_store_set_aside") for node in damaged),
          20, "both members find their damage")
+    wait(pathlib.Path(c[2].dir, "store/DAMAGED").exists, 10, "member 2 marks its store")
+    c[2].stop()
+    n_reports = c[2].log().count(" store_damaged")
+    c[2].start()
+    wait(lambda: c[2].log().count(" store_damaged") > n_reports, 10, "it reports the damage again")
     for node in damaged:
         equal(Logs(t, node)("Get", log="keyed", key=b"k", stale=True).value, b"keyed", "a key")
     c.ready()
