@@ -381,6 +381,13 @@ const struct applier *replica_applier(const struct replica *r) {
     return r->applier;
 }
 
+bool replica_is_in_trial(struct replica *r) {
+    mutex_lock(&r->trials.lock);
+    bool is_closed = r->trials.is_closed;
+    mutex_unlock(&r->trials.lock);
+    return is_closed;
+}
+
 struct inbox *replica_inbox(struct replica *r) {
     return &r->inbox;
 }

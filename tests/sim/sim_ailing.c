@@ -1,6 +1,7 @@
 #include "sim_ailing.h"
 
 #include "base/clock.h"
+#include "replica/inside.h"
 #include "sim_backup.h"
 #include "sim_net.h"
 #include "sim_node.h"
@@ -50,7 +51,8 @@ static bool is_whole(const struct sim_member *m) {
 static unsigned can_lose(const struct sim_member *m) {
     struct replica_view view;
     struct tally t = {0};
-    if (!m->running || !is_whole(m)) return 0;
+    /* After its trial, a member gives up its store, and may need each of the others. */
+    if (!m->running || !is_whole(m) || replica_is_in_trial(m->replica)) return 0;
     core_view(m->node, &view);
     for (uint32_t i = 0; i < view.config.n_members; i++)
         if (!sim_member(m->sim, view.config.members[i].id)->leaving)

@@ -146,7 +146,8 @@ size_t invariants_catalog(const struct core *c) {
     const struct log_table *t = c->catalog.table;
     const struct consumer_table *of_default = core_default_consumers(c);
     const char *previous = "";
-    uint64_t commit_seq = c->raft->commit;
+    /* A copied store may have records whose commit the leader has not announced yet. */
+    uint64_t commit_seq = max_u64(c->raft->commit, c->replay.applied_seq);
     size_t n_visited = check_uncommitted(c), n_logs = log_table_count(t), n_consumers = 0;
     if (c->seeding.is_needed) return n_visited;
     check_log(&log_table_default(t)->state, commit_seq);
