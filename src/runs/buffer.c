@@ -6,11 +6,14 @@
 #include "base/array.h"
 #include "base/check.h"
 
+/* Uses malloc, which reuses a freed buffer. glibc's aligned_alloc would map new pages each time. */
 struct run_buffer *run_buffer_new(size_t capacity) {
-    struct run_buffer *b = capacity <= UINT32_MAX
-                               ? aligned_alloc(RUN_PAGE_BYTES, sizeof *b + run_padded(capacity))
-                               : NULL;
-    if (b) *b = (struct run_buffer){.capacity = capacity};
+    struct run_buffer *b =
+        capacity <= UINT32_MAX ? malloc(sizeof *b + RUN_PAGE_BYTES + run_padded(capacity)) : NULL;
+    if (!b) return NULL;
+    uint8_t *after = (uint8_t *)(b + 1);
+    *b = (struct run_buffer){.capacity = capacity,
+                             .bytes = after + -(uintptr_t)after % RUN_PAGE_BYTES};
     return b;
 }
 

@@ -19,7 +19,7 @@ struct run_buffer {
     struct run_list *lists; /* in the order of their ids */
     size_t n_lists, lists_capacity;
     size_t used_bytes, capacity;
-    _Alignas(RUN_PAGE_BYTES) uint8_t bytes[];
+    uint8_t *bytes; /* begins at a page, in the memory of this struct */
 };
 
 /* With `aligns`, a large block begins at a page, so that the disk can take it from the buffer. */
