@@ -18,6 +18,7 @@ from processes import Failed
 from stock_grpc import OWN_CONNECTION, grpc
 
 JOB_BYTES, WARMUP_S = 16, 1
+SINGLE_JOBS_PER_S, BATCHED_JOBS_PER_S = 50_000, 750_000  # backlogs suffice up to these rates
 
 
 def prepare(c: Cluster, log: str, n_jobs: int, key: bytes = b"", ordered: bool = False) -> None:
@@ -50,14 +51,15 @@ def many_workers(o: argparse.Namespace) -> Figures:
 
 
 def job_batches(o: argparse.Namespace) -> Figures:
-    seconds, rounds = max(2 * o.scale, 1), math.ceil(3 * o.scale)
-    with cluster_of(o, NODES) as c:
-        prepare(c, "jobs", round(150_000 * rounds * (seconds + WARMUP_S)), b"key")
-        for _ in range(rounds):
+    seconds = max(2 * o.scale, 1)
+    n_jobs = round((SINGLE_JOBS_PER_S + BATCHED_JOBS_PER_S) * (seconds + WARMUP_S))
+    for _ in range(math.ceil(3 * o.scale)):
+        with cluster_of(o, NODES) as c:
+            prepare(c, "jobs", n_jobs, b"key")
             one, many = (checked(workers(c, "jobs", 16, 0, seconds, batch=batch))["records_per_s"]
                          for batch in (0, 64))
-            yield from compared("batches", "16 workers take 64 empty jobs in a call, against one",
-                                many, one, "/s")
+        yield from compared("batches", "16 workers take 64 empty jobs in a call, against one",
+                            many, one, "/s")
 
 
 def empty_rate(o: argparse.Namespace, is_release: bool, batch: int, ordered: bool) -> float:
@@ -65,7 +67,7 @@ def empty_rate(o: argparse.Namespace, is_release: bool, batch: int, ordered: boo
     members = str(release) if is_release else o.bin
     program = f"{release}/bench-workers" if is_release and not batch else ""  # 0.5 has no batches
     with cluster_of(o, NODES, prepare=lambda c: setattr(c, "nodes_bin", members)) as c:
-        n_jobs = round((300_000 if batch else 30_000) * (seconds + WARMUP_S))
+        n_jobs = round((BATCHED_JOBS_PER_S if batch else SINGLE_JOBS_PER_S) * (seconds + WARMUP_S))
         prepare(c, "jobs", n_jobs, ordered=ordered)
         c.wait_whole()
         out = workers(c, "jobs", 16, 0, seconds, batch=batch, program=program)

@@ -68,7 +68,9 @@ def appends_during(c: Cluster, leader: int, task) -> tuple[float, float]:
 
 
 def recovery(o: argparse.Namespace) -> Figures:
-    """A follower has caught up when its disk has all records that were committed 50 ms earlier."""
+    """A follower has caught up when its disk has all records that were committed 50 ms earlier.
+    The appends during the backup have 64 bytes: a backup also copies what arrives meanwhile, so
+    with 1 KiB it would fill the disk of a fast machine."""
     def has_caught_up() -> bool:
         committed = c.metrics(leader)["commit_seq"]
         time.sleep(0.05)
@@ -85,18 +87,19 @@ def recovery(o: argparse.Namespace) -> Figures:
             c.group.wait_for("a long log",
                              lambda: c.metrics(leader)["log_bytes"] >= 2 * GIB * o.scale, 600)
         file = os.path.join(c.directory, "backup")
-        load = c.begin("live", c.program("bench", "--seconds", 3600, "--dir", c.directory))
-        time.sleep(2)
-        for what, task, size in (
-                ("a follower catches up", catch_up, lambda: c.metrics(follower)["log_bytes"]),
+        for what, task, size, value_bytes in (
+                ("a follower catches up", catch_up, lambda: c.metrics(follower)["log_bytes"], 1024),
                 ("`replog backup` writes a file", lambda: c.call("backup", file),
-                 lambda: os.path.getsize(file))):
+                 lambda: os.path.getsize(file), 64)):
+            load = c.begin("live", c.program("bench", "--size", value_bytes, "--seconds", 3600,
+                                             "--dir", c.directory))
+            time.sleep(2)
             before = appends_during(c, leader, lambda: time.sleep(5 * o.scale))[1]
             seconds, during = appends_during(c, leader, task)
             yield Figure("recovery", what, size() / MIB / seconds, " MiB/s")
             yield from compared("recovery", f"appends while {what}, against those before", during,
                                 before, "/s")
-        load.stop()
+            load.stop()
         c.wait_whole()
         if len({(m["chain_seq"], m["chain"]) for m in c.status()["members"]}) != 1:
             raise Failed("the hash chains of the members differ")
