@@ -171,9 +171,12 @@ def test_the_selection_follows_the_recorded_times(t):
     project = Project(t, "passes", "late", "later", "latest")
     slow = project.dir / "tests/slow.txt"
     slow.write_text("10 cluster:sample.passes\n7 cluster:sample.late\n1 cluster:sample.gone\n")
+    required = "the_reference_of_commands_is_current"  # stays in CI, although it is slow
+    (project.dir / "tests/cluster/test_manual.py").write_text(f"def test_{required}(t): pass")
     project.run("tests/run.sh cluster-long:sample.passes", 0)
     with contextlib.closing(sqlite3.connect(Path(t.dir, "replog-tests/results.sqlite"))) as db, db:
-        db.execute("INSERT INTO results VALUES ('cluster:sample.later', 'ok', '', 1, 9000, 1)")
+        db.executemany("INSERT INTO results VALUES (?, 'ok', '', 1, ?, 1)",
+                       [("cluster:sample.later", 9000), (f"cluster:manual.{required}", 9000)])
     project.run("tests/run.sh --select", 0)
     equal(slow.read_text().splitlines()[2:],
           ["   7 cluster:sample.late", "9000 cluster:sample.later"], "the slow tests")
