@@ -69,8 +69,8 @@ def appends_during(c: Cluster, leader: int, task) -> tuple[float, float]:
 
 def recovery(o: argparse.Namespace) -> Figures:
     """A follower has caught up when its disk has all records that were committed 50 ms earlier.
-    The appends during the backup have 64 bytes: a backup also copies what arrives meanwhile, so
-    with 1 KiB it would fill the disk of a fast machine."""
+    The appends during the backup have 64 bytes. A backup gives way to appends, and also copies what
+    arrives meanwhile, so with 1 KiB it would fill the disk of a fast machine."""
     def has_caught_up() -> bool:
         committed = c.metrics(leader)["commit_seq"]
         time.sleep(0.05)
