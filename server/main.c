@@ -8,6 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/logger.h"
 #include "base/thread.h"
 #include "rpc/net/transport.h"
@@ -19,6 +20,7 @@
 #include "server/stderr_writer.h"
 
 enum { WRONG_SETTINGS = 2 }; /* exit status */
+enum { TRIM_HEAPS_S = 20 };
 
 static struct server server; /* static: threads use it until the process ends */
 
@@ -62,15 +64,27 @@ static void limit_heaps(unsigned n_heaps) {
 #endif
 }
 
+/* Returns the free pages of the heaps to the system, if that is due. By itself, glibc shrinks a
+ * heap only at its end, so one small allocation keeps the buffers of large records below it. */
+static void trim_heaps(uint64_t *due_ms) {
+    if (clock_mono_ms() < *due_ms) return;
+    *due_ms = clock_mono_ms() + TRIM_HEAPS_S * UINT64_C(1000);
+#ifdef __GLIBC__
+    (void)malloc_trim(0);
+#endif
+}
+
 /* Serves until a signal asks the process to stop, and returns that signal. */
 static int serve(const sigset_t *set, int argc, char **argv) {
-    static const struct timespec second = {.tv_sec = 1};
+    static const struct timespec second = {.tv_sec = 1}, until_trim = {.tv_sec = TRIM_HEAPS_S};
     char state[NOTIFY_STATE_BYTES] = "";
+    uint64_t trim_ms = 0;
     for (;;) {
         server_reload_access(&server, false);
         notify_state(server.replica, state);
         certificates_check(&server);
-        int got = sigtimedwait(set, NULL, notify_is_wanted() || server.tls ? &second : NULL);
+        trim_heaps(&trim_ms);
+        int got = sigtimedwait(set, NULL, notify_is_wanted() || server.tls ? &second : &until_trim);
         if (got > 0 && got != SIGHUP) return got;
         if (got != SIGHUP) continue;
         server_reload(&server, argc, argv);

@@ -1,14 +1,17 @@
 """Tests values above 1 MiB, and batches that unpack to more than 3 MiB."""
 
+import concurrent.futures
 import os
 import pathlib
 import random
+import re
 import shutil
 
 import archives
 import kafka_wire as wire
+import pytest
 from damage import flip_runs, run_files
-from harness import becomes, check, equal, sound, wait
+from harness import becomes, check, equal, needs, sound, wait
 from jobs import new_queue
 from kafka_clusters import connect, consumed, kafka_cluster, kcat
 from kafka_codecs import ZSTD
@@ -235,3 +238,17 @@ def test_they_need_the_level_of_0_8(t):
     put(c, "a", "k", text(2 * MIB)).fails("FAILED_PRECONDITION")
     equal([produce(k, "a", 2 * MIB), produce(k, "b", *[MIB] * 4), produce(k, "a", 1)],
           [wire.POLICY, TOO_LARGE, 0], "the errors")
+
+
+@pytest.mark.long
+def test_a_member_returns_the_memory_of_large_values(t):
+    needs(not re.search(rb"__[at]san_init", pathlib.Path(t.replogd).read_bytes()),
+          "a sanitizer has its own heap")
+    c = kafka_cluster(t)
+    node, k = c[1], connect(c).create("a", **LARGE)
+    before_mib = node.memory_kib("RssAnon") >> 10
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        for answer in pool.map(lambda n: put(c, "a", "k", text(n % 9 * MIB + MIB)), range(32)):
+            answer.ok()
+    wait(lambda: (node.memory_kib("RssAnon") >> 10) < before_mib + 64, 30,
+         "the member to return its free memory")
