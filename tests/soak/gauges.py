@@ -13,6 +13,7 @@ from harness import check
 MAX_GROWTH = 1.1
 MEMORY, DISK, FILES, P99 = "memory, MiB", "disk, MiB", "open files", "p99 of appends, ms"
 RESTARTED = ("member 2", "member 3")  # their growth is plotted, but not judged
+PLAIN_FILE = "a plain file"  # shows the noise of the machine, and is not judged either
 
 
 def memory_limit_mib():
@@ -69,5 +70,5 @@ class Gauges:
     def check_level(self, minutes):
         grown = [f"{name} from {second:.1f} to {last:.1f}"
                  for name, (_, second, _, last) in self.quarters(minutes).items()
-                 if not last <= MAX_GROWTH * second]
+                 if not last <= MAX_GROWTH * second and not name.endswith(PLAIN_FILE)]
         check(not grown, f"grown since the second quarter: {'; '.join(grown)}")

@@ -11,7 +11,7 @@ import archives
 from actions import Actions
 from certificates import Certificates
 from common import check_alive, check_said, verify
-from gauges import Gauges, memory_limit_mib
+from gauges import PLAIN_FILE, Gauges, memory_limit_mib
 from harness import check
 from kafka_clusters import add_port, bootstrap
 from s3_servers import BUCKET, S3Server
@@ -77,6 +77,18 @@ def watch(c, actions, traffic, gauges, limit_mib):
         check(gauges.peak_mib <= limit_mib, f"memory is {gauges.peak_mib} MiB, limit {limit_mib}")
 
 
+def sync_a_file(path, traffic):
+    """Measures the machine without replog. If this p99 grows too, the machine was not quiet."""
+    with open(path, "wb", buffering=0) as file:
+        for _ in traffic.ticks():
+            began = time.monotonic()
+            os.pwrite(file.fileno(), os.urandom(4096), 0)
+            os.fdatasync(file.fileno())
+            traffic.latencies[PLAIN_FILE].append(time.monotonic() - began)
+            if not traffic.is_writing:
+                return
+
+
 def report(out, gauges, minutes):
     from plots import draw_lines  # only this needs Matplotlib
     out.with_suffix(".json").write_text(json.dumps(gauges.panels))
@@ -106,6 +118,8 @@ def test_everything_at_once(t, pytestconfig):
 
     try:
         traffic.begin()
+        traffic.latencies[PLAIN_FILE] = []
+        traffic.start(sync_a_file, f"{t.dir}/plain", traffic)
         traffic.start(watch, c, actions, traffic, gauges, limit_mib)
         with open(f"{t.dir}/actions.log", "w", buffering=1) as log:
             for step, (name, member) in enumerate(plan):
