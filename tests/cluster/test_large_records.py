@@ -245,7 +245,8 @@ def test_a_member_returns_the_memory_of_large_values(t):
     needs(not re.search(rb"__[at]san_init", pathlib.Path(t.replogd).read_bytes()),
           "a sanitizer has its own heap")
     c = kafka_cluster(t)
-    node, k = c[1], connect(c).create("a", **LARGE)
+    connect(c).create("a", **LARGE)
+    node = c[1]
     before_mib = node.memory_kib("RssAnon") >> 10
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         for answer in pool.map(lambda n: put(c, "a", "k", text(n % 9 * MIB + MIB)), range(32)):

@@ -82,7 +82,7 @@ def sync_a_file(path, traffic):
     with open(path, "wb", buffering=0) as file:
         for _ in traffic.ticks():
             began = time.monotonic()
-            os.pwrite(file.fileno(), os.urandom(4096), 0)
+            os.pwrite(file.fileno(), b"x" * 4096, 0)
             os.fdatasync(file.fileno())
             traffic.latencies[PLAIN_FILE].append(time.monotonic() - began)
             if not traffic.is_writing:
