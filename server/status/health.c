@@ -30,6 +30,9 @@ enum {
     "A table is damaged, so the member may get slower and erase no keys. It needs the state "      \
     "of the others: start the absent ones, and keep its directory. The log line "                  \
     "state_not_repaired has the reason for a delay."
+#define ONLY_TABLE_ADVICE                                                                          \
+    "A table is damaged, so the member may get slower and erase no keys. No other member has the " \
+    "state: restore a backup."
 
 /* Findings about a member, the worst first. */
 enum finding {
@@ -374,8 +377,9 @@ static void advise_repair(const struct survey *s, replog_cluster_health *h) {
         has_loss |= s->reports[i] && s->reports[i]->upkeep.n_lost;
         has_table |= s->reports[i] && s->reports[i]->upkeep.has_damaged_table;
     }
+    const char *for_table = s->config->n_members == 1 ? ONLY_TABLE_ADVICE : TABLE_ADVICE;
     if (has_loss || has_table)
-        (void)snprintf(h->advice, sizeof h->advice, "%s", has_loss ? LOSS_ADVICE : TABLE_ADVICE);
+        (void)snprintf(h->advice, sizeof h->advice, "%s", has_loss ? LOSS_ADVICE : for_table);
 }
 
 static void judge_without_leader(const struct survey *s, const struct sets *sets,

@@ -68,7 +68,7 @@ static void log_damaged_table(struct replica *r, const char *text, bool can_fill
 }
 
 void store_damage_report_mark(struct replica *r) {
-    log_damaged_table(r, "a table was found damaged before this start", true);
+    log_damaged_table(r, "a table was found damaged before this start", store_damage_can_fill(r));
 }
 
 static void give_up_state(struct replica *r, const char *text) {
@@ -121,14 +121,14 @@ bool replica_awaits_repair(struct replica *r, const replog_error *err, uint64_t 
 void store_damage_stops_writes(void *replica, const char *text) {
     struct replica *r = replica;
     const char *dir = r->store_space.dir.text;
-    if (!store_damage_can_fill(r)) {
-        replica_fail(r, text);
-    } else if (!is_dispensable(r) && !r->skips_compactions &&
-               damage_put_mark(r->io, dir, STORE_DAMAGED) == REPLOG_OK) {
+    if (!is_dispensable(r) && wal_level(r->wal) >= LEVEL_LOGS && !r->skips_compactions &&
+        damage_put_mark(r->io, dir, STORE_DAMAGED) == REPLOG_OK) {
         atomic_store(&r->must_restart, true);
         replica_fail(r, text);
-    } else {
+    } else if (store_damage_can_fill(r)) {
         give_up_state(r, text);
+    } else {
+        replica_fail(r, text);
     }
 }
 

@@ -200,6 +200,27 @@ def test_members_keep_tables_that_all_have_lost_the_same_key_of(t: Test) -> None
           "the records of another log, and lost stores")
 
 
+def test_the_only_member_serves_after_a_compaction_has_met_a_damaged_table(t: Test) -> None:
+    h = History(t, size=1)
+    h.write("a", 4, has_keys=True)
+    h.write("b", 1)
+    h.settle()
+    h.c.stop()
+    lost, store = h.values["a"][100][:40], pathlib.Path(h.c[1].dir, "store")
+    path = next(p for p in store.glob("*.sst") if lost in p.read_bytes())
+    flip_bit(path, path.read_bytes().index(lost))
+    for _ in range(6):  # each start writes a table, until a compaction meets the damage
+        h.start()
+        wait(lambda: h.c.cli("append", "k", "v").rc == 0, 20, "an append")
+        h.c.stop()
+    check((store / "DAMAGED").exists(), "the mark, which ends compactions")
+    h.start()
+    equal(h.c.status()["health"]["state"], "damaged", "the state")
+    h.c.cli("--log", "a", "get", "000007").ok()
+    h.c.cli("--log", "a", "get", "000100").fails("DATA_LOSS")
+    sound([r.value for r in Logs(t, h.c[1]).read("b")] == h.values["b"], "the other log")
+
+
 def test_the_scrub_finishes_beside_appends_that_outrun_it(t: Test) -> None:
     h = History(t, "--segment-bytes", "16M", "--store-write-buffer-bytes", "16M", size=1)
     h.c.cli("log", "create", "load", "--no-kv", "--retain-bytes", "16M").ok()
