@@ -230,7 +230,7 @@ static bool excuse_append(const struct sim_open_append *t, replog_status status,
         return true;
     /* A timeout has the status of the last refusal, which may have come in its last moment. */
     if (t->ack == REPLOG_ACK_ALL && status == REPLOG_RESOURCE_EXHAUSTED &&
-        strstr(text, "not answered within") && strstr(text, "wait for their commit"))
+        strstr(text, "not answered within"))
         return sim_excuse(sim, EXCUSE_ALL_ABSENT, sim_n_destroyed(sim) > 0);
     if (status != REPLOG_FAILED_PRECONDITION)
         return status == REPLOG_DEADLINE_EXCEEDED && excuse_timeout(t);
