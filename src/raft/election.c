@@ -75,6 +75,10 @@ void raft_save_vote(struct raft *r, struct raft_effects *fx) {
     effect->save_vote.vote = r->requested_vote = r->vote;
 }
 
+uint64_t raft_saving_ms(const struct raft *r) {
+    return request_is_done(r) ? 0 : r->now_ms - r->vote_since_ms;
+}
+
 bool raft_vote_is_saved(const struct raft *r) {
     return r->saved_term == r->term && r->saved_vote == r->vote;
 }

@@ -261,6 +261,8 @@ bool raft_ready(const struct raft *r);
 /* Returns the member to which leadership is being transferred, 0 if there is none. Do not admit
  * appends during a transfer. A transfer is abandoned after election_ms. */
 uint64_t raft_transferring(const struct raft *r);
+/* Returns how long this member has waited for VOTE_SAVED, 0 if it does not wait. */
+uint64_t raft_saving_ms(const struct raft *r);
 /* Returns the milliseconds since the last message from the peer: on a leader, since its last reply;
  * on a follower, since the leader's last message. Returns UINT64_MAX if there was none in this
  * term, and 0 for this member. */

@@ -39,6 +39,8 @@ static struct core_stalls find_stalls(struct core *c) {
                             .store = c->replay.lag_ms >= stall_ms &&
                                      c->now_ms >= c->replay.applied_ms + stall_ms,
                             .reads = c->vitals.reads_waited_ms >= stall_ms};
+    /* A member gets no records before its new term is saved, so no write shows that stall. */
+    s.log |= c->raft && raft_saving_ms(c->raft) >= stall_ms;
     s.log = lasts(c, s.log, &c->vitals.log_until_ms);
     s.store = lasts(c, s.store, &c->vitals.store_until_ms);
     s.reads = lasts(c, s.reads, &c->vitals.reads_until_ms);
