@@ -151,9 +151,9 @@ def test_a_view_needs_room(t):
     for i in range(24):
         k.write("a", [Record(b"key", os.urandom(MIB), offset=i)])
     c.cli("checkpoint").ok()
+    c.stop()  # it frees no more segments, and a new process must measure the disk first
     with open(f"{disk}/ballast", "wb") as ballast:
         ballast.write(bytes((free_mib(disk) - 28) * MIB))
-    c.stop()  # a new process measures the disk at once
     c.start().ready()
     c.cli("topic", "set", "a", *COMPACT).fails("may need", "replog.kv.view=false")
     c.cli("topic", "set", "a", *COMPACT, "--config", "replog.kv.view=false").ok()
