@@ -201,7 +201,10 @@ static const char *judge(struct oracle *o, uint32_t number, const struct rejecte
     if (lacks_lease != (r->condition == REJECTED_NO_LEASE)) return "that contradicts its lease";
     if (lacks_lease) return NULL;
     if (name && !log) return "the log of its condition does not exist";
-    bool lacks_kv = log && p->has_condition &&
+    /* The leader finds a new view only after its commit, too. */
+    bool missed_view = log && log->view_seq > a->after_seq && log->view_seq == log->first_txn_seq &&
+                       p->condition_key == SIM_ANY_KEY && r->condition != REJECTED_NO_KV;
+    bool lacks_kv = log && p->has_condition && !missed_view &&
                     (log->first_txn_seq || (log->no_kv && p->condition_key != SIM_ANY_KEY));
     if (lacks_kv != (r->condition == REJECTED_NO_KV)) return "that contradicts the setting no_kv";
     if (lacks_kv) return NULL;
