@@ -114,7 +114,9 @@ TABLES = (
         Row("", table, title, [MEASURED], unit, name) for table, title, unit, name in (
             ("recovery", "a follower catches up", "MiB/s",
              "a follower catches up with 2 GiB of the default log, under full load"),
-            ("recovery", "`replog restore`", "MiB/s", "`replog restore` of that log's backup"),
+            ("recovery", "`replog backup` writes a file", "MiB/s",
+             "`replog backup` during small appends"),
+            ("recovery", "`replog restore`", "MiB/s", "`replog restore` of that backup"),
             ("archive", "the highest rate at which records move to the archive", "MiB/s",
              "one member moves 2 GiB to a local MinIO"),
             ("batches", "16 workers take 64 empty jobs in a call, against one", "per second",
