@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import os
+import pathlib
 import statistics
 import subprocess
 import time
@@ -14,6 +15,8 @@ MAX_GROWTH = 1.1
 MEMORY, DISK, FILES, P99 = "memory, MiB", "disk, MiB", "open files", "p99 of appends, ms"
 RESTARTED = ("member 2", "member 3")  # their growth is plotted, but not judged
 PLAIN_FILE = "a plain file"  # shows the noise of the machine, and is not judged either
+# These show who has caused a growth of the p99: the leader, the clients, or neither of them.
+PROCESSOR, WRITES = CAUSES = "processor, %", "writes, KiB/s"
 
 
 def memory_limit_mib():
@@ -29,14 +32,32 @@ def disk_mib(path):
     return int(out.split()[0]) / 1024 if out else 0
 
 
+def work_of(pid):
+    """Returns the totals of a process, whose rates are the CAUSES."""
+    stat, io = (pathlib.Path(f"/proc/{pid}/{name}").read_text() for name in ("stat", "io"))
+    ticks = sum(map(int, stat.rpartition(")")[2].split()[11:13]))
+    written_bytes = int(io.split("\nwrite_bytes:")[1].split()[0])
+    return {PROCESSOR: 100 * ticks / os.sysconf("SC_CLK_TCK"), WRITES: written_bytes / 1024}
+
+
 class Gauges:
     def __init__(self):
-        self.panels = {title: collections.defaultdict(list) for title in (MEMORY, DISK, FILES, P99)}
+        self.panels = {title: collections.defaultdict(list)
+                       for title in (MEMORY, DISK, FILES, P99, *CAUSES)}
+        self.work = {}  # by process id: the time and the totals of its last sample
         self.began, self.peak_mib, self.changes = time.monotonic(), 0, {}
         self.longest = 0, "none"  # stall, in seconds, and its counter
 
     def add(self, title, line, value):
         self.panels[title][line].append(((time.monotonic() - self.began) / 60, value))
+
+    def sample_work(self, line, pid):
+        now_s, totals = time.monotonic(), work_of(pid)
+        if pid in self.work:
+            then_s, earlier = self.work[pid]
+            for title, total in totals.items():
+                self.add(title, line, (total - earlier[title]) / (now_s - then_s))
+        self.work[pid] = now_s, totals
 
     def sample(self, nodes, archive, latencies):
         for node in nodes:
@@ -45,6 +66,8 @@ class Gauges:
                 self.add(MEMORY, line := f"member {node.id}", node.memory_kib("RssAnon") / 1024)
                 self.add(FILES, line, len(os.listdir(f"/proc/{node.pid}/fd")))
                 self.add(DISK, line, disk_mib(node.dir))
+                self.sample_work(line, node.pid)
+        self.sample_work("the clients", os.getpid())
         self.add(DISK, "archive", disk_mib(archive))
         for port, times in latencies.items():
             if len(times) >= 200:
@@ -70,5 +93,6 @@ class Gauges:
     def check_level(self, minutes):
         grown = [f"{name} from {second:.1f} to {last:.1f}"
                  for name, (_, second, _, last) in self.quarters(minutes).items()
-                 if not last <= MAX_GROWTH * second and not name.endswith(PLAIN_FILE)]
+                 if not last <= MAX_GROWTH * second
+                 and not name.endswith(PLAIN_FILE) and not name.startswith(CAUSES)]
         check(not grown, f"grown since the second quarter: {'; '.join(grown)}")

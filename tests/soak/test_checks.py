@@ -1,7 +1,10 @@
 """The checks of the soak test notice each kind of error."""
 
-from gauges import DISK, FILES, MEMORY, P99, Gauges
-from harness import Failure, Loss
+import os
+import time
+
+from gauges import DISK, FILES, MEMORY, P99, PROCESSOR, WRITES, Gauges
+from harness import Failure, Loss, check
 from ledger import ABORTED, COLD_KEYS, KEYS, Cursor, Stream
 from pytest import raises
 
@@ -44,3 +47,15 @@ def test_growth_and_stalls_fail(t):
     g.check_progress({"busy": 1, "idle": 1}, 0, 10)
     g.check_progress({"busy": 2, "idle": 1}, 10, 10, excused=["idle"])
     raises(Failure, g.check_progress, {"busy": 2, "idle": 1}, 10, 10).match("idle: stalled")
+
+
+def test_the_work_of_a_process_is_plotted_but_not_judged(t):
+    (g := Gauges()).sample_work("busy", os.getpid())
+    end_s = time.process_time() + 0.05
+    while time.process_time() < end_s:
+        pass
+    g.sample_work("busy", os.getpid())
+    [(_, percent)], [(_, kib)] = (g.panels[title]["busy"] for title in (PROCESSOR, WRITES))
+    check(percent > 0 and kib >= 0, f"{percent} %, {kib} KiB/s")
+    g.panels[PROCESSOR]["busy"] = g.panels[WRITES]["busy"] = [*enumerate((1, 1, 1, 9))]
+    g.check_level(4)
