@@ -15,7 +15,7 @@ MAX_GROWTH = 1.1
 MEMORY, DISK, FILES, P99 = "memory, MiB", "disk, MiB", "open files", "p99 of appends, ms"
 RESTARTED = ("member 2", "member 3")  # their growth is plotted, but not judged
 PLAIN_FILE = "a plain file"  # shows the noise of the machine, and is not judged either
-# These show who has caused a growth of the p99: the leader, the clients, or neither of them.
+# If the p99 grows, these two panels show whether the leader or the clients do more work.
 PROCESSOR, WRITES = CAUSES = "processor, %", "writes, KiB/s"
 
 
@@ -33,7 +33,7 @@ def disk_mib(path):
 
 
 def work_of(pid):
-    """Returns the totals of a process, whose rates are the CAUSES."""
+    """Returns the processor time of a process in hundredths of a second, and its writes in KiB."""
     stat, io = (pathlib.Path(f"/proc/{pid}/{name}").read_text() for name in ("stat", "io"))
     ticks = sum(map(int, stat.rpartition(")")[2].split()[11:13]))
     written_bytes = int(io.split("\nwrite_bytes:")[1].split()[0])

@@ -55,7 +55,7 @@ def test_the_work_of_a_process_is_plotted_but_not_judged(t):
     while time.process_time() < end_s:
         pass
     g.sample_work("busy", os.getpid())
-    [(_, percent)], [(_, kib)] = (g.panels[title]["busy"] for title in (PROCESSOR, WRITES))
-    check(percent > 0 and kib >= 0, f"{percent} %, {kib} KiB/s")
+    [(_, percent)] = g.panels[PROCESSOR]["busy"]
+    check(percent > 0 and len(g.panels[WRITES]["busy"]) == 1, f"{percent} %, {g.panels[WRITES]}")
     g.panels[PROCESSOR]["busy"] = g.panels[WRITES]["busy"] = [*enumerate((1, 1, 1, 9))]
     g.check_level(4)
