@@ -1,10 +1,14 @@
 """Damages the files of a member."""
 
+import contextlib
 import ctypes
+import errno
 import os
 import pathlib
 
 from harness import Failure, check, needs
+
+PAGE = 4096
 
 
 def hash64(data):
@@ -55,13 +59,31 @@ def flip_bit(path, offset):
         f.write(bytes([byte ^ 1]))
 
 
+def data_pages(fd):
+    """Returns the numbers of the pages of a file that are no holes."""
+    pages, end = [], 0
+    try:
+        while True:
+            start = os.lseek(fd, end, os.SEEK_DATA)
+            end = os.lseek(fd, start, os.SEEK_HOLE)
+            pages += range(start // PAGE, (end + PAGE - 1) // PAGE)
+    except OSError as e:
+        if e.errno != errno.ENXIO:
+            raise
+    return pages
+
+
 def flip_runs(node, shares):
-    """Flips a bit at each share of the size of a member's runs. The first byte of a page is never
-    padding."""
-    pages = [(path, at) for path in run_files(node) for at in range(0, path.stat().st_size, 4096)]
+    """Flips a bit at each share of a member's runs, and never in a hole. The first byte of a page
+    is never padding. A member that runs may delete a file meanwhile."""
+    pages = []
+    for path in run_files(node):
+        with contextlib.suppress(FileNotFoundError), path.open("rb") as file:
+            pages += [(path, page * PAGE) for page in data_pages(file.fileno())]
     check(pages, f"member {node.id} has runs")
     for page in {pages[int(len(pages) * share)] for share in shares}:
-        flip_bit(*page)
+        with contextlib.suppress(FileNotFoundError):
+            flip_bit(*page)
 
 
 def flip_table(node, share):

@@ -51,12 +51,12 @@ class Gauges:
     def add(self, title, line, value):
         self.panels[title][line].append(((time.monotonic() - self.began) / 60, value))
 
-    def sample_work(self, line, pid):
+    def sample_work(self, line, pid, titles=CAUSES):
         now_s, totals = time.monotonic(), work_of(pid)
         if pid in self.work:
             then_s, earlier = self.work[pid]
-            for title, total in totals.items():
-                self.add(title, line, (total - earlier[title]) / (now_s - then_s))
+            for title in titles:
+                self.add(title, line, (totals[title] - earlier[title]) / (now_s - then_s))
         self.work[pid] = now_s, totals
 
     def sample(self, nodes, archive, latencies):
@@ -67,7 +67,8 @@ class Gauges:
                 self.add(FILES, line, len(os.listdir(f"/proc/{node.pid}/fd")))
                 self.add(DISK, line, disk_mib(node.dir))
                 self.sample_work(line, node.pid)
-        self.sample_work("the clients", os.getpid())
+        # Linux adds the writes of each member that has ended to those of this process.
+        self.sample_work("the clients", os.getpid(), [PROCESSOR])
         self.add(DISK, "archive", disk_mib(archive))
         for port, times in latencies.items():
             if len(times) >= 200:

@@ -1,8 +1,11 @@
 """The checks of the soak test notice each kind of error."""
 
 import os
+import pathlib
 import time
+import types
 
+from damage import PAGE, flip_runs
 from gauges import DISK, FILES, MEMORY, P99, PROCESSOR, WRITES, Gauges
 from harness import Failure, Loss, check
 from ledger import ABORTED, COLD_KEYS, KEYS, Cursor, Stream
@@ -59,3 +62,12 @@ def test_the_work_of_a_process_is_plotted_but_not_judged(t):
     check(percent > 0 and len(g.panels[WRITES]["busy"]) == 1, f"{percent} %, {g.panels[WRITES]}")
     g.panels[PROCESSOR]["busy"] = g.panels[WRITES]["busy"] = [*enumerate((1, 1, 1, 9))]
     g.check_level(4)
+
+
+def test_damage_avoids_holes_and_deleted_files(t):
+    (runs := pathlib.Path(t.dir, "store", "runs")).mkdir(parents=True)
+    (runs / "1.run").symlink_to("deleted")
+    with open(runs / "2.run", "wb") as file:
+        os.pwrite(file.fileno(), b"b" * PAGE, 1000 * PAGE)
+    flip_runs(types.SimpleNamespace(id=1, dir=t.dir), [0.1])
+    check((runs / "2.run").read_bytes().lstrip(b"\0") == b"c" + b"b" * (PAGE - 1), "one flip")

@@ -20,11 +20,11 @@ import struct
 import subprocess
 import time
 
+from damage import PAGE
 from harness import check, needs
 
 FS_IOC_SHUTDOWN = 0x8004587D  # _IOR('X', 125, uint32_t), of ext4, xfs and others
 NO_LOG_FLUSH = 2              # lose everything that was not synced
-PAGE = 4096
 IMAGES_MIB = 4096             # size limit of the tmpfs; the images are sparse
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -148,20 +148,6 @@ class Disk:
 def run_files(member_dir):
     """Returns the files of a store that hold blocks of named logs."""
     return sorted(glob.glob(os.path.join(glob.escape(member_dir), "store", "runs", "*.run")))
-
-
-def data_pages(fd):
-    """Returns the numbers of the pages of a file that are no holes."""
-    pages, end = [], 0
-    try:
-        while True:
-            start = os.lseek(fd, end, os.SEEK_DATA)
-            end = os.lseek(fd, start, os.SEEK_HOLE)
-            pages += range(start // PAGE, (end + PAGE - 1) // PAGE)
-    except OSError as e:
-        if e.errno != errno.ENXIO:
-            raise
-    return pages
 
 
 def write_some(rng, directory):

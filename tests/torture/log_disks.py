@@ -14,7 +14,8 @@ import time
 
 import log_churn
 from common import check, check_said, ended_by_rocksdb, needs, sound, timed, wait
-from disks import PAGE, Watch, data_pages, run_files
+from damage import PAGE, data_pages
+from disks import Watch, run_files
 
 MIB = 1 << 20
 DISKS_MIB = (200, 260, 400)
