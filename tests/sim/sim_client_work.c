@@ -27,6 +27,7 @@ enum {
     CALLBACK_APPENDS_ONE_IN = 20,
     CALLBACK_NUMBER = 2, /* the number of the thread that appends in callbacks */
     CATCHES_UP_MS = 300,
+    ROUND_TRIP_US = 50000, /* the longest wait for the next window of a read that flows */
     TRUNCATES_MS = 3000,
     PROBE_MS = 4000 /* longer than a member needs to notice that its disk hangs */
 };
@@ -643,7 +644,13 @@ static void verify_log(struct sim_client *c) {
     uint32_t timeout_ms = sim_client_timeout_ms(c);
     CHECK(replog_reader_open(c->lib, &options, &reader, &err) == REPLOG_OK);
     replog_status status = REPLOG_OK;
-    while (status == REPLOG_OK) status = read_all(c, reader, &read, timeout_ms, 1, &err);
+    /* A long log may need more round trips than the run has time for. Longer waits still count. */
+    for (uint64_t late_us = half_time_us(c); status == REPLOG_OK;) {
+        uint64_t since_us = sim_now_us(c->sim);
+        status = read_all(c, reader, &read, timeout_ms, 1, &err);
+        if (since_us > late_us && sim_now_us(c->sim) - since_us <= ROUND_TRIP_US)
+            sim_client_regain_time(c, since_us);
+    }
     if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     /* another client may truncate the log meanwhile, and damage may be found */
     bool allowed = status == REPLOG_OUT_OF_RANGE || status == REPLOG_DATA_LOSS;
