@@ -7,6 +7,7 @@
 
 #include "base/check.h"
 #include "base/clock.h"
+#include "core/retention/compactor.h"
 #include "sim_impl.h"
 #include "sim_oracle_timers.h"
 #include "wal/wal.h"
@@ -229,10 +230,12 @@ static void verify_retention(struct sim *sim) {
         uint64_t id = find_long_wal(sim);
         uint64_t bytes = id ? sim_oracle_named_bytes(sim, wal_base(sim_node_wal(sim, id)).seq) : 0;
         if (id && bytes < least_bytes) { /* a long WAL takes longer */
-            until_us = sim->now_us + SETTLES_US;
+            until_us = max_u64(until_us, sim->now_us + SETTLES_US);
             least_bytes = bytes;
         }
-        if (sim_counters(sim)->laps > laps) until_us = sim->now_us + SETTLES_US; /* a tiny table */
+        /* A tiny table needs many laps, and their bytes put off the next pass. */
+        uint64_t rest_us = 1000 * sim_counters(sim)->keep_bytes / COMPACTOR_BYTES_PER_MS;
+        if (sim_counters(sim)->laps > laps) until_us = sim->now_us + rest_us + SETTLES_US;
         laps = sim_counters(sim)->laps;
         bool is_late = sim->now_us > until_us;
         if (is_late && sim_oracle_untrimmed_log(sim))

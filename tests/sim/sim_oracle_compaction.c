@@ -123,6 +123,7 @@ void oracle_keep(struct oracle *o, struct oracle_log *log, uint64_t seq, struct 
     const char *why = NULL;
     uint64_t offset;
     sim_counters(o->sim)->keeps++;
+    sim_counters(o->sim)->keep_bytes += kept.size_bytes;
     while (log->kept.size_bytes < log->records) buffer_u8(&log->kept, 0);
     buffer_append(&before, log->kept.data, log->kept.size_bytes);
     for (struct slice rest = kept; kept_record_next(&rest, &offset, &stored);)

@@ -20,8 +20,7 @@
 enum {
     RECORD_BYTES = 256 << 10,
     SLAB_BYTES = 64 << 10,
-    SLABS_PER_BUDGET = 64,       /* at least, so that a step can merge slabs */
-    REWRITTEN_BYTES_PER_MS = 16, /* by the calm passes of one log */
+    SLABS_PER_BUDGET = 64, /* at least, so that a step can merge slabs */
     CALM_MS = 200,
     CALM_BYTES_PER_MS = 1024,
     LAG_MS_PER_BUDGET = 32, /* a growth by pending_bytes counts like this lag of a store */
@@ -171,7 +170,7 @@ static bool is_due(struct core *c, struct named_log *log) {
     const struct log_passes *p = passes_of(c, log);
     if (is_urgent(p)) return true;
     /* The removal of one record writes its whole slab again. */
-    uint64_t rest_ms = min_u64(p->written_bytes / REWRITTEN_BYTES_PER_MS, s->retain_ms / 2);
+    uint64_t rest_ms = min_u64(p->written_bytes / COMPACTOR_BYTES_PER_MS, s->retain_ms / 2);
     return c->now_ms >= max_u64(c->compactor.calm_ms, p->ended_ms + rest_ms) &&
            (p->seen_seq < s->dropped.data_seq ||
             (p->has_young_records && c->now_ms - p->ended_ms >= log_state_min_lag_ms(s) / 2) ||

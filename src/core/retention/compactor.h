@@ -5,6 +5,9 @@
 
 #include "core/common/state.h"
 
+/* After a pass, a log rests as long as the bytes of that pass would take at this rate. */
+enum { COMPACTOR_BYTES_PER_MS = 16 };
+
 /* Returns true if the store has applied every KEEP and TRIM of compacted logs, also those of
  * earlier leaders. Only then may a round have such logs. */
 bool compactor_may_search(struct core *c);
