@@ -1,6 +1,7 @@
 """Tests that members repair their runs and tables from each other, and that the scrub finishes."""
 
 import pathlib
+import random
 import re
 import shutil
 import subprocess
@@ -181,6 +182,12 @@ def test_damaged_tables_on_all_members_are_repaired_without_copying_runs(t: Test
         sound([p.value for p in pairs] == h.values["a"], f"the keys of member {node.id}")
 
 
+def fill_a_table(t: Test, h: History) -> None:
+    """RocksDB 9 merges tables of a few KiB only with each other, and not with a large one."""
+    (path := pathlib.Path(t.dir, "value")).write_bytes(random.Random(1).randbytes(512 << 10))
+    wait(lambda: h.c.cli("append", "k", "--value-file", str(path)).rc == 0, 20, "an append")
+
+
 def test_members_keep_tables_that_all_have_lost_the_same_key_of(t: Test) -> None:
     h = stopped(t, 4, has_keys=True)
     lost = h.values["a"][100][:40]
@@ -194,7 +201,7 @@ def test_members_keep_tables_that_all_have_lost_the_same_key_of(t: Test) -> None
     for _ in range(5):  # each start writes a table, until a compaction meets the damage
         h.c.stop()
         h.start()
-        wait(lambda: h.c.cli("append", "k", "v").rc == 0, 20, "an append")
+        fill_a_table(t, h)
     wait(lambda: h.c.cli("--log", "a", "get", "000007").rc == 0, 20, "another key")
     equal((len(h.c.read("--log", "b")), h.count("damaged_store_set_aside")), (64, 0),
           "the records of another log, and lost stores")
@@ -211,7 +218,7 @@ def test_the_only_member_serves_after_a_compaction_has_met_a_damaged_table(t: Te
     flip_bit(path, path.read_bytes().index(lost))
     for _ in range(6):  # each start writes a table, until a compaction meets the damage
         h.start()
-        wait(lambda: h.c.cli("append", "k", "v").rc == 0, 20, "an append")
+        fill_a_table(t, h)
         h.c.stop()
     check((store / "DAMAGED").exists(), "the mark, which ends compactions")
     h.start()
