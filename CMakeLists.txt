@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(replog VERSION 0.8.0 LANGUAGES C
+project(replog VERSION 0.9.0 LANGUAGES C
         DESCRIPTION "A replicated write-ahead log as a service")
 
 set(CMAKE_C_STANDARD 11)

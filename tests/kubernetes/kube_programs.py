@@ -14,7 +14,7 @@ from versions import RELEASES
 
 HERE = Path(__file__).resolve().parent
 ARCHIVE = Path(ROOT, "build-packages/replog-image.tar")
-NEW_IMAGE = "registry.example.com/replog:0.8.0"  # as in the manual
+NEW_IMAGE = "registry.example.com/replog:0.9.0"  # as in the manual
 OLD_IMAGE = "localhost/replog:0.6"
 PROGRAMS = ("coredns", "etcd", "helm", "kube-apiserver", "kube-controller-manager", "kube-proxy",
             "kube-scheduler", "kubectl", "kubelet")
