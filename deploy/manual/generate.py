@@ -11,7 +11,6 @@ import completion
 import documents
 import header_pages
 import program_pages
-import signposts
 from help_text import Help
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -37,7 +36,7 @@ def main():
     parser.add_argument("--version", required=True, help="for the footer of the pages")
     parser.add_argument("--docdir", required=True, help="where the documents will be installed")
     args = parser.parse_args()
-    update(args.output / "doc", documents.collect(ROOT) | signposts.pages())
+    update(args.output / "doc", documents.collect(ROOT))
     if not args.bin:
         return
     programs = [Help(args.bin.resolve() / name) for name in ("replog", "replogd")]

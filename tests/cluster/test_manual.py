@@ -210,27 +210,3 @@ def test_installed_documents_have_no_broken_links(t):
             check(target.exists() and target.is_relative_to(doc), f"{path}: {link} is installed")
             if anchor and target.suffix == ".md":
                 check(anchor in lint_text.anchors(target), f"{path}: {link} names a heading")
-
-
-# What version 0.3.0 names in its alert rules, units, settings, manifests, manual pages and proto.
-# Users keep copies of these files, so entries are never removed.
-PAGES_OF_0_3 = ("containers", "guide", "install", "monitoring", "operations", "security")
-RUNBOOKS_OF_0_3 = (
-    "a-certificate-expires", "a-consumer-holds-back-the-log", "a-disk-is-full",
-    "a-disk-returns-wrong-data", "a-member-does-not-serve", "a-member-lags",
-    "a-member-stops-by-itself", "appends-are-slow", "calls-are-rejected", "disks-are-slow",
-    "one-machine-is-down", "prometheus-cannot-reach-a-member", "the-leader-changes-often",
-    "there-is-no-leader")
-
-
-def test_links_that_version_0_3_shipped_lead_to_the_present_pages(t):
-    docs = share(t) / "doc/replog/docs"
-    for name in PAGES_OF_0_3:
-        check(lint_text.LINK_RE.search((docs / f"{name}.md").read_text()), f"{name}.md leads on")
-    _, *sections = (docs / "operations.md").read_text().split("\n## ")
-    targets = {part.split("\n")[0].lower().replace(" ", "-"): lint_text.LINK_RE.search(part)[1]
-               for part in sections}
-    runbooks = lint_text.anchors(docs / "operate/runbooks.md")
-    for anchor in RUNBOOKS_OF_0_3:
-        equal(targets.get(anchor), f"operate/runbooks.md#{anchor}", "the link of the signpost")
-        check(anchor in runbooks, f"the runbook {anchor} exists")
