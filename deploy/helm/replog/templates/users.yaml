@@ -81,7 +81,7 @@ metadata:
   labels:
     {{ include "replog.label" . }}
 spec:
-  # It fails until `init`, and until all members have a version with users.
+  # It fails until `init`.
   backoffLimit: 1000
   template: {{- $pod | nindent 4 }}
 {{- end }}
