@@ -39,7 +39,7 @@ function(replog_shared_library)
   target_link_options(replog_shared PRIVATE
                       LINKER:--version-script=${map},--no-undefined-version,-z,defs,-z,nodelete)
   set_target_properties(replog_shared PROPERTIES OUTPUT_NAME replog DEBUG_POSTFIX ""
-                        VERSION ${PROJECT_VERSION} SOVERSION 0 LINK_DEPENDS ${map}
+                        VERSION 1.${PROJECT_VERSION} SOVERSION 1 LINK_DEPENDS ${map}
                         LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib)
   set_target_properties(${ARGN} PROPERTIES C_VISIBILITY_PRESET default)
 endfunction()

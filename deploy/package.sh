@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the Debian packages replog, replog-import, libreplog0 and libreplog-dev, for the release
+# Builds the Debian packages replog, replog-import, libreplog1 and libreplog-dev, for the release
 # and the processor of this machine.
 # usage: deploy/package.sh [--out DIR] [--version VERSION] [--no-install]
 #   --out DIR          where the packages replace earlier ones (default: build-packages)
@@ -67,8 +67,8 @@ if ! (cd "$work/replog" && dpkg-buildpackage --build=binary --no-sign) >"$out/bu
     tail -n 30 "$out/build.log" >&2
     fail 1 "the build failed"
 fi
-rm -f "$out"/{replog,replog-import,libreplog0,libreplog-dev}_*.deb \
-    "$out"/debug/{replog,replog-import,libreplog0}-dbgsym_*.deb
+rm -f "$out"/{replog,replog-import,libreplog1,libreplog-dev}_*.deb \
+    "$out"/debug/{replog,replog-import,libreplog1}-dbgsym_*.deb
 find "$work" -maxdepth 1 -name '*-dbgsym_*' -exec mv -t "$out/debug" {} +
 mv "$work"/*.deb "$out"
 ls "$out"/*_"$version"_*.deb

@@ -276,7 +276,7 @@ static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     bool is_of_topics = acl->resource == ACL_TOPIC && acl->pattern == ACL_PREFIXED;
     if (is_of_topics && applies(acl, name = slice_of_text(IMPORT_LOG))) return name;
     for (size_t i = 0; is_of_topics && i < im->catalog.n; i++)
-        if (is_other_topic(im, acl, im->catalog.logs[i].info.base.name, &name)) return name;
+        if (is_other_topic(im, acl, im->catalog.logs[i].info.name, &name)) return name;
     for (int i = 0; is_of_topics && i < im->metadata->topic_cnt; i++)
         if (is_other_topic(im, acl, im->metadata->topics[i].topic, &name)) return name;
     for (size_t i = 0; acl->resource == ACL_GROUP && i < c->groups.groups.n; i++)

@@ -40,7 +40,10 @@ static replog_status read_target(struct import *im, struct lane *l, uint64_t off
     replog_reader *reader = NULL;
     replog_entry e;
     replog_status status = replog_client_log(im->k.client, lane_log(l).text, &log, &im->k.err);
-    if (!status) status = replog_reader_open_at_offset(log, offset, NULL, &reader, &im->k.err);
+    if (!status)
+        status = replog_reader_open(
+            log, &(replog_read_options){.has_from_offset = true, .from_offset = offset}, &reader,
+            &im->k.err);
     if (!status) status = replog_reader_include_kept(reader, &im->k.err);
     while (!status && !(status = replog_reader_next(reader, 0, &e, &im->k.err))) {
         struct import_record r = {

@@ -177,8 +177,7 @@ static void check_lane(struct import *im, struct lane *l, struct rest before, st
                     before.high, after.high);
     else if (before.positions != after.positions)
         import_stop(im, l, "a group still commits offsets for it in Kafka: stop its consumers");
-    else if (!log || log->info.base.id != l->receipt.log_id ||
-             log->info.base.appended_records != l->high ||
+    else if (!log || log->info.id != l->receipt.log_id || log->info.appended_records != l->high ||
              catalog_offsets(log).start_offset != l->low || !compare_is_proved(l))
         import_stop(im, l,
                     "the copy does not have the offsets %" PRIu64 " to %" PRIu64

@@ -117,7 +117,7 @@ static const struct listed_log *find_log(const struct import *im, const char *to
 static uint64_t find_mark(const struct import *im, const char *topic) {
     const struct listed_log *mark =
         catalog_log(&im->catalog, slice_of_text(lookup_log(topic, TOPICS_COPY_MARK).text));
-    return mark && mark->topic[TOPIC_LAST_PARTITION] ? mark->info.base.id : 0;
+    return mark && mark->topic[TOPIC_LAST_PARTITION] ? mark->info.id : 0;
 }
 
 static void refuse(struct import *im, struct import_topic *t, const char *why) {
@@ -140,7 +140,7 @@ static void take_state(struct import *im, const replog_pair *pair) {
     size_t n = (c.size_bytes - HEAD_BYTES) / RECEIPT_BYTES;
     uint64_t mark_id = find_mark(im, name.text);
     bool is_finished = !mark_id && head.is_finished && n && first &&
-                       first->info.base.id == get_u64(c.data + HEAD_BYTES);
+                       first->info.id == get_u64(c.data + HEAD_BYTES);
     if ((!is_finished && mark_id != head.mark_id) || !import_selects(im, name.text)) return;
     if (!t && !is_finished && head.source_id == im->source_id)
         import_say(
@@ -177,7 +177,7 @@ static replog_status load_states(struct import *im) {
 /* ---- Inspection */
 
 static void take_log(struct lane *l, const struct listed_log *log) {
-    const replog_log_info *info = &log->info.base;
+    const replog_log_info *info = &log->info;
     l->start = catalog_offsets(log).start_offset;
     l->next = info->appended_records;
     l->has_appends = info->appended_bytes > 0;
@@ -198,10 +198,10 @@ static const char *inspect_logs(struct import *im, struct import_topic *t) {
         const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
         if (!log) l->receipt = (struct receipt){0};
         if (!log) continue;
-        if (t->stage == STAGE_NEW || log->info.base.id < t->mark_id)
+        if (t->stage == STAGE_NEW || log->info.id < t->mark_id)
             return "replog has a topic or a log with this name: delete it, or leave it out with --topics";
         if (log->topic[TOPIC_POLICY] != wanted.topic[TOPIC_POLICY] ||
-            log->info.base.settings.no_kv != ((wanted.flags & LOG_NO_KV) != 0))
+            log->info.settings.no_kv != ((wanted.flags & LOG_NO_KV) != 0))
             return "its import began with another cleanup.policy or " TOPIC_VIEW_SETTING
                    ": give the same --config, or " IMPORT_AGAIN;
         take_log(l, log);
@@ -274,7 +274,9 @@ static replog_status drop_head(struct import *im, struct lane *l) {
     replog_status status = replog_client_log(im->k.client, lane_log(l).text, &log, &im->k.err);
     for (uint64_t back = 1; !status && offset >= l->low && back <= l->low - l->start; back *= 2) {
         replog_reader *reader = NULL;
-        status = replog_reader_open_at_offset(log, l->low - back, NULL, &reader, &im->k.err);
+        status = replog_reader_open(
+            log, &(replog_read_options){.has_from_offset = true, .from_offset = l->low - back},
+            &reader, &im->k.err);
         if (!status) status = replog_reader_next(reader, 0, &e, &im->k.err);
         if (!status) (void)replog_reader_offset(reader, &offset);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;

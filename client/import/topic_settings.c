@@ -115,12 +115,12 @@ void topic_settings_check_size(struct import *im, struct import_topic *t) {
         return;
     EACH_LANE (t, l) {
         const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
-        if (log && log->info.base.bytes > record.retain_bytes)
+        if (log && log->info.bytes > record.retain_bytes)
             import_stop(im, l,
                         "it takes %" PRIu64 " bytes here, so retention.bytes=%" PRIu64
                         " would drop "
                         "records at once: give --config retention.bytes=SIZE",
-                        log->info.base.bytes, record.retain_bytes);
+                        log->info.bytes, record.retain_bytes);
     }
 }
 

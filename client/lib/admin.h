@@ -6,18 +6,18 @@
 #include "replog/client.h"
 
 struct whole_consumer {
-    replog_consumer_v3 v3;
+    replog_consumer info;
     struct job_policy policy;
     uint64_t n_dead_letters; /* only from a list */
 };
 
-/* Does the same as replog_create_consumer_v3, and overwrites *c with the result. */
+/* Does the same as replog_create_consumer, and overwrites *c with the result. */
 replog_status client_create_consumer(replog_client *client, struct whole_consumer *c,
                                      uint32_t timeout_ms, replog_error *err);
 /* Changes the settings in policy.changed, and overwrites *c with the result. */
 replog_status client_set_consumer(replog_client *client, struct whole_consumer *c,
                                   uint32_t timeout_ms, replog_error *err);
-/* Does the same as replog_list_consumers_v3. */
+/* Does the same as replog_list_consumers. */
 replog_status client_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     struct whole_consumer **consumers, size_t *n,
                                     replog_error *err);

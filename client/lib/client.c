@@ -119,14 +119,6 @@ static void destroy(replog_client *c) {
 
 replog_status replog_client_open(const char *endpoints, const replog_client_options *options,
                                  replog_client **client, replog_error *err) {
-    replog_client_options_v2 v2 = {.cluster_id = 0};
-    if (options) v2.base = *options;
-    return replog_client_open_v2(endpoints, &v2, client, err);
-}
-
-replog_status replog_client_open_v2(const char *endpoints, const replog_client_options_v2 *v2,
-                                    replog_client **client, replog_error *err) {
-    const replog_client_options *options = v2 ? &v2->base : NULL;
     if (options && options->window > REPLOG_MAX_INFLIGHT) {
         return error_set(err, REPLOG_INVALID_ARGUMENT, "window is %u appends, limit %u",
                          options->window, REPLOG_MAX_INFLIGHT);
@@ -147,7 +139,7 @@ replog_status replog_client_open_v2(const char *endpoints, const replog_client_o
     cond_init(&c->room);
     cond_init(&c->changed);
     set_options(c, options);
-    client_set_cluster_locked(c, v2 ? v2->cluster_id : 0);
+    client_set_cluster_locked(c, options ? options->cluster_id : 0);
     c->leader = -1;
     c->rng = random_u64();
     c->next_expiry_ms = UINT64_MAX;

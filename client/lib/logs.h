@@ -12,7 +12,7 @@ replog_status client_change_log(replog_client *client, const char *name,
 replog_status client_preview_set_log(replog_client *client, const char *name,
                                      const struct log_record *record, uint32_t timeout_ms,
                                      struct log_preview *preview, replog_error *err);
-/* Does the same as replog_list_logs_v2, and also returns the timers of each log. */
+/* Does the same as replog_list_logs, and also returns the timers of each log. */
 replog_status client_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
                                struct listed_log **logs, size_t *n, replog_error *err);
 /* Returns one log of that list. It is all zeros if the log does not exist, or the caller has no
@@ -22,7 +22,7 @@ replog_status client_find_log(replog_client *client, const char *name, uint32_t 
 /* Does the same as replog_delete_log, but only to the log with that id. */
 replog_status client_delete_log(replog_client *client, const char *name, uint64_t id, bool force,
                                 uint32_t timeout_ms, replog_error *err);
-/* Does the same as replog_create_log_at, with the settings of a topic, which may all be 0. */
+/* Does the same as replog_create_log, with the settings of a topic, which may all be 0. */
 replog_status client_create_copy(replog_client *client, const char *name,
                                  const replog_log_settings *settings, const uint64_t *topic,
                                  uint64_t first_offset, bool *created, replog_error *err);

@@ -97,16 +97,17 @@ bool replog_settings_paused(const replog_settings *s) {
 
 /* ---- Calls */
 
-replog_status replog_create_consumer_with(replog_client *log, const replog_consumer_v3 *wanted,
-                                          const replog_settings *s, uint32_t timeout_ms,
-                                          replog_consumer_v3 *result, replog_error *err) {
-    struct whole_consumer c = {.v3 = *wanted};
-    c.v3.sharing.shared = true;
+replog_status replog_create_consumer(replog_client *log, const replog_consumer *wanted,
+                                     uint32_t timeout_ms, replog_consumer *result,
+                                     replog_error *err) {
+    const replog_settings *s = wanted->settings;
+    struct whole_consumer c = {.info = *wanted};
+    if (s) c.info.sharing.shared = true;
     if (s) c.policy = s->policy;
-    if (s && (s->policy.changed & SETTING_LEASE)) c.v3.sharing.lease_ms = s->lease_ms;
-    if (s && (s->policy.changed & SETTING_ATTEMPTS)) c.v3.sharing.attempts = s->attempts;
+    if (s && (s->policy.changed & SETTING_LEASE)) c.info.sharing.lease_ms = s->lease_ms;
+    if (s && (s->policy.changed & SETTING_ATTEMPTS)) c.info.sharing.attempts = s->attempts;
     replog_status status = client_create_consumer(log, &c, timeout_ms, err);
-    if (!status && result) *result = c.v3;
+    if (!status && result) *result = c.info;
     return status;
 }
 
@@ -115,9 +116,9 @@ replog_status replog_set_consumer(replog_client *log, const char *name, const re
     struct whole_consumer c = {0};
     replog_status status = client_check_consumer_name(name, err);
     if (status) return status;
-    (void)snprintf(c.v3.base.name, sizeof c.v3.base.name, "%s", name);
+    (void)snprintf(c.info.name, sizeof c.info.name, "%s", name);
     if (s) {
-        c.v3.sharing = (replog_sharing){.lease_ms = s->lease_ms, .attempts = s->attempts};
+        c.info.sharing = (replog_sharing){.lease_ms = s->lease_ms, .attempts = s->attempts};
         c.policy = s->policy;
     }
     return client_set_consumer(log, &c, timeout_ms, err);
@@ -130,15 +131,14 @@ replog_status replog_pause_consumer(replog_client *log, const char *name, bool p
 }
 
 replog_status replog_get_consumer(replog_client *log, const char *name, uint32_t timeout_ms,
-                                  replog_consumer_v3 *result, replog_settings *s,
-                                  replog_error *err) {
+                                  replog_consumer *result, replog_settings *s, replog_error *err) {
     struct whole_consumer *all;
     size_t n, i = 0;
     replog_status status = client_check_consumer_name(name, err);
     if (!status) status = client_list_consumers(log, timeout_ms, &all, &n, err);
     if (status) return status;
-    while (i < n && strcmp(all[i].v3.base.name, name) != 0) i++;
-    if (i < n && result) *result = all[i].v3;
+    while (i < n && strcmp(all[i].info.name, name) != 0) i++;
+    if (i < n && result) *result = all[i].info;
     if (i < n && s)
         *s = (replog_settings){.policy = all[i].policy, .n_dead_letters = all[i].n_dead_letters};
     free(all);

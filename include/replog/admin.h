@@ -35,8 +35,8 @@ typedef struct replog_truncate_result {
 replog_status replog_truncate(replog_client *client, uint64_t upto, uint32_t timeout_ms,
                               replog_truncate_result *result, replog_error *err);
 
-/* Measurements of a member; all 0 if it is absent, or of an older version. Counters begin at 0 when
- * its process starts. The buckets count appends and syncs by latency, and are not cumulative. */
+/* Measurements of a member; all 0 if it is absent. Counters begin at 0 when its process starts.
+ * The buckets count appends and syncs by latency, and are not cumulative. */
 typedef struct replog_member_figures {
     char version[32];
     char disk[8]; /* "ok", "low" or "full" */
@@ -46,7 +46,7 @@ typedef struct replog_member_figures {
     uint64_t append_buckets[24], sync_buckets[24];
     uint32_t n_append_buckets, n_sync_buckets;
 } replog_member_figures;
-/* The health of a cluster; all 0 in the reply of an older version. */
+/* The health of a cluster. */
 typedef struct replog_cluster_health {
     char state[24];                  /* "healthy", or the worst finding, such as "member_away" */
     char level[16];                  /* "ok", "info", "warning" or "critical" */
@@ -148,8 +148,7 @@ replog_status replog_change_member(replog_client *client, const replog_change *c
  * those without a session can fail, if several are in flight.
  *
  *     FAILED_PRECONDITION  that member cannot lead now; the text has the reason
- *     NOT_FOUND            there is no such member
- *     UNIMPLEMENTED        a member is older than version 0.4 */
+ *     NOT_FOUND            there is no such member */
 replog_status replog_move_leader(replog_client *client, uint64_t id, uint32_t timeout_ms,
                                  replog_error *err);
 

@@ -107,8 +107,8 @@ typedef struct replog_session {
     uint64_t last_seq;      /* end of the last one in the log; 0: there is none */
 } replog_session;
 /* Opens the session of this client, unless it is open, and returns the state in which its
- * predecessor has left the name. FAILED_PRECONDITION: the client has no session_name, another
- * one has taken over the name, or a member is too old for names. */
+ * predecessor has left the name. FAILED_PRECONDITION: the client has no session_name, or another
+ * one has taken over the name. */
 replog_status replog_get_session(replog_client *client, uint32_t timeout_ms,
                                  replog_session *session, replog_error *err);
 /* Returns all sessions with a name, in an array that the caller frees with free(). */

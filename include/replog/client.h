@@ -77,19 +77,14 @@
  *     all others             nothing was appended, if a member refused the first attempt
  *
  * Only the field `outcome` of replog_error has the answer for each append. A proxy can cause any
- * status after the records were appended, and version 0.1 does not report outcomes. An append that
- * was sent stays in the window after its deadline, until its outcome is known, because later
- * appends depend on its number.
+ * status after the records were appended. An append that was sent stays in the window after its
+ * deadline, until its outcome is known, because later appends depend on its number.
  *
  * A refused append never blocks later ones. If an earlier attempt of it may be in the log, its
  * session ends, and later appends that were already sent fail with an unknown outcome. The others
  * use a new session. If the session has a name, they fail with FAILED_PRECONDITION instead. Such a
  * session outlasts refusals that would stop any append, such as PERMISSION_DENIED. If the client
  * appends to named logs, it does so only until the deadline of the refused append.
- *
- * Upgrades: while a member is too old for conditions or for session_name, appends with them wait
- * until their timeout. If the endpoints have version 0.1, they fail with FAILED_PRECONDITION.
- * Nothing is appended.
  *
  * A new client has a new session, and cannot complete the appends of another client. With the
  * option session_name, it continues the session of the last client with that name, whose appends

@@ -39,7 +39,8 @@ typedef struct replog_client_options {
      * client's own certificate with its private key (NULL: none). They are read again when they
      * change. */
     const char *tls_ca, *tls_cert, *tls_key;
-    const char *token; /* a bearer token, for clients without a certificate; needs TLS. Copied */
+    const char *token;   /* a bearer token, for clients without a certificate; needs TLS. Copied */
+    uint64_t cluster_id; /* uses only this cluster; 0: the first one that replies */
 } replog_client_options;
 
 /* Creates a client; replog_client_close frees it. `endpoints` is "HOST:PORT,HOST:PORT,...", with
@@ -49,14 +50,6 @@ typedef struct replog_client_options {
  * RESOURCE_EXHAUSTED: out of memory. */
 replog_status replog_client_open(const char *endpoints, const replog_client_options *options,
                                  replog_client **client, replog_error *err);
-/* All fields that are zero keep the behaviour of replog_client_open. */
-typedef struct replog_client_options_v2 {
-    replog_client_options base;
-    uint64_t cluster_id; /* uses only this cluster; 0: the first one that replies */
-} replog_client_options_v2;
-/* Does the same as replog_client_open, with further options. */
-replog_status replog_client_open_v2(const char *endpoints, const replog_client_options_v2 *options,
-                                    replog_client **client, replog_error *err);
 /* Returns the id of the client's cluster; 0 before the first reply. */
 uint64_t replog_client_cluster_id(replog_client *client);
 /* Declares that the program takes values up to REPLOG_MAX_LARGE_VALUE_BYTES from all calls of this

@@ -18,15 +18,21 @@ extern "C" {
  * is moved with `seek`. There can be REPLOG_MAX_NAMES consumers. */
 
 /* Creates a consumer at wanted->next_seq; 0 means the first record in the log. If there is one with
- * that name, it is left as it is. Returns it in *result (may be NULL). OUT_OF_RANGE: next_seq was
- * truncated, or is not in the log yet. INVALID_ARGUMENT: the name is not valid. */
+ * that name, it is left as it is. Returns it in *result (may be NULL). A shared consumer always has
+ * `hold`, without a limit.
+ *
+ *     OUT_OF_RANGE      next_seq was truncated, or is not in the log yet
+ *     INVALID_ARGUMENT  the name or a setting is not valid
+ *     NOT_FOUND         the log or the dead-letter log does not exist
+ *     ALREADY_EXISTS    it exists, and `shared` or a setting that is not zero differs. Settings
+ *                       that replog_set_consumer has changed are not compared */
 replog_status replog_create_consumer(replog_client *client, const replog_consumer *wanted,
                                      uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err);
 /* Moves a consumer: it has processed all records before next_seq. Only moves it forward, unless
  * `seek` is set. Costs a record in the log: call it about once a second. NOT_FOUND: there is no
- * such consumer. Otherwise like replog_create_consumer. With members from version 0.5 on, a seek
- * takes effect at most once. *result may already show later moves. */
+ * such consumer. Otherwise like replog_create_consumer. A seek takes effect at most once.
+ * *result may already show later moves. */
 replog_status replog_commit_position(replog_client *client, const char *name, uint64_t next_seq,
                                      bool seek, uint32_t timeout_ms, replog_consumer *result,
                                      replog_error *err);
@@ -34,47 +40,6 @@ replog_status replog_commit_position(replog_client *client, const char *name, ui
  * free(). */
 replog_status replog_list_consumers(replog_client *client, uint32_t timeout_ms,
                                     replog_consumer **consumers, size_t *n, replog_error *err);
-typedef struct replog_consumer_v2 {
-    replog_consumer base;
-    uint64_t lag; /* number of seqs from next_seq up to the last PUT or DELETE; 0: it has processed
-                     everything, or the member has version 0.3. In a named log: number of records */
-} replog_consumer_v2;
-/* Does the same as replog_list_consumers, with further results. */
-replog_status replog_list_consumers_v2(replog_client *client, uint32_t timeout_ms,
-                                       replog_consumer_v2 **consumers, size_t *n,
-                                       replog_error *err);
-/* The settings of a shared consumer (see "Jobs"). All zero: it is not shared. */
-typedef struct replog_sharing {
-    bool shared;
-    bool ordered;      /* a job waits until all earlier ones with its key are finished */
-    uint32_t lease_ms; /* a job returns if its worker is silent for this time; 0 means 30000 */
-    uint32_t attempts; /* a job is parked after this number of failures; 0 means 5 */
-} replog_sharing;
-typedef struct replog_job_counts {
-    uint64_t waiting;   /* records that have not become open jobs yet */
-    uint64_t open;      /* jobs that are leased, or wait for their delay or their key */
-    uint64_t parked;    /* jobs that have had their last attempt */
-    uint64_t oldest_ms; /* age of the oldest job that is waiting or open; 0: there is none */
-} replog_job_counts;
-typedef struct replog_consumer_v3 {
-    replog_consumer base;
-    uint64_t lag; /* as in replog_consumer_v2 */
-    replog_sharing sharing;
-    replog_job_counts jobs; /* only in a list */
-} replog_consumer_v3;
-/* Does the same as replog_list_consumers_v2, with further results. */
-replog_status replog_list_consumers_v3(replog_client *client, uint32_t timeout_ms,
-                                       replog_consumer_v3 **consumers, size_t *n,
-                                       replog_error *err);
-/* Does the same as replog_create_consumer, with further settings. Ignores `lag` and `jobs`. A
- * shared consumer always has `hold`, without a limit.
- *
- *     ALREADY_EXISTS       it exists, and `shared` or a setting that is not zero differs
- *     FAILED_PRECONDITION  this is the first shared consumer, and a member is absent or too old
- *     INVALID_ARGUMENT     also if it is shared, and the leader has version 0.4 */
-replog_status replog_create_consumer_v3(replog_client *client, const replog_consumer_v3 *wanted,
-                                        uint32_t timeout_ms, replog_consumer_v3 *result,
-                                        replog_error *err);
 /* Deletes a consumer, so that it no longer holds back truncation. FAILED_PRECONDITION: during this
  * call, it was created again or had a seek; it stays. */
 replog_status replog_delete_consumer(replog_client *client, const char *name, uint32_t timeout_ms,
@@ -82,8 +47,8 @@ replog_status replog_delete_consumer(replog_client *client, const char *name, ui
 
 /* ---- Jobs: the records of a shared consumer. replog/worker.h has the workers that process them
  *
- * NOT_FOUND: there is no such consumer. FAILED_PRECONDITION: it is not shared. UNIMPLEMENTED: a
- * member is too old for jobs. replog/jobs.h has further settings, and the details of jobs. */
+ * NOT_FOUND: there is no such consumer. FAILED_PRECONDITION: it is not shared. replog/jobs.h has
+ * further settings, and the list of jobs. */
 
 typedef struct replog_job {
     replog_entry entry; /* a PUT or DELETE */
@@ -108,17 +73,13 @@ typedef struct replog_job_info {
     uint32_t attempts; /* its failures, and a running lease */
 } replog_job_info;
 
-/* Returns the open and parked jobs in the order of their seqs, in an array that the caller frees
- * with free(). */
-replog_status replog_list_jobs(replog_client *client, const char *consumer, uint32_t timeout_ms,
-                               replog_job_info **jobs, size_t *n, replog_error *err);
 /* Lets a parked job begin again with its first attempt; all parked jobs if `seq` is 0. Returns
  * their number in *n_retried (may be NULL). That can be too low if the library had to repeat the
  * call. NOT_FOUND: there is no such job. FAILED_PRECONDITION: it is not parked. */
 replog_status replog_retry_jobs(replog_client *client, const char *consumer, uint64_t seq,
                                 uint32_t timeout_ms, uint64_t *n_retried, replog_error *err);
-/* Ends a job without a worker. It is open or parked; in a named log, it may also still wait, from
- * version 0.6 on. NOT_FOUND: there is no such job. */
+/* Ends a job without a worker. It is open or parked; in a named log, it may also still wait.
+ * NOT_FOUND: there is no such job. */
 replog_status replog_skip_job(replog_client *client, const char *consumer, uint64_t seq,
                               uint32_t timeout_ms, replog_error *err);
 

@@ -30,13 +30,13 @@ typedef struct replog_value {
  *
  *     INVALID_ARGUMENT     the default log, an empty or too long key, more than REPLOG_MAX_GET_KEYS
  *                          keys, or more than REPLOG_MAX_GET_BYTES of keys or of values
- *     FAILED_PRECONDITION  there is no such log, or it keeps no keys
- *     UNIMPLEMENTED        all members that were reached are older than version 0.6 */
+ *     FAILED_PRECONDITION  there is no such log, or it keeps no keys */
 replog_status replog_get_many(replog_client *log, const replog_key *keys, size_t n_keys, bool stale,
                               uint32_t timeout_ms, replog_value **values, uint64_t *as_of_seq,
                               replog_error *err);
-/* Returns the expiry of each key, as in replog_get_with_expiry. `values` and n_keys must be those
- * of one replog_get_many. The array is freed with `values`. */
+/* Returns the end of each key's TTL by the cluster's time, in microseconds since 1970. 0: the key
+ * has no TTL, or was stored without its expiry, as before version 0.7. `values` and n_keys must be
+ * those of one replog_get_many. The array is freed with `values`. */
 const uint64_t *replog_values_expiries(const replog_value *values, size_t n_keys);
 
 #ifdef __cplusplus

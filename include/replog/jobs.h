@@ -4,8 +4,7 @@
  * A timeout_ms of 0 is that of the client.
  *
  * A time limit, a backoff, a dead-letter log, a pause and every change of settings need a named
- * log. For the default log, they are INVALID_ARGUMENT. They also need members of version 0.6: see
- * REPLOG_CAUSE_OLD_MEMBERS. Their first use is FAILED_PRECONDITION while a member is absent. */
+ * log. For the default log, they are INVALID_ARGUMENT. */
 #ifndef REPLOG_JOBS_H
 #define REPLOG_JOBS_H
 
@@ -18,9 +17,8 @@ extern "C" {
 /* ---- Settings
  *
  * 0, NULL or an empty value selects the default. A setter returns INVALID_ARGUMENT for a value
- * beyond replog/limits.h, and then changes nothing. An object is used by one thread at a time. */
-
-typedef struct replog_settings replog_settings;
+ * beyond replog/limits.h, and then changes nothing. An object is used by one thread at a time.
+ * replog_create_consumer takes it in the field `settings`. */
 
 /* Creates an object in which nothing is set; replog_settings_free frees it. */
 replog_status replog_settings_new(replog_settings **settings, replog_error *err);
@@ -60,12 +58,6 @@ bool replog_settings_paused(const replog_settings *settings);
  *
  * NOT_FOUND: the consumer, its log or the dead-letter log does not exist. */
 
-/* Creates a shared consumer with settings. Otherwise like replog_create_consumer_v3. A lease or
- * attempts in `settings` replace those of `wanted`. If the consumer exists, settings that
- * replog_set_consumer has changed are not compared. */
-replog_status replog_create_consumer_with(replog_client *log, const replog_consumer_v3 *wanted,
-                                          const replog_settings *settings, uint32_t timeout_ms,
-                                          replog_consumer_v3 *result, replog_error *err);
 /* Changes the settings whose setters were called. All jobs keep their state. Running delays keep
  * their ends, and running leases do not become shorter. A dead-letter log also gets the jobs that
  * are parked already. INVALID_ARGUMENT: nothing is set. FAILED_PRECONDITION: it is not shared. */
@@ -76,22 +68,22 @@ replog_status replog_set_consumer(replog_client *log, const char *name,
  * workers wait, and can finish the jobs that they have. */
 replog_status replog_pause_consumer(replog_client *log, const char *name, bool paused,
                                     uint32_t timeout_ms, replog_error *err);
-/* Returns one consumer with its settings. *result is as from replog_list_consumers_v3, and has the
+/* Returns one consumer with its settings. *result is as from replog_list_consumers, and has the
  * lease and the attempts. `settings` is overwritten, and then has no changes for
  * replog_set_consumer. Each of the two may be NULL. */
 replog_status replog_get_consumer(replog_client *log, const char *name, uint32_t timeout_ms,
-                                  replog_consumer_v3 *result, replog_settings *settings,
+                                  replog_consumer *result, replog_settings *settings,
                                   replog_error *err);
 
 /* ---- Jobs
  *
- * Only named logs keep the worker, the reason and the times of a job, from version 0.6 on. */
+ * Only named logs keep the worker, the reason and the times of a job. */
 
 typedef struct replog_jobs replog_jobs;
 
-/* Begins a list of the open and parked jobs; replog_jobs_close frees it. Fetches the first page,
- * and fails like replog_list_jobs. The handle may be closed before the list. A list is used by one
- * thread at a time. */
+/* Begins a list of the open and parked jobs; replog_jobs_close frees it. Fetches the first page.
+ * The handle may be closed before the list. A list is used by one thread at a time. NOT_FOUND:
+ * there is no such consumer. FAILED_PRECONDITION: it is not shared. */
 replog_status replog_jobs_open(replog_client *log, const char *consumer, uint32_t timeout_ms,
                                replog_jobs **jobs, replog_error *err);
 /* Returns the next job, in the order of the seqs. The list arrives in pages, so it is no snapshot.
@@ -118,14 +110,14 @@ uint64_t replog_jobs_leased(const replog_jobs *jobs);
 void replog_jobs_close(replog_jobs *jobs);
 
 /* Ends all parked jobs without a worker. Returns their number in *n_skipped (may be NULL). That can
- * be too low if the library had to repeat the call. Needs members of version 0.6. */
+ * be too low if the library had to repeat the call. */
 replog_status replog_skip_parked_jobs(replog_client *log, const char *consumer, uint32_t timeout_ms,
                                       uint64_t *n_skipped, replog_error *err);
 
 /* ---- Running jobs again
  *
- * These calls need a named log, and members of version 0.7. They count the jobs in *n_retried (may
- * be NULL). That can be too low if the library had to repeat a call. */
+ * These calls need a named log. They count the jobs in *n_retried (may be NULL). That can be too
+ * low if the library had to repeat a call. */
 
 /* Ends the delay of the pending job `seq`; 0: all delays. The jobs keep their attempts, and a job
  * without a delay stays as it is. `seq` may also be that of records for later, which then enter the

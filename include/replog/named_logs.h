@@ -14,7 +14,6 @@ extern "C" {
  *
  * Seqs are those of the cluster, so the seqs of a log have gaps. A name has 1 to
  * REPLOG_MAX_NAME_BYTES letters, digits, and .-_:/@+=#; other ones are INVALID_ARGUMENT.
- * UNIMPLEMENTED: a member is older than version 0.4.
  *
  * If a log does not exist, replog_error_cause returns REPLOG_CAUSE_NO_LOG. The status is
  * NOT_FOUND, but FAILED_PRECONDITION where NOT_FOUND is a normal result: from replog_get,
@@ -32,11 +31,25 @@ extern "C" {
 replog_status replog_client_log(replog_client *client, const char *name, replog_client **handle,
                                 replog_error *err);
 
+#define REPLOG_MAX_FIRST_OFFSET 4611686018427387903ull /* below 2 to the power of 62 */
+
+/* How the leader stores the new batches of a log. Readers always get plain records. */
+typedef enum replog_compression {
+    REPLOG_COMPRESSION_NONE = 0, /* as they arrive: those of Kafka's producers stay compressed */
+    REPLOG_COMPRESSION_UNCOMPRESSED = 1, /* it also decompresses those */
+    REPLOG_COMPRESSION_LZ4 = 2,
+    REPLOG_COMPRESSION_ZSTD = 3
+} replog_compression;
+
 /* Records are dropped when they are older than retain_ms, or when retain_bytes of newer ones follow
  * them. Their keys stay. */
 typedef struct replog_log_settings {
     uint64_t retain_ms, retain_bytes; /* 0: no limit */
     bool no_kv; /* the log keeps no keys: gets, scans and conditions with a key fail */
+    /* The others are only for replog_create_log, and 0 in a replog_log_info. */
+    uint64_t first_offset; /* of the first record of a new log, so that a copy keeps its offsets */
+    replog_compression compression; /* an existing log must have it; NONE accepts any */
+    bool has_compression;           /* an existing log must have it even if it is NONE */
 } replog_log_settings;
 typedef struct replog_log_info {
     char name[REPLOG_MAX_NAME_BYTES + 1];
@@ -50,16 +63,22 @@ typedef struct replog_log_info {
     uint64_t records_per_s, bytes_per_s;       /* in the last 5 to 10 seconds, rounded up */
     uint32_t consumers, lost_consumers;        /* the second ones are among the first */
     uint64_t lag; /* only in a list: the records that its slowest consumer has not processed */
+    /* Also only in a list. Of each 1,000 logs, held_bytes is set for the 32 that may have most. */
+    uint64_t key_bytes;      /* estimated disk space of its keys and values, in addition to bytes */
+    uint64_t held_bytes;     /* of bytes: consumers hold them back from retention or truncation */
+    uint64_t archived_bytes; /* of bytes: they are in the archive, and not on the disks */
 } replog_log_info;
 
 /* Creates a log, unless one with that name and the same settings exists. Returns it in *info. Sets
  * *created to false if it existed, or if the library had to repeat the call after it took effect.
- * `settings` (all zero), `info` and `created` may be NULL.
+ * `settings` (all zero), `info` and `created` may be NULL. info->appended_records is the offset of
+ * the next record.
  *
+ *     INVALID_ARGUMENT     first_offset exceeds REPLOG_MAX_FIRST_OFFSET, or the compression is
+ *                          unknown
  *     ALREADY_EXISTS       the log exists with other settings
  *     RESOURCE_EXHAUSTED   it is new, and there are REPLOG_MAX_LOGS logs or the disk is full
- *     FAILED_PRECONDITION  this is the first log of the cluster, and a member is absent, is too
- *                          old, or lacks disk space. The error message gives the cause */
+ *     FAILED_PRECONDITION  this is the first log of the cluster, and a member lacks disk space */
 replog_status replog_create_log(replog_client *client, const char *name,
                                 const replog_log_settings *settings, uint32_t timeout_ms,
                                 replog_log_info *info, bool *created, replog_error *err);
@@ -76,17 +95,6 @@ replog_status replog_delete_log(replog_client *client, const char *name, bool fo
  * array that the caller frees with free(). */
 replog_status replog_list_logs(replog_client *client, const char *prefix, uint32_t timeout_ms,
                                replog_log_info **logs, size_t *n, replog_error *err);
-/* Members before version 0.5 report 0 for the added fields. Of each 1,000 logs, held_bytes is set
- * for the 32 that may have most. */
-typedef struct replog_log_info_v2 {
-    replog_log_info base;
-    uint64_t key_bytes;      /* estimated disk space of its keys and values, in addition to bytes */
-    uint64_t held_bytes;     /* of bytes: consumers hold them back from retention or truncation */
-    uint64_t archived_bytes; /* of bytes: they are in the archive, and not on the disks */
-} replog_log_info_v2;
-/* Does the same as replog_list_logs, and also returns the space that each log takes. */
-replog_status replog_list_logs_v2(replog_client *client, const char *prefix, uint32_t timeout_ms,
-                                  replog_log_info_v2 **logs, size_t *n, replog_error *err);
 
 #ifdef __cplusplus
 }

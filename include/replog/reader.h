@@ -14,6 +14,20 @@ extern "C" {
 
 typedef struct replog_reader replog_reader;
 
+/* The settings of a shared consumer (see consumers.h). All zero: it is not shared. */
+typedef struct replog_sharing {
+    bool shared;
+    bool ordered;      /* a job waits until all earlier ones with its key are finished */
+    uint32_t lease_ms; /* a job returns if its worker is silent for this time; 0 means 30000 */
+    uint32_t attempts; /* a job is parked after this number of failures; 0 means 5 */
+} replog_sharing;
+typedef struct replog_job_counts {
+    uint64_t waiting;   /* records that have not become open jobs yet */
+    uint64_t open;      /* jobs that are leased, or wait for their delay or their key */
+    uint64_t parked;    /* jobs that have had their last attempt */
+    uint64_t oldest_ms; /* age of the oldest job that is waiting or open; 0: there is none */
+} replog_job_counts;
+typedef struct replog_settings replog_settings;
 typedef struct replog_consumer {
     char name[REPLOG_MAX_NAME_BYTES + 1];
     uint64_t next_seq; /* the first record that it has not processed */
@@ -21,6 +35,14 @@ typedef struct replog_consumer {
     uint64_t hold_limit_bytes;
     bool lost;
     bool deleted; /* only in a record of the log */
+    /* Only in a list: the number of seqs from next_seq up to the last PUT or DELETE; 0: it has
+     * processed everything. In a named log: the number of records. */
+    uint64_t lag;
+    replog_sharing sharing; /* not in a record of the log */
+    replog_job_counts jobs; /* only in a list */
+    /* Only for replog_create_consumer: makes it shared, with the settings of jobs.h. Their lease
+     * and attempts replace those of `sharing`. NULL: none. */
+    const replog_settings *settings;
 } replog_consumer;
 
 typedef struct replog_read_options {
@@ -41,6 +63,11 @@ typedef struct replog_read_options {
     bool from_end;          /* returns only records that are appended from now on; with `follow` */
     const void *key_prefix; /* returns only records whose keys begin with these bytes. Copied */
     size_t key_prefix_bytes;
+    uint64_t count; /* ends after this number of records, also within a batch; 0: no limit */
+    /* Begins at from_offset of a named log (see records.h). replog_reader_next returns OUT_OF_RANGE
+     * if that record was dropped, or if the offset is above that of the next record. */
+    bool has_from_offset;
+    uint64_t from_offset;
 } replog_read_options;
 
 typedef struct replog_entry {
@@ -66,8 +93,9 @@ typedef struct replog_entry {
 #define REPLOG_MAX_READERS 16384u /* open readers and scans of one client */
 
 /* Creates a reader; replog_reader_close frees it. `options` may be NULL (all zero).
- * INVALID_ARGUMENT: from_seq is greater than to_seq, more than one of from_seq, since_us, from_end
- * and consumer is set, only_endpoint is set with a consumer, or a name or an address is malformed.
+ * INVALID_ARGUMENT: from_seq is greater than to_seq, more than one of from_seq, since_us,
+ * from_end, consumer and has_from_offset is set, or a name or an address is malformed. Also if
+ * only_endpoint is set with a consumer, or has_from_offset for the default log.
  * RESOURCE_EXHAUSTED: the client has REPLOG_MAX_READERS. Readers never make other calls wait for a
  * connection: the client opens further ones while it needs them.
  *
@@ -76,14 +104,6 @@ typedef struct replog_entry {
  * OK. next_seq of replog_reader_position is then 0, and the reader begins at a later end. */
 replog_status replog_reader_open(replog_client *client, const replog_read_options *options,
                                  replog_reader **reader, replog_error *err);
-/* All fields that are zero keep the behaviour of replog_reader_open. */
-typedef struct replog_read_options_v2 {
-    replog_read_options base;
-    uint64_t count; /* ends after this number of records, also within a batch; 0: no limit */
-} replog_read_options_v2;
-/* Does the same as replog_reader_open, with further options. */
-replog_status replog_reader_open_v2(replog_client *client, const replog_read_options_v2 *options,
-                                    replog_reader **reader, replog_error *err);
 /* Returns the next record. Its pointers are valid until the next call for this reader. Each record
  * is returned once and in order, even if the reader changes to another member. Only a seek of its
  * consumer makes it begin again. The reader stays usable after these errors:
@@ -98,8 +118,8 @@ replog_status replog_reader_open_v2(replog_client *client, const replog_read_opt
  *     NOT_FOUND           the end of a bounded read
  *     OUT_OF_RANGE        the record was truncated; the text names the first seq in the log
  *     DATA_LOSS           the record is damaged on every member that was tried
- *     FAILED_PRECONDITION no such log or consumer, a position of another cluster, or members that
- *                         are too old for an option: see replog_error_cause
+ *     FAILED_PRECONDITION no such log or consumer, or a position of another cluster: see
+ *                         replog_error_cause
  *     PERMISSION_DENIED   the caller may not read, or not commit
  *
  * If the application stops reading, the reader buffers up to 10 MiB and then applies

@@ -6,9 +6,7 @@
  *         replog_batch_put_with(batch, "k", 1, "v", 1, x, &err)) die("cannot add the record");
  *     replog_extras_free(x);
  *
- * All of this needs named logs, and members of version 0.6. The first append that uses it fails
- * with FAILED_PRECONDITION while a member is absent or older. An older leader refuses it with
- * REPLOG_CAUSE_UNKNOWN_FIELD. Nothing is appended in both cases.
+ * All of this needs named logs.
  *
  * Threads: any number of threads may use extras at the same time, while none changes them. */
 #ifndef REPLOG_RECORDS_H
@@ -122,24 +120,17 @@ replog_status replog_producer_delete_with(replog_producer *producer, const void 
 /* ---- Reading
  *
  * The offset of a PUT or DELETE is the number of such records that its log has ever had before it.
- * Markers, the default log, and members before version 0.6 have no offsets. */
+ * Markers and the default log have no offsets. replog_read_options can begin at one. */
 
-/* Does the same as replog_reader_open_v2, and begins at an offset. INVALID_ARGUMENT: the options
- * have another beginning, or `log` is no handle. replog_reader_next returns OUT_OF_RANGE if that
- * record was dropped, or if the offset is above that of the next record. */
-replog_status replog_reader_open_at_offset(replog_client *log, uint64_t offset,
-                                           const replog_read_options_v2 *options,
-                                           replog_reader **reader, replog_error *err);
 /* Makes a new reader also return the kept records of a compacted partition: the last record of
  * each key before its first seq. Call it before replog_reader_next. It changes nothing in another
  * named log. Kept records have the seq 0, and each ends a batch. One with an event time may have
  * the time_us 0. After them, the position has the next_seq 0, so save the offset instead.
  * INVALID_ARGUMENT: the reader is of the default log, has begun, or has from_seq, since_us,
- * from_end, consumer, to_seq or markers. The members need version 0.8. */
+ * from_end, consumer, to_seq or markers. */
 replog_status replog_reader_include_kept(replog_reader *reader, replog_error *err);
 /* Returns a warning after replog_reader_next has returned a record or NOT_FOUND. Not 0: the reader
- * has begun where a compacted partition begins, and omits the kept records before this offset.
- * Members before version 0.8 do not report that. */
+ * has begun where a compacted partition begins, and omits the kept records before this offset. */
 uint64_t replog_reader_omitted_before_offset(const replog_reader *reader);
 /* Returns the offset of the record that replog_reader_next has just returned, or false. */
 bool replog_reader_offset(const replog_reader *reader, uint64_t *offset);

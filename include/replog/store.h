@@ -17,16 +17,10 @@ typedef struct replog_scan replog_scan;
 /* Returns the value of a key in *value, which the caller frees with free(), and the seq of the
  * record that wrote it in *seq (may be NULL). On OK *value is never NULL. The read is linearizable,
  * unless `stale` is set: then any member replies from its own store, which may lag. NOT_FOUND: no
- * such key. */
+ * such key. replog_get_many also returns when keys expire. */
 replog_status replog_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
                          uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,
                          replog_error *err);
-/* Does the same, and sets *expires_us (may be NULL) to the end of the key's TTL by the cluster's
- * time, since 1970. 0: the key has no TTL, or was written below feature level 12. */
-replog_status replog_get_with_expiry(replog_client *client, const void *key, size_t key_bytes,
-                                     bool stale, uint32_t timeout_ms, void **value,
-                                     size_t *value_bytes, uint64_t *seq, uint64_t *expires_us,
-                                     replog_error *err);
 
 /* All fields may be 0, which selects the whole store. The keys are copied. */
 typedef struct replog_scan_options {
@@ -38,6 +32,8 @@ typedef struct replog_scan_options {
     size_t to_key_bytes;
     bool stale;          /* any member replies from its own store, which may lag */
     uint32_t timeout_ms; /* limit of each replog_scan_next; 0: the timeout of the client */
+    uint64_t limit;      /* ends after this number of keys; 0: no limit */
+    bool reverse;        /* returns the same keys from the last to the first */
 } replog_scan_options;
 typedef struct replog_pair {
     const void *key;
@@ -52,16 +48,6 @@ typedef struct replog_pair {
  * to_key, or a key is too long. */
 replog_status replog_scan_open(replog_client *client, const replog_scan_options *options,
                                replog_scan **scan, replog_error *err);
-/* All fields that are zero keep the behaviour of replog_scan_open. */
-typedef struct replog_scan_options_v2 {
-    replog_scan_options base;
-    uint64_t limit; /* ends after this number of keys; 0: no limit */
-    bool reverse;   /* returns the same keys from the last to the first. Members of version 0.3
-                       cannot: if there is no other, the scan fails with FAILED_PRECONDITION */
-} replog_scan_options_v2;
-/* Does the same as replog_scan_open, with further options. */
-replog_status replog_scan_open_v2(replog_client *client, const replog_scan_options_v2 *options,
-                                  replog_scan **scan, replog_error *err);
 /* Returns the next key with its value, in the order of the keys. All of them are as of one seq, and
  * include everything that was acknowledged before the scan began, unless `stale` is set. The
  * pointers are valid until the next call for this scan.
@@ -74,7 +60,7 @@ replog_status replog_scan_open_v2(replog_client *client, const replog_scan_optio
  * A member ends a scan if the application reads nothing for a minute, because an open scan holds
  * disk space. */
 replog_status replog_scan_next(replog_scan *scan, replog_pair *pair, replog_error *err);
-/* Returns the expiry of the last pair, as in replog_get_with_expiry. */
+/* Returns the expiry of the last pair, as in replog_values_expiries. */
 uint64_t replog_scan_expiry(const replog_scan *scan);
 /* Returns the seq as of which the scan shows the store. Call it after replog_scan_next has returned
  * OK or NOT_FOUND. A reader with from_seq = this seq + 1 returns all later changes. The log is kept

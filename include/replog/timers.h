@@ -1,8 +1,7 @@
 /* replog/timers.h: the waiting timers of a named log, and jobs that return later.
  *
  * A record with a delay, a due time or a TTL creates a timer: see replog/records.h. All functions
- * need a named log, and return INVALID_ARGUMENT for the default one. They also need members of
- * version 0.6. */
+ * need a named log, and return INVALID_ARGUMENT for the default one. */
 #ifndef REPLOG_TIMERS_H
 #define REPLOG_TIMERS_H
 
@@ -38,8 +37,7 @@ replog_status replog_timers_open(replog_client *log, replog_timers **timers, rep
  *     NOT_FOUND            there are no more timers
  *     UNAVAILABLE          no member within timeout_ms (0: the client's); can be called again
  *     DEADLINE_EXCEEDED    no reply within that time; likewise
- *     FAILED_PRECONDITION  there is no such log
- *     UNIMPLEMENTED        a member is too old for timers */
+ *     FAILED_PRECONDITION  there is no such log */
 replog_status replog_timers_next(replog_timers *timers, uint32_t timeout_ms, replog_timer *timer,
                                  replog_error *err);
 /* Frees a list. Ignores NULL. */
@@ -51,7 +49,6 @@ void replog_timers_close(replog_timers *timers);
  *     NOT_FOUND      with REPLOG_CAUSE_NO_TIMER: no such timer waits, and this call had no effect
  *     UNAVAILABLE    no leader replied in time, or the timer is gone after an attempt without a
  *                    reply
- *     UNIMPLEMENTED  a member is too old for timers
  *
  * After any error whose outcome is unknown, this call may have cancelled the timer. */
 replog_status replog_cancel_timer(replog_client *log, uint64_t seq, uint32_t timeout_ms,
@@ -62,9 +59,6 @@ replog_status replog_cancel_timer(replog_client *log, uint64_t seq, uint32_t tim
  * its jobs if the library or the cluster refuses the delay. */
 replog_status replog_worker_release_later(replog_worker *worker, uint64_t delay_ms,
                                           uint32_t timeout_ms, replog_error *err);
-/* Releases one job of the present batch. Otherwise like replog_worker_release_later. */
-replog_status replog_worker_release_later_at(replog_worker *worker, size_t index, uint64_t delay_ms,
-                                             uint32_t timeout_ms, replog_error *err);
 
 #ifdef __cplusplus
 }

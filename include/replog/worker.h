@@ -1,7 +1,7 @@
 /* replog/worker.h: workers, which process the jobs of a shared consumer.
  *
  * Each PUT or DELETE of the consumer's log is a job, and is leased to one worker at a time.
- * replog_create_consumer_v3 creates such a consumer. replog_worker_run calls a function for each
+ * replog_create_consumer creates such a consumer. replog_worker_run calls a function for each
  * job. A loop of your own looks like this:
  *
  *     replog_worker *w;
@@ -26,8 +26,8 @@
  * given back instead, and keeps its attempt. So report a failure with replog_worker_fail.
  *
  * Threads: a worker is used by one thread at a time, and not in a callback. Any thread may call
- * replog_worker_stop, replog_worker_is_lost and replog_worker_is_lost_at, until
- * replog_worker_close begins.
+ * replog_worker_stop, replog_worker_job and replog_worker_is_lost, until replog_worker_close
+ * begins.
  *
  * Processes: a child of fork() neither renews nor ends the leases of its parent. Functions for an
  * inherited worker return FAILED_PRECONDITION, or have no effect. */
@@ -61,7 +61,6 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
  *     UNAVAILABLE          no leader replied in time, or its disk is full
  *     CANCELLED            the worker was stopped, or its client was closed
  *     FAILED_PRECONDITION  there is no such log or consumer, or it is not shared
- *     UNIMPLEMENTED        a member is too old for jobs
  *
  * The worker stays usable after each error but CANCELLED. */
 replog_status replog_worker_next(replog_worker *worker, bool wait, uint32_t timeout_ms,
@@ -101,13 +100,12 @@ replog_status replog_worker_release(replog_worker *worker, uint32_t timeout_ms, 
  * usual delay). Without `retry` it is parked, whatever attempts it has left.
  *
  * INVALID_ARGUMENT: the delay is above REPLOG_MAX_JOB_DELAY_MS, is for the default log, or comes
- * without `retry`. Members before version 0.6 get no reason, and refuse a delay or `retry` false.
- * The worker keeps its job after each of these refusals. */
+ * without `retry`. The worker keeps its job after each of these refusals. */
 replog_status replog_worker_fail(replog_worker *worker, const char *reason, uint64_t delay_ms,
                                  bool retry, uint32_t timeout_ms, replog_error *err);
 /* Returns the present job, which has not failed: it keeps its attempt, and is available after
- * delay_ms (0: at once). It counts as a failure if the consumer has only one attempt, or with
- * members before version 0.6. Otherwise like replog_worker_fail. */
+ * delay_ms (0: at once). It counts as a failure if the consumer has only one attempt.
+ * Otherwise like replog_worker_fail. */
 replog_status replog_worker_give_back(replog_worker *worker, uint64_t delay_ms, uint32_t timeout_ms,
                                       replog_error *err);
 /* Returns true if the cluster has refused the lease of the job that replog_worker_next has returned
@@ -133,46 +131,34 @@ void replog_worker_close(replog_worker *worker);
  * replog_worker_done and replog_worker_release then end all of its jobs that have not ended singly,
  * if there are any. The first one also leases the next batch. If any lease of the batch was lost,
  * they still end the other jobs, and return ABORTED. replog_worker_is_lost is then true.
- * replog_worker_append refuses a batch: use replog_worker_append_at.
+ * replog_worker_append refuses a batch: pass it the handle of one job.
  *
- * replog_worker_done does not finish a job of a batch whose loss replog_worker_is_lost or
- * replog_worker_is_lost_at has reported. It releases one whose release was refused. Both can be
- * finished singly before. The library cannot see which jobs of the array have run. After leaving
- * a loop early, call replog_worker_give_back instead of replog_worker_done. */
+ * replog_worker_done does not finish a job of a batch whose loss replog_worker_is_lost has
+ * reported. It releases one whose release was refused. Both can be finished singly before. The
+ * library cannot see which jobs of the array have run. After leaving a loop early, call
+ * replog_worker_give_back instead of replog_worker_done. */
 replog_status replog_worker_next_batch(replog_worker *worker, bool wait, uint32_t timeout_ms,
                                        replog_job *jobs, size_t max_jobs, size_t *n_jobs,
                                        replog_error *err);
-/* Finishes one job of the present batch, and leases no other. INVALID_ARGUMENT: the batch has no
- * such index. Otherwise like replog_worker_done. */
-replog_status replog_worker_done_at(replog_worker *worker, size_t index, uint32_t timeout_ms,
-                                    replog_error *err);
-/* Finishes one job of the present batch and appends its results. INVALID_ARGUMENT: the batch has no
- * such index. Otherwise like replog_worker_append. */
-replog_status replog_worker_append_at(replog_worker *worker, size_t index, replog_client *log,
-                                      const replog_batch *batch,
-                                      const replog_append_options *options,
-                                      replog_append_result *result, replog_error *err);
-/* Reports that one job of the present batch has failed. INVALID_ARGUMENT: the batch has no such
- * index. Otherwise like replog_worker_release. */
-replog_status replog_worker_release_at(replog_worker *worker, size_t index, uint32_t timeout_ms,
-                                       replog_error *err);
-/* Does the same as replog_worker_release_at, with the details of replog_worker_fail. */
-replog_status replog_worker_fail_at(replog_worker *worker, size_t index, const char *reason,
-                                    uint64_t delay_ms, bool retry, uint32_t timeout_ms,
-                                    replog_error *err);
-/* Returns one job of the present batch. INVALID_ARGUMENT: the batch has no such index. Otherwise
- * like replog_worker_give_back. */
-replog_status replog_worker_give_back_at(replog_worker *worker, size_t index, uint64_t delay_ms,
-                                         uint32_t timeout_ms, replog_error *err);
-/* Returns true if the cluster has refused the lease of one job of the last batch. False if that has
- * no such index. Otherwise like replog_worker_is_lost. */
-bool replog_worker_is_lost_at(replog_worker *worker, size_t index);
+/* Returns a handle for the job with this index in the worker's present batch. It is valid as long
+ * as the worker, and needs no close. With it, these functions concern only that job:
+ *
+ *     replog_worker_done       which then leases no other job
+ *     replog_worker_append
+ *     replog_worker_release    and replog_worker_release_later
+ *     replog_worker_fail
+ *     replog_worker_give_back
+ *     replog_worker_is_lost
+ *
+ * If the batch has no such index, they return INVALID_ARGUMENT, or false. replog_worker_close
+ * ignores a handle, and all other functions take it for its worker. */
+replog_worker *replog_worker_job(replog_worker *worker, size_t index);
 
 /* ---- The runner */
 
 /* Does the work of one job. Returns NULL if the job is done, or else the reason of its failure,
- * which must outlast the return. May end the job itself, by passing `index` to a function such as
- * replog_worker_append_at. Must not take further jobs, or close the worker. */
+ * which must outlast the return. May end the job itself, through replog_worker_job(worker, index).
+ * Must not take further jobs, or close the worker. */
 typedef const char *(*replog_job_fn)(void *user, replog_worker *worker, size_t index,
                                      const replog_job *job);
 /* Calls `handler` on this thread for one job after the other, and waits through outages. Leases up

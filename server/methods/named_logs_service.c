@@ -44,7 +44,7 @@ bool logs_lack_space(struct unary *u, const char *what) {
 }
 
 static void describe(const struct named_log *log, uint64_t now_ms, struct listed_log *out) {
-    log_describe(log, now_ms, &out->info.base);
+    log_describe(log, now_ms, &out->info);
     out->topic[TOPIC_COMPRESSION] = log->state.topic[TOPIC_COMPRESSION];
     out->max_value_bytes = large_limit_bytes(given_list(log->given));
 }
@@ -53,9 +53,9 @@ static void changed(struct replica_request *request, const struct replica_reply 
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     const struct named_log *log = log_table_find(reply->log.logs, slice_of_text(u->log));
-    struct listed_log found = {.info.base.id = reply->log.id};
+    struct listed_log found = {.info.id = reply->log.id};
     struct buffer out = {0};
-    memcpy(found.info.base.name, u->log, sizeof found.info.base.name);
+    memcpy(found.info.name, u->log, sizeof found.info.name);
     if (log && log->state.id == reply->log.id)
         describe(log, reply->log.now_ms, &found); /* or it is gone */
     if (u->change.change != LOG_DELETE) change_log_encode_reply(&out, &found, reply->log.is_new);
@@ -185,7 +185,7 @@ const struct rpc_handlers preview_set_log_handlers = {.message = preview_message
 enum { MEASURED_HOLDS = 32 }; /* in one reply */
 
 struct listed {
-    replog_log_info_v2 info;
+    replog_log_info info;
     /* The inputs of a struct trim_point. With its results, a list would need far more memory. */
     struct log_state log;
     struct retention_settings settings;
@@ -212,7 +212,7 @@ static struct listing *listing_of(const struct unary *u) {
 static uint64_t held_at_most(const struct listed *l) {
     const struct retention_facts *f = &l->facts;
     if (f->hold_seq >= l->log.end.data_seq) return 0;
-    return max_u64(f->requested_seq, f->age.seq) > f->hold_seq ? l->info.base.bytes
+    return max_u64(f->requested_seq, f->age.seq) > f->hold_seq ? l->info.bytes
                                                                : trim_excess_bytes(&l->log);
 }
 
@@ -239,7 +239,7 @@ static replog_status measure(struct replica *r, struct listed *l, replog_error *
     if (log_state_may_have_keys(log)) l->info.key_bytes = replica_key_bytes(r, log->id);
     replog_status status = log_figures_late_ms(r, log, l->time_us, &l->timers.late_ms, err);
     if (status != REPLOG_OK) return status;
-    return replica_count_from(r, log, l->slowest_seq, &l->info.base.lag, err);
+    return replica_count_from(r, log, l->slowest_seq, &l->info.lag, err);
 }
 
 static void measure_all(struct task *task) {
@@ -329,7 +329,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
                              .slowest_seq = log_slowest_seq(log),
                              .max_value_bytes = large_limit_bytes(given_list(log->given)),
                              .time_us = reply->read_index.time_us};
-        log_describe(log, reply->read_index.now_ms, &one.info.base);
+        log_describe(log, reply->read_index.now_ms, &one.info);
         one.unmeasured_bytes = held_at_most(&one);
         buffer_append(&u->items, &one, sizeof one);
         n++;

@@ -68,16 +68,15 @@ void consumer_from_record(const struct consumer *consumer, replog_consumer *out)
     (void)snprintf(out->name, sizeof out->name, "%s", consumer->name);
 }
 
-void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out) {
-    *out = (replog_consumer_v3){.sharing = {consumer->is_shared, consumer->is_ordered,
-                                            consumer->lease_ms, consumer->attempts}};
-    consumer_from_record(consumer, &out->base);
+void consumer_describe(const struct consumer *consumer, replog_consumer *out) {
+    consumer_from_record(consumer, out);
+    out->sharing = (replog_sharing){consumer->is_shared, consumer->is_ordered, consumer->lease_ms,
+                                    consumer->attempts};
 }
 
 /* Without n_letters, omits all numbers of jobs. */
-static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer_v3 *consumer,
+static void encode_whole(struct buffer *out, uint32_t number, const replog_consumer *consumer,
                          const struct job_policy *policy, const uint64_t *n_letters) {
-    const replog_consumer *base = &consumer->base;
     const replog_sharing *sharing = &consumer->sharing;
     const replog_job_counts *n = &consumer->jobs;
     Replog__V1__JobCounts jobs =
@@ -85,37 +84,37 @@ static void encode_whole(struct buffer *out, uint32_t number, const replog_consu
                 .oldest_ms = n->oldest_ms, .dead_letters = n_letters ? *n_letters : 0);
     Replog__V1__Backoff backoff = backoff_of(policy);
     Replog__V1__Consumer m = MESSAGE(
-        consumer, .name = (char *)base->name, .next_seq = base->next_seq, .hold = base->hold,
-        .hold_limit_bytes = base->hold_limit_bytes, .lost = base->lost, .deleted = base->deleted,
-        .lag = consumer->lag, .shared = sharing->shared, .ordered = sharing->ordered,
-        .lease_ms = sharing->lease_ms, .attempts = sharing->attempts,
-        .jobs = n_letters ? &jobs : NULL, .time_limit_ms = policy->time_limit_ms,
-        .backoff = policy->n_backoff ? &backoff : NULL, .dead_letter = (char *)policy->dead_letter,
-        .paused = policy->is_paused);
+        consumer, .name = (char *)consumer->name, .next_seq = consumer->next_seq,
+        .hold = consumer->hold, .hold_limit_bytes = consumer->hold_limit_bytes,
+        .lost = consumer->lost, .deleted = consumer->deleted, .lag = consumer->lag,
+        .shared = sharing->shared, .ordered = sharing->ordered, .lease_ms = sharing->lease_ms,
+        .attempts = sharing->attempts, .jobs = n_letters ? &jobs : NULL,
+        .time_limit_ms = policy->time_limit_ms, .backoff = policy->n_backoff ? &backoff : NULL,
+        .dead_letter = (char *)policy->dead_letter, .paused = policy->is_paused);
     message_pack_field(out, number, &m.base);
 }
 
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer) {
-    encode_whole(out, number, &(replog_consumer_v3){.base = *consumer}, &no_policy, NULL);
+    encode_whole(out, number, consumer, &no_policy, NULL);
 }
 
-static bool take_consumer(replog_consumer_v3 *consumer, struct job_policy *policy,
+static bool take_consumer(replog_consumer *consumer, struct job_policy *policy,
                           const Replog__V1__Consumer *m) {
-    *consumer = (replog_consumer_v3){.base = {.next_seq = m->next_seq,
-                                              .hold = m->hold,
-                                              .hold_limit_bytes = m->hold_limit_bytes,
-                                              .lost = m->lost,
-                                              .deleted = m->deleted},
-                                     .lag = m->lag,
-                                     .sharing = {m->shared, m->ordered, m->lease_ms, m->attempts}};
-    MESSAGE_TEXT(consumer->base.name, m->name);
+    *consumer = (replog_consumer){.next_seq = m->next_seq,
+                                  .hold = m->hold,
+                                  .hold_limit_bytes = m->hold_limit_bytes,
+                                  .lost = m->lost,
+                                  .deleted = m->deleted,
+                                  .lag = m->lag,
+                                  .sharing = {m->shared, m->ordered, m->lease_ms, m->attempts}};
+    MESSAGE_TEXT(consumer->name, m->name);
     if (m->jobs)
         consumer->jobs = (replog_job_counts){m->jobs->waiting, m->jobs->open, m->jobs->parked,
                                              m->jobs->oldest_ms};
     return take_policy(policy, m, NULL) == REPLOG_OK;
 }
 
-static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consumer,
+static bool decode_whole(const struct pb_field *field, replog_consumer *consumer,
                          struct job_policy *policy, uint64_t *n_letters) {
     struct unpacked u = {0};
     const Replog__V1__Consumer *m =
@@ -126,22 +125,19 @@ static bool decode_whole(const struct pb_field *field, replog_consumer_v3 *consu
 }
 
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
-    replog_consumer_v3 whole;
-    bool ok = decode_whole(field, &whole, &(struct job_policy){0}, &(uint64_t){0});
-    *consumer = whole.base;
-    return ok;
+    return decode_whole(field, consumer, &(struct job_policy){0}, &(uint64_t){0});
 }
 
 /* ---- Requests */
 
-void create_consumer_encode_with(struct buffer *out, const replog_consumer_v3 *consumer,
+void create_consumer_encode_with(struct buffer *out, const replog_consumer *consumer,
                                  const struct job_policy *policy) {
-    encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER,
-                 &(replog_consumer_v3){.base = consumer->base, .sharing = consumer->sharing},
-                 policy, NULL);
+    replog_consumer wanted = *consumer;
+    wanted.lag = 0;
+    encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER, &wanted, policy, NULL);
 }
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer) {
+void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer) {
     create_consumer_encode_with(out, consumer, &no_policy);
 }
 
@@ -315,23 +311,23 @@ _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_COMMIT_POSITION
 _Static_assert((int)PB_CREATE_CONSUMER_REPLY_CONSUMER == (int)PB_SET_CONSUMER_REPLY_CONSUMER,
                "CreateConsumerReply and SetConsumerReply are alike");
 
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer,
+void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy) {
     encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, policy, NULL);
 }
 
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer) {
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer) {
     return consumer_decode_reply_with(bytes, size_bytes, consumer, &(struct job_policy){0});
 }
 
-bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes,
-                                replog_consumer_v3 *consumer, struct job_policy *policy) {
+bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
+                                struct job_policy *policy) {
     struct unpacked u = {0};
     const Replog__V1__CreateConsumerReply *m =
         MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
-    *consumer = (replog_consumer_v3){0};
+    *consumer = (replog_consumer){0};
     bool ok = m->consumer && take_consumer(consumer, policy, m->consumer);
-    return message_finish(&u) && ok && consumer->base.name[0];
+    return message_finish(&u) && ok && consumer->name[0];
 }
 
 /* ---- Changes in two calls */
@@ -375,17 +371,17 @@ static bool next_element(struct pb_reader *at, uint32_t number, struct pb_field 
     return false;
 }
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
+void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy, uint64_t n_letters) {
     encode_whole(out, PB_LIST_CONSUMERS_REPLY_CONSUMERS, consumer, policy,
                  consumer->sharing.shared ? &n_letters : NULL);
 }
 
-bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer) {
+bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer) {
     return list_consumers_decode_with(at, consumer, &(struct job_policy){0}, &(uint64_t){0});
 }
 
-bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
+bool list_consumers_decode_with(struct pb_reader *at, replog_consumer *consumer,
                                 struct job_policy *policy, uint64_t *n_letters) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;

@@ -21,7 +21,7 @@ replog_status consumer_check_number(enum job_setting setting, uint64_t n, replog
 /* Copies the fields that a consumer of the log has. Its `lost` also depends on the log. */
 void consumer_from_record(const struct consumer *consumer, replog_consumer *out);
 /* Does the same, with its settings as a shared consumer. */
-void consumer_describe(const struct consumer *consumer, replog_consumer_v3 *out);
+void consumer_describe(const struct consumer *consumer, replog_consumer *out);
 /* Appends a consumer as the field with this number. */
 void consumer_encode(struct buffer *out, uint32_t number, const replog_consumer *consumer);
 bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
@@ -29,9 +29,9 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
 /* ---- CreateConsumer, SetConsumer, CommitPosition, DeleteConsumer: the requests become CONSUMER
  * records. Each decoder also returns false if the name is not valid. */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer_v3 *consumer);
+void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer);
 /* Does the same with a policy, like the other functions that end in _with. */
-void create_consumer_encode_with(struct buffer *out, const replog_consumer_v3 *consumer,
+void create_consumer_encode_with(struct buffer *out, const replog_consumer *consumer,
                                  const struct job_policy *policy);
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
@@ -57,11 +57,11 @@ void delete_consumer_encode_request(struct buffer *out, const char *name);
 bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
 /* Encodes the reply to CreateConsumer, SetConsumer or CommitPosition. */
-void consumer_encode_reply(struct buffer *out, const replog_consumer_v3 *consumer,
+void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy);
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer_v3 *consumer);
-bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes,
-                                replog_consumer_v3 *consumer, struct job_policy *policy);
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer);
+bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
+                                struct job_policy *policy);
 
 /* ---- The fields for a seek or a deletion in two calls. The encoders add to a message. */
 
@@ -74,12 +74,12 @@ uint64_t prepared_decode_reply(struct slice reply);
 
 /* ---- ListConsumers. A reply is encoded one consumer after the other. */
 
-void list_consumers_encode(struct buffer *out, const replog_consumer_v3 *consumer,
+void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy, uint64_t n_letters);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
-bool list_consumers_decode(struct pb_reader *at, replog_consumer_v3 *consumer);
-bool list_consumers_decode_with(struct pb_reader *at, replog_consumer_v3 *consumer,
+bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer);
+bool list_consumers_decode_with(struct pb_reader *at, replog_consumer *consumer,
                                 struct job_policy *policy, uint64_t *n_letters);
 
 /* ---- Sessions with a name */

@@ -54,13 +54,12 @@ static size_t count_settings(const uint64_t topic[TOPIC_SETTINGS]) {
 }
 
 static void encode_info(struct buffer *out, uint32_t number, const struct listed_log *log) {
-    const replog_log_info_v2 *all = &log->info;
-    const replog_log_info *info = &all->base;
+    const replog_log_info *info = &log->info;
     Replog__V1__LogInfo m = MESSAGE(
         log_info, .name = (char *)info->name, .retain_ms = info->settings.retain_ms,
         .retain_bytes = info->settings.retain_bytes, .no_kv = info->settings.no_kv,
-        .key_bytes = all->key_bytes, .held_bytes = all->held_bytes,
-        .archived_bytes = all->archived_bytes, .timers = log->timers.n,
+        .key_bytes = info->key_bytes, .held_bytes = info->held_bytes,
+        .archived_bytes = info->archived_bytes, .timers = log->timers.n,
         .timer_bytes = log->timers.bytes, .timer_late_ms = log->timers.late_ms,
         .unstable_records = log->unstable_records, .max_value_bytes = log->max_value_bytes,
         .n_topic_settings = count_settings(log->topic), .topic_settings = (uint64_t *)log->topic,
@@ -72,16 +71,16 @@ static void encode_info(struct buffer *out, uint32_t number, const struct listed
 }
 
 static bool decode_listed(const struct pb_field *field, struct listed_log *log) {
-    replog_log_info_v2 *all = &log->info;
-    replog_log_info *info = &all->base;
+    replog_log_info *info = &log->info;
     struct unpacked u = {.accepts = name_is_valid};
     if (field->wire_type != PB_BYTES) return false;
     const Replog__V1__LogInfo *m =
         MESSAGE_UNPACK(&u, log_info, field->bytes.data, field->bytes.size_bytes);
-    *all = (replog_log_info_v2){.base.settings = {m->retain_ms, m->retain_bytes, m->no_kv},
-                                .key_bytes = m->key_bytes,
-                                .held_bytes = m->held_bytes,
-                                .archived_bytes = m->archived_bytes};
+    *info = (replog_log_info){
+        .settings = {.retain_ms = m->retain_ms, .retain_bytes = m->retain_bytes, .no_kv = m->no_kv},
+        .key_bytes = m->key_bytes,
+        .held_bytes = m->held_bytes,
+        .archived_bytes = m->archived_bytes};
     log->timers = (struct timer_figures){m->timers, m->timer_bytes, m->timer_late_ms};
     log->unstable_records = m->unstable_records;
     log->max_value_bytes = m->max_value_bytes ? m->max_value_bytes : REPLOG_MAX_VALUE_BYTES;
@@ -262,7 +261,7 @@ bool log_preview_decode(const uint8_t *bytes, size_t size_bytes, struct log_prev
         if (f.number == PB_PREVIEW_SET_LOG_REPLY_HELD_RECORDS)
             ok = pb_get_u64(&f, &p->held_records);
     }
-    return ok && p->log.info.base.name[0] && !r.failed;
+    return ok && p->log.info.name[0] && !r.failed;
 }
 
 /* ---- ListLogs */

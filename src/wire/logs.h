@@ -15,7 +15,7 @@ struct timer_figures {
 };
 enum { TIMERS_LATE_MS = 1000 }; /* less lateness is normal */
 struct listed_log {
-    replog_log_info_v2 info;
+    replog_log_info info;
     struct timer_figures timers;
     uint64_t topic[TOPIC_SETTINGS];
     uint64_t unstable_records; /* from the first record of an open transaction to the end */

@@ -36,10 +36,10 @@ static void work(void *worker, const struct bench *b, uint64_t number) {
 }
 
 static uint64_t unfinished(replog_client *log) {
-    replog_consumer_v3 *consumers;
+    replog_consumer *consumers;
     replog_error err;
     size_t n;
-    check(replog_list_consumers_v3(log, 0, &consumers, &n, &err), &err);
+    check(replog_list_consumers(log, 0, &consumers, &n, &err), &err);
     if (n != 1) bench_die("the log has %zu consumers", n);
     replog_job_counts jobs = consumers->jobs;
     free(consumers);

@@ -238,19 +238,17 @@ static void show_expiry(char *key) {
     const replog_scan_options options = {.prefix = key, .prefix_bytes = keys[1].key_bytes};
     replog_value *values = NULL;
     replog_scan *s = NULL;
-    void *value = NULL;
-    uint64_t expires_us = 0;
-    replog_status status = replog_get_with_expiry(client, key, keys[1].key_bytes, false, 0, &value,
-                                                  &(size_t){0}, NULL, &expires_us, &err);
+    replog_value *one = NULL;
+    replog_status status = replog_get_many(client, &keys[1], 1, false, 0, &one, NULL, &err);
     if (!status) status = replog_get_many(client, keys, 2, false, 0, &values, NULL, &err);
     if (!status) status = replog_scan_open(client, &options, &s, &err);
     if (!status) status = replog_scan_next(s, &(replog_pair){0}, &err);
     if (answer(status))
-        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64, expires_us,
+        printf(" %" PRIu64 " %" PRIu64 " %" PRIu64, replog_values_expiries(one, 1)[0],
                replog_values_expiries(values, 2)[1], replog_scan_expiry(s));
     replog_scan_close(s);
     free(values);
-    free(value);
+    free(one);
 }
 
 static void open_producer(char **words) {
@@ -333,13 +331,13 @@ static void count_timers(const char *log) {
 }
 
 static void scan(char **words) {
-    const replog_scan_options_v2 options = {
-        .limit = number(option(words + 1, "limit")),
-        .reverse = number(option(words + 1, "reverse")),
-        .base = {.prefix = *words, .prefix_bytes = decode(*words)}};
+    const replog_scan_options options = {.limit = number(option(words + 1, "limit")),
+                                         .reverse = number(option(words + 1, "reverse")),
+                                         .prefix = *words,
+                                         .prefix_bytes = decode(*words)};
     replog_scan *s = NULL;
     replog_pair pair;
-    replog_status status = replog_scan_open_v2(client, &options, &s, &err);
+    replog_status status = replog_scan_open(client, &options, &s, &err);
     while (!status && !(status = replog_scan_next(s, &pair, &err))) {
         printf("pair");
         print_bytes(pair.key, pair.key_bytes);
@@ -363,6 +361,7 @@ static void open_reader(char **words) {
         answer(err.status);
         return;
     }
+    const char *offset = option(words, "offset");
     const replog_read_options options = {.from_seq = at.next_seq,
                                          .cluster_id = at.cluster_id,
                                          .consumer = option(words, "consumer"),
@@ -370,13 +369,12 @@ static void open_reader(char **words) {
                                          .from_end = number(option(words, "end")),
                                          .since_us = number(option(words, "since")),
                                          .key_prefix = prefix,
-                                         .key_prefix_bytes = decode(prefix)};
-    const replog_read_options_v2 all = {options, number(option(words, "count"))};
-    const char *offset = option(words, "offset");
+                                         .key_prefix_bytes = decode(prefix),
+                                         .count = number(option(words, "count")),
+                                         .has_from_offset = offset != NULL,
+                                         .from_offset = number(offset)};
     close_reader();
-    replog_status status =
-        offset ? replog_reader_open_at_offset(client, number(offset), &all, &reader, &err)
-               : replog_reader_open_v2(client, &all, &reader, &err);
+    replog_status status = replog_reader_open(client, &options, &reader, &err);
     if (!status && number(option(words, "kept"))) status = replog_reader_include_kept(reader, &err);
     answer(status);
 }
@@ -514,12 +512,12 @@ static void create_consumer(char **words) {
 }
 
 static void consumers(void) {
-    replog_consumer_v2 *list = NULL;
+    replog_consumer *list = NULL;
     size_t n = 0;
-    replog_status status = replog_list_consumers_v2(client, 0, &list, &n, &err);
+    replog_status status = replog_list_consumers(client, 0, &list, &n, &err);
     for (size_t i = 0; i < n; i++)
-        printf("consumer %s %" PRIu64 " %d %" PRIu64 "\n", list[i].base.name, list[i].base.next_seq,
-               list[i].base.hold, list[i].lag);
+        printf("consumer %s %" PRIu64 " %d %" PRIu64 "\n", list[i].name, list[i].next_seq,
+               list[i].hold, list[i].lag);
     free(list);
     answer(status);
 }
@@ -559,14 +557,15 @@ static void show_value_limit(const char *name) {
 }
 
 static void create_log(char **words) {
+    const char *codec = option(words + 1, "compression");
     const replog_log_settings settings = {.retain_ms = number(option(words + 1, "retain_ms")),
                                           .retain_bytes = number(option(words + 1, "retain_bytes")),
-                                          .no_kv = number(option(words + 1, "no_kv"))};
+                                          .no_kv = number(option(words + 1, "no_kv")),
+                                          .compression = codec ? compression_of(codec)
+                                                               : REPLOG_COMPRESSION_NONE,
+                                          .has_compression = codec != NULL};
     replog_log_info info;
-    const char *codec = option(words + 1, "compression");
-    if (answer(codec ? replog_create_compressed_log(client, *words, &settings, 0,
-                                                    compression_of(codec), 0, &info, NULL, &err)
-                     : replog_create_log(client, *words, &settings, 0, &info, NULL, &err)))
+    if (answer(replog_create_log(client, *words, &settings, 0, &info, NULL, &err)))
         printf(" %" PRIu64, info.id);
 }
 
@@ -665,10 +664,10 @@ int main(int argc, char **argv) {
                                            .tls_ca = option(argv, "tls_ca"),
                                            .tls_cert = option(argv, "tls_cert"),
                                            .tls_key = option(argv, "tls_key"),
-                                           .token = option(argv, "token")};
-    const replog_client_options_v2 all = {options, number(option(argv, "cluster"))};
+                                           .token = option(argv, "token"),
+                                           .cluster_id = number(option(argv, "cluster"))};
     CHECK(argc > 1);
-    replog_status status = replog_client_open_v2(argv[1], &all, &owner, &err);
+    replog_status status = replog_client_open(argv[1], &options, &owner, &err);
     if (status) {
         printf("error %s %s\n", replog_status_name(status), err.text);
         return 1;

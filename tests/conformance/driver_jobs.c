@@ -16,10 +16,10 @@ static replog_job jobs[REPLOG_MAX_BATCH_JOBS];
 static size_t n_jobs;
 static bool is_batch;
 
-/* Calls a function for the only job, or its variant for one job of a batch. */
-#define FOR_JOB(words, function, ...)                                                              \
-    (is_batch ? function##_at(worker, number(option(words, "index")), __VA_ARGS__)                 \
-              : function(worker, __VA_ARGS__))
+/* Returns the worker with its only job, or the handle of one job of its batch. */
+static replog_worker *job_of(char **words) {
+    return is_batch ? replog_worker_job(worker, number(option(words, "index"))) : worker;
+}
 
 /* ---- Workers */
 
@@ -57,17 +57,19 @@ static void take(char **words) {
 static void finish(char **words) {
     replog_status status = REPLOG_OK;
     for (char *list = option(words, "release"); list && (!status || status == REPLOG_ABORTED);)
-        status = replog_worker_release_at(worker, number(strsep(&list, ",")), 0, &err);
+        status =
+            replog_worker_release(replog_worker_job(worker, number(strsep(&list, ","))), 0, &err);
     if (!status || status == REPLOG_ABORTED) status = replog_worker_done(worker, 0, &err);
     for (size_t i = 0; i < n_jobs; i++)
-        if (replog_worker_is_lost_at(worker, i)) printf("lost %" PRIu64 "\n", jobs[i].entry.seq);
+        if (replog_worker_is_lost(replog_worker_job(worker, i)))
+            printf("lost %" PRIu64 "\n", jobs[i].entry.seq);
     answer(status);
 }
 
 static void done(char **items) {
     replog_append_options options = {.timeout_ms = (uint32_t)number(option(items, "timeout_ms"))};
     if (!is_item(*items)) {
-        answer(FOR_JOB(items, replog_worker_done, options.timeout_ms, &err));
+        answer(replog_worker_done(job_of(items), options.timeout_ms, &err));
         return;
     }
     const char *name = option(items, "log");
@@ -79,28 +81,24 @@ static void done(char **items) {
     if (!status && name && strcmp(name, "-") != 0)
         status = replog_client_log(owner, name, &handle, &err);
     if (handle) log = handle;
-    if (!status) status = FOR_JOB(items, replog_worker_append, log, batch, &options, &result, &err);
+    if (!status) status = replog_worker_append(job_of(items), log, batch, &options, &result, &err);
     replog_batch_free(batch);
     replog_client_close(handle);
     if (answer(status)) printf(" %" PRIu64, result.first_seq);
 }
 
 static void release(char **words) {
-    bool is_one = option(words, "one");
-    if (strcmp(*words, "-") == 0)
-        answer(is_one ? replog_worker_release_at(worker, 0, 0, &err)
-                      : replog_worker_release(worker, 0, &err));
-    else
-        answer(is_one ? replog_worker_release_later_at(worker, 0, number(*words), 0, &err)
-                      : replog_worker_release_later(worker, number(*words), 0, &err));
+    replog_worker *w = option(words, "one") ? replog_worker_job(worker, 0) : worker;
+    answer(strcmp(*words, "-") == 0 ? replog_worker_release(w, 0, &err)
+                                    : replog_worker_release_later(w, number(*words), 0, &err));
 }
 
 static void fail(char **words) {
     char *reason = *words++;
     const char *retry = option(words, "retry");
     reason[decode(reason)] = 0;
-    answer(FOR_JOB(words, replog_worker_fail, reason, number(option(words, "delay")),
-                   !retry || number(retry), 0, &err));
+    answer(replog_worker_fail(job_of(words), reason, number(option(words, "delay")),
+                              !retry || number(retry), 0, &err));
 }
 
 static void stop(void) {
@@ -111,7 +109,8 @@ static void stop(void) {
 static void lost(void) {
     answer(REPLOG_OK);
     for (size_t i = 0; i < n_jobs; i++)
-        if (is_batch ? replog_worker_is_lost_at(worker, i) : replog_worker_is_lost(worker))
+        if (is_batch ? replog_worker_is_lost(replog_worker_job(worker, i))
+                     : replog_worker_is_lost(worker))
             printf(" %" PRIu64, jobs[i].entry.seq);
 }
 
@@ -123,7 +122,7 @@ static const char *handle(void *user, replog_worker *w, size_t index, const repl
     printf("ran %" PRIu64 "\n", job->entry.seq);
     if (strcmp(action, "fail") == 0) return "bad job";
     if (strcmp(action, "done") == 0)
-        CHECK(!replog_worker_done_at(w, index, 0, &err));
+        CHECK(!replog_worker_done(replog_worker_job(w, index), 0, &err));
     else if (strcmp(action, "term") == 0)
         (void)raise(SIGTERM);
     else if (number(action))
@@ -143,7 +142,7 @@ static void loop(char **words) {
     if (number(option(words, "stop"))) replog_worker_stop(worker);
     for (size_t i = 0; !status && i < n_jobs && i != number(words[1]); i++) {
         printf("ran %" PRIu64 "\n", jobs[i].entry.seq);
-        status = replog_worker_done_at(worker, i, 0, &err);
+        status = replog_worker_done(replog_worker_job(worker, i), 0, &err);
     }
     close_worker();
     answer(status);
@@ -172,22 +171,23 @@ static replog_status take_setting(replog_settings *s, char *value) {
 
 static void configure(char **words, bool creates) {
     const char *name = *words++;
-    replog_consumer_v3 wanted = {
-        .base.next_seq = number(option(words, "start")),
+    replog_consumer wanted = {
+        .next_seq = number(option(words, "start")),
         .sharing = {.shared = true, .ordered = number(option(words, "ordered"))}};
-    (void)snprintf(wanted.base.name, sizeof wanted.base.name, "%s", name);
+    (void)snprintf(wanted.name, sizeof wanted.name, "%s", name);
     replog_settings *s = NULL;
     replog_status status = replog_settings_new(&s, &err);
+    wanted.settings = s;
     while (*words && !status) status = take_setting(s, *words++);
     if (!status)
-        status = creates ? replog_create_consumer_with(client, &wanted, s, 0, NULL, &err)
+        status = creates ? replog_create_consumer(client, &wanted, 0, NULL, &err)
                          : replog_set_consumer(client, name, s, 0, &err);
     replog_settings_free(s);
     answer(status);
 }
 
 static void show_queue(const char *name) {
-    replog_consumer_v3 c;
+    replog_consumer c;
     replog_settings *s;
     CHECK(!replog_settings_new(&s, &err));
     if (answer(replog_get_consumer(client, name, 0, &c, s, &err))) {
@@ -258,7 +258,7 @@ void run_job_command(const char *name, char **words) {
     if (strcmp(name, "release") == 0) release(words);
     if (strcmp(name, "fail") == 0) fail(words);
     if (strcmp(name, "give-back") == 0)
-        answer(FOR_JOB(words, replog_worker_give_back, number(option(words, "delay")), 0, &err));
+        answer(replog_worker_give_back(job_of(words), number(option(words, "delay")), 0, &err));
     if (strcmp(name, "run") == 0) run_handler(words);
     if (strcmp(name, "loop") == 0) loop(words);
     if (strcmp(name, "stop") == 0) stop();

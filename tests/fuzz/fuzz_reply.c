@@ -239,7 +239,7 @@ static void check_policy(const struct job_policy *p) {
 
 /* Takes the bytes for the replies with settings of jobs, and for a ListJobsReply. */
 static void jobs(const uint8_t *bytes, size_t n) {
-    replog_consumer_v3 consumer;
+    replog_consumer consumer;
     struct job_policy policy;
     struct job_details d;
     struct pb_reader at = pb_read(bytes, n);
@@ -254,13 +254,12 @@ static void jobs(const uint8_t *bytes, size_t n) {
 static void names(struct fuzz *f) {
     struct slice bytes = fuzz_bytes(f, f->left);
     uint8_t *exact = fuzz_exact(bytes.data, bytes.size_bytes);
-    replog_consumer_v3 consumer;
+    replog_consumer consumer;
     replog_session session;
     struct open_session_reply opened;
-    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer.base);
+    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
-    for (replog_consumer_v3 listed; list_consumers_decode(&at, &listed);)
-        print_consumer(&listed.base);
+    for (replog_consumer listed; list_consumers_decode(&at, &listed);) print_consumer(&listed);
     at = pb_read(exact, bytes.size_bytes);
     while (list_sessions_decode(&at, &session))
         CHECK(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);

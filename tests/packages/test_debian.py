@@ -11,7 +11,7 @@ from harness import check, equal, needs, wait
 from machines import Machines, package
 from s3_site import lose_all_machines
 
-NAMES = ("replog", "replog-import", "libreplog0", "libreplog-dev")
+NAMES = ("replog", "replog-import", "libreplog1", "libreplog-dev")
 PAGE = "docs/operate/install.md"
 LINKING = "docs/use/linking.md"
 
@@ -36,7 +36,7 @@ def test_the_shared_library_has_the_public_functions_and_structs_of_its_version(
     includes = "".join(f"#include <replog/{header}>\n" for header in headers)
     cc = ["cc", "-I", os.path.join(t.dir, "usr", "include"), "-x", "c", "-"]
     source = t.run(*cc, "-E", stdin=includes.encode()).ok().out.decode()
-    symbols = t.run("sh", "-c", "nm -D -j --defined-only usr/lib/*/libreplog.so.0",
+    symbols = t.run("sh", "-c", "nm -D -j --defined-only usr/lib/*/libreplog.so.1",
                     cwd=t.dir).ok().out.decode().split()
     exported = {re.sub(r"@@REPLOG_[\d.]+$", "@@", s) for s in symbols if not s.startswith("REPLOG")}
     declared = {f"{name}@@" for name in re.findall(r"\b(replog_\w+)\(", source)}
@@ -152,7 +152,7 @@ def build_programs(site):
         cmake -B b . && cmake --build b""")
     for program in ("./first", "./static", "b/replog", "b/static"):
         check("account:bob = 110" in server.run(f"{program} 127.0.0.1:7500"), f"{program} runs")
-        equal("libreplog.so.0" in server.run(f"ldd {program}"), "static" not in program,
+        equal("libreplog.so.1" in server.run(f"ldd {program}"), "static" not in program,
               f"whether {program} uses the shared library")
 
 

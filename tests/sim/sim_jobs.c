@@ -72,10 +72,10 @@ static void set_consumer(struct sim_tenant *t, const struct sim_queue *q, uint64
 
 /* Some consumers with that name are not shared. They are deleted when they are in the way. */
 static void create_consumer(struct sim_tenant *t, const struct sim_queue *q) {
-    replog_consumer_v3 wanted = {.base.name = SIM_SHARED_NAME};
+    replog_consumer wanted = {.name = SIM_SHARED_NAME};
     struct buffer request = {0};
     struct consumer c = {0};
-    if (sim_tenant_one_in(t, 2)) wanted.base.next_seq = draw_position(t);
+    if (sim_tenant_one_in(t, 2)) wanted.next_seq = draw_position(t);
     if (!sim_tenant_one_in(t, 10)) {
         wanted.sharing.shared = t->sim->wants_jobs = t->sim->wants_logs = true;
         wanted.sharing.ordered = sim_tenant_one_in(t, 2);
@@ -163,13 +163,13 @@ static void list_jobs(struct sim_tenant *t, const struct sim_queue *q) {
 }
 
 static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
-    replog_consumer_v3 consumer;
+    replog_consumer consumer;
     struct job_policy policy;
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
     while (!is_found && list_consumers_decode_with(&at, &consumer, &policy, &(uint64_t){0}))
-        is_found = strcmp(consumer.base.name, SIM_SHARED_NAME) == 0;
+        is_found = strcmp(consumer.name, SIM_SHARED_NAME) == 0;
     sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL, &policy);
 }
 

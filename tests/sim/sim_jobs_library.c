@@ -108,19 +108,13 @@ static void work_long(struct library_worker *w) {
 static replog_status call_end(struct library_worker *w, size_t i, bool is_all,
                               const struct work_lease *l, replog_error *err) {
     const char *reason = (const char *)l->reason.data;
-    replog_worker *k = w->worker;
-    if (l->use == LEASE_DONE)
-        return is_all ? replog_worker_done(k, 0, err) : replog_worker_done_at(k, i, 0, err);
-    if (l->is_interrupted)
-        return is_all ? replog_worker_give_back(k, l->delay_ms, 0, err)
-                      : replog_worker_give_back_at(k, i, l->delay_ms, 0, err);
+    replog_worker *k = is_all ? w->worker : replog_worker_job(w->worker, i);
+    if (l->use == LEASE_DONE) return replog_worker_done(k, 0, err);
+    if (l->is_interrupted) return replog_worker_give_back(k, l->delay_ms, 0, err);
     if (l->reason.size_bytes || l->no_retry)
-        return is_all ? replog_worker_fail(k, reason, l->delay_ms, !l->no_retry, 0, err)
-                      : replog_worker_fail_at(k, i, reason, l->delay_ms, !l->no_retry, 0, err);
-    if (l->delay_ms)
-        return is_all ? replog_worker_release_later(k, l->delay_ms, 0, err)
-                      : replog_worker_release_later_at(k, i, l->delay_ms, 0, err);
-    return is_all ? replog_worker_release(k, 0, err) : replog_worker_release_at(k, i, 0, err);
+        return replog_worker_fail(k, reason, l->delay_ms, !l->no_retry, 0, err);
+    if (l->delay_ms) return replog_worker_release_later(k, l->delay_ms, 0, err);
+    return replog_worker_release(k, 0, err);
 }
 
 /* Ends the jobs from `first` up to before `end`, which are one or all. */
@@ -145,7 +139,7 @@ static void end_jobs(struct library_worker *w, size_t first, size_t end, enum le
     bool is_kept = (how.delay_ms || how.no_retry) && status == REPLOG_FAILED_PRECONDITION;
     bool is_known = has_result && sim_jobs_catch_up(t->sim);
     for (size_t i = first; i < end; i++) {
-        has_lost |= w->leases[i].is_lost = replog_worker_is_lost_at(w->worker, i);
+        has_lost |= w->leases[i].is_lost = replog_worker_is_lost(replog_worker_job(w->worker, i));
         if (is_known) sim_oracle_work_answered(t->sim, &works[i]);
         if (has_result || (!is_done && !is_kept)) w->leases[i].seq = 0;
     }
@@ -173,9 +167,9 @@ static void append_results(struct library_worker *w, size_t i) {
     sim_logs_fill(t->sim, append, batch);
     sim_oracle_results_sent(t->sim, a.job);
     replog_status status =
-        w->has_batch
-            ? replog_worker_append_at(w->worker, i, w->logs[a.log], batch, NULL, &result, &err)
-            : replog_worker_append(w->worker, w->logs[a.log], batch, NULL, &result, &err);
+        w->has_batch ? replog_worker_append(replog_worker_job(w->worker, i), w->logs[a.log], batch,
+                                            NULL, &result, &err)
+                     : replog_worker_append(w->worker, w->logs[a.log], batch, NULL, &result, &err);
     replog_batch_free(batch);
     sim_trace(t->sim, t->caller.who, "append %" PRIu32 " for job %" PRIu64 ": %s %s", append,
               a.job.seq, replog_status_name(status), err.text);

@@ -129,8 +129,8 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     const struct blob *reply = t->caller.replies[0];
     struct listed_log listed;
     CHECK(change_log_decode_reply(reply->data, reply->size_bytes, &listed, &is_created));
-    sim_oracle_log_described(t->sim, log, floor, &listed.info.base);
-    if (is_created) sim_oracle_log_created(t->sim, listed.info.base.id, r.mark.records);
+    sim_oracle_log_described(t->sim, log, floor, &listed.info);
+    if (is_created) sim_oracle_log_created(t->sim, listed.info.id, r.mark.records);
 }
 
 /* Some requests are late retries, and name an earlier log. */
@@ -158,7 +158,7 @@ static void list_logs(struct sim_tenant *t) {
     if (sim_tenant_call(t, SIM_LOGS("ListLogs"), &request, 0) != REPLOG_OK) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
     struct listed_log listed;
-    const replog_log_info *info = &listed.info.base;
+    const replog_log_info *info = &listed.info;
     bool has_more, has_next = list_logs_decode(&at, &listed, &has_more);
     if (has_next && strcmp(info->name, sim_log_name(SIM_GROUP_LOG)) == 0)
         has_next = list_logs_decode(&at, &listed, &has_more);

@@ -208,19 +208,18 @@ static void *copy_of(const void *data, size_t size_bytes) {
 
 /* Errors are not checked, because the library may have made several calls. */
 static void read_with_library(struct sim_client *c, struct sim_log_read *read) {
-    const replog_read_options options = {
-        .from_seq = read->from, .follow = read->follow, .markers = read->markers};
+    const replog_read_options options = {.from_seq = read->from,
+                                         .follow = read->follow,
+                                         .markers = read->markers,
+                                         .has_from_offset = read->by_offset,
+                                         .from_offset = read->by_offset ? read->from_offset : 0};
     replog_entry entries[MOST_ENTRIES], e;
     struct sim_details details[MOST_ENTRIES];
     replog_reader *reader;
     replog_error err = {.text = ""};
     replog_status status = REPLOG_OK;
-    if (read->by_offset)
-        CHECK(!replog_reader_open_at_offset(c->logs[read->log], read->from_offset,
-                                            &(replog_read_options_v2){.base = options}, &reader,
-                                            &err));
-    else
-        CHECK(replog_reader_open(c->logs[read->log], &options, &reader, &err) == REPLOG_OK);
+
+    CHECK(replog_reader_open(c->logs[read->log], &options, &reader, &err) == REPLOG_OK);
     for (unsigned n = 0; n < MOST_ENTRIES && !status && sim_client_goes_on(c); n++) {
         status = replog_reader_next(reader, NEXT_MS, &e, &err);
         if (status == REPLOG_OK) {
@@ -365,7 +364,7 @@ static void create_consumer(struct sim_tenant *t, unsigned log, const char *name
         wanted.hold_limit_bytes = sim_tenant_pick(t, 1000, 50000);
     if (sim_tenant_one_in(t, 3)) wanted.next_seq = draw_position(t, log);
     snprintf(wanted.name, sizeof wanted.name, "%s", name);
-    create_consumer_encode_request(&request, &(replog_consumer_v3){.base = wanted});
+    create_consumer_encode_request(&request, &wanted);
     (void)sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, log);
 }
 

@@ -83,7 +83,7 @@ void sim_oracle_work_failed(struct sim *sim, const struct sim_queue *before, rep
 
 /* Checks the entry of ListConsumers. NULL: the list does not have the consumer. */
 void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
-                             const replog_consumer_v3 *consumer, const struct job_policy *policy);
+                             const replog_consumer *consumer, const struct job_policy *policy);
 /* Checks a page of ListJobs from the first job on. */
 void sim_oracle_jobs_listed(struct sim *sim, const struct sim_queue *before,
                             const replog_job_info *jobs, const struct job_details *details,

@@ -248,11 +248,11 @@ static bool has_settings(const struct oracle_queue *q, replog_sharing s,
 }
 
 void sim_oracle_jobs_counted(struct sim *sim, const struct sim_queue *before,
-                             const replog_consumer_v3 *c, const struct job_policy *policy) {
+                             const replog_consumer *c, const struct job_policy *policy) {
     const struct oracle_queue *q = listed_queue(sim, before);
     if (!q) return;
     if (!c || !c->sharing.shared || c->sharing.ordered != q->sharing.ordered ||
-        (q->managed_seq <= before->floor && !has_settings(q, c->sharing, policy)) || c->base.lost)
+        (q->managed_seq <= before->floor && !has_settings(q, c->sharing, policy)) || c->lost)
         sim_fail(sim, "[job-counts] the list of log '%s' lacks its shared consumer, or a setting",
                  sim_log_name(q->log));
     bool is_same = q->changed_seq == before->changed_seq;

@@ -102,15 +102,15 @@ static void keep(struct kept *k, const replog_pair *pair) {
 
 /* Scans to the end, or to the limit. Sets *as_of_seq if that succeeds. */
 static replog_status scan_store(struct sim_client *c, struct sim_scan *scan,
-                                const replog_scan_options_v2 *o, uint64_t slow_us,
-                                uint64_t *as_of_seq, replog_error *err) {
+                                const replog_scan_options *o, uint64_t slow_us, uint64_t *as_of_seq,
+                                replog_error *err) {
     replog_scan *open;
     replog_pair pair;
     replog_status status;
     struct kept kept = {0};
     uint64_t n = 0;
     scan->floor = sim_oracle_floor(c->sim);
-    if (replog_scan_open_v2(c->lib, o, &open, err))
+    if (replog_scan_open(c->lib, o, &open, err))
         sim_fail(c->sim, "[client] client %u: replog_scan_open failed: %s", c->process.who,
                  err->text);
     for (; (status = replog_scan_next(open, &pair, err)) == REPLOG_OK && !c->process.dead; n++) {
@@ -138,7 +138,7 @@ static replog_status scan_store(struct sim_client *c, struct sim_scan *scan,
 
 replog_status sim_scan_all(struct sim_client *c, uint32_t timeout_ms, replog_error *err) {
     struct sim_scan scan = {.who = c->process.who, .to = sim_oracle_n_keys(c->sim)};
-    const replog_scan_options_v2 options = {.base.timeout_ms = timeout_ms};
+    const replog_scan_options options = {.timeout_ms = timeout_ms};
     uint64_t as_of_seq;
     return scan_store(c, &scan, &options, 0, &as_of_seq, err);
 }
@@ -191,8 +191,7 @@ void sim_scanner(void *arg) {
         struct sim_scan scan = {.who = c->process.who,
                                 .to = sim_oracle_n_keys(c->sim),
                                 .stale = rng_between(&rng, 0, 3) == 0};
-        replog_scan_options_v2 options = {
-            .base = {.stale = scan.stale, .timeout_ms = sim_client_timeout_ms(c)}};
+        replog_scan_options options = {.stale = scan.stale, .timeout_ms = sim_client_timeout_ms(c)};
         uint64_t kind = rng_between(&rng, 0, 3);
         options.reverse = kind == 0;
         if (kind == 1) options.limit = rng_between(&rng, 1, 10);
@@ -201,7 +200,7 @@ void sim_scanner(void *arg) {
         uint64_t as_of_seq = 0, slow_us = rng_between(&rng, 0, 2) ? 0 : SLOW_US;
         struct promise promise = promise_now(c->sim);
         promise.is_stale = scan.stale;
-        draw_range(c->sim, &scan, &options.base, &bytes);
+        draw_range(c->sim, &scan, &options, &bytes);
         replog_status status = scan_store(c, &scan, &options, slow_us, &as_of_seq, &err);
         buffer_free(&bytes);
         if (status == REPLOG_OK && rng_between(&rng, 0, 2) == 0) truncate_log(c);

@@ -179,7 +179,8 @@ static void work(replog_client *c) {
         replog_status status = replog_worker_next_batch(w, true, 0, jobs, max, &n, &err);
         EXPECT(status || (n >= 3 && jobs[n - 1].entry.seq == n), "a batch of %zu jobs", n);
         if (!status)
-            status = (max == 3 ? replog_worker_release_at : replog_worker_done_at)(w, 1, 0, &err);
+            status = (max == 3 ? replog_worker_release
+                               : replog_worker_done)(replog_worker_job(w, 1), 0, &err);
         if (!status) status = replog_worker_done(w, 0, &err);
         fair("jobs", status, err.text);
     }

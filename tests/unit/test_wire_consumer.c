@@ -12,6 +12,14 @@ static const replog_consumer audit = {.name = "audit",
                                       .lost = true,
                                       .deleted = true};
 
+static const replog_consumer lagging = {.name = "audit",
+                                        .next_seq = 300,
+                                        .hold = true,
+                                        .hold_limit_bytes = UINT64_MAX,
+                                        .lost = true,
+                                        .deleted = true,
+                                        .lag = 12};
+
 static struct slice text(const char *s) {
     return (struct slice){(const uint8_t *)s, strlen(s)};
 }
@@ -34,7 +42,7 @@ static void create_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
     struct consumer_record record;
-    create_consumer_encode_request(&b, &(replog_consumer_v3){.base = audit});
+    create_consumer_encode_request(&b, &audit);
     Replog__V1__CreateConsumerRequest *q =
         reference_unpack(&replog__v1__create_consumer_request__descriptor, &b);
     assert_audit(q->consumer);
@@ -160,8 +168,8 @@ static void invalid_names_are_refused(void **state) {
 static void replies_with_one_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
-    replog_consumer_v3 got;
-    consumer_encode_reply(&b, &(replog_consumer_v3){.base = audit}, &(struct job_policy){0});
+    replog_consumer got;
+    consumer_encode_reply(&b, &audit, &(struct job_policy){0});
     Replog__V1__CreateConsumerReply *created =
         reference_unpack(&replog__v1__create_consumer_reply__descriptor, &b);
     assert_audit(created->consumer);
@@ -171,7 +179,7 @@ static void replies_with_one_consumer(void **state) {
     assert_audit(moved->consumer);
     replog__v1__commit_position_reply__free_unpacked(moved, NULL);
     assert_true(consumer_decode_reply(b.data, b.size_bytes, &got));
-    assert_same(&got.base, &audit);
+    assert_same(&got, &audit);
     assert_false(consumer_decode_reply(b.data, b.size_bytes - 1, &got));
     assert_false(consumer_decode_reply(b.data, 0, &got));
     buffer_free(&b);
@@ -194,11 +202,9 @@ static void lists_of_consumers(void **state) {
     (void)state;
     struct buffer b = {0};
     const replog_consumer other = {.name = "other", .next_seq = 1};
-    replog_consumer_v3 got;
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0}, 0);
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = other, .lag = 0},
-                          &(struct job_policy){0}, 0);
+    replog_consumer got;
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
+    list_consumers_encode(&b, &other, &(struct job_policy){0}, 0);
     Replog__V1__ListConsumersReply *p =
         reference_unpack(&replog__v1__list_consumers_reply__descriptor, &b);
     assert_int_equal(p->n_consumers, 2);
@@ -206,10 +212,10 @@ static void lists_of_consumers(void **state) {
     replog__v1__list_consumers_reply__free_unpacked(p, NULL);
     struct pb_reader at = pb_read(b.data, b.size_bytes);
     assert_true(list_consumers_decode(&at, &got));
-    assert_same(&got.base, &audit);
+    assert_same(&got, &audit);
     assert_int_equal(got.lag, 12);
     assert_true(list_consumers_decode(&at, &got));
-    assert_same(&got.base, &other);
+    assert_same(&got, &other);
     assert_false(list_consumers_decode(&at, &got) || at.failed);
     at = pb_read(b.data, b.size_bytes - 1);
     assert_true(list_consumers_decode(&at, &got));
@@ -306,10 +312,10 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
         assert_true(name.size_bytes <= size_bytes);
     if (close_session_decode_request(bytes, size_bytes, &close))
         assert_true(close.name.size_bytes <= size_bytes);
-    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer_v3){0});
+    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer){0});
     struct pb_reader at = pb_read(bytes, size_bytes);
-    for (replog_consumer_v3 listed; list_consumers_decode(&at, &listed);)
-        assert_true(strlen(listed.base.name) <= REPLOG_MAX_NAME_BYTES);
+    for (replog_consumer listed; list_consumers_decode(&at, &listed);)
+        assert_true(strlen(listed.name) <= REPLOG_MAX_NAME_BYTES);
     at = pb_read(bytes, size_bytes);
     while (list_sessions_decode(&at, &session))
         assert_true(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);
@@ -318,10 +324,8 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
 static void damaged_messages_are_safe(void **state) {
     (void)state;
     struct buffer b = {0};
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0}, 0);
-    list_consumers_encode(&b, &(replog_consumer_v3){.base = audit, .lag = 12},
-                          &(struct job_policy){0}, 0);
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
+    list_consumers_encode(&b, &lagging, &(struct job_policy){0}, 0);
     decode_damaged(&b, decode_all);
     buffer_clear(&b);
     list_sessions_encode(&b, &(replog_session){"pay", 7, 300, 300});

@@ -123,7 +123,7 @@ static int confirm(const struct cli *cli, uint64_t upto) {
 static void warn_of_transaction(const struct cli *cli) {
     struct listed_log log;
     if (!client_find_log(cli->client, cli->log, cli->timeout_ms, &log, NULL) &&
-        log.unstable_records && log.unstable_records == log.info.base.records)
+        log.unstable_records && log.unstable_records == log.info.records)
         fputs(
             "replog: warning: the rest waits for an open transaction: see 'replog transaction list'\n",
             stderr);

@@ -140,8 +140,8 @@ void cli_offline(const struct cli *cli);
 
 /* Returns `options` (may be NULL) with the timeout, the cluster, the certificates and the token
  * that the user has given. The strings are borrowed. */
-replog_client_options_v2 cli_client_options(const struct cli *cli,
-                                            const replog_client_options *options);
+replog_client_options cli_client_options(const struct cli *cli,
+                                         const replog_client_options *options);
 /* Returns false if cli->endpoints has several entries. Otherwise removes its spaces and commas. */
 bool cli_one_endpoint(struct cli *cli);
 /* Opens a client with cli_client_options, for the log that the user has selected. */

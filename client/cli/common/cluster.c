@@ -18,7 +18,7 @@ struct question {
     bool has_thread, waits; /* waits: for an endpoint that refuses connections */
     char endpoint[ENDPOINT_BYTES];
     uint32_t timeout_ms;
-    replog_client_options_v2 options;
+    replog_client_options options;
     replog_status outcome;
     replog_error err;
     struct status_reply answer;
@@ -27,7 +27,7 @@ struct question {
 static void *ask(void *arg) {
     struct question *q = arg;
     replog_client *client = NULL;
-    q->outcome = replog_client_open_v2(q->endpoint, &q->options, &client, &q->err);
+    q->outcome = replog_client_open(q->endpoint, &q->options, &client, &q->err);
     if (!q->outcome && !q->waits) client_skip_refusing(client);
     if (!q->outcome) q->outcome = client_get_status(client, q->timeout_ms, &q->answer, &q->err);
     replog_client_close(client);

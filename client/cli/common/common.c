@@ -184,16 +184,17 @@ bool cli_ack(const char *text, replog_ack *ack) {
     return false;
 }
 
-replog_client_options_v2 cli_client_options(const struct cli *cli,
-                                            const replog_client_options *options) {
-    replog_client_options_v2 o = {.cluster_id = cli->cluster_id};
+replog_client_options cli_client_options(const struct cli *cli,
+                                         const replog_client_options *options) {
+    replog_client_options o = {0};
     cli_prepare_hints(cli);
-    if (options) o.base = *options;
-    o.base.timeout_ms = cli->timeout_ms;
-    o.base.tls_ca = cli->tls_ca;
-    o.base.tls_cert = cli->tls_cert;
-    o.base.tls_key = cli->tls_key;
-    o.base.token = cli->token;
+    if (options) o = *options;
+    o.cluster_id = cli->cluster_id;
+    o.timeout_ms = cli->timeout_ms;
+    o.tls_ca = cli->tls_ca;
+    o.tls_cert = cli->tls_cert;
+    o.tls_key = cli->tls_key;
+    o.token = cli->token;
     return o;
 }
 
@@ -210,8 +211,8 @@ bool cli_one_endpoint(struct cli *cli) {
 
 replog_status cli_open_client(const struct cli *cli, const replog_client_options *options,
                               replog_client **client, replog_error *err) {
-    const replog_client_options_v2 o = cli_client_options(cli, options);
-    replog_status status = replog_client_open_v2(cli->endpoints, &o, client, err);
+    const replog_client_options o = cli_client_options(cli, options);
+    replog_status status = replog_client_open(cli->endpoints, &o, client, err);
     if (!status) replog_client_take_large(*client);
     if (!status && cli->log) client_use_log(*client, cli->log);
     return status;

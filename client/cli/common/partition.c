@@ -13,8 +13,7 @@ replog_status partition_find(replog_client *client, const char *log, uint32_t ti
     if (!topics_split_name(log, &topic, &p->index)) return REPLOG_OK;
     p->topic = topics_log_name(topic, 0);
     replog_status status = client_find_log(client, p->topic.text, timeout_ms, &first, err);
-    if (status || !first.info.base.id || p->index > first.topic[TOPIC_LAST_PARTITION])
-        return status;
+    if (status || !first.info.id || p->index > first.topic[TOPIC_LAST_PARTITION]) return status;
     p->n_partitions = first.topic[TOPIC_LAST_PARTITION] + 1;
     p->is_compacted = first.topic[TOPIC_POLICY] == TOPIC_COMPACTS;
     return REPLOG_OK;

@@ -101,7 +101,7 @@ replog_status copy_find_log(struct copy *c, replog_client *client, const char *n
                             replog_log_info *info) {
     struct listed_log log;
     replog_status status = client_find_log(client, name, 0, &log, &c->err);
-    *info = log.info.base;
+    *info = log.info;
     if (client == c->source) c->unstable_records = log.unstable_records;
     *(client == c->source ? &c->value_bytes : &c->found_value_bytes) = log.max_value_bytes;
     memcpy(client == c->source ? c->topic : c->found_topic, log.topic, sizeof log.topic);

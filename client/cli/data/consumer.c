@@ -149,30 +149,30 @@ enum { PLAUSIBLE_HOLD_BYTES = 64 << 10, PLAUSIBLE_MS = 1000 };
 /* Only a consumer from a list has its lag and the numbers of its jobs. */
 static void print_consumer(const struct cli *cli, const struct whole_consumer *whole,
                            bool is_listed) {
-    const replog_consumer *c = &whole->v3.base;
+    const replog_consumer *c = &whole->info;
     struct buffer line = {0};
     if (cli->json) {
         cli_json_consumer(&line, c);
         if (!line.failed) line.size_bytes--; /* the closing brace */
-        if (is_listed) json_number_member(&line, "lag", whole->v3.lag);
+        if (is_listed) json_number_member(&line, "lag", whole->info.lag);
     } else {
         buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
         if (c->hold && !c->lost) buffer_printf(&line, "\tholds the log");
         if (c->hold_limit_bytes && !c->lost)
             buffer_printf(&line, ", up to %" PRIu64 " bytes", c->hold_limit_bytes);
         if (c->lost) buffer_printf(&line, "\tlost");
-        if (is_listed && whole->v3.lag && !c->lost)
-            buffer_printf(&line, "\t%" PRIu64 " %s behind", whole->v3.lag,
+        if (is_listed && whole->info.lag && !c->lost)
+            buffer_printf(&line, "\t%" PRIu64 " %s behind", whole->info.lag,
                           cli->log ? "records" : "seqs");
     }
-    if (whole->v3.sharing.shared) jobs_describe(cli, &line, whole, is_listed);
+    if (whole->info.sharing.shared) jobs_describe(cli, &line, whole, is_listed);
     if (cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
 }
 
 static void print_row(const struct whole_consumer *whole) {
-    const replog_consumer *c = &whole->v3.base;
+    const replog_consumer *c = &whole->info;
     char limit[QUANTITY_BYTES];
     struct buffer row = {0};
     terminal_field(&row, c->name, strlen(c->name));
@@ -180,11 +180,11 @@ static void print_row(const struct whole_consumer *whole) {
     if (c->lost)
         buffer_printf(&row, "lost\tno");
     else if (c->hold_limit_bytes)
-        buffer_printf(&row, "%" PRIu64 "\tup to %s", whole->v3.lag,
+        buffer_printf(&row, "%" PRIu64 "\tup to %s", whole->info.lag,
                       quantity_format(c->hold_limit_bytes, UNIT_BYTES, limit));
     else
-        buffer_printf(&row, "%" PRIu64 "\t%s", whole->v3.lag, c->hold ? "yes" : "no");
-    if (whole->v3.sharing.shared) jobs_add_cells(&row, whole);
+        buffer_printf(&row, "%" PRIu64 "\t%s", whole->info.lag, c->hold ? "yes" : "no");
+    if (whole->info.sharing.shared) jobs_add_cells(&row, whole);
     cli_print(&row);
     buffer_free(&row);
 }
@@ -198,7 +198,7 @@ static int list_consumers(struct cli *cli) {
     if (status) return cli_failed(status, err.text);
     char titles[128];
     bool has_jobs = false;
-    for (size_t i = 0; i < n; i++) has_jobs |= consumers[i].v3.sharing.shared;
+    for (size_t i = 0; i < n; i++) has_jobs |= consumers[i].info.sharing.shared;
     snprintf(titles, sizeof titles, "NAME\t>NEXT SEQ\t>LAG%s\tHOLD%s", cli->log ? "" : " IN SEQS",
              has_jobs ? JOBS_TITLES : "");
     table_begin(cli->json, titles);
@@ -239,14 +239,14 @@ static void compare(const replog_consumer *wanted, const replog_consumer *found)
 }
 
 static int create_consumer(struct cli *cli, const struct whole_consumer *wanted) {
-    const replog_consumer *c = &wanted->v3.base;
+    const replog_consumer *c = &wanted->info;
     struct whole_consumer result = *wanted;
     replog_error err;
     /* A new consumer of a named log begins at its creation, if the position is before that. */
     bool compares = c->next_seq != 1 || !cli->log || may_exist(cli, c->name);
     replog_status status = client_create_consumer(cli->client, &result, cli->timeout_ms, &err);
     if (status) return cli_failed(status, err.text);
-    if (compares) compare(c, &result.v3.base);
+    if (compares) compare(c, &result.info);
     print_consumer(cli, &result, false);
     return CLI_DONE;
 }
@@ -262,7 +262,7 @@ static const struct {
 /* Runs the command after its arguments were checked. `wanted` has SEQ in its next_seq. */
 static int run_consumer(struct cli *cli, enum verb verb, const struct whole_consumer *wanted,
                         struct retry_options retry) {
-    const replog_consumer *c = &wanted->v3.base;
+    const replog_consumer *c = &wanted->info;
     struct whole_consumer result = *wanted;
     replog_error err;
     replog_status status;
@@ -279,7 +279,7 @@ static int run_consumer(struct cli *cli, enum verb verb, const struct whole_cons
     }
     if (verb == SEEK)
         status = replog_commit_position(cli->client, c->name, c->next_seq, true, cli->timeout_ms,
-                                        &result.v3.base, &err);
+                                        &result.info, &err);
     else
         status = client_set_consumer(cli->client, &result, cli->timeout_ms, &err);
     if (status) return cli_failed(status, err.text);
@@ -371,15 +371,14 @@ static bool take_setting(int option, replog_sharing *sharing, struct job_policy 
 }
 
 static bool take_option(int option, struct whole_consumer *whole) {
-    replog_consumer_v3 *c = &whole->v3;
+    replog_consumer *c = &whole->info;
     if (option >= LEASE_MS) return take_setting(option, &c->sharing, &whole->policy);
-    c->base.hold |= option == HOLD || option == HOLD_LIMIT || option == SHARED;
+    c->hold |= option == HOLD || option == HOLD_LIMIT || option == SHARED;
     c->sharing.shared |= option == SHARED;
     c->sharing.ordered |= option == ORDERED;
-    if (option == FROM) return cli_number("--from", optarg, 1, UINT64_MAX, &c->base.next_seq);
+    if (option == FROM) return cli_number("--from", optarg, 1, UINT64_MAX, &c->next_seq);
     if (option == HOLD_LIMIT) {
-        if (!cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX,
-                          &c->base.hold_limit_bytes))
+        if (!cli_quantity("--hold-limit", optarg, UNIT_BYTES, 0, UINT64_MAX, &c->hold_limit_bytes))
             return false;
         cli_doubt("--hold-limit", optarg, UNIT_BYTES, PLAUSIBLE_HOLD_BYTES);
     }
@@ -389,10 +388,9 @@ static bool take_option(int option, struct whole_consumer *whole) {
 /* Checks that the options suit the verb, and adds the settings that both imply. */
 static int complete_options(enum verb verb, const char *word, bool is_parked,
                             struct whole_consumer *whole) {
-    replog_consumer_v3 *c = &whole->v3;
+    replog_consumer *c = &whole->info;
     unsigned given = whole->policy.changed;
-    if (((c->base.hold || (c->base.next_seq && verb != RETRY) || c->sharing.ordered) &&
-         verb != CREATE) ||
+    if (((c->hold || (c->next_seq && verb != RETRY) || c->sharing.ordered) && verb != CREATE) ||
         (given && verb != CREATE && verb != SET) || (is_parked && verb != SKIP))
         return cli_usage("consumer", "%s has no such option", word);
     if (verb == SET && !given)
@@ -400,10 +398,10 @@ static int complete_options(enum verb verb, const char *word, bool is_parked,
     if (verb == PAUSE || verb == RESUME)
         whole->policy = (struct job_policy){.changed = SETTING_PAUSED, .is_paused = verb == PAUSE};
     if (verb != CREATE) return CLI_DONE;
-    if (given) c->base.hold = c->sharing.shared = true;
+    if (given) c->hold = c->sharing.shared = true;
     if (c->sharing.ordered && !c->sharing.shared)
         return cli_usage("consumer", "--ordered is for jobs, which need --shared");
-    if (c->sharing.shared && c->base.hold_limit_bytes)
+    if (c->sharing.shared && c->hold_limit_bytes)
         return cli_usage("consumer", "a shared consumer keeps all its jobs: omit --hold-limit");
     return CLI_DONE;
 }
@@ -462,11 +460,10 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
     if (n < verbs[verb].least || n > verbs[verb].most)
         return cli_usage("consumer", "%s needs %s%d arguments, got %d", word,
                          verb == RETRY ? "1 or " : "", verbs[verb].most, n);
-    if (check_retry(verb, n, c.v3.base.next_seq, retry) ||
-        complete_options(verb, word, is_parked, &c))
+    if (check_retry(verb, n, c.info.next_seq, retry) || complete_options(verb, word, is_parked, &c))
         return CLI_USAGE;
-    if (n > 0 && check_name("consumer", argv[optind + 1], c.v3.base.name)) return CLI_USAGE;
-    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.v3.base.next_seq))
+    if (n > 0 && check_name("consumer", argv[optind + 1], c.info.name)) return CLI_USAGE;
+    if (n > 1 && !cli_number("SEQ", argv[optind + 2], 1, UINT64_MAX, &c.info.next_seq))
         return CLI_USAGE;
     return run_consumer(cli, verb, &c, retry);
 }

@@ -102,7 +102,7 @@ struct log_cmd {
 
 /* Writes a log as a JSON object, without the closing brace. */
 static void begin_json(struct buffer *b, const struct listed_log *listed) {
-    const replog_log_info *log = &listed->info.base;
+    const replog_log_info *log = &listed->info;
     const struct {
         const char *name;
         uint64_t value;
@@ -159,34 +159,33 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
         if (created) buffer_printf(&line, ",\"created\":%s", *created ? "true" : "false");
     } else {
         const char *state = !created ? "changed" : *created ? "created" : "exists already";
-        buffer_printf(&line, "log %s %s; retention: ", log->info.base.name,
+        buffer_printf(&line, "log %s %s; retention: ", log->info.name,
                       cmd->is_dry_run ? "would change" : state);
-        put_settings(&line, &log->info.base.settings);
+        put_settings(&line, &log->info.settings);
         put_compression(&line, log, cmd->record.topic_mask != 0);
         put_value_limit(&line, log, cmd->record.max_message_bytes);
     }
-    if (drops) drops_put(&line, drops, drops->total.log.info.base.records, false);
+    if (drops) drops_put(&line, drops, drops->total.log.info.records, false);
     if (cmd->cli->json) buffer_u8(&line, '}');
     cli_print(&line);
     buffer_free(&line);
     return CLI_DONE;
 }
 
-static void put_row(struct buffer *b, const replog_log_info_v2 *all, int name_width) {
-    const replog_log_info *log = &all->base;
+static void put_row(struct buffer *b, const replog_log_info *log, int name_width) {
     char lag[24] = "-", size[QUANTITY_BYTES], keys[QUANTITY_BYTES];
     if (log->consumers) snprintf(lag, sizeof lag, "%" PRIu64, log->lag);
     buffer_printf(b,
                   table_is_open() ? "%-*s\t%s\t%s\t%" PRIu64 "\t%" PRIu64 "/s\t%s\t"
                                   : "%-*s %11s %11s %12" PRIu64 " %8" PRIu64 "/s %10s  ",
                   name_width, log->name, cli_format_size("", log->bytes, size),
-                  log->settings.no_kv ? "-" : cli_format_size("~", all->key_bytes, keys),
+                  log->settings.no_kv ? "-" : cli_format_size("~", log->key_bytes, keys),
                   log->records, log->records_per_s, lag);
     put_settings(b, &log->settings);
-    if (all->held_bytes)
-        buffer_printf(b, "; consumers hold back %s", cli_format_size("", all->held_bytes, size));
-    if (all->archived_bytes)
-        buffer_printf(b, "; %s archived", cli_format_size("", all->archived_bytes, size));
+    if (log->held_bytes)
+        buffer_printf(b, "; consumers hold back %s", cli_format_size("", log->held_bytes, size));
+    if (log->archived_bytes)
+        buffer_printf(b, "; %s archived", cli_format_size("", log->archived_bytes, size));
     if (log->lost_consumers) buffer_printf(b, "; lost consumers: %" PRIu32, log->lost_consumers);
 }
 
@@ -200,8 +199,7 @@ static void put_timers(struct buffer *b, const struct timer_figures *timers) {
 }
 
 static uint64_t count_partitions(const struct listed_log *log) {
-    return topics_is_name(slice_of_text(log->info.base.name)) ? log->topic[TOPIC_LAST_PARTITION] + 1
-                                                              : 0;
+    return topics_is_name(slice_of_text(log->info.name)) ? log->topic[TOPIC_LAST_PARTITION] + 1 : 0;
 }
 
 static void put_topic(struct buffer *b, const struct listed_log *log) {
@@ -213,7 +211,7 @@ static void put_topic(struct buffer *b, const struct listed_log *log) {
 
 static void put_listed_json(struct buffer *b, const struct listed_log *log) {
     begin_json(b, log);
-    json_number_member(b, "lag", log->info.base.lag);
+    json_number_member(b, "lag", log->info.lag);
     json_number_member(b, "key_bytes", log->info.key_bytes);
     json_number_member(b, "held_bytes", log->info.held_bytes);
     json_number_member(b, "archived_bytes", log->info.archived_bytes);
@@ -235,7 +233,7 @@ static int list_logs(const struct log_cmd *cmd) {
     if (client_list_logs(cli->client, cmd->name, cli->timeout_ms, &logs, &n, &err))
         return cli_failed(err.status, err.text);
     for (size_t i = 0; i < n; i++)
-        if (strlen(logs[i].info.base.name) > width) width = strlen(logs[i].info.base.name);
+        if (strlen(logs[i].info.name) > width) width = strlen(logs[i].info.name);
     table_begin(cli->json, "NAME\t>SIZE\t>KEYS\t>RECORDS\t>RATE\t>LAG\tRETENTION");
     if (!cli->json && !table_is_open() && n)
         printf("%-*s %11s %11s %12s %10s %10s  RETENTION\n", (int)width, "NAME", "SIZE", "KEYS",

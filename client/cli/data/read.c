@@ -9,6 +9,7 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/common/table.h"
+#include "client/lib/calls/probe.h"
 #include "replog/get_many.h"
 
 const char help_read[] =
@@ -167,17 +168,12 @@ static void extend_object(struct buffer *line, const replog_reader *reader) {
     buffer_u8(line, '}');
 }
 
-/* Prints the records from *offset on; if that is NULL, from the beginning in the options. */
-static int read_records(struct cli *cli, const replog_read_options_v2 *all, const uint64_t *offset,
-                        bool kept) {
-    const replog_read_options *o = &all->base;
+static int read_records(struct cli *cli, const replog_read_options *o, bool kept) {
     struct notes notes = {0};
     replog_reader *reader;
     replog_entry entry;
     replog_error err;
-    replog_status status =
-        offset ? replog_reader_open_at_offset(cli->client, *offset, all, &reader, &err)
-               : replog_reader_open_v2(cli->client, all, &reader, &err);
+    replog_status status = replog_reader_open(cli->client, o, &reader, &err);
     if (!status && kept && (status = replog_reader_include_kept(reader, &err)))
         replog_reader_close(reader);
     if (status) return cli_failed(status, err.text);
@@ -211,7 +207,7 @@ static int read_records(struct cli *cli, const replog_read_options_v2 *all, cons
         printed = cli_print(&line);
         if (o->key_prefix && !o->follow) table_flush(); /* the next match may be far away */
         unflushed = true;
-        if (entry.ends_batch || records + 1 == all->count)
+        if (entry.ends_batch || records + 1 == o->count)
             next_seq = replog_reader_position(reader).next_seq;
         if (printed && o->consumer && clock_mono_ms() >= flush_ms) {
             printed = flush_records(reader, o, next_seq);
@@ -270,8 +266,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"kept", no_argument, NULL, 'k'},
                                         {0}};
     replog_read_options o = {0};
-    uint64_t count = 0, offset = 0;
-    bool node = false, has_offset = false, kept = false;
+    bool node = false, kept = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'f' && !parse_from(optarg, &o)) return CLI_USAGE;
@@ -283,11 +278,11 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
             o.key_prefix = optarg;
             o.key_prefix_bytes = strlen(optarg);
         }
-        if (option == 'C' && !cli_number("--count", optarg, 1, UINT64_MAX, &count))
+        if (option == 'C' && !cli_number("--count", optarg, 1, UINT64_MAX, &o.count))
             return CLI_USAGE;
-        if (option == 'o' && !cli_number("--from-offset", optarg, 0, UINT64_MAX, &offset))
+        if (option == 'o' && !cli_number("--from-offset", optarg, 0, UINT64_MAX, &o.from_offset))
             return CLI_USAGE;
-        if (option == 'o') has_offset = true;
+        if (option == 'o') o.has_from_offset = true;
         if (option == 'c') o.consumer = optarg;
         if (option == 'N') o.from_end = true;
         if (option == 'F') o.follow = true;
@@ -297,10 +292,12 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
-    if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) + has_offset > 1)
+    if ((o.from_seq != 0) + (o.since_us != 0) + o.from_end + (o.consumer != NULL) +
+            o.has_from_offset >
+        1)
         return cli_usage("read",
                          "use only one of --from, --from-offset, --since, --new and --consumer");
-    if (has_offset && !cli->log)
+    if (o.has_from_offset && !cli->log)
         return cli_usage("read", "--from-offset needs a named log: add --log");
     if (kept && !cli->log) return cli_usage("read", "--kept needs a named log: add --log");
     if (kept && (o.from_seq || o.since_us || o.from_end || o.consumer || o.to_seq || o.markers))
@@ -321,8 +318,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    return read_records(cli, &(replog_read_options_v2){o, count}, has_offset ? &offset : NULL,
-                        kept);
+    return read_records(cli, &o, kept);
 }
 
 static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,
@@ -389,9 +385,8 @@ int cmd_get(struct cli *cli, int argc, char **argv) {
     size_t value_bytes;
     uint64_t seq, expires_us;
     replog_error err;
-    replog_status status =
-        replog_get_with_expiry(cli->client, key, strlen(key), stale, cli->timeout_ms, &value,
-                               &value_bytes, &seq, &expires_us, &err);
+    replog_status status = client_get(cli->client, key, strlen(key), stale, cli->timeout_ms, &value,
+                                      &value_bytes, &seq, &expires_us, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     if (cli->json) {

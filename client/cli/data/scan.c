@@ -40,11 +40,11 @@ static void print_end(const struct cli *cli, struct buffer *line, uint64_t as_of
     cli_print(line);
 }
 
-static int scan_store(struct cli *cli, const replog_scan_options_v2 *o) {
+static int scan_store(struct cli *cli, const replog_scan_options *o) {
     replog_scan *scan;
     replog_pair pair;
     replog_error err;
-    replog_status status = replog_scan_open_v2(cli->client, o, &scan, &err);
+    replog_status status = replog_scan_open(cli->client, o, &scan, &err);
     if (status) return cli_failed(status, err.text);
     struct buffer line = {0};
     struct progress progress;
@@ -75,16 +75,14 @@ int cmd_scan(struct cli *cli, int argc, char **argv) {
                                         {"reverse", no_argument, NULL, 'r'},
                                         {0}};
     replog_scan_options o = {0};
-    uint64_t limit = 0;
-    bool reverse = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'p') o.prefix = optarg;
         if (option == 'f') o.from_key = optarg;
         if (option == 't') o.to_key = optarg;
         if (option == 's') o.stale = true;
-        if (option == 'r') reverse = true;
-        if (option == 'l' && !cli_number("--limit", optarg, 1, UINT64_MAX, &limit))
+        if (option == 'r') o.reverse = true;
+        if (option == 'l' && !cli_number("--limit", optarg, 1, UINT64_MAX, &o.limit))
             return CLI_USAGE;
     }
     if (cli->help) return CLI_DONE;
@@ -94,5 +92,5 @@ int cmd_scan(struct cli *cli, int argc, char **argv) {
     if (o.to_key) o.to_key_bytes = strlen(o.to_key);
     cli->needs_no_leader = o.stale;
     int status = cli_connect(cli, NULL);
-    return status ? status : scan_store(cli, &(replog_scan_options_v2){o, limit, reverse});
+    return status ? status : scan_store(cli, &o);
 }

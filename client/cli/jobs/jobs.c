@@ -21,7 +21,7 @@ static void add_attempts(struct buffer *line, uint32_t n) {
     buffer_printf(line, "%" PRIu32 " attempt%s", n, n == 1 ? "" : "s");
 }
 
-static void describe_as_json(struct buffer *line, const replog_consumer_v3 *c, bool is_listed) {
+static void describe_as_json(struct buffer *line, const replog_consumer *c, bool is_listed) {
     buffer_printf(line, ",\"shared\":true,\"ordered\":%s", c->sharing.ordered ? "true" : "false");
     json_number_member(line, "lease_ms", c->sharing.lease_ms);
     json_number_member(line, "attempts", c->sharing.attempts);
@@ -32,7 +32,7 @@ static void describe_as_json(struct buffer *line, const replog_consumer_v3 *c, b
     json_number_member(line, "oldest_ms", c->jobs.oldest_ms);
 }
 
-static void describe_as_text(struct buffer *line, const replog_consumer_v3 *c, bool is_listed) {
+static void describe_as_text(struct buffer *line, const replog_consumer *c, bool is_listed) {
     char text[QUANTITY_BYTES];
     buffer_printf(line, "\tshared%s, lease %s, ", c->sharing.ordered ? ", ordered" : "",
                   quantity_format(c->sharing.lease_ms, UNIT_MS, text));
@@ -66,11 +66,11 @@ static void policy_as_text(struct buffer *line, const struct job_policy *p) {
 void jobs_describe(const struct cli *cli, struct buffer *line, const struct whole_consumer *c,
                    bool is_listed) {
     if (cli->json) {
-        describe_as_json(line, &c->v3, is_listed);
+        describe_as_json(line, &c->info, is_listed);
         policy_as_json(line, &c->policy);
         if (c->n_dead_letters) json_number_member(line, "dead_letters", c->n_dead_letters);
     } else {
-        describe_as_text(line, &c->v3, is_listed);
+        describe_as_text(line, &c->info, is_listed);
         policy_as_text(line, &c->policy);
         if (c->n_dead_letters)
             buffer_printf(line, "\t%" PRIu64 " dead letter%s so far", c->n_dead_letters,
@@ -81,9 +81,9 @@ void jobs_describe(const struct cli *cli, struct buffer *line, const struct whol
 void jobs_add_cells(struct buffer *row, const struct whole_consumer *c) {
     char age[QUANTITY_BYTES];
     buffer_printf(row, "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%" PRIu64 "\t%s",
-                  c->v3.jobs.waiting, c->v3.jobs.open, c->v3.jobs.parked, c->n_dead_letters,
-                  c->v3.jobs.oldest_ms ? age_text(c->v3.jobs.oldest_ms, age) : "-");
-    describe_as_text(row, &c->v3, false);
+                  c->info.jobs.waiting, c->info.jobs.open, c->info.jobs.parked, c->n_dead_letters,
+                  c->info.jobs.oldest_ms ? age_text(c->info.jobs.oldest_ms, age) : "-");
+    describe_as_text(row, &c->info, false);
     policy_as_text(row, &c->policy);
 }
 

@@ -202,7 +202,7 @@ static int run_job(struct work *w, const replog_job *job) {
 /* ---- The loop */
 
 /* Warns if further jobs are parked. The exit status hides them, and they may block others. */
-static void warn_of_parked(struct work *w, const replog_consumer_v3 *c) {
+static void warn_of_parked(struct work *w, const replog_consumer *c) {
     uint64_t n = c->jobs.parked;
     bool is_more = n > w->n_warned;
     w->n_warned = n;
@@ -220,7 +220,7 @@ static void warn_of_parked(struct work *w, const replog_consumer_v3 *c) {
 
 /* Returns true if the consumer has no waiting or open job, and none that is about to become a dead
  * letter. Warns of jobs that need an operator. */
-static bool review(struct work *w, const replog_consumer_v3 *c, const replog_settings *settings) {
+static bool review(struct work *w, const replog_consumer *c, const replog_settings *settings) {
     bool has_jobs = c->jobs.waiting || c->jobs.open;
     bool waits_for_resume = has_jobs && replog_settings_paused(settings);
     if (waits_for_resume && !w->waits_for_resume)
@@ -239,7 +239,7 @@ static bool review(struct work *w, const replog_consumer_v3 *c, const replog_set
 }
 
 static replog_status count_jobs(struct work *w, bool *is_empty, replog_error *err) {
-    replog_consumer_v3 consumer;
+    replog_consumer consumer;
     replog_settings *settings;
     replog_status status = replog_settings_new(&settings, err);
     if (status) return status;

@@ -8,7 +8,7 @@ replog_status catalog_load(struct catalog *c, struct kafka_caller *k, const char
 
 static int compare(const void *name, const void *log) {
     return slice_compare(*(const struct slice *)name,
-                         slice_of_text(((const struct listed_log *)log)->info.base.name));
+                         slice_of_text(((const struct listed_log *)log)->info.name));
 }
 
 const struct listed_log *catalog_log(const struct catalog *c, struct slice name) {
@@ -27,7 +27,7 @@ uint64_t catalog_count(const struct catalog *c, struct slice topic) {
 }
 
 struct lag_log catalog_offsets(const struct listed_log *log) {
-    const replog_log_info *info = &log->info.base;
+    const replog_log_info *info = &log->info;
     uint64_t dropped =
         log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? 0 : info->appended_records - info->records;
     return (struct lag_log){info->id, max_u64(dropped, log->topic[TOPIC_START_OFFSET]),

@@ -81,13 +81,13 @@ static replog_status count_logs(struct copy *c, replog_client *client, const cha
     for (size_t i = 0; i < n; i++) {
         struct slice topic;
         uint64_t index;
-        if (!topics_split_name(logs[i].info.base.name, &topic, &index) ||
+        if (!topics_split_name(logs[i].info.name, &topic, &index) ||
             topic.size_bytes != strlen(name) || index >= c->n_partitions)
             continue;
         census->n_logs++;
         census->last = lookup_log(name, index);
         if (index && !logs[i].topic[TOPIC_LAST_PARTITION]) census->plain = census->last;
-        census->has_records |= logs[i].info.base.appended_records > 0;
+        census->has_records |= logs[i].info.appended_records > 0;
     }
     free(logs);
     return copy_explain(c, client, status);
@@ -118,7 +118,7 @@ static bool is_alike(const struct topic_copy *t) {
         if (i != TOPIC_START_OFFSET && i != TOPIC_COMPRESSION &&
             c->found_topic[i] != first->topic[i])
             return false;
-    return c->found.settings.retain_ms == first->info.base.settings.retain_ms;
+    return c->found.settings.retain_ms == first->info.settings.retain_ms;
 }
 
 /* Checks the target, and marks it unless it has records: a topic in use must stay available. */
@@ -129,7 +129,7 @@ static replog_status claim_target(struct topic_copy *t) {
         count_logs(c, c->target, c->name, &census) ||
         copy_explain(c, c->target, lookup_mark(c->target, c->name, &t->mark_id, &c->err)))
         return c->err.status;
-    if (c->found.id == t->source.first.info.base.id &&
+    if (c->found.id == t->source.first.info.id &&
         replog_client_cluster_id(c->source) == replog_client_cluster_id(c->target))
         return error_set(&c->err, REPLOG_INVALID_ARGUMENT,
                          "source and target are the same topic: check --from and --endpoints");
@@ -188,7 +188,7 @@ static bool is_outdated(const struct topic_copy *t, struct copy *c) {
     struct listed_log now;
     if (!t->mark_id || !c->is_refused || client_find_log(t->all.target, c->name, 0, &now, NULL))
         return false;
-    c->found = now.info.base;
+    c->found = now.info;
     return (log->id > t->mark_id || !log->appended_records) &&
            start_of(log) != start_of(&c->original) &&
            log->appended_records <= c->original.appended_records &&
@@ -289,7 +289,7 @@ static replog_status run(struct topic_copy *t, const struct cli *cli) {
                             replog_delete_log(c->target, mark.text, false, 0, &c->err));
     /* A mark without a topic would only block the name. */
     struct listed_log first;
-    if (!client_find_log(c->target, c->name, 0, &first, NULL) && !first.info.base.id)
+    if (!client_find_log(c->target, c->name, 0, &first, NULL) && !first.info.id)
         (void)replog_delete_log(c->target, mark.text, false, 0, NULL);
     return status;
 }

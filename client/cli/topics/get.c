@@ -82,7 +82,7 @@ static replog_status search(struct get *g, bool needs_times) {
     replog_status status = REPLOG_OK;
     for (size_t i = 0; !status && i < w->n_spans; i++) {
         if (!lookup_includes(&w->topic, i)) continue;
-        if (!w->topic.first.info.base.settings.no_kv) status = ask_store(g, i);
+        if (!w->topic.first.info.settings.no_kv) status = ask_store(g, i);
         n_values += g->hits[i].has_value;
         n_unknown += !g->hits[i].is_in_store;
         if (progress_due(&w->progress)) progress_line("%zu of %zu partitions", i, w->n_spans);

@@ -28,7 +28,7 @@ replog_status lookup_mark(replog_client *client, const char *topic, uint64_t *id
     struct listed_log mark;
     replog_status status =
         client_find_log(client, lookup_log(topic, TOPICS_COPY_MARK).text, 0, &mark, err);
-    *id = mark.topic[TOPIC_LAST_PARTITION] ? mark.info.base.id : 0;
+    *id = mark.topic[TOPIC_LAST_PARTITION] ? mark.info.id : 0;
     return status;
 }
 
@@ -45,15 +45,15 @@ replog_status lookup_set_mark(replog_client *client, const char *topic, uint64_t
 
 replog_status lookup_topic(replog_client *client, struct lookup *t, replog_error *err) {
     struct listed_log first;
-    uint64_t old_id = t->first.info.base.id, mark_id = 0;
+    uint64_t old_id = t->first.info.id, mark_id = 0;
     replog_status status = client_find_log(client, t->name, 0, &first, err);
     if (!status && !old_id) status = lookup_mark(client, t->name, &mark_id, err);
     if (status) return status;
     if (mark_id) return error_set(err, REPLOG_FAILED_PRECONDITION, LOOKUP_UNFINISHED, t->name);
-    if (old_id && first.info.base.id != old_id)
+    if (old_id && first.info.id != old_id)
         return error_set(err, REPLOG_NOT_FOUND,
                          "topic %s was deleted meanwhile, or its grant was revoked", t->name);
-    if (!first.info.base.id)
+    if (!first.info.id)
         return error_set(
             err, REPLOG_NOT_FOUND,
             "there is no topic %s, or no grant for it: see 'replog topic list' and 'replog topic create'",

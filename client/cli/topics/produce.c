@@ -165,8 +165,8 @@ static void print_place(const struct produce *p, uint64_t seq) {
     const struct log_name name = lookup_log(p->topic.name, p->index);
     struct listed_log log = {0};
     bool is_known = !client_find_log(p->cli->client, name.text, READ_BACK_MS, &log, NULL) &&
-                    log.info.base.last_seq == seq;
-    uint64_t offset = log.info.base.appended_records - 1;
+                    log.info.last_seq == seq;
+    uint64_t offset = log.info.appended_records - 1;
     uint32_t wait_ms = log.unstable_records ? HELD_MS : READ_BACK_MS;
     client_use_log(p->cli->client, name.text);
     if (!is_known)

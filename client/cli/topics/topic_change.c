@@ -198,10 +198,10 @@ static replog_status preview(struct topic_cmd *cmd, uint64_t n, struct drops *dr
     for (uint64_t i = 0; !status && limits.flags && i < n; i++) {
         const struct listed_log *log =
             catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
-        if (!log || !log->info.base.records) continue;
+        if (!log || !log->info.records) continue;
         if (progress_due(&progress)) progress_line("%" PRIu64 " of %" PRIu64 " partitions", i, n);
-        status = drops_add(drops, log->info.base.name, &limits, &k->err);
-        *n_records += drops->total.log.info.base.records;
+        status = drops_add(drops, log->info.name, &limits, &k->err);
+        *n_records += drops->total.log.info.records;
     }
     progress_end(&progress);
     return status;
@@ -230,7 +230,7 @@ static replog_status check_new_policy(struct topic_cmd *cmd, uint64_t n) {
         const struct listed_log *log =
             catalog_partition(&cmd->catalog, slice_of_text(cmd->name), i);
         if (!log || log->topic[TOPIC_POLICY] == TOPIC_COMPACTS) continue;
-        const replog_log_info *info = &log->info.base;
+        const replog_log_info *info = &log->info;
         changes = true;
         if (cmd->is_dry_run && (log->info.archived_bytes ||
                                 (!info->settings.no_kv && info->appended_bytes > info->bytes)))
@@ -284,21 +284,21 @@ static replog_status delete_strays(struct topic_cmd *cmd, uint64_t n, size_t *n_
     replog_status status = REPLOG_OK;
     progress_start(&progress);
     for (size_t i = 0; i < cmd->catalog.n && !status; i++) {
-        const char *name = cmd->catalog.logs[i].info.base.name;
+        const char *name = cmd->catalog.logs[i].info.name;
         uint64_t index;
         if (name[strlen(cmd->name)] != '#' || !cmd->catalog.logs[i].topic[TOPIC_LAST_PARTITION] ||
             (topics_split_name(name, &(struct slice){0}, &index) && index < n))
             continue;
         if (progress_due(&progress)) progress_line("%zu of %zu logs", i, cmd->catalog.n);
         status = client_find_log(k->client, cmd->name, k->timeout_ms, &first, &k->err);
-        if (status || first.info.base.id) break;
-        status = client_delete_log(k->client, name, cmd->catalog.logs[i].info.base.id, false,
+        if (status || first.info.id) break;
+        status = client_delete_log(k->client, name, cmd->catalog.logs[i].info.id, false,
                                    k->timeout_ms, &k->err);
         *n_deleted += !status;
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
     }
     progress_end(&progress);
-    if (first.info.base.id)
+    if (first.info.id)
         fprintf(
             stderr,
             "replog: warning: topic %s was created again meanwhile, and stays: check it with 'replog topic describe'\n",

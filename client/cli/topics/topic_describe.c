@@ -11,7 +11,7 @@
 #define SUMMARY_TITLES "TOPIC\t>PARTITIONS\t>RECORDS\t>SIZE\tPOLICY\t>MAX-AGE\t>MAX-SIZE"
 
 static int64_t size_of(const struct listed_log *log) {
-    return (int64_t)(log->info.base.bytes + log->info.key_bytes);
+    return (int64_t)(log->info.bytes + log->info.key_bytes);
 }
 
 /* Adds the fields of a topic to the present row, and returns the settings of its logs. */
@@ -23,7 +23,7 @@ static struct settings summarize(struct topic_cmd *cmd, struct slice name) {
     for (uint64_t i = 0; i < n; i++) {
         const struct listed_log *log = catalog_partition(&cmd->catalog, name, i);
         if (!log) continue;
-        const replog_log_settings *own = &log->info.base.settings;
+        const replog_log_settings *own = &log->info.settings;
         const struct lag_log offsets = catalog_offsets(log);
         settings_add_partition(&s, own->retain_ms, own->retain_bytes, own->no_kv, log->topic);
         n_records += offsets.end_offset - min_u64(offsets.start_offset, offsets.end_offset);
@@ -54,7 +54,7 @@ replog_status topic_list(struct topic_cmd *cmd) {
     if (catalog_load(&cmd->catalog, &cmd->k, cmd->name)) return cmd->k.err.status;
     rows_list(&cmd->rows, "", SUMMARY_TITLES);
     for (size_t i = 0; i < cmd->catalog.n; i++) {
-        const struct slice name = slice_of_text(cmd->catalog.logs[i].info.base.name);
+        const struct slice name = slice_of_text(cmd->catalog.logs[i].info.name);
         if (!topics_is_name(name)) continue;
         (void)summarize(cmd, name);
         rows_end(&cmd->rows);
@@ -142,14 +142,13 @@ static replog_status print_consumers(struct topic_cmd *cmd, uint64_t index) {
     const struct listed_log *log =
         catalog_partition(&cmd->catalog, slice_of_text(cmd->name), index);
     replog_client *handle = NULL;
-    replog_consumer_v2 *all = NULL;
+    replog_consumer *all = NULL;
     size_t n = 0;
-    if (!log || !log->info.base.consumers) return REPLOG_OK;
-    replog_status status =
-        replog_client_log(cmd->k.client, log->info.base.name, &handle, &cmd->k.err);
-    if (!status) status = replog_list_consumers_v2(handle, 0, &all, &n, &cmd->k.err);
+    if (!log || !log->info.consumers) return REPLOG_OK;
+    replog_status status = replog_client_log(cmd->k.client, log->info.name, &handle, &cmd->k.err);
+    if (!status) status = replog_list_consumers(handle, 0, &all, &n, &cmd->k.err);
     for (size_t i = 0; i < n; i++)
-        print_reader(&cmd->rows, slice_of_text(all[i].base.name), "consumer", (int64_t)all[i].lag,
+        print_reader(&cmd->rows, slice_of_text(all[i].name), "consumer", (int64_t)all[i].lag,
                      index);
     free(all);
     replog_client_close(handle);

@@ -131,7 +131,9 @@ static replog_status await_transaction(struct walk *w, uint64_t index, bool *has
     replog_reader *reader = NULL;
     replog_error err;
     client_use_log(k->client, lookup_log(k->name, index).text);
-    replog_status status = replog_reader_open_at_offset(k->client, s->offset, NULL, &reader, &err);
+    replog_status status = replog_reader_open(
+        k->client, &(replog_read_options){.has_from_offset = true, .from_offset = s->offset},
+        &reader, &err);
     for (bool waits = !status; waits;) {
         status = replog_reader_next(reader, PAUSE_MS, &(replog_entry){0}, &err);
         waits = (status == REPLOG_DEADLINE_EXCEEDED || status == REPLOG_UNAVAILABLE) &&

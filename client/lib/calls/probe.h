@@ -14,6 +14,10 @@ void client_skip_refusing(replog_client *c);
 /* Makes the client itself work like a handle of that log. The name must be valid. Call it before
  * the first call. */
 void client_use_log(replog_client *c, const char *name);
+/* Does the same as replog_get, and sets *expires_us as replog_values_expiries does. */
+replog_status client_get(replog_client *client, const void *key, size_t key_bytes, bool stale,
+                         uint32_t timeout_ms, void **value, size_t *value_bytes, uint64_t *seq,
+                         uint64_t *expires_us, replog_error *err);
 /* Does the same as replog_get_status, but returns all fields of the reply. */
 replog_status client_get_status(replog_client *client, uint32_t timeout_ms,
                                 struct status_reply *status, replog_error *err);

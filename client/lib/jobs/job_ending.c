@@ -37,17 +37,18 @@ replog_status job_set_check_lost(const struct job_set *set, replog_error *err) {
     return REPLOG_OK;
 }
 
-/* Selects the present job with that index, or all for NULL. Fails if they cannot be ended. */
-static replog_status select_locked(const replog_worker *w, const size_t *index, struct job_set *set,
+/* Selects the present job with that index, or ALL_JOBS. Fails if they cannot be ended. */
+static replog_status select_locked(const replog_worker *w, size_t index, struct job_set *set,
                                    replog_error *err) {
+    bool is_one = index != ALL_JOBS;
     *set = w->present;
-    if (index && *index >= set->n)
-        return error_set(err, REPLOG_INVALID_ARGUMENT, "index is %zu, but the batch has %u jobs",
-                         *index, set->n);
-    if (index) *set = (struct job_set){.leases = &w->present.leases[*index], .n = 1};
-    if ((w->is_batch && !index) || (set->n && set->leases->is_held)) return REPLOG_OK;
+    if (is_one && index >= set->n)
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the batch has %u jobs, and none with the index of this handle", set->n);
+    if (is_one) *set = (struct job_set){.leases = &w->present.leases[index], .n = 1};
+    if ((w->is_batch && !is_one) || (set->n && set->leases->is_held)) return REPLOG_OK;
     if (job_set_check_lost(set, err)) return REPLOG_ABORTED;
-    if (index)
+    if (is_one)
         return error_set(err, REPLOG_FAILED_PRECONDITION, "job %" PRIu64 " has ended already",
                          set->leases->seq);
     return error_set(err, REPLOG_FAILED_PRECONDITION,
@@ -139,18 +140,20 @@ static void note_intent_locked(const struct job_set *set, bool is_done, bool is_
     }
 }
 
-static replog_status end_present(replog_worker *w, const char *function, const size_t *index,
-                                 struct work_lease how, uint32_t timeout_ms, replog_error *err) {
+static replog_status end_present(replog_worker *handle, const char *function, struct work_lease how,
+                                 uint32_t timeout_ms, replog_error *err) {
+    replog_worker *w = worker_of(handle);
+    size_t index = worker_index_of(handle);
     replog_status status = worker_enter(w, function, err);
     if (status) return status;
     bool is_done = how.use == LEASE_DONE, is_patient = has_no_timeout(w, timeout_ms);
-    const struct worker_request r = {.take = is_done && !index ? w->take : 0,
+    const struct worker_request r = {.take = is_done && index == ALL_JOBS ? w->take : 0,
                                      .deadline_ms = client_deadline_ms(w->client, timeout_ms),
                                      .outlasts = is_done && is_patient && !w->reports_outages,
                                      .is_patient = is_patient};
     struct job_set set;
     status = select_locked(w, index, &set, err);
-    if (!status) note_intent_locked(&set, is_done, index || !w->is_batch);
+    if (!status) note_intent_locked(&set, is_done, index != ALL_JOBS || !w->is_batch);
     if (!status) status = end_leases_locked(w, &set, how, r, err);
     mutex_unlock(&w->client->mu);
     return status;
@@ -172,70 +175,45 @@ static replog_status check_delay(const replog_worker *w, struct work_lease how, 
     return REPLOG_OK;
 }
 
-static replog_status release(replog_worker *w, const char *function, const size_t *index,
-                             struct work_lease how, uint64_t delay_ms, uint32_t timeout_ms,
-                             replog_error *err) {
+static replog_status release(replog_worker *handle, const char *function, struct work_lease how,
+                             uint64_t delay_ms, uint32_t timeout_ms, replog_error *err) {
+    replog_worker *w = worker_of(handle);
     struct job_set set;
     replog_status status = check_delay(w, how, delay_ms, err);
     how.delay_ms = (uint32_t)delay_ms;
-    if (!status) return end_present(w, function, index, how, timeout_ms, err);
+    if (!status) return end_present(handle, function, how, timeout_ms, err);
     if (worker_enter(w, function, NULL)) return status;
-    if (!select_locked(w, index, &set, NULL)) note_intent_locked(&set, false, false);
+    if (!select_locked(w, worker_index_of(handle), &set, NULL))
+        note_intent_locked(&set, false, false);
     mutex_unlock(&w->client->mu);
     return status;
 }
 
 replog_status replog_worker_done(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, NULL, as_done, timeout_ms, err);
-}
-
-replog_status replog_worker_done_at(replog_worker *w, size_t index, uint32_t timeout_ms,
-                                    replog_error *err) {
-    return end_present(w, __func__, &index, as_done, timeout_ms, err);
+    return end_present(w, __func__, as_done, timeout_ms, err);
 }
 
 replog_status replog_worker_release(replog_worker *w, uint32_t timeout_ms, replog_error *err) {
-    return end_present(w, __func__, NULL, as_released, timeout_ms, err);
-}
-
-replog_status replog_worker_release_at(replog_worker *w, size_t index, uint32_t timeout_ms,
-                                       replog_error *err) {
-    return end_present(w, __func__, &index, as_released, timeout_ms, err);
+    return end_present(w, __func__, as_released, timeout_ms, err);
 }
 
 replog_status replog_worker_release_later(replog_worker *w, uint64_t delay_ms, uint32_t timeout_ms,
                                           replog_error *err) {
-    return release(w, __func__, NULL, as_released, MAX(delay_ms, 1), timeout_ms, err);
-}
-
-replog_status replog_worker_release_later_at(replog_worker *w, size_t index, uint64_t delay_ms,
-                                             uint32_t timeout_ms, replog_error *err) {
-    return release(w, __func__, &index, as_released, MAX(delay_ms, 1), timeout_ms, err);
+    return release(w, __func__, as_released, MAX(delay_ms, 1), timeout_ms, err);
 }
 
 replog_status replog_worker_fail(replog_worker *w, const char *reason, uint64_t delay_ms,
                                  bool retry, uint32_t timeout_ms, replog_error *err) {
-    return release(w, __func__, NULL, as_failed(reason, retry), delay_ms, timeout_ms, err);
-}
-
-replog_status replog_worker_fail_at(replog_worker *w, size_t index, const char *reason,
-                                    uint64_t delay_ms, bool retry, uint32_t timeout_ms,
-                                    replog_error *err) {
-    return release(w, __func__, &index, as_failed(reason, retry), delay_ms, timeout_ms, err);
+    return release(w, __func__, as_failed(reason, retry), delay_ms, timeout_ms, err);
 }
 
 replog_status replog_worker_give_back(replog_worker *w, uint64_t delay_ms, uint32_t timeout_ms,
                                       replog_error *err) {
-    return release(w, __func__, NULL, as_interrupted, delay_ms, timeout_ms, err);
-}
-
-replog_status replog_worker_give_back_at(replog_worker *w, size_t index, uint64_t delay_ms,
-                                         uint32_t timeout_ms, replog_error *err) {
-    return release(w, __func__, &index, as_interrupted, delay_ms, timeout_ms, err);
+    return release(w, __func__, as_interrupted, delay_ms, timeout_ms, err);
 }
 
 replog_status client_worker_return_unused(replog_worker *w, replog_error *err) {
-    return end_present(w, __func__, NULL, as_unused, 0, err);
+    return end_present(w, __func__, as_unused, 0, err);
 }
 
 void client_worker_report_outages(replog_worker *w) {
@@ -245,7 +223,7 @@ void client_worker_report_outages(replog_worker *w) {
 /* ---- Finishing with results */
 
 /* Returns the lease that the append ends, or NULL after an error. */
-static struct job_lease *begin_append(replog_worker *w, const size_t *index, replog_client *log,
+static struct job_lease *begin_append(replog_worker *w, size_t index, replog_client *log,
                                       const replog_append_options *options, replog_error *err) {
     struct job_set set;
     struct job_lease *lease = NULL;
@@ -256,9 +234,9 @@ static struct job_lease *begin_append(replog_worker *w, const size_t *index, rep
     else if (options && options->ack == REPLOG_ACK_LEADER)
         (void)error_set(err, REPLOG_INVALID_ARGUMENT,
                         "the results of a job need REPLOG_ACK_QUORUM or REPLOG_ACK_ALL");
-    else if (w->is_batch && !index)
+    else if (w->is_batch && index == ALL_JOBS)
         (void)error_set(err, REPLOG_INVALID_ARGUMENT,
-                        "results belong to one job of a batch: call replog_worker_append_at");
+                        "results belong to one job of a batch: call replog_worker_job");
     else if (!select_locked(w, index, &set, err))
         lease = set.leases;
     if (lease) lease->is_ending = true;
@@ -266,11 +244,12 @@ static struct job_lease *begin_append(replog_worker *w, const size_t *index, rep
     return lease;
 }
 
-static replog_status append_results(replog_worker *w, const size_t *index, replog_client *log,
-                                    const replog_batch *batch, const replog_append_options *options,
-                                    replog_append_result *result, replog_error *err) {
+replog_status replog_worker_append(replog_worker *handle, replog_client *log,
+                                   const replog_batch *batch, const replog_append_options *options,
+                                   replog_append_result *result, replog_error *err) {
+    replog_worker *w = worker_of(handle);
     replog_error why = {0};
-    struct job_lease *lease = begin_append(w, index, log, options, &why);
+    struct job_lease *lease = begin_append(w, worker_index_of(handle), log, options, &why);
     if (!lease) {
         why.outcome = REPLOG_OUTCOME_NOT_APPLIED;
         return error_copy(err, &why);
@@ -294,17 +273,4 @@ static replog_status append_results(replog_worker *w, const size_t *index, replo
     mutex_unlock(&w->client->mu);
     if (status && err) *err = why;
     return status;
-}
-
-replog_status replog_worker_append(replog_worker *w, replog_client *log, const replog_batch *batch,
-                                   const replog_append_options *options,
-                                   replog_append_result *result, replog_error *err) {
-    return append_results(w, NULL, log, batch, options, result, err);
-}
-
-replog_status replog_worker_append_at(replog_worker *w, size_t index, replog_client *log,
-                                      const replog_batch *batch,
-                                      const replog_append_options *options,
-                                      replog_append_result *result, replog_error *err) {
-    return append_results(w, &index, log, batch, options, result, err);
 }

@@ -52,9 +52,9 @@ static void run_job(const struct runner *r, const replog_job *job, size_t index)
     if (!is_open || !failure) return;
     /* After an error, the job returns with the end of its lease. */
     if (has_signal(r))
-        (void)replog_worker_give_back_at(w, index, 0, 0, NULL);
+        (void)replog_worker_give_back(replog_worker_job(w, index), 0, 0, NULL);
     else
-        (void)replog_worker_fail_at(w, index, failure, 0, true, 0, NULL);
+        (void)replog_worker_fail(replog_worker_job(w, index), failure, 0, true, 0, NULL);
 }
 
 static replog_status run_batch(const struct runner *r, const replog_job *jobs, size_t n,
@@ -85,6 +85,7 @@ static replog_status run_batches(const struct runner *r, size_t max_jobs, replog
 
 replog_status replog_worker_run(replog_worker *worker, size_t max_jobs, bool handle_signals,
                                 replog_job_fn handler, void *user, replog_error *err) {
+    worker = worker_of(worker);
     struct runner r = {worker, handler, user, handle_signals, false};
     if (!handler)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "handler is NULL: pass a function");

@@ -89,7 +89,7 @@ static replog_status next_jobs(replog_worker *w, bool waits, uint32_t timeout_ms
 
 replog_status replog_worker_next(replog_worker *w, bool wait, uint32_t timeout_ms, replog_job *job,
                                  replog_error *err) {
-    return next_jobs(w, wait, timeout_ms, job, 1, NULL, err);
+    return next_jobs(worker_of(w), wait, timeout_ms, job, 1, NULL, err);
 }
 
 replog_status replog_worker_next_batch(replog_worker *w, bool wait, uint32_t timeout_ms,
@@ -99,7 +99,7 @@ replog_status replog_worker_next_batch(replog_worker *w, bool wait, uint32_t tim
     if (max_jobs == 0 || max_jobs > REPLOG_MAX_BATCH_JOBS)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "max_jobs is %zu, allowed are 1 to %u",
                          max_jobs, REPLOG_MAX_BATCH_JOBS);
-    return next_jobs(w, wait, timeout_ms, jobs, (uint32_t)max_jobs, n_jobs, err);
+    return next_jobs(worker_of(w), wait, timeout_ms, jobs, (uint32_t)max_jobs, n_jobs, err);
 }
 
 /* Needs no lock, because only the application's thread changes these fields. */
@@ -108,12 +108,14 @@ static bool has_job(const replog_worker *w, size_t index) {
 }
 
 bool replog_worker_offset(const replog_worker *w, size_t index, uint64_t *offset) {
+    w = worker_of(w);
     if (!has_job(w, index) || !w->extras[index].received.has_offset) return false;
     *offset = w->extras[index].received.offset;
     return true;
 }
 
 const replog_extras *replog_worker_extras(const replog_worker *w, size_t index) {
+    w = worker_of(w);
     return has_job(w, index) && w->extras[index].received.flags ? &w->extras[index] : NULL;
 }
 
@@ -127,6 +129,7 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
     if (status) return status;
     replog_worker *w = calloc(1, sizeof *w);
     if (!w) return error_no_memory(err, "a worker");
+    for (size_t i = 0; i <= REPLOG_MAX_BATCH_JOBS; i++) w->handles[i].owner = w;
     w->client = c;
     w->outage_until_ms = UINT64_MAX;
     process_name(w->process);
@@ -149,30 +152,26 @@ replog_status replog_worker_open(replog_client *client, const char *consumer,
                      REPLOG_MAX_WORKERS);
 }
 
-static bool reveal_loss_locked(struct job_lease *l) {
-    l->is_given_up |= l->is_lost;
-    return l->is_lost;
+replog_worker *replog_worker_job(replog_worker *w, size_t index) {
+    return (replog_worker *)(void *)&worker_of(w)->handles[MIN(index, REPLOG_MAX_BATCH_JOBS)];
 }
 
-bool replog_worker_is_lost(replog_worker *w) {
+bool replog_worker_is_lost(replog_worker *handle) {
+    replog_worker *w = worker_of(handle);
+    size_t index = worker_index_of(handle);
     if (client_is_inherited(w->client)) return true;
     mutex_lock(&w->client->mu);
     bool is_lost = false;
-    for (uint32_t i = 0; i < w->present.n; i++)
-        is_lost |= reveal_loss_locked(&w->present.leases[i]);
-    mutex_unlock(&w->client->mu);
-    return is_lost;
-}
-
-bool replog_worker_is_lost_at(replog_worker *w, size_t index) {
-    if (client_is_inherited(w->client)) return true;
-    mutex_lock(&w->client->mu);
-    bool is_lost = index < w->present.n && reveal_loss_locked(&w->present.leases[index]);
+    for (uint32_t i = 0; i < w->present.n; i++) {
+        struct job_lease *l = &w->present.leases[i];
+        if (l->is_lost && (index == ALL_JOBS || index == i)) is_lost = l->is_given_up = true;
+    }
     mutex_unlock(&w->client->mu);
     return is_lost;
 }
 
 void replog_worker_stop(replog_worker *w) {
+    w = worker_of(w);
     if (client_is_inherited(w->client)) return;
     mutex_lock(&w->client->mu);
     if (!w->is_stopped) w->outage_until_ms = client_deadline_ms(w->client, 0);
@@ -182,7 +181,7 @@ void replog_worker_stop(replog_worker *w) {
 }
 
 void replog_worker_close(replog_worker *w) {
-    if (!w || client_keep_inherited(w->client, w)) return;
+    if (!w || w != worker_of(w) || client_keep_inherited(w->client, w)) return;
     replog_client *c = w->client;
     mutex_lock(&c->mu);
     if (client_may_wait_locked(c, "", NULL) == REPLOG_OK)

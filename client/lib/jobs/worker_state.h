@@ -35,7 +35,15 @@ struct job_set {
     uint32_t n;
 };
 
+/* The beginning of a worker, and all of the handle of a job. Constant. */
+struct worker_scope {
+    replog_worker *owner; /* NULL: this is the worker itself */
+};
+
 struct replog_worker {
+    struct worker_scope scope; /* must be the first field */
+    /* The handle of each index. The last one serves all indexes that no batch can have. */
+    struct worker_scope handles[REPLOG_MAX_BATCH_JOBS + 1];
     replog_client *client; /* never a handle; constant, like the names */
     char log[REPLOG_MAX_NAME_BYTES + 1], consumer[REPLOG_MAX_NAME_BYTES + 1];
     char process[REPLOG_MAX_WORKER_BYTES + 1];
@@ -63,6 +71,19 @@ struct replog_worker {
     struct client_backoff backoff;
     unsigned redirects;
 };
+
+#define ALL_JOBS SIZE_MAX
+
+/* Returns the worker of a job's handle, or the worker itself. */
+static inline replog_worker *worker_of(const replog_worker *handle) {
+    replog_worker *owner = ((const struct worker_scope *)(const void *)handle)->owner;
+    return owner ? owner : (replog_worker *)handle;
+}
+/* Returns the index of a job's handle; ALL_JOBS for the worker itself. */
+static inline size_t worker_index_of(const replog_worker *handle) {
+    const struct worker_scope *scope = (const void *)handle;
+    return scope->owner ? (size_t)(scope - scope->owner->handles) : ALL_JOBS;
+}
 
 static inline bool lease_is_alive(const struct job_lease *lease) {
     return lease->is_held && !lease->is_lost;

@@ -107,13 +107,13 @@ static void use_inherited(replog_client *c, replog_client *log, replog_reader *r
     REFUSED(replog_list_logs(log, NULL, 0, &(replog_log_info *){0}, &(size_t){0}, &err));
     REFUSED(
         replog_get_many(log, &(replog_key){"k", 1}, 1, false, 0, &(replog_value *){0}, NULL, &err));
-    REFUSED(replog_create_log_at(c, "a", NULL, 1, 0, NULL, NULL, &err));
     REFUSED(replog_count_timers(c, "a", 0, NULL, NULL, NULL, &err));
     REFUSED(replog_timers_open(log, &(replog_timers *){0}, &err));
     REFUSED(replog_jobs_open(log, "w", 0, &(replog_jobs *){0}, &err));
     REFUSED(replog_pause_consumer(log, "w", true, 0, &err));
     REFUSED(replog_cancel_timer(log, 1, 0, &err));
-    REFUSED(replog_reader_open_at_offset(log, 0, NULL, &reader, &err));
+    REFUSED(
+        replog_reader_open(log, &(replog_read_options){.has_from_offset = true}, &reader, &err));
     REFUSED(replog_producer_open(log, NULL, &(replog_producer *){0}, &err));
     replog_client_close(log);
     REFUSED(replog_reader_flush(reader, 0, &err));
@@ -153,7 +153,7 @@ static void inherited(void) {
         REFUSED(replog_timers_next(timers, 0, &(replog_timer){0}, &err));
         replog_timers_close(timers);
         REFUSED(replog_worker_release_later(w, 1, 0, &err));
-        REFUSED(replog_worker_release_later_at(w, 0, 1, 0, &err));
+        REFUSED(replog_worker_release_later(replog_worker_job(w, 0), 1, 0, &err));
         REFUSED(replog_producer_flush(p, &err));
         REQUIRE(replog_producer_failures(p) == 0);
         REFUSED(replog_producer_close(p, &err));

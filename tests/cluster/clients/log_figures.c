@@ -15,9 +15,11 @@ int main(int argc, char **argv) {
     bool created;
     if (argc != 2 || replog_client_open(argv[1], NULL, &c, &err)) return 1;
 
-    replog_status status = replog_create_log_at(c, "copy", NULL, offset + 1, 0, NULL, NULL, &err);
+    replog_log_settings settings = {.first_offset = offset + 1};
+    replog_status status = replog_create_log(c, "copy", &settings, 0, NULL, NULL, &err);
     assert(status == REPLOG_INVALID_ARGUMENT && strstr(err.text, "limit"));
-    status = replog_create_log_at(c, "copy", NULL, offset, 0, &info, &created, &err);
+    settings.first_offset = offset;
+    status = replog_create_log(c, "copy", &settings, 0, &info, &created, &err);
     assert(!status && created && info.appended_records == offset && info.records == 0);
 
     status = replog_count_timers(c, "mai", 0, &n, NULL, NULL, &err);

@@ -193,7 +193,7 @@ int main(int argc, char **argv) {
         void (*run)(void);
     } scenarios[] = {{"burst", burst}, {"owner", owner},     {"stalled", stalled},
                      {"limit", limit}, {"refused", refused}, {"away", away}};
-    const replog_consumer_v3 shared = {.base.name = "w", .sharing.shared = true};
+    const replog_consumer shared = {.name = "w", .sharing.shared = true};
     size_t at = 0;
     REQUIRE(argc == 4);
     while (strcmp(scenarios[at].name, argv[2]) != 0)
@@ -204,7 +204,7 @@ int main(int argc, char **argv) {
     open_client(argv[2]);
     REQUIRE(!replog_create_log(client, argv[2], NULL, 0, NULL, NULL, &err));
     REQUIRE(!replog_create_consumer(named, &(replog_consumer){.name = "c"}, 0, NULL, &err));
-    REQUIRE(!replog_create_consumer_v3(named, &shared, 0, NULL, &err));
+    REQUIRE(!replog_create_consumer(named, &shared, 0, NULL, &err));
     append(1);
     scenarios[at].run();
     return 0;

@@ -39,10 +39,9 @@ static replog_client *create_log(const char *name) {
 
 /* Creates the consumer, and jobs with the keys "0", "1" and so on. */
 static void prepare(int n_jobs, uint32_t lease_ms, uint32_t attempts) {
-    replog_consumer_v3 made,
-        wanted = {.base.name = "w", .sharing = {true, false, lease_ms, attempts}};
-    REQUIRE(!replog_create_consumer_v3(queue, &wanted, 0, &made, &err));
-    REQUIRE(made.base.hold && made.sharing.shared && made.sharing.lease_ms);
+    replog_consumer made, wanted = {.name = "w", .sharing = {true, false, lease_ms, attempts}};
+    REQUIRE(!replog_create_consumer(queue, &wanted, 0, &made, &err));
+    REQUIRE(made.hold && made.sharing.shared && made.sharing.lease_ms);
     replog_batch *b = replog_batch_new();
     for (int i = 0; i < n_jobs; i++) {
         char key[16];
@@ -67,9 +66,9 @@ static replog_job next(replog_worker *w, char key, uint32_t attempt) {
 }
 
 static bool has_counts(uint64_t unfinished, uint64_t parked) {
-    replog_consumer_v3 *all;
+    replog_consumer *all;
     size_t n;
-    REQUIRE(!replog_list_consumers_v3(queue, 0, &all, &n, &err) && n == 1);
+    REQUIRE(!replog_list_consumers(queue, 0, &all, &n, &err) && n == 1);
     replog_job_counts counts = all->jobs;
     free(all);
     return counts.waiting + counts.open == unfinished && counts.parked == parked;
@@ -119,26 +118,32 @@ static void results(void) {
 
 static void arguments(void) {
     replog_job jobs[2];
-    replog_job_info *list;
+    replog_jobs *listing;
+    replog_job_info list[4];
     size_t n;
     prepare(4, 0, 0);
     replog_worker *w = open_worker();
-    FAILS(replog_worker_done_at(w, 0, 0, &err), INVALID_ARGUMENT, "0 jobs");
+    FAILS(replog_worker_done(replog_worker_job(w, 0), 0, &err), INVALID_ARGUMENT, "0 jobs");
     REQUIRE(!replog_worker_next_batch(w, true, 0, jobs, 2, &n, &err) && n == 2);
-    FAILS(replog_worker_release_at(w, SIZE_MAX, 0, &err), INVALID_ARGUMENT, "2 jobs");
-    FAILS(finish(w, jobs, client, NULL), INVALID_ARGUMENT, "replog_worker_append_at");
-    FAILS(replog_worker_fail_at(w, 0, "", 1, false, 0, &err), INVALID_ARGUMENT, "omit the delay");
-    FAILS(replog_worker_give_back_at(w, 0, UINT64_C(1) << 32, 0, &err), INVALID_ARGUMENT,
-          "12 hours");
-    REQUIRE(!replog_worker_is_lost_at(w, 2) &&
-            !replog_worker_fail_at(w, 0, NULL, 0, false, 0, NULL));
+    FAILS(replog_worker_release(replog_worker_job(w, SIZE_MAX), 0, &err), INVALID_ARGUMENT,
+          "2 jobs");
+    FAILS(finish(w, jobs, client, NULL), INVALID_ARGUMENT, "replog_worker_job");
+    FAILS(replog_worker_fail(replog_worker_job(w, 0), "", 1, false, 0, &err), INVALID_ARGUMENT,
+          "omit the delay");
+    FAILS(replog_worker_give_back(replog_worker_job(w, 0), UINT64_C(1) << 32, 0, &err),
+          INVALID_ARGUMENT, "12 hours");
+    REQUIRE(!replog_worker_is_lost(replog_worker_job(w, 2)) &&
+            !replog_worker_fail(replog_worker_job(w, 0), NULL, 0, false, 0, NULL));
+    replog_worker_close(replog_worker_job(w, 1)); /* has no effect */
     REQUIRE(!replog_worker_done(w, 0, &err) && has_counts(2, 1));
     next(w, '2', 1); /* fewer than were leased ahead */
-    FAILS(replog_list_jobs(queue, "a b", 0, &list, &n, &err), INVALID_ARGUMENT, "name");
-    REQUIRE(!replog_list_jobs(queue, "w", 0, &list, &n, &err) && n == 3);
+    FAILS(replog_jobs_open(queue, "a b", 0, &listing, &err), INVALID_ARGUMENT, "name");
+    REQUIRE(!replog_jobs_open(queue, "w", 0, &listing, &err));
+    for (n = 0; n < 4 && !replog_jobs_next(listing, 0, &list[n], &err);) n++;
+    REQUIRE(n == 3);
     REQUIRE(list[0].state == REPLOG_JOB_PARKED && list[0].attempts == 1 && list[0].time_us);
     REQUIRE(list[2].state == REPLOG_JOB_PENDING && list[2].attempts == 0);
-    free(list);
+    replog_jobs_close(listing);
     replog_worker_close(w);
 }
 
@@ -239,25 +244,26 @@ static void forked(void) {
     replog_worker *w = open_worker();
     replog_job job = next(w, '0', 1);
     if (fork() == 0) {
-        replog_job_info *jobs;
+        replog_jobs *jobs;
         size_t n;
         alarm(40);
 #define REFUSED(call) FAILS(call, FAILED_PRECONDITION, "open a new client")
         REFUSED(replog_worker_done(w, 0, &err));
         REFUSED(replog_worker_release(w, 0, &err));
         REFUSED(replog_worker_fail(w, "", 0, true, 0, &err));
-        REFUSED(replog_worker_fail_at(w, 0, "", 0, true, 0, &err));
+        REFUSED(replog_worker_fail(replog_worker_job(w, 0), "", 0, true, 0, &err));
         REFUSED(replog_worker_give_back(w, 0, 0, &err));
-        REFUSED(replog_worker_give_back_at(w, 0, 0, 0, &err));
+        REFUSED(replog_worker_give_back(replog_worker_job(w, 0), 0, 0, &err));
         REFUSED(finish(w, &job, queue, NULL));
         REFUSED(replog_worker_next(w, true, 0, &job, &err));
         REFUSED(replog_worker_next_batch(w, true, 0, &job, 1, &n, &err));
-        REFUSED(replog_worker_done_at(w, 0, 0, &err));
-        REFUSED(replog_worker_release_at(w, 0, 0, &err));
-        REFUSED(replog_worker_append_at(w, 0, queue, replog_batch_new(), NULL, NULL, &err));
-        REQUIRE(replog_worker_is_lost_at(w, 0));
+        REFUSED(replog_worker_done(replog_worker_job(w, 0), 0, &err));
+        REFUSED(replog_worker_release(replog_worker_job(w, 0), 0, &err));
+        REFUSED(replog_worker_append(replog_worker_job(w, 0), queue, replog_batch_new(), NULL, NULL,
+                                     &err));
+        REQUIRE(replog_worker_is_lost(replog_worker_job(w, 0)));
         REFUSED(replog_worker_open(queue, "w", &w, &err));
-        REFUSED(replog_list_jobs(queue, "w", 0, &jobs, &n, &err));
+        REFUSED(replog_jobs_open(queue, "w", 0, &jobs, &err));
         REFUSED(replog_retry_jobs(queue, "w", 0, 0, NULL, &err));
         REFUSED(replog_skip_job(queue, "w", job.entry.seq, 0, &err));
         REQUIRE(replog_worker_is_lost(w));
