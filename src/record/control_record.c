@@ -1,6 +1,7 @@
 #include "record/control_record.h"
 
 #include "base/error.h"
+#include "record/record_types.h"
 
 enum { CHECKPOINT_BYTES = 16, SESSION_OPENS_OWNED = 3 };
 
@@ -157,4 +158,24 @@ bool config_find_in_block(const uint8_t *bytes, const struct block_header *h,
             found = true;
     }
     return found;
+}
+
+/* ---- The rows of record_types.h */
+
+replog_status record_decode(const replog_record *r, union record_value *v, replog_error *err) {
+    switch (r->op) {
+#define DECODE(type, place, value_type, decode, ...)                                               \
+    case REPLOG_OP_##type:                                                                         \
+        return decode((struct slice){r->value, r->value_bytes}, &v->type, err);
+        RECORD_TYPES(DECODE)
+    }
+    return REPLOG_OK;
+}
+
+bool record_is_in_place(replog_op op, const struct block_header *h, const uint8_t *bytes) {
+#define PLACE(type, place, ...) [REPLOG_OP_##type] = place,
+    static const enum record_place places[UINT8_MAX + 1] = {RECORD_TYPES(PLACE)};
+    if (!(h->flags & BLOCK_LOG)) return places[op] != WITH_BLOCK_LOG;
+    if (places[op] == IN_ANY_LOG) return block_log_name(bytes, h->length).size_bytes > 0;
+    return places[op] != WITHOUT_BLOCK_LOG;
 }

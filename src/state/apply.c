@@ -18,6 +18,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "record/levels.h"
+#include "record/record_types.h"
 #include "state/apply_logs.h"
 #include "state/entries/job_store.h"
 #include "state/entries/keys.h"
@@ -187,6 +188,16 @@ static replog_status load_meta(struct applier *a, replog_error *err) {
 
 /* ---- One block */
 
+/* A record and its block, for the column `apply` of record_types.h. */
+struct applying {
+    const struct block_header *header;
+    struct slice log; /* empty without BLOCK_LOG */
+    replog_record stored;
+    union record_value value;
+    struct rejected_record rejected; /* of the block; condition 0: it has none */
+    replog_error *err;
+};
+
 /* Remembers that write_batch has to store this session. Returns false if out of memory. */
 static bool touch(struct applier *a, uint64_t session) {
     for (size_t i = a->n_touched; i-- > 0;)
@@ -203,10 +214,10 @@ static void evicted(uint64_t session, void *user) {
     buffer_append(store_batch_key(&a->batch, STORE_META_DELETE, 0), key, sizeof key);
 }
 
-static replog_status apply_config_record(struct applier *a, const struct block_header *h,
-                                         struct slice value, replog_error *err) {
-    replog_status status = config_decode(value, &a->config.config, err);
-    if (status != REPLOG_OK) return status;
+static replog_status apply_config_record(struct applier *a, const struct applying *r) {
+    const struct block_header *h = r->header;
+    a->config = (struct apply_config){.seq = r->stored.seq, .config = r->value.CONFIG};
+    a->config_touched = true;
     session_set_level(a->sessions, a->config.config.level);
     if (!a->logs.has_expiries && a->config.config.level >= LEVEL_EXPIRIES) {
         keys_begin_expiries(&a->batch, a->logs.table, a->config.seq);
@@ -220,7 +231,7 @@ static replog_status apply_config_record(struct applier *a, const struct block_h
     struct session_info info;
     session_clear(a->sessions, evicted, a);
     for (size_t at = 0; session_next_name(a->sessions, UINT64_MAX, &at, &info);)
-        if (!touch(a, info.session)) return no_memory(err);
+        if (!touch(a, info.session)) return no_memory(r->err);
     return REPLOG_OK;
 }
 
@@ -242,33 +253,29 @@ static enum consumer_verdict change_consumer(struct applier *a, struct slice log
     return verdict;
 }
 
-static replog_status apply_consumer_record(struct applier *a, struct slice log, uint64_t seq,
-                                           struct slice value, replog_error *err) {
-    struct consumer_record record;
+static replog_status apply_consumer(struct applier *a, const struct applying *r) {
+    struct consumer_record record = r->value.CONSUMER;
     struct consumer result;
-    replog_status status = consumer_record_decode(value, &record, err);
-    if (status != REPLOG_OK) return status;
+    struct slice log = r->log;
+    uint64_t seq = r->stored.seq;
     record.consumer.placed_seq = a->config.config.level >= LEVEL_PROOFS || log.size_bytes ? seq : 0;
     const struct consumer *present =
         log_table_find_consumer(a->logs.table, log, record.consumer.name);
     const struct consumer before = present ? *present : (struct consumer){0};
     enum consumer_verdict verdict = change_consumer(a, log, &record, &result);
-    if (verdict != CONSUMER_DONE) return verdict == CONSUMER_NO_MEMORY ? no_memory(err) : REPLOG_OK;
+    if (verdict != CONSUMER_DONE)
+        return verdict == CONSUMER_NO_MEMORY ? no_memory(r->err) : REPLOG_OK;
     bool is_placed = result.placed_seq == seq;
     if (is_placed || record.change == CONSUMER_DELETE) job_store_forget(&a->batch, &before);
     if (is_placed) job_store_place(&a->batch, &result, log.size_bytes ? NULL : &a->n_records);
     return REPLOG_OK;
 }
 
-static replog_status apply_work_record(struct applier *a, struct slice log, struct slice value,
-                                       replog_error *err) {
-    struct work_record record;
-    struct consumer result;
-    replog_status status = work_record_decode(value, &record, err);
-    if (status != REPLOG_OK) return status;
-    job_store_apply(
-        &a->batch, log_table_find_consumer(a->logs.table, log, record.move.consumer.name), &record);
-    (void)change_consumer(a, log, &record.move, &result);
+static replog_status apply_work(struct applier *a, const struct applying *r) {
+    const struct work_record *work = &r->value.WORK;
+    job_store_apply(&a->batch,
+                    log_table_find_consumer(a->logs.table, r->log, work->move.consumer.name), work);
+    (void)change_consumer(a, r->log, &work->move, &(struct consumer){0});
     return REPLOG_OK;
 }
 
@@ -278,86 +285,94 @@ static void end_job(struct applier *a, struct block_job job) {
     job_store_end_job(&a->batch, log_table_find_consumer(a->logs.table, job.log, name), job.seq);
 }
 
-static replog_status apply_checkpoint_record(struct applier *a, struct slice value,
-                                             replog_error *err) {
-    replog_status status = checkpoint_decode(value, &a->checkpoint, err);
-    if (status == REPLOG_OK) consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
-    return status;
+static replog_status apply_checkpoint_record(struct applier *a, const struct applying *r) {
+    a->checkpoint = r->value.CHECKPOINT;
+    a->checkpoint_touched = true;
+    a->checkpoint_seq = r->stored.seq;
+    consumer_table_checkpoint(default_consumers(a), &a->checkpoint);
+    return REPLOG_OK;
 }
 
-static replog_status apply_record(struct applier *a, const struct block_header *h,
-                                  const replog_record *r, replog_error *err) {
-    struct slice value = {r->value, r->value_bytes};
-    switch (r->op) {
-    case REPLOG_OP_PUT:
-    case REPLOG_OP_DELETE:
-        if (r->key_bytes == 0) return REPLOG_OK;
-        store_batch_add(&a->batch, r->op == REPLOG_OP_PUT ? STORE_PUT : STORE_DELETE, r->seq,
-                        (struct slice){r->key, r->key_bytes}, value);
-        return REPLOG_OK;
-    case REPLOG_OP_CHECKPOINT:
-        a->checkpoint_touched = true;
-        a->checkpoint_seq = r->seq;
-        return apply_checkpoint_record(a, value, err);
-    case REPLOG_OP_CONFIG:
-        a->config_touched = true;
-        a->config.seq = r->seq;
-        return apply_config_record(a, h, value, err);
-    default:
-#ifdef REPLOG_TEST_LEVEL
-        if (r->op == (replog_op)LEVEL_TEST_OP)
-            store_batch_add(&a->batch, STORE_META_PUT, r->seq, slice_of_text("test"), value);
-#endif
-        return REPLOG_OK;
-    }
+/* Applies a PUT or DELETE of the default log. Those of named logs are applied as whole blocks. */
+static inline replog_status apply_key(struct applier *a, const struct applying *r) {
+    const replog_record *s = &r->stored;
+    if (s->key_bytes == 0 || (r->header->flags & BLOCK_LOG)) return REPLOG_OK;
+    store_batch_add(&a->batch, s->op == REPLOG_OP_PUT ? STORE_PUT : STORE_DELETE, s->seq,
+                    (struct slice){s->key, s->key_bytes}, (struct slice){s->value, s->value_bytes});
+    return REPLOG_OK;
 }
 
 /* Opens or closes a session. Entries of sessions that end are deleted at once. */
-static replog_status apply_session_record(struct applier *a, const replog_record *r,
-                                          replog_error *err) {
-    struct session_record record;
-    replog_status status =
-        session_record_decode((struct slice){r->value, r->value_bytes}, &record, err);
-    if (status != REPLOG_OK) return status;
-    if (session_change(a->sessions, r->seq, &record) != REPLOG_OK) return no_memory(err);
-    if (record.change == SESSION_OPENS && !touch(a, r->seq)) return no_memory(err);
-    session_remove_ended(a->sessions, r->seq, evicted, a);
+static replog_status apply_session(struct applier *a, const struct applying *r) {
+    uint64_t seq = r->stored.seq;
+    if (session_change(a->sessions, seq, &r->value.SESSION) != REPLOG_OK) return no_memory(r->err);
+    if (r->value.SESSION.change == SESSION_OPENS && !touch(a, seq)) return no_memory(r->err);
+    session_remove_ended(a->sessions, seq, evicted, a);
+    return REPLOG_OK;
+}
+
+static replog_status apply_rejected(const struct applier *a, struct applying *r) {
+    (void)a;
+    r->rejected = r->value.REJECTED;
+    return REPLOG_OK;
+}
+
+static replog_status apply_log(struct applier *a, struct applying *r) {
+    r->value.LOG.term = r->header->term;
+    return apply_logs_change(&a->logs, r->log, r->stored.seq, &r->value.LOG, r->err);
+}
+
+static replog_status apply_carry(struct applier *a, const struct applying *r) {
+    return apply_logs_carry(&a->logs, r->stored.seq, &r->value.CARRY);
+}
+
+static replog_status apply_archive(struct applier *a, const struct applying *r) {
+    return apply_logs_archive(&a->logs, r->log, r->stored.seq, &r->value.ARCHIVE);
+}
+
+static replog_status apply_record(struct applier *a, struct applying *r, const uint8_t *block) {
+    if (r->stored.op > REPLOG_OP_COMMIT) {
+        if (!record_is_in_place(r->stored.op, r->header, block)) return REPLOG_OK;
+        replog_status status = record_decode(&r->stored, &r->value, r->err);
+        if (status != REPLOG_OK) return status;
+    }
+    switch (r->stored.op) {
+#define APPLY(type, place, value, decode, apply, ...)                                              \
+    case REPLOG_OP_##type:                                                                         \
+        return apply(a, r);
+        RECORD_TYPES(APPLY)
+    }
+#ifdef REPLOG_TEST_LEVEL
+    if (r->stored.op == (replog_op)LEVEL_TEST_OP)
+        store_batch_add(&a->batch, STORE_META_PUT, r->stored.seq, slice_of_text("test"),
+                        (struct slice){r->stored.value, r->stored.value_bytes});
+#endif
     return REPLOG_OK;
 }
 
 static replog_status apply_block(struct applier *a, const struct block_header *h,
                                  const uint8_t *bytes, replog_error *err) {
-    struct rejected_record rejected;
-    bool is_rejected = false;
+    struct applying r; /* no initialiser, because `value` has several KiB */
     bool is_named = h->flags & BLOCK_LOG;
-    replog_status status = is_named ? apply_logs_block(&a->logs, h, bytes, err) : REPLOG_OK;
-    if (h->flags & (is_named ? BLOCK_CONTROL : BLOCK_KEYED | BLOCK_CONTROL)) {
-        struct block_walk walk = {0};
-        struct slice log = is_named ? block_log_name(bytes, h->length) : (struct slice){0};
-        replog_record record;
-        while (status == REPLOG_OK && block_next(bytes, h, &walk, &record)) {
-            struct slice value = {record.value, record.value_bytes};
-            is_rejected |= record.op == REPLOG_OP_REJECTED;
-            if (record.op == REPLOG_OP_SESSION)
-                status = apply_session_record(a, &record, err);
-            else if (record.op == REPLOG_OP_REJECTED)
-                status = rejected_record_decode(value, &rejected, err);
-            else if (record.op == REPLOG_OP_CONSUMER)
-                status = apply_consumer_record(a, log, record.seq, value, err);
-            else if (record.op == REPLOG_OP_WORK)
-                status = apply_work_record(a, log, value, err);
-            else if (!is_named)
-                status = apply_record(a, h, &record, err);
+    r.rejected.condition = 0;
+    if (is_named && !(h->flags & BLOCK_CONTROL)) {
+        apply_logs_block(&a->logs, h, bytes);
+    } else if (h->flags & (BLOCK_KEYED | BLOCK_CONTROL)) {
+        r.header = h;
+        r.log = is_named ? block_log_name(bytes, h->length) : (struct slice){0};
+        r.err = err;
+        for (struct block_walk walk = {0}; block_next(bytes, h, &walk, &r.stored);) {
+            replog_status status = apply_record(a, &r, bytes);
+            if (status != REPLOG_OK) return status;
         }
     }
-    if (status != REPLOG_OK) return status;
     if (a->config.config.level >= LEVEL_WORK) {
         if (!is_named) a->n_records += block_data_count(h);
         if (h->flags & BLOCK_JOB) end_job(a, block_job_of(bytes, h->length, h->flags));
     }
     if (h->session == 0) return REPLOG_OK;
-    if (session_append_block(a->sessions, h, bytes, is_rejected ? &rejected : NULL) != REPLOG_OK ||
-        !touch(a, h->session))
+    const struct rejected_record *rejected = r.rejected.condition ? &r.rejected : NULL;
+    if (session_append_block(a->sessions, h, bytes, rejected) != REPLOG_OK || !touch(a, h->session))
         return no_memory(err);
     session_remove_ended(a->sessions, block_last_seq(h), evicted, a);
     return REPLOG_OK;

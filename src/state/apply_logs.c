@@ -223,19 +223,16 @@ static void delete_blocks(struct store_batch *b, const struct log_state *before,
 
 /* ---- Control records */
 
-static replog_status carry(struct log_applier *a, uint64_t seq, struct slice value,
-                           replog_error *err) {
+replog_status apply_logs_carry(struct log_applier *a, uint64_t seq, const struct carry_record *r) {
     struct named_log *log = log_table_default(a->table);
     const struct log_state before = log->state;
-    struct carry_record r;
-    replog_status status = carry_record_decode(value, &r, err);
-    if (status != REPLOG_OK || !log_table_carry(a->table, seq, &r)) return status;
+    if (!log_table_carry(a->table, seq, r)) return REPLOG_OK;
     delete_blocks(a->batch, &before, log->state.first_seq, log->state.dropped.bytes);
-    struct log_mark mark = r.after_seq > before.last_seq ? log->state.dropped : before.end;
+    struct log_mark mark = r->after_seq > before.last_seq ? log->state.dropped : before.end;
     struct block_header h;
-    for (size_t at = 0; at < r.blocks.size_bytes; at += h.length) {
-        CHECK(block_peek(r.blocks.data + at, r.blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
-        put_block(a, 0, mark, &h, r.blocks.data + at);
+    for (size_t at = 0; at < r->blocks.size_bytes; at += h.length) {
+        CHECK(block_peek(r->blocks.data + at, r->blocks.size_bytes - at, &h, NULL) == REPLOG_OK);
+        put_block(a, 0, mark, &h, r->blocks.data + at);
         log_mark_add(&mark, log_mark_of(&h));
     }
     touch(a, log);
@@ -288,34 +285,30 @@ static void delete_log(struct log_applier *a, struct named_log *log, struct slic
         if (a->touched[i].log == log) a->touched[i].log = NULL;
 }
 
-static replog_status change_log(struct log_applier *a, struct slice name, uint64_t seq,
-                                uint64_t term, struct slice value, replog_error *err) {
-    struct log_record r;
-    replog_status status = log_record_decode(value, &r, err);
-    if (status != REPLOG_OK) return status;
+replog_status apply_logs_change(struct log_applier *a, struct slice name, uint64_t seq,
+                                const struct log_record *r, replog_error *err) {
     struct named_log *log = log_table_find_any(a->table, name);
     const struct log_state before = log ? log->state : (struct log_state){0};
-    if (r.change == LOG_DELETE && name.size_bytes && log && r.id == before.id)
+    if (r->change == LOG_DELETE && name.size_bytes && log && r->id == before.id)
         delete_log(a, log, name);
-    r.term = term;
-    enum log_verdict verdict = log_table_apply(a->table, name, seq, &r);
+    enum log_verdict verdict = log_table_apply(a->table, name, seq, r);
     if (verdict == LOG_NO_MEMORY) return error_no_memory(err, "the table of logs");
-    if (r.change == LOG_DELETE) put_epochs(a->batch, log_table_default(a->table));
-    if (verdict != LOG_DONE || r.change == LOG_DELETE) return REPLOG_OK;
-    if (r.change == LOG_ACCESS) {
-        rights_store_apply(a->batch, log_table_rights(a->table), r.kept);
+    if (r->change == LOG_DELETE) put_epochs(a->batch, log_table_default(a->table));
+    if (verdict != LOG_DONE || r->change == LOG_DELETE) return REPLOG_OK;
+    if (r->change == LOG_ACCESS) {
+        rights_store_apply(a->batch, log_table_rights(a->table), r->kept);
         a->has_change = true;
         return REPLOG_OK;
     }
     if (!log) log = log_table_find(a->table, name);
-    if (r.change == LOG_CREATE) put_epochs(a->batch, log);
-    if (r.given.size_bytes) put_given(a->batch, log->state.id, log->given);
-    if (r.change == LOG_KEEP) compaction_apply(a->batch, seq, &r);
-    if (r.change == LOG_IMPORT) compaction_import(a->batch, &log->state, seq, r.kept);
-    if (r.change == LOG_TRIM) delete_blocks(a->batch, &before, r.seq, r.mark.bytes);
-    if (r.change == LOG_TRIM) time_index_trim(a->batch, &before, r.mark.bytes);
-    if (r.change == LOG_TRIM && log_state_forgets(&before, &r)) txn_store_trim(a->batch, &r);
-    if (r.change == LOG_SETTLE) settle(a, &log->state, r.kept);
+    if (r->change == LOG_CREATE) put_epochs(a->batch, log);
+    if (r->given.size_bytes) put_given(a->batch, log->state.id, log->given);
+    if (r->change == LOG_KEEP) compaction_apply(a->batch, seq, r);
+    if (r->change == LOG_IMPORT) compaction_import(a->batch, &log->state, seq, r->kept);
+    if (r->change == LOG_TRIM) delete_blocks(a->batch, &before, r->seq, r->mark.bytes);
+    if (r->change == LOG_TRIM) time_index_trim(a->batch, &before, r->mark.bytes);
+    if (r->change == LOG_TRIM && log_state_forgets(&before, r)) txn_store_trim(a->batch, r);
+    if (r->change == LOG_SETTLE) settle(a, &log->state, r->kept);
     touch(a, log);
     return REPLOG_OK;
 }
@@ -339,25 +332,22 @@ static void rewrite(struct log_applier *a, uint64_t seq, const struct archive_re
     archived_put_garbage(a->batch, dropped.object, seq);
 }
 
-static replog_status change_archive(struct log_applier *a, struct slice name, uint64_t seq,
-                                    struct slice value, replog_error *err) {
-    struct archive_record r;
+replog_status apply_logs_archive(struct log_applier *a, struct slice name, uint64_t seq,
+                                 const struct archive_record *r) {
     struct log_mark mark;
-    replog_status status = archive_record_decode(value, &r, err);
-    if (status != REPLOG_OK) return status;
     struct named_log *log = log_table_find_any(a->table, name);
     const struct log_state before = log ? log->state : (struct log_state){0};
-    enum log_verdict verdict = log_table_apply_archive(a->table, name, seq, &r, &mark);
+    enum log_verdict verdict = log_table_apply_archive(a->table, name, seq, r, &mark);
     archived_put_state(a->batch, log_table_archive(a->table));
-    if (r.change == ARCHIVE_PLAN)
-        archived_put_garbage(a->batch, (struct archive_object){seq, r.plan.hash}, seq);
-    for (size_t i = 0; i < r.n; i++) {
-        if (r.change == ARCHIVE_RETIRE) retire(a, seq, &r.retired[i]);
-        if (r.change == ARCHIVE_FORGET) archived_delete_garbage(a->batch, r.forgotten[i]);
+    if (r->change == ARCHIVE_PLAN)
+        archived_put_garbage(a->batch, (struct archive_object){seq, r->plan.hash}, seq);
+    for (size_t i = 0; i < r->n; i++) {
+        if (r->change == ARCHIVE_RETIRE) retire(a, seq, &r->retired[i]);
+        if (r->change == ARCHIVE_FORGET) archived_delete_garbage(a->batch, r->forgotten[i]);
     }
-    if (r.change == ARCHIVE_REWRITE && verdict == LOG_DONE) rewrite(a, seq, &r);
-    if (r.change != ARCHIVE_ADD || verdict != LOG_DONE || !log) return REPLOG_OK;
-    archived_add(a->batch, &r, mark);
+    if (r->change == ARCHIVE_REWRITE && verdict == LOG_DONE) rewrite(a, seq, r);
+    if (r->change != ARCHIVE_ADD || verdict != LOG_DONE || !log) return REPLOG_OK;
+    archived_add(a->batch, r, mark);
     delete_blocks(a->batch, &before, log_state_local_seq(&log->state),
                   min_u64(log_state_local_mark(&log->state).bytes, before.end.bytes));
     touch(a, log);
@@ -377,25 +367,11 @@ enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice na
     return verdict;
 }
 
-replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
-                               const uint8_t *bytes, replog_error *err) {
-    struct slice name = block_log_name(bytes, h->length);
-    replog_status status = REPLOG_OK;
-    replog_record r;
+void apply_logs_block(struct log_applier *a, const struct block_header *h, const uint8_t *bytes) {
     if (h->flags & (BLOCK_PARTS | BLOCK_TTL)) {
         add_parts(a, h, bytes);
-        return REPLOG_OK;
+        return;
     }
-    if (!(h->flags & BLOCK_CONTROL)) {
-        struct named_log *log = log_table_find(a->table, name);
-        if (log) add_data(a, log, h, bytes);
-        return REPLOG_OK;
-    }
-    for (struct block_walk walk = {0}; status == REPLOG_OK && block_next(bytes, h, &walk, &r);) {
-        struct slice value = {r.value, r.value_bytes};
-        if (r.op == REPLOG_OP_CARRY) status = carry(a, r.seq, value, err);
-        if (r.op == REPLOG_OP_LOG) status = change_log(a, name, r.seq, h->term, value, err);
-        if (r.op == REPLOG_OP_ARCHIVE) status = change_archive(a, name, r.seq, value, err);
-    }
-    return status;
+    struct named_log *log = log_table_find(a->table, block_log_name(bytes, h->length));
+    if (log) add_data(a, log, h, bytes);
 }

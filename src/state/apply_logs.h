@@ -28,10 +28,14 @@ struct log_applier {
     struct buffer part_block; /* the last result of part_cut; freed by apply_logs_clear */
 };
 
-/* Applies a block with BLOCK_LOG, except for its effect on sessions and consumers. After an error,
- * the table may be ahead of the store. */
-replog_status apply_logs_block(struct log_applier *a, const struct block_header *h,
-                               const uint8_t *bytes, replog_error *err);
+/* Applies a block with BLOCK_LOG and no control record, except for its effect on sessions. */
+void apply_logs_block(struct log_applier *a, const struct block_header *h, const uint8_t *bytes);
+/* Applies a LOG, CARRY or ARCHIVE record. After an error, the table may be ahead of the store. */
+replog_status apply_logs_change(struct log_applier *a, struct slice name, uint64_t seq,
+                                const struct log_record *r, replog_error *err);
+replog_status apply_logs_carry(struct log_applier *a, uint64_t seq, const struct carry_record *r);
+replog_status apply_logs_archive(struct log_applier *a, struct slice name, uint64_t seq,
+                                 const struct archive_record *r);
 /* Applies a CONSUMER record of the log with that name, like consumer_table_apply. */
 enum consumer_verdict apply_logs_consumer(struct log_applier *a, struct slice name,
                                           const struct consumer_record *r, struct consumer *result);

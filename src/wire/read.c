@@ -4,8 +4,7 @@
 
 #include "base/error.h"
 #include "replog.fields.h"
-#include "record/config.h"
-#include "record/control_record.h"
+#include "record/record_types.h"
 #include "wire/consumer.h"
 #include "wire/header.h"
 #include "wire/request.h"
@@ -187,11 +186,20 @@ static void encode_plain(struct buffer *out, const replog_record *r, const struc
     if (later_bytes) encode_extras(out, &more->extras);
 }
 
-static void encode_members(struct buffer *out, struct slice value) {
-    struct config config;
-    if (config_decode(value, &config, NULL) != REPLOG_OK) return;
-    for (uint32_t i = 0; i < config.n_members; i++) {
-        const struct config_member *m = &config.members[i];
+/* A control record, for the column `encode` of record_types.h. */
+struct encoding {
+    uint64_t seq;
+    union record_value value;
+};
+
+static void encode_checkpoint(struct buffer *out, const struct encoding *r) {
+    pb_put_varint(out, PB_RECORD_SAFE_SEQ, r->value.CHECKPOINT.safe_seq);
+    pb_put_varint(out, PB_RECORD_DROP_UPTO, r->value.CHECKPOINT.drop_upto);
+}
+
+static void encode_config(struct buffer *out, const struct encoding *r) {
+    for (uint32_t i = 0; i < r->value.CONFIG.n_members; i++) {
+        const struct config_member *m = &r->value.CONFIG.members[i];
         size_t member = pb_begin(out, PB_RECORD_MEMBERS);
         pb_put_varint(out, PB_MEMBER_ID, m->id);
         pb_put_varint(out, PB_MEMBER_INCARNATION, m->incarnation);
@@ -201,43 +209,37 @@ static void encode_members(struct buffer *out, struct slice value) {
     }
 }
 
-static void encode_session(struct buffer *out, uint64_t seq, struct slice value) {
-    struct session_record record;
-    if (session_record_decode(value, &record, NULL) != REPLOG_OK) return;
-    pb_put_varint(out, PB_RECORD_SESSION, record.change == SESSION_OPENS ? seq : record.session);
-    if (record.name.size_bytes > 0)
-        pb_put_bytes(out, PB_RECORD_SESSION_NAME, record.name.data, record.name.size_bytes);
+static void encode_session(struct buffer *out, const struct encoding *r) {
+    const struct session_record *s = &r->value.SESSION;
+    pb_put_varint(out, PB_RECORD_SESSION, s->change == SESSION_OPENS ? r->seq : s->session);
+    if (s->name.size_bytes > 0)
+        pb_put_bytes(out, PB_RECORD_SESSION_NAME, s->name.data, s->name.size_bytes);
 }
 
-static void encode_consumer(struct buffer *out, struct slice value) {
-    struct consumer_record record;
+static void encode_consumer(struct buffer *out, const struct encoding *r) {
     replog_consumer consumer = {0};
-    if (consumer_record_decode(value, &record, NULL) != REPLOG_OK) return;
-    consumer_from_record(&record.consumer, &consumer);
-    consumer.lost = record.change == CONSUMER_GIVE_UP;
-    consumer.deleted = record.change == CONSUMER_DELETE;
+    consumer_from_record(&r->value.CONSUMER.consumer, &consumer);
+    consumer.lost = r->value.CONSUMER.change == CONSUMER_GIVE_UP;
+    consumer.deleted = r->value.CONSUMER.change == CONSUMER_DELETE;
     consumer_encode(out, PB_RECORD_CONSUMER, &consumer);
+}
+
+static void encode_rejected(struct buffer *out, const struct encoding *r) {
+    pb_put_varint(out, PB_RECORD_ACTUAL_SEQ, r->value.REJECTED.actual_seq);
 }
 
 /* Encodes a control record, whose value becomes fields. */
 static void encode_control(struct buffer *out, const replog_record *r, uint64_t time_us,
                            bool ends_batch) {
-    struct slice value = {r->value, r->value_bytes};
-    struct checkpoint_record checkpoint;
-    struct rejected_record rejected;
+    struct encoding decoded = {.seq = r->seq};
     size_t record = pb_begin(out, PB_READ_REPLY_RECORDS);
     pb_put_varint(out, PB_RECORD_SEQ, r->seq);
     pb_put_varint(out, PB_RECORD_TERM, r->term);
     pb_put_varint(out, PB_RECORD_OP, (uint64_t)r->op);
-    if (r->op == REPLOG_OP_CHECKPOINT && checkpoint_decode(value, &checkpoint, NULL) == REPLOG_OK) {
-        pb_put_varint(out, PB_RECORD_SAFE_SEQ, checkpoint.safe_seq);
-        pb_put_varint(out, PB_RECORD_DROP_UPTO, checkpoint.drop_upto);
-    }
-    if (r->op == REPLOG_OP_CONFIG) encode_members(out, value);
-    if (r->op == REPLOG_OP_SESSION) encode_session(out, r->seq, value);
-    if (r->op == REPLOG_OP_CONSUMER) encode_consumer(out, value);
-    if (r->op == REPLOG_OP_REJECTED && rejected_record_decode(value, &rejected, NULL) == REPLOG_OK)
-        pb_put_varint(out, PB_RECORD_ACTUAL_SEQ, rejected.actual_seq);
+    bool is_sound = record_decode(r, &decoded.value, NULL) == REPLOG_OK;
+#define ENCODE(type, place, value, decode, apply, encode, ...)                                     \
+    if (is_sound && r->op == REPLOG_OP_##type) (void)encode(out, &decoded);
+    RECORD_TYPES(ENCODE)
     pb_put_fixed64(out, PB_RECORD_TIME_US, time_us);
     pb_put_varint(out, PB_RECORD_ENDS_BATCH, ends_batch);
     pb_end(out, record);

@@ -19,6 +19,7 @@
 #include "client/cli/common/table.h"
 #include "client/cli/common/terminal.h"
 #include "client/lib/calls/probe.h"
+#include "record/record_types.h"
 #include "wire/consumer.h"
 #include "wire/logs.h"
 
@@ -320,45 +321,64 @@ void cli_holder(struct buffer *b, const replog_holder *h) {
         buffer_printf(b, " member %" PRIu64 " (checkpoint %" PRIu64 ")", h->id, h->checkpoint_seq);
 }
 
-static void number_member(struct buffer *b, const char *name, uint64_t value) {
-    json_member(b, name);
-    json_number(b, value);
+/* ---- Records: the column `print` of record_types.h */
+
+/* Adds a member to JSON, or name=value to the last field of a text line. */
+static void print_number(struct buffer *b, bool json, const char *name, uint64_t value) {
+    if (json)
+        json_number_member(b, name, value);
+    else
+        buffer_printf(b, "%s=%" PRIu64, name, value);
 }
 
-static void entry_json(struct buffer *b, const replog_entry *e) {
-    const char *op = replog_op_name(e->op);
-    buffer_u8(b, '{');
-    number_member(b, "seq", e->seq);
-    number_member(b, "term", e->term);
-    json_member(b, "op");
-    json_quoted(b, op, strlen(op));
-    if (e->op == REPLOG_OP_PUT || e->op == REPLOG_OP_DELETE) {
-        json_bytes_member(b, "key", "key_b64", e->key, e->key_bytes);
-    }
-    if (e->op == REPLOG_OP_PUT) {
+static void print_pair(struct buffer *b, const replog_entry *e, bool json) {
+    if (json) json_bytes_member(b, "key", "key_b64", e->key, e->key_bytes);
+    if (json && e->op == REPLOG_OP_PUT)
         json_bytes_member(b, "value", "value_b64", e->value, e->value_bytes);
-    } else if (e->op == REPLOG_OP_CHECKPOINT) {
-        number_member(b, "safe_seq", e->safe_seq);
-        number_member(b, "drop_upto", e->drop_upto);
-    } else if (e->op == REPLOG_OP_CONFIG && e->members) {
+    if (!json && e->value_bytes) terminal_field(b, e->value, e->value_bytes);
+}
+
+static void print_checkpoint(struct buffer *b, const replog_entry *e, bool json) {
+    print_number(b, json, "safe_seq", e->safe_seq);
+    print_number(b, json, json ? "drop_upto" : " drop_upto", e->drop_upto);
+}
+
+static void print_config(struct buffer *b, const replog_entry *e, bool json) {
+    if (!e->members) return;
+    if (json) {
         json_member(b, "members");
         buffer_append(b, e->members, strlen(e->members));
-    } else if (e->op == REPLOG_OP_SESSION) {
-        number_member(b, "session", e->session);
-        if (e->session_name_bytes) {
-            json_member(b, "name");
-            json_quoted(b, e->session_name, e->session_name_bytes);
-        }
-    } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
-        json_member(b, "consumer");
-        cli_json_consumer(b, e->consumer);
-    } else if (e->op == REPLOG_OP_REJECTED) {
-        number_member(b, "actual_seq", e->actual_seq);
+    } else {
+        terminal_field(b, e->members, strlen(e->members));
     }
-    number_member(b, "time_us", e->time_us);
-    json_member(b, "ends_batch");
-    buffer_printf(b, "%s", e->ends_batch ? "true" : "false");
-    buffer_u8(b, '}');
+}
+
+static void print_session(struct buffer *b, const replog_entry *e, bool json) {
+    print_number(b, json, "session", e->session);
+    if (!e->session_name_bytes) return;
+    if (json) {
+        json_member(b, "name");
+        json_quoted(b, e->session_name, e->session_name_bytes);
+    } else {
+        buffer_printf(b, " name=");
+        terminal_field(b, e->session_name, e->session_name_bytes);
+    }
+}
+
+static void print_consumer(struct buffer *b, const replog_entry *e, bool json) {
+    const replog_consumer *c = e->consumer;
+    if (c && json) {
+        json_member(b, "consumer");
+        cli_json_consumer(b, c);
+    } else if (c) {
+        buffer_printf(b, "name=");
+        terminal_field(b, c->name, strlen(c->name));
+        buffer_printf(b, " next_seq=%" PRIu64 "%s", c->next_seq, c->deleted ? " deleted" : "");
+    }
+}
+
+static void print_rejected(struct buffer *b, const replog_entry *e, bool json) {
+    print_number(b, json, "actual_seq", e->actual_seq);
 }
 
 void cli_entry_titles(const struct cli *cli, bool is_one_by_one) {
@@ -367,42 +387,34 @@ void cli_entry_titles(const struct cli *cli, bool is_one_by_one) {
 }
 
 void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
-    if (json) {
-        entry_json(line, e);
-        return;
-    }
     const char *op = replog_op_name(e->op);
-    json_number(line, e->seq);
-    buffer_u8(line, '\t');
-    buffer_append(line, op, strlen(op));
-    buffer_u8(line, '\t');
-    terminal_field(line, e->key, e->key_bytes);
-    buffer_u8(line, '\t');
-    if (e->op == REPLOG_OP_CHECKPOINT) {
-        buffer_printf(line, "safe_seq=%" PRIu64 " drop_upto=%" PRIu64, e->safe_seq, e->drop_upto);
-    } else if (e->op == REPLOG_OP_SESSION) {
-        buffer_printf(line, "session=%" PRIu64 "%s", e->session,
-                      e->session_name_bytes ? " name=" : "");
-        terminal_field(line, e->session_name, e->session_name_bytes);
-    } else if (e->op == REPLOG_OP_CONSUMER && e->consumer) {
-        buffer_printf(line, "name=");
-        terminal_field(line, e->consumer->name, strlen(e->consumer->name));
-        buffer_printf(line, " next_seq=%" PRIu64 "%s", e->consumer->next_seq,
-                      e->consumer->deleted ? " deleted" : "");
-    } else if (e->op == REPLOG_OP_REJECTED) {
-        buffer_printf(line, "actual_seq=%" PRIu64, e->actual_seq);
-    } else if (e->op == REPLOG_OP_CONFIG && e->members) {
-        terminal_field(line, e->members, strlen(e->members));
-    } else if (e->value_bytes) {
-        terminal_field(line, e->value, e->value_bytes);
+    if (json) {
+        buffer_u8(line, '{');
+        json_number_member(line, "seq", e->seq);
+        json_number_member(line, "term", e->term);
+        json_text_member(line, "op", op);
+    } else {
+        json_number(line, e->seq);
+        buffer_u8(line, '\t');
+        buffer_append(line, op, strlen(op));
+        buffer_u8(line, '\t');
+        terminal_field(line, e->key, e->key_bytes);
+        buffer_u8(line, '\t');
     }
+#define PRINT(type, place, value, decode, apply, encode, print, ...)                               \
+    if (e->op == REPLOG_OP_##type) (void)print(line, e, json);
+    RECORD_TYPES(PRINT)
+    if (!json) return;
+    json_number_member(line, "time_us", e->time_us);
+    json_member(line, "ends_batch");
+    buffer_printf(line, "%s}", e->ends_batch ? "true" : "false");
 }
 
 void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_us) {
     buffer_u8(b, '{');
     json_bytes_member(b, "key", "key_b64", pair->key, pair->key_bytes);
     json_bytes_member(b, "value", "value_b64", pair->value, pair->value_bytes);
-    number_member(b, "seq", pair->seq);
+    json_number_member(b, "seq", pair->seq);
     if (expires_us) json_number_member(b, "expires_us", expires_us);
     buffer_u8(b, '}');
 }

@@ -10,13 +10,10 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/common/verbs.h"
-#include "record/archive_record.h"
-#include "record/control_record.h"
 #include "record/levels.h"
-#include "record/log_record.h"
 #include "wire/logs.h"
 #include "record/producer.h"
-#include "record/work_record.h"
+#include "record/record_types.h"
 #include "state/tables/timer.h"
 #include "wal/salvage_reader.h"
 #include "wal/wal.h"
@@ -204,77 +201,55 @@ static int wal_verify(struct cli *cli, const char *dir, uint64_t at) {
 
 /* ---- dump ------------------------------------------------------------------------------------ */
 
-static replog_status config_text(struct slice value, struct buffer *b, replog_error *err) {
-    struct config config;
-    replog_status status = config_decode(value, &config, err);
-    if (status) return status;
-    buffer_u8(b, '[');
-    for (uint32_t i = 0; i < config.n_members; i++) {
-        const char *address = config.members[i].address;
-        size_t n = strlen(address);
-        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
-        json_member(b, "id");
-        json_number(b, config.members[i].id);
-        json_member(b, "address");
-        json_quoted(b, address, json_is_utf8(address, n) ? n : 0);
-        buffer_u8(b, '}');
-    }
-    buffer_append(b, "]", 2);
-    return REPLOG_OK;
-}
-
-/* Converts a stored record to the entry that a reader would return. `members` holds the text of a
- * CONFIG record. */
-static replog_status to_entry(const replog_record *record, struct buffer *members, replog_entry *e,
-                              replog_error *err) {
-    struct slice value = {record->value, record->value_bytes};
-    replog_status status = REPLOG_OK;
-    *e = (replog_entry){.seq = record->seq, .term = record->term, .op = record->op};
-    e->key = record->key;
-    e->key_bytes = record->key_bytes;
-    if (e->op == REPLOG_OP_PUT) {
-        e->value = record->value;
-        e->value_bytes = record->value_bytes;
-    } else if (e->op == REPLOG_OP_SESSION) {
-        e->session = record->seq;
-    } else if (e->op == REPLOG_OP_CHECKPOINT && value.size_bytes) {
-        struct checkpoint_record marker;
-        status = checkpoint_decode(value, &marker, err);
-        if (!status) {
-            e->safe_seq = marker.safe_seq;
-            e->drop_upto = marker.drop_upto;
-        }
-    } else if (e->op == REPLOG_OP_CONFIG) {
-        buffer_clear(members);
-        status = config_text(value, members, err);
-        if (!status && !members->failed) e->members = (const char *)members->data;
-    }
-    return status;
-}
-
 struct dump {
     struct cli *cli;
     uint64_t from;
-    struct buffer line, members;
-    size_t plain_bytes; /* of the line before add_fields */
+    union record_value value;            /* of the present record */
+    replog_entry entry;                  /* the record as a reader would return it */
+    struct buffer line, fields, members; /* fields: those that no reader gets */
     bool stdout_gone;
 };
 
 static void add_text(struct dump *d, const char *name, const char *text) {
     if (d->cli->json)
-        json_text_member(&d->line, name, text);
+        json_text_member(&d->fields, name, text);
     else
-        buffer_printf(&d->line, "%s=%s ", name, text);
+        buffer_printf(&d->fields, "%s=%s ", name, text);
 }
 
 static void add_number(struct dump *d, const char *name, uint64_t value) {
     if (d->cli->json)
-        json_number_member(&d->line, name, value);
+        json_number_member(&d->fields, name, value);
     else
-        buffer_printf(&d->line, "%s=%" PRIu64 " ", name, value);
+        buffer_printf(&d->fields, "%s=%" PRIu64 " ", name, value);
 }
 
-static replog_status add_change(struct dump *d, const replog_record *record, replog_error *err) {
+/* ---- The column `dump` of record_types.h */
+
+static void dump_checkpoint(struct dump *d) {
+    d->entry.safe_seq = d->value.CHECKPOINT.safe_seq;
+    d->entry.drop_upto = d->value.CHECKPOINT.drop_upto;
+}
+
+static void dump_config(struct dump *d) {
+    const struct config *config = &d->value.CONFIG;
+    struct buffer *b = &d->members;
+    buffer_clear(b);
+    buffer_u8(b, '[');
+    for (uint32_t i = 0; i < config->n_members; i++) {
+        const char *address = config->members[i].address;
+        size_t n = strlen(address);
+        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
+        json_number_member(b, "id", config->members[i].id);
+        json_member(b, "address");
+        json_quoted(b, address, json_is_utf8(address, n) ? n : 0);
+        buffer_u8(b, '}');
+    }
+    buffer_append(b, "]", 2);
+    if (!b->failed) d->entry.members = (const char *)b->data;
+}
+
+static void dump_log(struct dump *d) {
     static const char *const names[] = {
         [LOG_CREATE] = "create",     [LOG_SET] = "set",       [LOG_DELETE] = "delete",
         [LOG_TRUNCATE] = "truncate", [LOG_TRIM] = "trim",     [LOG_KEEP] = "keep",
@@ -282,13 +257,10 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
     static const char *const settings[TOPIC_COMPRESSION] = {
         "last_partition",  "start_offset", "policy",     "append_time",
         "max_batch_bytes", "tombstone_ms", "min_lag_ms", "max_lag_ms"};
-    struct log_record r;
-    replog_status status =
-        log_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
-    if (status) return status;
+    const struct log_record r = d->value.LOG;
     bool creates = r.change == LOG_CREATE;
     add_text(d, "change", names[r.change]);
-    if (creates || r.id) add_number(d, "log_id", creates ? record->seq : r.id);
+    if (creates || r.id) add_number(d, "log_id", creates ? d->entry.seq : r.id);
     if (creates || (r.flags & LOG_SETS_MS)) add_number(d, "retain_ms", r.retain_ms);
     if (creates || (r.flags & LOG_SETS_BYTES)) add_number(d, "retain_bytes", r.retain_bytes);
     if (creates) add_number(d, "no_kv", (r.flags & LOG_NO_KV) != 0);
@@ -302,27 +274,19 @@ static replog_status add_change(struct dump *d, const replog_record *record, rep
     if (r.topic_mask & 1u << TOPIC_COMPRESSION)
         add_text(d, "compression", log_compression_name(r.topic[TOPIC_COMPRESSION]));
     if (r.given.size_bytes) add_number(d, "given_bytes", r.given.size_bytes);
-    return REPLOG_OK;
 }
 
-static replog_status add_carry(struct dump *d, const replog_record *record, replog_error *err) {
-    struct carry_record r;
-    replog_status status =
-        carry_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
-    if (status) return status;
-    add_number(d, "after_seq", r.after_seq);
-    add_number(d, "upto_seq", r.upto_seq);
-    add_number(d, "records", r.part.records);
-    return REPLOG_OK;
+static void dump_carry(struct dump *d) {
+    add_number(d, "after_seq", d->value.CARRY.after_seq);
+    add_number(d, "upto_seq", d->value.CARRY.upto_seq);
+    add_number(d, "records", d->value.CARRY.part.records);
 }
 
-/* Adds the settings of a CONSUMER record that has a policy. */
-static replog_status add_policy(struct dump *d, const replog_record *record, replog_error *err) {
-    struct consumer_record r;
+/* Adds the settings of a consumer that has a policy. */
+static void dump_consumer(struct dump *d) {
+    const struct consumer_record r = d->value.CONSUMER;
     const struct job_policy *p = &r.consumer.policy;
-    replog_status status =
-        consumer_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
-    if (status || !job_policy_is_set(p)) return status;
+    if (!job_policy_is_set(p)) return;
     int given = r.change == CONSUMER_SET ? p->changed : SETTING_ALL & ~SETTING_PAUSED;
     add_text(d, "change", r.change == CONSUMER_SET ? "set" : "create");
     add_text(d, "consumer_name", r.consumer.name);
@@ -330,19 +294,18 @@ static replog_status add_policy(struct dump *d, const replog_record *record, rep
     if (given & SETTING_ATTEMPTS) add_number(d, "attempts", r.consumer.attempts);
     if (given & SETTING_TIME_LIMIT) add_number(d, "time_limit_ms", p->time_limit_ms);
     if (given & SETTING_BACKOFF) {
-        buffer_printf(&d->line, d->cli->json ? ",\"backoff_ms\":[" : "backoff_ms=[");
+        buffer_printf(&d->fields, d->cli->json ? ",\"backoff_ms\":[" : "backoff_ms=[");
         for (unsigned i = 0; i < p->n_backoff; i++)
-            buffer_printf(&d->line, "%s%" PRIu32, i ? "," : "", p->backoff_ms[i]);
-        buffer_printf(&d->line, d->cli->json ? "]" : "] ");
+            buffer_printf(&d->fields, "%s%" PRIu32, i ? "," : "", p->backoff_ms[i]);
+        buffer_printf(&d->fields, d->cli->json ? "]" : "] ");
     }
     if (given & SETTING_DEAD_LETTER) add_text(d, "dead_letter", p->dead_letter);
     if (given & SETTING_PAUSED) add_number(d, "paused", p->is_paused);
-    return REPLOG_OK;
 }
 
 /* Adds the jobs that have details, as JSON also in a line of text. */
 static void add_details(struct dump *d, struct slice jobs) {
-    struct buffer *b = &d->line;
+    struct buffer *b = &d->fields;
     struct cursor at = {.data = jobs.data, .size_bytes = jobs.size_bytes};
     struct job_texts t = {0};
     const char *start = d->cli->json ? ",\"details\":[" : "details=[";
@@ -360,11 +323,8 @@ static void add_details(struct dump *d, struct slice jobs) {
     if (n) buffer_printf(b, d->cli->json ? "]" : "] ");
 }
 
-static replog_status add_work(struct dump *d, const replog_record *record, replog_error *err) {
-    struct work_record r;
-    replog_status status =
-        work_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
-    if (status) return status;
+static void dump_work(struct dump *d) {
+    const struct work_record r = d->value.WORK;
     add_text(d, "consumer_name", r.move.consumer.name);
     add_number(d, "next_seq", r.move.consumer.next_seq);
     add_number(d, "open", r.tally.n_open);
@@ -384,24 +344,21 @@ static replog_status add_work(struct dump *d, const replog_record *record, replo
                           job.attempts);
     }
     buffer_u8(&jobs, 0);
-    status = jobs.failed ? error_no_memory(err, "a record") : REPLOG_OK;
-    if (!status) add_text(d, "jobs", (const char *)jobs.data);
+    d->fields.failed |= jobs.failed;
+    if (!jobs.failed) add_text(d, "jobs", (const char *)jobs.data);
     add_details(d, r.jobs);
     buffer_free(&jobs);
-    return status;
 }
 
-static replog_status add_archive(struct dump *d, const replog_record *record, replog_error *err) {
-    struct archive_record r;
-    replog_status status =
-        archive_record_decode((struct slice){record->value, record->value_bytes}, &r, err);
-    if (status) return status;
-    add_text(d, "change", archive_change_name(r.change));
-    if (r.change != ARCHIVE_ADD && r.change != ARCHIVE_REWRITE) return REPLOG_OK;
-    add_number(d, "after_seq", r.add.after_seq);
-    add_number(d, "upto_seq", r.add.upto_seq);
-    return REPLOG_OK;
+static void dump_archive(struct dump *d) {
+    const struct archive_record *r = &d->value.ARCHIVE;
+    add_text(d, "change", archive_change_name(r->change));
+    if (r->change != ARCHIVE_ADD && r->change != ARCHIVE_REWRITE) return;
+    add_number(d, "after_seq", r->add.after_seq);
+    add_number(d, "upto_seq", r->add.upto_seq);
 }
+
+/* ---- Lines */
 
 static void add_name(struct dump *d, const char *field, struct slice name) {
     char text[REPLOG_MAX_NAME_BYTES + 1];
@@ -411,9 +368,9 @@ static void add_name(struct dump *d, const char *field, struct slice name) {
 
 /* Begins a further field of a text line. */
 static void begin_field(struct dump *d) {
-    if (d->cli->json || d->line.failed) return;
-    if (d->line.size_bytes > d->plain_bytes) d->line.size_bytes--; /* the last space */
-    buffer_u8(&d->line, '\t');
+    if (d->cli->json || d->fields.failed) return;
+    if (d->fields.size_bytes) d->fields.size_bytes--; /* the last space */
+    buffer_u8(&d->fields, '\t');
 }
 
 /* Converts stored extras to those that a reader would return. */
@@ -435,9 +392,9 @@ static replog_status add_extras(struct dump *d, struct extras stored, replog_err
     replog_status status =
         extras ? to_extras(stored, extras, err) : error_no_memory(err, "a record");
     begin_field(d);
-    if (!d->cli->json) buffer_printf(&d->line, "extras={");
-    extras_json_members(&d->line, extras);
-    if (!d->cli->json) buffer_printf(&d->line, "} ");
+    if (!d->cli->json) buffer_printf(&d->fields, "extras={");
+    extras_json_members(&d->fields, extras);
+    if (!d->cli->json) buffer_printf(&d->fields, "} ");
     replog_extras_free(extras);
     return status;
 }
@@ -486,33 +443,27 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
                                 const struct block_header *header, const uint8_t *bytes,
                                 const struct part *part, replog_error *err) {
     struct slice log = part->log;
-    struct buffer *b = &d->line;
+    struct buffer *b = &d->line, *fields = &d->fields;
     replog_status status = REPLOG_OK;
-    if (b->failed) return error_no_memory(err, "a record");
     if ((header->flags & BLOCK_LOG) && !log.size_bytes) log = block_log_name(bytes, header->length);
-    if (d->cli->json) b->size_bytes--; /* the closing brace */
-    d->plain_bytes = b->size_bytes;
-    if (record->op == REPLOG_OP_LOG) status = add_change(d, record, err);
-    if (record->op == REPLOG_OP_CARRY) status = add_carry(d, record, err);
-    if (record->op == REPLOG_OP_ARCHIVE) status = add_archive(d, record, err);
-    if (record->op == REPLOG_OP_CONSUMER) status = add_policy(d, record, err);
-    if (record->op == REPLOG_OP_WORK) status = add_work(d, record, err);
-    if (!status && (header->flags & BLOCK_EXTRAS))
-        status = add_extras(d, block_extras_of(record), err);
+    if (header->flags & BLOCK_EXTRAS) status = add_extras(d, block_extras_of(record), err);
     if (part_has_timer(part)) add_timer(d, header, part);
     if (part->txn) add_transaction(d, part);
     if (part->producer && record->seq == part->first_seq)
         add_producer(d, producer_decode(part->producer));
     if ((header->flags & BLOCK_JOB) && record->seq == block_last_seq(header))
         add_job(d, block_job_of(bytes, header->length, header->flags));
-    if (d->cli->json) {
-        if (log.size_bytes) add_name(d, "log", log);
-        buffer_u8(b, '}');
-    } else {
-        if (b->size_bytes > d->plain_bytes) b->size_bytes--; /* the last space */
-        if (log.size_bytes)
-            buffer_printf(b, "\tlog=%.*s", (int)log.size_bytes, (const char *)log.data);
+    if (d->cli->json && log.size_bytes) add_name(d, "log", log);
+    if (b->failed || fields->failed) return error_no_memory(err, "a record");
+    if (fields->size_bytes && d->cli->json) {
+        b->data[b->size_bytes - 1] = ','; /* was the closing brace */
+        buffer_u8(fields, '}');
+    } else if (fields->size_bytes) {
+        fields->size_bytes--; /* the last space */
     }
+    buffer_append(b, fields->data, fields->size_bytes);
+    if (!d->cli->json && log.size_bytes)
+        buffer_printf(b, "\tlog=%.*s", (int)log.size_bytes, (const char *)log.data);
     return status;
 }
 
@@ -523,16 +474,25 @@ static replog_status dump_records(struct dump *d, const struct block_header *hea
     struct part part = {0};
     replog_record record;
     while (!d->stdout_gone && block_next(bytes, header, &at, &record)) {
-        replog_entry e;
         if ((header->flags & BLOCK_PARTS) && record.seq >= part.first_seq + part.n_records)
             (void)parts_next(bytes, header, &parts, &part);
         if (record.seq < d->from) continue;
-        replog_status status = to_entry(&record, &d->members, &e, err);
+        replog_status status = record_decode(&record, &d->value, err);
         if (status) return status;
-        e.time_us = header->timestamp_us;
-        e.ends_batch = record.seq == block_last_seq(header);
+        d->entry = (replog_entry){.seq = record.seq, .term = record.term, .op = record.op};
+        d->entry.key = record.key;
+        d->entry.key_bytes = record.key_bytes;
+        d->entry.value = record.value;
+        d->entry.value_bytes = record.value_bytes;
+        d->entry.session = record.seq; /* printed for a SESSION only */
+        d->entry.time_us = header->timestamp_us;
+        d->entry.ends_batch = record.seq == block_last_seq(header);
+        buffer_clear(&d->fields);
         buffer_clear(&d->line);
-        cli_entry(&d->line, &e, d->cli->json);
+#define DUMP(type, place, value, decode, apply, encode, print, dump)                               \
+    if (record.op == REPLOG_OP_##type) (void)dump(d);
+        RECORD_TYPES(DUMP)
+        cli_entry(&d->line, &d->entry, d->cli->json);
         if (header->flags & (BLOCK_LOG | BLOCK_JOB))
             status = add_fields(d, &record, header, bytes, &part, err);
         if (status) return status;
@@ -619,6 +579,7 @@ static int wal_dump(struct cli *cli, const char *dir, uint64_t from, bool follow
     wal_reader_close(reader);
     wal_close(wal);
     buffer_free(&d.line);
+    buffer_free(&d.fields);
     buffer_free(&d.members);
     /* NOT_FOUND without a text is the end of the log; with one, the directory does not exist. */
     if (status == REPLOG_NOT_FOUND && !err.text[0]) status = REPLOG_OK;

@@ -13,8 +13,7 @@ static const char *members_text(struct buffer *b, struct read_record *record) {
     while (read_decode_member(record, &member)) {
         struct slice address = member.address;
         buffer_append(b, b->size_bytes ? ",{" : "[{", 2);
-        json_member(b, "id");
-        json_number(b, member.id);
+        json_number_member(b, "id", member.id);
         json_member(b, "address");
         bool text = json_is_utf8(address.data, address.size_bytes);
         json_quoted(b, address.data, text ? address.size_bytes : 0);
