@@ -7,8 +7,9 @@ from harness import becomes, check, checkpoint_of, equal, sound, wait
 from jobs import HOUR_MS, Jobs, new_queue
 from many_logs import carry
 from named_logs import Logs
-from topics import LOAD, Topics
+from topics import LOAD, Topics, add_large_and_compacted, check_large_and_compacted
 from transactions import ABORTED, OPEN, Transactions
+from users import LOGINS, add_user, check_login, rights_of
 from versions import current, missing
 
 SMALL_SEGMENTS = ["--segment-bytes", "128K"]
@@ -28,7 +29,7 @@ def options_of(old):
     """Returns the options of members whose Content is to have all features of a release."""
     if old.level < 7:
         return SMALL_SEGMENTS
-    return [*SMALL_SEGMENTS, *archives.place(old.t), "--local-bytes", "1M"]
+    return [*SMALL_SEGMENTS, *archives.place(old.t), "--local-bytes", "1M", *LOGINS * old.has_users]
 
 
 def consumers_of(c, *log):
@@ -178,7 +179,7 @@ class Content:
     def __init__(self, old, c):
         self.has_names, self.store, self.logs = old.level >= 2, {}, None
         self.has_archive, self.jobs = "--archive" in c[1].extra, {}
-        self.topics = self.transactions = self.timer_seq = None
+        self.topics = self.transactions = self.timer_seq = self.rights = None
         c = old.client_of(c)
         if self.has_names:
             old.python(WRITER, c.endpoints, SESSIONS[0])
@@ -203,6 +204,10 @@ class Content:
                 self.topics, self.timer_seq = Topics(c), begin_extras(c)
             if old.has_transactions:
                 self.transactions = Transactions(c)
+            if old.has_users:
+                add_large_and_compacted(c)
+                add_user(c, "ann", "large")
+                self.rights = rights_of(c)
             fill_named_logs(c)
             if old.level >= 5:
                 check(all(glob.glob(f"{n.dir}/store/runs/*.run") for n in c.nodes), "runs exist")
@@ -233,6 +238,11 @@ class Content:
             self.topics.check(c)
         if self.transactions:
             self.transactions.check(c)
+        if self.rights:
+            check_large_and_compacted(c)
+            equal(missing(self.rights, rights_of(c)), [], "users and ACLs")
+            if LOGINS[0] in c[1].extra:
+                check_login(c, "ann", "large", "orders")
         end = c.wait_equal()["last_seq"]
         for node in c.nodes:
             log = c.read("--markers", "--from", self.log[0]["seq"], at=node, local=True)
@@ -257,7 +267,7 @@ class Content:
         self.check_data(c, other_prefix)
         for name in SESSIONS * self.has_names:
             equal(current(c.test).python(WRITER, c.endpoints, name), ["2"], f"the session {name}")
-        wait(lambda: c.cli("consumer", "create", "new").rc == 0, 20, "the feature level rises")
+        c.cli("consumer", "create", "new").ok()
         c.cli("append", "--if-absent", "key0", "rejected").fails("ABORTED")
         for log, jobs in self.jobs.items():
             finish_jobs(c, log, *jobs)

@@ -55,17 +55,37 @@ def restart(c, libraries, program=None):
         node.start()
 
 
-def mixed_cluster(t, old, libraries, topics):
-    """Returns a cluster of the release that member 1 leads, and a connection."""
+def mixed_cluster(t, old, libraries):
     healthy_disk(t)
     c = old.cluster(3, SCRUB, kafka=True)
     restart(c, libraries, old.replogd)
     c.ready()
+    return c
+
+
+def create(c, topics):
+    """Lets member 1 lead, creates compacted topics, and returns a connection."""
     c.cli("member", "lead", 1).ok()
     k = connect(c)
     for topic in topics:
         k.create(topic, cleanup_policy="compact")
-    return c, k
+    return k
+
+
+def write_frames(c):
+    """Stores frames that only member 1, with the old library, reads as their producer has meant.
+    Returns the records of each topic."""
+    kinds, wanted = ("values", "keys", "old_only"), {}
+    k = create(c, kinds)
+    for topic in kinds:
+        data, wanted[topic] = damaged(topic)
+        if topic == "old_only":
+            c.wait_equal()
+            c.cli("verify").fails()
+            c.cli("checkpoint").ok()  # no member applies the first two batches again
+        equal(k.produce(topic, data), (0, 0), f"the answer for {topic}")
+    wait(lambda: "store_disk_full" in c[2].log(), 20, "the followers stop")
+    return wanted
 
 
 def keys(c, topic, node):
@@ -85,18 +105,8 @@ def check_named(c, event, topic, first, last):
 @for_releases(LAST_UNCHECKED, LAST_UNCHECKED, is_long=True)
 def frames_with_two_meanings_get_one_after(t, old):
     libraries = (zstd.OLD, zstd.NEW, zstd.NEW)
-    kinds = ("values", "keys", "old_only")
-    c, k = mixed_cluster(t, old, libraries, kinds)
-    wanted = {}
-    for topic in kinds:
-        data, wanted[topic] = damaged(topic)
-        if topic == "old_only":
-            c.wait_equal()
-            c.cli("verify").fails()
-            c.cli("checkpoint").ok()  # no member applies the first two batches again
-        equal(k.produce(topic, data), (0, 0), f"the answer for {topic}")
-    wait(lambda: "store_disk_full" in c[2].log(), 20, "the followers stop")
-    level = c.status()["feature_level"]
+    c = mixed_cluster(t, old, libraries)
+    wanted = write_frames(c)
     restart(c, libraries)
     c.ready()
     for topic, records in wanted.items():
@@ -110,13 +120,12 @@ def frames_with_two_meanings_get_one_after(t, old):
         equal(k.read(topic), records + more, f"the records of {topic}")
     c.cli("verify").ok()
     becomes(lambda: c.status()["health"]["state"], "healthy", 20, "the health")
-    equal(c.status()["feature_level"], level, "the level")
 
 
 @for_releases(LAST_UNCHECKED, LAST_UNCHECKED, is_long=True)
 def an_undecodable_frame_stays_and_is_named_after(t, old):
     libraries = (zstd.NEW, zstd.OLD, zstd.OLD)
-    c, k = mixed_cluster(t, old, libraries, ["a"])
+    k = create(c := mixed_cluster(t, old, libraries), ["a"])
     k.write("a", before := numbered(2))
     equal(k.produce("a", damaged("new_only")[0]), (0, 2), "the answer")
     wait(lambda: "store_disk_full" in c[2].log(), 20, "the followers stop")

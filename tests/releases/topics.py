@@ -15,6 +15,8 @@ PRICES = [Record(key, value, (("n", b"%d" % i),), PAST + i, i) for i, (key, valu
     (b"tea", b"1"), (b"wine", b"2"), (b"milk", b"3"), (b"", b"4"), (b"tea", b"5"), (b"milk", None),
     (b"tea", b"6"), (b"salt", b"7"), (b"salt", None)])]
 KEPT, RECENT = [PRICES[i] for i in (1, 3, 5, 6)], PRICES[7:]
+LARGE = [Record(b"large", b"0123456789" * 110_000, (), PAST, 0)]
+COMPACTED = ("viewless", "changed")
 
 
 def only_member(k: wire.Connection, group: str, topic: str) -> tuple[Group, bytes]:
@@ -33,6 +35,25 @@ def use_port(c: Cluster) -> None:
         k.write("t", [r])
     equal(len(k.read("t")), 2, "the records of a partition")
     equal(only_member(k, "g", "t")[0].commit("t", {0: 1, 1: 2}), [0, 0], "the commit")
+
+
+def add_large_and_compacted(c: Cluster) -> None:
+    """Creates a topic with a large value, a compacted one without a view, and one that is compacted
+    only after a change of its policy."""
+    k = connect(c).create("large", max_message_bytes=10 << 20).create("changed")
+    k.create("viewless", cleanup_policy="compact", replog_kv_view="false")
+    k.write("large", LARGE)
+    for topic in COMPACTED:
+        k.write(topic, PRICES[:-len(RECENT)])
+        equal(k.set(topic, cleanup_policy="compact", max_compaction_lag_ms=1), 0, "the change")
+    for topic in COMPACTED:
+        becomes(lambda: k.read(topic), KEPT, 20, f"the kept records of {topic}")
+        becomes(lambda: c.cli("log", "list", topic).ok().json[0]["records"], 0, 20, "the trim")
+
+
+def check_large_and_compacted(c: Cluster) -> None:
+    k = connect(c)
+    equal([k.read(topic) for topic in ("large", *COMPACTED)], [LARGE, KEPT, KEPT], "the records")
 
 
 class Topics:

@@ -12,7 +12,7 @@ from kafka_transactions import (PRODUCER_FENCED, UNKNOWN_ID, UNSTABLE, Producer,
 from kafka_wire import Connection, Record, numbered
 
 OPEN = "transfers"  # the topic that ends with an open transaction
-ABORTED = {"stocks": (1, 2, 4)}  # offsets
+ABORTED = {"stocks": (1, 2, 4), "news": (21,)}  # offsets; tests/old_data/make.py writes "news"
 GIVEN = {"segment.ms": "3600000"}  # a setting without an effect
 SESSION_S = 40  # a member of KIP-848 may be silent for a little longer
 

@@ -17,7 +17,7 @@ from kafka_clusters import add_port
 # named sessions, the shared library and the modules for Python and Node; level 4 with named logs;
 # levels 5 to 7 with runs, shared consumers and the archive; levels 8 to 10 with the policies of
 # jobs, headers, timers and topics; levels 11 to 15 with packed blocks, groups of KIP-848 and
-# transactions.
+# transactions; level 16 with users, ACLs and large records.
 RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
     r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
 NEWEST = list(RELEASES)[-1]
@@ -42,6 +42,11 @@ class Version:
     def has_transactions(self):
         """True for a release that also has packed blocks, and groups of KIP-848."""
         return (self.level or 0) >= 15
+
+    @property
+    def has_users(self):
+        """True for a release that also has large records, and compacted topics without a view."""
+        return (self.level or 0) >= 16
 
     def cluster(self, size, extra=(), kafka=False, **options):
         """Starts a cluster of this version. Its `cli` is the command line of this build."""
