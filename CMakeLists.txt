@@ -29,6 +29,9 @@ if(PROJECT_IS_TOP_LEVEL)
   option(REPLOG_COVERAGE "count lines for gcov" OFF)
 endif()
 
+if(REPLOG_PROGRAMS)
+  enable_language(CXX) # for RE2; the libraries need only C
+endif()
 include(cmake/dependencies.cmake)
 
 # Compiler options, definitions and include directories for all files of the project.

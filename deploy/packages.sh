@@ -23,7 +23,7 @@ build=(build-essential cmake ninja-build pkg-config python3
     libnng-dev libnghttp2-dev libprotobuf-c-dev protobuf-c-compiler protobuf-compiler
     librocksdb-dev libxxhash-dev libmicrohttpd-dev zlib1g-dev libssl-dev
     libjansson-dev libcurl4-openssl-dev libexpat1-dev liblz4-dev libzstd-dev libsnappy-dev
-    libisal-dev libpcre2-dev librdkafka-dev)
+    libisal-dev libre2-dev librdkafka-dev)
 unit_tests=(libcmocka-dev python3-grpcio python3-protobuf)
 short_tests=(python3-pytest python3-pytest-forked python3-pytest-timeout python3-pytest-xdist
     procps util-linux iproute2 strace binutils openssl kcat python3-kafka python3-confluent-kafka)
@@ -99,7 +99,7 @@ has_header() {
 # leaves out replog-import.
 is_usable() {
     case $1 in
-    build-essential) has_program "${CC:-cc}" ;;
+    build-essential) has_program "${CC:-cc}" && has_program "${CXX:-c++}" ;;
     cmake | pkg-config | python3) has_program "$1" ;;
     ninja-build) has_program ninja ;;
     protobuf-c-compiler) has_program protoc-c ;;
@@ -113,7 +113,7 @@ is_usable() {
     libcurl4-openssl-dev) has_library libcurl ;;
     liblz4-dev | libzstd-dev | libisal-dev) has_library "${1%-dev}" ;;
     libsnappy-dev) has_header snappy-c.h ;;
-    libpcre2-dev) has_library libpcre2-8 ;;
+    libre2-dev) has_library re2 ;;
     libexpat1-dev) has_library expat ;;
     libcmocka-dev) has_library cmocka ;;
     python3-grpcio) has_module grpc ;;

@@ -1,6 +1,14 @@
 # replogd. All files except main.c are in a library, so that unit tests can link them.
 file(GLOB_RECURSE server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
-list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c)
+list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c
+                                ${CMAKE_CURRENT_SOURCE_DIR}/kafka/patterns/pattern.c)
+
+# replog-import uses the patterns, too. They have the only file of C++.
+add_library(replog_patterns STATIC kafka/patterns/pattern.c kafka/patterns/regex.cc)
+target_include_directories(replog_patterns PUBLIC ${PROJECT_SOURCE_DIR})
+target_link_libraries(replog_patterns PUBLIC replog_base PRIVATE PkgConfig::RE2 replog_options)
+set_target_properties(replog_patterns PROPERTIES CXX_STANDARD 17 CXX_STANDARD_REQUIRED ON
+                                                 CXX_EXTENSIONS OFF CXX_SCAN_FOR_MODULES OFF)
 
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)
 file(GLOB_RECURSE page_names CONFIGURE_DEPENDS RELATIVE ${page}
@@ -17,9 +25,9 @@ add_library(replog_server STATIC ${server_sources} ${page_table})
 target_include_directories(replog_server PUBLIC ${PROJECT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src)
 target_link_libraries(replog_server
   PUBLIC replog_access replog_backup replog_kafka replog_replica replog_rpc replog_store replog_wal replog_base
-         replog_proto
+         replog_patterns replog_proto
          PkgConfig::CURL PkgConfig::EXPAT PkgConfig::JANSSON PkgConfig::MICROHTTPD ZLIB::ZLIB
-         PkgConfig::PCRE2 OpenSSL::Crypto Threads::Threads
+         OpenSSL::Crypto Threads::Threads
   PRIVATE replog_options)
 
 add_executable(replogd main.c)

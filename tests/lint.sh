@@ -1,9 +1,9 @@
 #!/usr/bin/env bash
 # Static checks, each one test: prints "ok NAME", "FAILED NAME" or "skipped NAME: why".
-#   format    clang-format on every C file
-#   tidy      clang-tidy without its path analyzer, on every C file that tests/lint/exempt.txt does
-#             not list
-#   analyzer  the path analyzer of clang-tidy, on every C file of the product
+#   format    clang-format on every file of C or C++
+#   tidy      clang-tidy without its path analyzer, on every such file that tests/lint/exempt.txt
+#             does not list
+#   analyzer  the path analyzer of clang-tidy, on every such file of the product
 #   headers   every header compiles alone, with gcc and clang; public ones as C++ too
 #   shell     bash -n on every script
 #   python (flake8), shellcheck, eslint
@@ -60,7 +60,7 @@ is_the_version() { # COMMAND
     return 1
 }
 
-c_files() { find src include server client tests docs -name '*.[ch]' -type f | sort; }
+c_files() { find src include server client tests docs \( -name '*.[ch]' -o -name '*.cc' \) -type f | sort; }
 
 check_format() {
     is_the_version clang-format || return 77
@@ -88,7 +88,7 @@ find_sources() {
     is_the_version clang-tidy || return 77
     [ -f "$build/compile_commands.json" ] || { why="no $build/compile_commands.json"; return 77; }
     # Only a benchmark installs the headers of the systems in peers/.
-    sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.c$' | not_exempt |
+    sources=$(c_files | grep -P '^(src|server|client|tests)/(?!bench/peers/).*\.cc?$' | not_exempt |
         grep "^$folder/[^/]*\$" || true)
     [ "$changed" = 1 ] || [ "${#since[@]}" != 0 ] || return 0
     local new included

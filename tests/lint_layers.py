@@ -56,8 +56,8 @@ def read_table(root):
 
 def sources(root, *tops):
     for top in tops:
-        for path in sorted((root / top).rglob("*.[ch]")):
-            if "node_modules" not in path.parts:
+        for path in sorted((root / top).rglob("*.[ch]*")):
+            if path.suffix in (".c", ".cc", ".h") and "node_modules" not in path.parts:
                 yield path.relative_to(root), path.read_text()
 
 

@@ -10,5 +10,5 @@ if(NOT RDKAFKA_FOUND)
 endif()
 add_executable(replog-import acls.c compare.c connection.c groups.c import.c main.c plan.c run.c
                              source.c target.c topic_settings.c transfer.c)
-target_link_libraries(replog-import PRIVATE replog_cli replog_properties PkgConfig::RDKAFKA
-                                            PkgConfig::PCRE2 replog_options)
+target_link_libraries(replog-import PRIVATE replog_cli replog_patterns replog_properties
+                                            PkgConfig::RDKAFKA replog_options)

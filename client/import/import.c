@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/check.h"
 #include "base/error.h"
 #include "base/json.h"
 #include "base/visible.h"
@@ -21,10 +22,9 @@ bool import_selects(const struct import *im, const char *name) {
     if (!strcmp(name, "__consumer_offsets") || !strcmp(name, "__transaction_state") ||
         !strcmp(name, "__share_group_state"))
         return false;
-    pcre2_match_data *match = pcre2_match_data_create(1, NULL);
-    int n = pcre2_match(im->pattern, (PCRE2_SPTR)name, PCRE2_ZERO_TERMINATED, 0, 0, match, NULL);
-    pcre2_match_data_free(match);
-    return n >= 0;
+    replog_status status = pattern_match(im->pattern, slice_of_text(name), NULL, NULL);
+    CHECK(status != REPLOG_RESOURCE_EXHAUSTED); /* no topic may be left out silently */
+    return status == REPLOG_OK;
 }
 
 void import_forget(struct import *im) {

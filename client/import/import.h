@@ -8,13 +8,12 @@
 #define CLIENT_IMPORT_IMPORT_H
 
 #include <librdkafka/rdkafka.h>
-#define PCRE2_CODE_UNIT_WIDTH 8
-#include <pcre2.h>
 
 #include "client/cli/copy/copy_window.h"
 #include "client/cli/topics/positions.h"
 #include "client/cli/topics/topic.h"
 #include "replog/records.h"
+#include "server/kafka/patterns/pattern.h"
 
 #define IMPORT_LOG   "kafka:import" /* has the saved state of each topic. Also the session's name */
 #define IMPORT_AGAIN "delete the topic with 'replog topic delete', and import it again"
@@ -66,7 +65,7 @@ struct import {
     /* The options */
     struct cli cli;
     const char *from, *servers;
-    pcre2_code *pattern; /* NULL: all topics whose names do not begin with "__" */
+    struct pattern *pattern; /* NULL: all topics whose names do not begin with "__" */
     struct topic_cmd overrides;
     enum acl_choice acls;
     uint64_t still_ms;

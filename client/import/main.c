@@ -49,14 +49,11 @@ static const char help[] =
     "  2  wrong usage\n";
 
 static bool take_pattern(struct import *im) {
-    int code;
-    PCRE2_UCHAR why[120];
-    pcre2_code_free(im->pattern);
-    im->pattern = pcre2_compile((PCRE2_SPTR)optarg, PCRE2_ZERO_TERMINATED,
-                                PCRE2_ANCHORED | PCRE2_ENDANCHORED, &code, &(PCRE2_SIZE){0}, NULL);
-    if (im->pattern) return true;
-    (void)pcre2_get_error_message(code, why, sizeof why);
-    return !cli_usage(NULL, "--topics needs a regular expression, such as 'orders.*': %s", why);
+    replog_error why;
+    pattern_free(im->pattern);
+    if (pattern_new(slice_of_text(optarg), &im->pattern, &why) == REPLOG_OK) return true;
+    return !cli_usage(NULL, "--topics needs a regular expression, such as 'orders.*': %s",
+                      why.text);
 }
 
 static bool take_setting(struct import *im) {

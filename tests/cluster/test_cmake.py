@@ -156,7 +156,7 @@ def test_a_requested_part_lists_all_that_it_lacks(t):
     check("nng, libnghttp2, libprotobuf-c, OpenSSL 3." in text, text)
     text = refusal(app.configure("-DREPLOG_CLIENT=AUTO", "-DREPLOG_PROGRAMS=ON"))
     check("OpenSSL 3, libmicrohttpd, jansson, libcurl>=7.88, expat, liblz4, libzstd, libisal, "
-          "libpcre2-8, zlib."
+          "re2, zlib."
           in text, text)
 
 

@@ -1,6 +1,6 @@
 # libFuzzer targets: fuzz_NAME.c becomes the program fuzz_NAME in build/fuzz. tests/fuzz/run.sh
 # builds and runs them; the preset is "fuzz". They and the libraries need clang:
-#   cmake -DCMAKE_C_COMPILER=clang -DREPLOG_FUZZ=ON -DREPLOG_SANITIZE=fuzzer-no-link,address,undefined
+#   CC=clang CXX=clang++ cmake -DREPLOG_FUZZ=ON -DREPLOG_SANITIZE=fuzzer-no-link,address,undefined
 option(REPLOG_FUZZ "build the fuzz targets (clang)" OFF)
 if(NOT REPLOG_FUZZ)
   return()
@@ -46,7 +46,7 @@ replog_fuzz(text replog_client replog_server)
 replog_fuzz(options replog_server)
 replog_fuzz(s3 replog_server)
 replog_fuzz(access replog_server)
-replog_fuzz(pattern replog_server)
+replog_fuzz(pattern replog_patterns replog_record)
 replog_fuzz(login replog_access)
 replog_fuzz(properties replog_properties)
 replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES

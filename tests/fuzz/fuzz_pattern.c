@@ -1,22 +1,22 @@
-/* Tests the patterns of subscriptions (server/kafka/patterns/automaton.c). The input has the name
- * of a topic, a space, and a pattern. */
+/* Tests the patterns of subscriptions (server/kafka/patterns). The input has the name of a topic,
+ * a space, and a pattern. */
 #include "fuzz.h"
 #include "record/topic_names.h"
-#include "server/kafka/patterns/automaton.h"
+#include "server/kafka/patterns/pattern.h"
 
 /* Returns 1 for a match, 0 for none, and -1 if the pattern is refused. */
 static int try(const char *before, struct slice text, const char *after, struct slice name) {
     struct buffer whole = {0};
-    struct automaton *a;
+    struct pattern *p;
     size_t n_steps = 0;
     buffer_printf(&whole, "%s", before);
     buffer_append(&whole, text.data, text.size_bytes);
     buffer_printf(&whole, "%s", after);
     if (*before) text = (struct slice){whole.data, whole.size_bytes};
-    int result = automaton_new(text, &a) ? -1 : automaton_matches(a, name, &n_steps);
-    CHECK(n_steps <= (name.size_bytes + 1) * AUTOMATON_MAX_STATES);
-    if (result >= 0) CHECK(automaton_matches(a, name, &n_steps) == result);
-    automaton_free(a);
+    int result = pattern_new(text, &p, NULL) ? -1 : !pattern_match(p, name, &n_steps, NULL);
+    CHECK(n_steps <= (name.size_bytes + 1) << 17); /* the program has at most 1 MiB */
+    if (result >= 0) CHECK((pattern_match(p, name, NULL, NULL) == REPLOG_OK) == result);
+    pattern_free(p);
     buffer_free(&whole);
     return result;
 }
@@ -31,6 +31,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     if (result < 0 || memmem(text.data, text.size_bytes, "\\Q", 2)) return 0;
     /* These have the same names, or more. They may be too large. */
     CHECK(try("^(?:#|", text, "){0,1}$", name) != !result);
+    CHECK(try("(?<n>", text, ")", name) != !result);
     CHECK(!result || try("(", text, ")+", name) != 0);
     return 0;
 }

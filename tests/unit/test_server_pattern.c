@@ -7,7 +7,7 @@
 #include <cmocka.h>
 
 #include "record/topic_names.h"
-#include "server/kafka/patterns/automaton.h"
+#include "replog/limits.h"
 #include "server/kafka/patterns/pattern.h"
 
 /* Returns the status of the compilation, or else of the match. */
@@ -46,8 +46,9 @@ static void patterns_have_the_meaning_of_re2j(void **state) {
         {"\\x{100}?\\141\\Q.\\E+", "a..", "ab"},
         {"a\\b.\\B.", "a.-", "ab-"},
         {"(?P<n>a{2,3}){2}", "aaaaa", "aaa"},
-        {"((a?){1000}){100}b{0}", "aaa", "ab"},
-        {"(?!internal).*", "orders", "internal.a"}};
+        {"(?<n>a|b)(?<m>c)", "bc", "nac"},
+        {"[(?<n>]\\Q(?<n>\\E?|[[:digit:](?<m>]|\\(?<k>|(?<x>y)", "m", "k"},
+        {"\\pL{1,40}\\d{0,249}", "orders1", "1"}};
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         if (try(rows[i][0], rows[i][1]) != REPLOG_OK) fail_msg("%s has no match", rows[i][0]);
@@ -65,8 +66,11 @@ static void counts_are_exact_up_to_the_longest_name(void **state) {
 }
 
 static void invalid_and_excessive_patterns_are_refused(void **state) {
-    static const char *const texts[] = {
-        "(", ")", "*a", "[a", "[b-a]", "a{2,1}", "\\", "\\p{Nope}", "(((a|b){99}){99}){99}"};
+    static const char *const texts[] = {"(",       ")",         "*a",
+                                        "[a",      "[b-a]",     "a{2,1}",
+                                        "\\",      "\\p{Nope}", "(((a|b){99}){99}){99}",
+                                        "(?!a).*", "(?<!a)b",   "(a)\\1",
+                                        "a++",     "\\pL{200}"};
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++)
         assert_int_equal(try(texts[i], "a"), REPLOG_INVALID_ARGUMENT);
@@ -75,28 +79,40 @@ static void invalid_and_excessive_patterns_are_refused(void **state) {
     assert_int_equal(try(repeated("|", INT16_MAX - 1, "a"), "a"), REPLOG_OK);
 }
 
-static void a_name_visits_each_state_once_for_each_byte(void **state) {
-    struct automaton *a;
-    size_t n_steps = 0;
+static void what_the_parser_would_expand_is_refused_before(void **state) {
+    static const char *const parts[] = {"(a{0,1000}){0}", "(\\pL){0}"}; /* their program is empty */
     (void)state;
-    assert_int_equal(automaton_new(slice_of_text("((a*)*|a+)*b"), &a), REPLOG_OK);
-    assert_false(automaton_matches(a, slice_of_text(repeated("a", 100, "")), &n_steps));
-    assert_in_range(n_steps, 100, 101 * 13);
-    automaton_free(a);
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        assert_int_equal(try(repeated(parts[i], 20, "a"), "a"), REPLOG_OK);
+        assert_int_equal(try(repeated(parts[i], 2000, "a"), "a"), REPLOG_INVALID_ARGUMENT);
+    }
+}
+
+static void nested_repetitions_need_no_backtracking(void **state) {
+    (void)state;
+    assert_int_equal(try("((a*)*|a+)*b", repeated("a", TOPICS_MAX_NAME_BYTES, "")),
+                     REPLOG_NOT_FOUND);
+}
+
+/* Returns the first error among as many names as a cluster can have. */
+static replog_status match_all(const char *text, size_t *n_steps) {
+    struct pattern *p;
+    replog_status status = pattern_new(slice_of_text(text), &p, NULL);
+    assert_int_equal(status, REPLOG_OK);
+    const struct slice name = slice_of_text(repeated("a", TOPICS_MAX_NAME_BYTES, ""));
+    for (size_t i = 0; i < REPLOG_MAX_LOGS && !status; i++)
+        status = pattern_match(p, name, n_steps, NULL);
+    pattern_free(p);
+    return status;
 }
 
 static void the_work_for_all_names_is_bounded(void **state) {
-    struct pattern *p;
-    replog_error err;
     size_t n_steps = 0;
     (void)state;
-    replog_status status = pattern_new(slice_of_text("(?!b)(a+)+\\d"), &p, &err);
-    assert_int_equal(status, REPLOG_OK);
-    const struct slice name = slice_of_text(repeated("a", 100, ""));
-    do status = pattern_match(p, name, &n_steps, &err);
-    while (status == REPLOG_INVALID_ARGUMENT && n_steps < 1 << 26);
-    assert_int_equal(status, REPLOG_OUT_OF_RANGE);
-    pattern_free(p);
+    assert_int_equal(match_all("(\\w+\\.?)+|.*\\.events", &n_steps), REPLOG_OK);
+    assert_true(n_steps > (size_t)REPLOG_MAX_LOGS * TOPICS_MAX_NAME_BYTES);
+    assert_int_equal(match_all("a*|b\\pL{10}", &n_steps), REPLOG_OUT_OF_RANGE);
+    assert_int_equal(match_all("a*|b\\pL{10}", NULL), REPLOG_OK);
 }
 
 int main(void) {
@@ -104,7 +120,8 @@ int main(void) {
         cmocka_unit_test(patterns_have_the_meaning_of_re2j),
         cmocka_unit_test(counts_are_exact_up_to_the_longest_name),
         cmocka_unit_test(invalid_and_excessive_patterns_are_refused),
-        cmocka_unit_test(a_name_visits_each_state_once_for_each_byte),
+        cmocka_unit_test(what_the_parser_would_expand_is_refused_before),
+        cmocka_unit_test(nested_repetitions_need_no_backtracking),
         cmocka_unit_test(the_work_for_all_names_is_bounded)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
