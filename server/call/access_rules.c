@@ -201,10 +201,6 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
     replog_status status = has_grants ? REPLOG_OK : parse_role(&rule, entry, err);
     if (status == REPLOG_OK) status = set_name(&rule, entry->name, err);
     if (status != REPLOG_OK) return status;
-    if (entry->was_skipped && (has_grants || rule.role != ROLE_NONE))
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "a CR without LF precedes this rule, so that version 0.3 ignored it: to "
-                         "give these rights, end the lines with LF or CRLF");
     if (find_name(rules, rule.section, rule.name))
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" has two rules: %s", rule.name,
                          has_grants ? "join them with a comma" : "remove one");

@@ -8,7 +8,6 @@
 #include "base/bytes.h"
 #include "base/error.h"
 
-enum { LINE_BYTES_0_3 = 199 }; /* version 0.3 refused longer lines */
 static const char mark[] = "\xef\xbb\xbf", no_break[] = "\xc2\xa0", spaces[] = " \t\v\f";
 
 struct reader {
@@ -89,8 +88,7 @@ static replog_status take_section(struct reader *r, const char *text, replog_err
     return REPLOG_OK;
 }
 
-static replog_status take_line(struct reader *r, const char *line, bool was_skipped,
-                               replog_error *err) {
+static replog_status take_line(struct reader *r, const char *line, replog_error *err) {
     char name[INI_LINE_BYTES + 1] = "", value[INI_LINE_BYTES + 1], literal[INI_LINE_BYTES + 1];
     /* Joined files have further marks. That before a free name has always been a part of it. */
     while (strncmp(line, mark, 3) == 0 && (!r->format->has_free_names || strchr("[;#", line[3])))
@@ -111,7 +109,7 @@ static replog_status take_line(struct reader *r, const char *line, bool was_skip
     copy_trimmed(literal, sizeof literal, text, find_comment(text, ";"));
     const struct ini_entry entry = {
         r->section,  continues ? NULL : name,        value,        literal,
-        was_skipped, (unsigned)strspn(line, spaces), r->n_sections};
+        (unsigned)strspn(line, spaces), r->n_sections};
     return r->format->take(r->user, &entry, err);
 }
 
@@ -164,13 +162,8 @@ static replog_status load(const char *path, const char *kind, struct buffer *b, 
 /* Passes the lines on, and counts them. Changes the text, which has a NUL at `end`. */
 static replog_status take_lines(struct reader *r, char *at, const char *end, int *line,
                                 replog_error *err) {
-    const char *start = NULL, *stop = NULL; /* of the text between two LFs */
     if (strncmp(at, mark, 3) == 0) at += 3;
     for (*line = 1; at < end; ++*line) {
-        if (!stop || at > stop) {
-            start = at;
-            stop = at + strcspn(at, "\n");
-        }
         size_t n = strcspn(at, "\r\n");
         if (!at[n] && at + n < end)
             return error_set(err, REPLOG_INVALID_ARGUMENT,
@@ -179,9 +172,8 @@ static replog_status take_lines(struct reader *r, char *at, const char *end, int
             return error_set(err, REPLOG_INVALID_ARGUMENT, "the line is longer than %d bytes",
                              INI_LINE_BYTES);
         bool is_crlf = at[n] == '\r' && at[n + 1] == '\n';
-        bool was_skipped = at > start && stop - start < LINE_BYTES_0_3;
         at[n] = '\0';
-        replog_status status = take_line(r, at, was_skipped, err);
+        replog_status status = take_line(r, at, err);
         if (status != REPLOG_OK) return status;
         at += n + 1 + is_crlf;
     }

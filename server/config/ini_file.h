@@ -16,8 +16,7 @@ struct ini_entry {
     const char *section; /* "" before the first one */
     const char *name;    /* with its quotes; NULL: the line continues the previous entry */
     const char *value;   /* without quotes and comment */
-    const char *literal; /* as version 0.3 read it: with quotes, and with a comment after '#' */
-    bool was_skipped;    /* follows a CR that version 0.3 accepted, but not as the end of a line */
+    const char *literal; /* with quotes, and with a comment after '#' */
     unsigned indent;     /* bytes of white space before it */
     unsigned section_number; /* counts the headings, also repeated ones */
 };

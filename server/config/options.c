@@ -8,6 +8,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/resource.h>
+#include <sys/stat.h>
 
 #include "base/parsers/address.h"
 #include "base/check.h"
@@ -16,7 +17,6 @@
 #include "base/parsers/number.h"
 #include "base/visible.h"
 #include "server/config/ini_file.h"
-#include "server/config/path_value.h"
 #include "record/levels.h"
 #include "rpc/rpc.h"
 #include "server/config/addresses.h"
@@ -210,25 +210,6 @@ static const struct {
                  {"reserve_bytes", 64 * KIB},
                  {"checkpoint_ms", 1000},
                  {"handshake_ms", 1000}};
-/* The options that each release has added. They decide what an abbreviation means. A new option
- * needs no entry until it is released. */
-static const char *const releases[] = {
-    /* 0.1 */
-    "id listen cluster dir http sync insecure segment-bytes pool-segments checkpoint-bytes "
-    "checkpoint-ms retain-bytes retain-ms heartbeat-ms election-ms stall-ms peer-window-bytes "
-    "tail-bytes pending-bytes reserve-bytes store-write-buffer-bytes store-block-cache-bytes "
-    "max-connections scrub scrub-start-ms log-level config help version",
-    /* 0.3 */
-    "advertise join tls-cert tls-key tls-ca access absent-limit feature-level max-calls "
-    "max-readers max-message-bytes max-metadata-bytes log-format",
-    /* 0.4 */
-    "retain-beyond http-log-names handshake-ms leader-priority",
-    /* 0.5 */
-    "archive archive-credentials local-bytes",
-    /* 0.6 */
-    "kafka-listen kafka-advertise",
-    /* 0.7 */
-    "kafka-spread-reads transactional-id-ms rack trial threads", NULL};
 enum { N_SPECS = sizeof specs / sizeof specs[0], OPT_CONFIG = 1000, OPT_HELP, OPT_VERSION };
 
 bool options_split_address(const char *address, char *host, uint16_t *port) {
@@ -419,22 +400,23 @@ static bool continues(void *user, const char *name) {
     return open_list(f) || (is_list(f->last) && !find_spec(name));
 }
 
+/* Refuses a path whose quotes or comment may be a part of its name, as in "disk #2". A member must
+ * not start with another directory than the one that has its data. */
 static replog_status set_path(const struct spec *spec, struct options *o,
                               const struct ini_entry *entry, replog_error *err) {
-    const char *path = path_value(entry);
-    if (!path)
+    const char *literal = entry->literal, *value = entry->value;
+    size_t n = strlen(value);
+    if ((*literal == '"' || *literal == '\'') && *value == *literal)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "%s: the closing quote is missing, or text follows it", spec->name);
-    replog_status status = set_option(spec, o, path, err);
-    if (strcmp(path, entry->value) != 0) {
-        char hint[OPTIONS_DOUBT_BYTES];
-        (void)snprintf(hint, sizeof hint,
-                       "quotes or # count as a part of the path %.100s: if that is meant, put all "
-                       "of it in quotes",
-                       path);
-        set_doubt(o, spec, hint);
-    }
-    return status;
+    const char *rest = strncmp(literal, value, n) ? "" : literal + n + strspn(literal + n, " \t");
+    if (strcmp(literal, value) != 0 &&
+        (lstat(literal, &(struct stat){0}) == 0 || (*rest == '#' && isdigit((uint8_t)rest[1]))))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "%s: the path may be <%.100s> or <%.100s>: write the first without quotes "
+                         "or a comment, or put all of the second in quotes",
+                         spec->name, value, literal);
+    return set_option(spec, o, value, err);
 }
 
 static replog_status take_entry(void *user, const struct ini_entry *entry, replog_error *err) {
@@ -448,11 +430,6 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
     bool goes_on = !entry->name || (spec->kind == KIND_CLUSTER && f->last == spec);
     if (f->seen[spec - specs] && !goes_on)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is given twice", spec->name);
-    if (entry->was_skipped && spec->kind == KIND_FLAG)
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "a CR without LF precedes \"%s\", so that version 0.3 ignored it: end the "
-                         "lines with LF or CRLF",
-                         spec->name);
     f->seen[spec - specs] = true;
     f->last = spec;
     if (spec->kind == KIND_JOIN && !goes_on) f->options->join.n_members = 0;
@@ -715,7 +692,7 @@ static enum options_outcome parse(int argc, char **argv, struct options *options
         opterr = 0;
         int flag;
         /* '+': parsing ends at the first argument that is not an option */
-        while ((flag = long_options_next(argc, argv, "+:", table, releases)) != -1) {
+        while ((flag = getopt_long(argc, argv, "+:", table, NULL)) != -1) {
             if (flag == OPT_HELP) {
                 options_usage(stdout);
                 return OPTIONS_ASKED;
@@ -724,6 +701,8 @@ static enum options_outcome parse(int argc, char **argv, struct options *options
                 (void)printf("replogd %s\n", REPLOG_VERSION);
                 return OPTIONS_ASKED;
             }
+            if (flag == '?' && !optopt && long_options_is_ambiguous(argv[optind - 1], table, err))
+                return OPTIONS_REFUSED;
             if (flag == '?' || flag == ':') {
                 (void)error_set(err, REPLOG_INVALID_ARGUMENT,
                                 flag == ':' ? "--%s needs a value" : "unknown option %s",

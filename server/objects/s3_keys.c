@@ -55,7 +55,7 @@ static replog_status take_fields(const json_t *fields, struct s3_keys *keys, rep
 replog_status s3_keys_from_json(struct slice reply, struct s3_keys *keys, replog_error *err) {
     json_t *fields = json_loadb((const char *)reply.data, reply.size_bytes, 0, NULL);
     replog_status status = take_fields(fields, keys, err);
-    /* The SDKs demand Version 1 of a process. replog 0.6 took any reply that has the fields. */
+    /* Unlike in the SDKs, a reply that has the fields needs no Version. */
     if (status != REPLOG_OK && json_integer_value(json_object_get(fields, "Version")) > 1)
         status = error_set(err, REPLOG_UNAVAILABLE,
                            "the reply has an unknown Version: let the source write Version 1");

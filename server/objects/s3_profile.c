@@ -95,7 +95,7 @@ static replog_status take_entry(void *user, const struct ini_entry *e, replog_er
     r->section_number = e->section_number;
     unsigned i = find_field(r->parent, e->name);
     if (i == S3_N_FIELDS && r->section == S3_IN_CREDENTIALS && find_field("", e->name) <= S3_REGION)
-        i = find_field("", e->name); /* version 0.5 took these at any depth */
+        i = find_field("", e->name); /* these count at any depth */
     if (i == S3_N_FIELDS && !*e->value && !r->parent[0]) {
         (void)snprintf(r->parent, sizeof r->parent, "%.60s.", e->name);
         r->parent_indent = e->indent;

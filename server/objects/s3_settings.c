@@ -284,8 +284,8 @@ static replog_status find_sts(struct s3_settings *s, replog_error *err) {
 
 /* ---- The order */
 
-/* The keys that version 0.5 found precede all other sources. With them, an error in a file that it
- * did not read counts only if that file might name the endpoint. */
+/* Keys in the variables or the file of credentials precede all other sources. With them, an error
+ * in the configuration of AWS counts only if that file might name the endpoint. */
 static replog_status search(struct search *f) {
     struct s3_settings *s = f->settings;
     struct s3_profile *p = s->profiles;
@@ -320,8 +320,7 @@ static replog_status load_profile(struct s3_settings *s, const struct s3_place *
     return search(&f) ? error_set(err, REPLOG_UNAVAILABLE, "%s", why.text) : REPLOG_OK;
 }
 
-/* Version 0.6 ignored AWS_DEFAULT_PROFILE. So that an upgrade changes no identity, that variable
- * applies only if the profile "default" is of no use. */
+/* AWS_DEFAULT_PROFILE applies only if the profile "default" is of no use. */
 replog_status s3_settings_load(struct s3_settings *s, const struct s3_place *place,
                                const char *credentials, replog_error *err) {
     const char *name = s3_variable("AWS_PROFILE"), *fallback = s3_variable("AWS_DEFAULT_PROFILE");

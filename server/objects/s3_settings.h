@@ -28,7 +28,7 @@ struct s3_settings {
     struct s3_place place;
     const char *region;
     const char *authorities;   /* a file; NULL: those of the system */
-    bool has_region_of_config; /* version 0.5 did not read it, and used the default */
+    bool has_region_of_config; /* if the store refuses it, the default is tried */
     char sts_url[S3_ENDPOINT_BYTES];
 
     enum s3_source source;

@@ -59,7 +59,6 @@ replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/partition.c
-            ${CMAKE_SOURCE_DIR}/client/cli/common/released_options.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/table.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/terminal.c)

@@ -108,7 +108,6 @@ static void file_errors_name_line_and_key(void **state) {
         {"[replogd]\nretain_ms = 1M\n", ":2: retain_ms: \"1M\" is not a duration from 0 to"},
         {"[replogd]\nelection_ms = 5\n", "5 milliseconds is not between 50ms and 1m"},
         {"[replogd]\r\rid = 1\r\n  ID = 2\n", ":4: \"id\" is given twice"},
-        {"[replogd]\n; old\rinsecure = on\n", ":3: a CR without LF precedes"},
         {"[replogd] id = 1\n", ":1: name = value needs a line of its own"},
         {"[replogd]\ndir = \"/no/where\n", ":2: dir: the closing quote is missing"},
         {"[replogd]\ndir = /a\n  /b\n", ":3: neither"},
@@ -146,6 +145,8 @@ static void what_does_not_fit_is_refused(void **state) {
     assert_refused(parse(&o, "--id", "-3", NULL), "is not a number");
     assert_refused(parse(&o, "--id", "99999999999999999999", NULL), "is not a number");
     assert_refused(parse(&o, MINIMUM, "--frob", NULL), "unknown option --frob");
+    assert_refused(parse(&o, MINIMUM, "--log=x", NULL), "'--log': write --log-level or --log-format");
+    assert_int_equal(parse(&o, MINIMUM, "--log-l", "warn", NULL), OPTIONS_RUN);
     assert_refused(parse(&o, MINIMUM, "--http", NULL), "--http needs a value");
     assert_refused(parse(&o, MINIMUM, "stray", NULL), "\"stray\" is not an option");
     assert_refused(parse(&o, MINIMUM, "--sync", "often", NULL), "one of sync|batch|none");
@@ -244,27 +245,31 @@ static void files_are_read_as_people_write_them(void **state) {
     assert_int_equal(o.join.n_members, 1);
 }
 
-static void a_path_of_version_0_3_is_still_found(void **state) {
-    (void)state;
-    static const char *const cases[][3] = {/* written, new meaning (NULL: refused), old meaning */
-                                           {"a # b ; c", "a", "a # b"}, {"\"a\"", "a", "\"a\""},
-                                           {"'a' #b", "a", "'a' #b"},   {"\"a ;b\"", "a ;b", "\"a"},
-                                           {"'a", NULL, "'a"},          {"#a", NULL, "#a"},
-                                           {"a #2", "a #2", "a #2"}};
-    char dir[] = "/tmp/test_server_paths_XXXXXX", text[200];
+/* `meaning` is NULL for a path that must be refused. */
+static void check_dir(const char *written, const char *meaning) {
+    char text[200];
     struct options o;
+    (void)snprintf(text, sizeof text, "[replogd]\nid=1\ncluster=1=localhost:1\ndir = %s\n", written);
+    write_file(text);
+    assert_int_equal(parse(&o, "--config", file_path, NULL), meaning ? OPTIONS_RUN : OPTIONS_REFUSED);
+    if (meaning) assert_string_equal(o.dir, meaning);
+}
+
+static void a_path_with_two_meanings_is_refused(void **state) {
+    (void)state;
+    static const char *const cases[][4] = {
+        /* written, its meaning (NULL: refused), the other path, and how that is written */
+        {"a # b ; c", "a", "a # b", "'a # b'"}, {"\"a\"", "a", "\"a\"", "'\"a\"'"},
+        {"'a' #b", "a", "'a' #b", "\"'a' #b\""}, {"\"a ;b\"", "a ;b", "\"a", "'\"a'"},
+        {"'a", NULL, "'a", "\"'a\""}, {"#a", NULL, "#a", "'#a'"},
+        {"a #2", NULL, "a #2", "\"a #2\""}};
+    char dir[] = "/tmp/test_server_paths_XXXXXX";
     assert_int_equal(chdir(mkdtemp(dir)), 0);
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        (void)snprintf(text, sizeof text, "[replogd]\nid=1\ncluster=1=localhost:1\ndir = %s\n",
-                       cases[i][0]);
-        write_file(text);
-        assert_int_equal(parse(&o, "--config", file_path, NULL),
-                         cases[i][1] ? OPTIONS_RUN : OPTIONS_REFUSED);
-        if (cases[i][1]) assert_string_equal(o.dir, cases[i][1]);
+        check_dir(cases[i][0], cases[i][1]);
         assert_int_equal(mkdir(cases[i][2], 0700), 0);
-        assert_int_equal(parse(&o, "--config", file_path, NULL), OPTIONS_RUN);
-        assert_string_equal(o.dir, cases[i][2]);
-        assert_int_equal(o.n_doubts, strcmp(cases[i][0], "'a") != 0);
+        check_dir(cases[i][0], NULL);
+        check_dir(cases[i][3], cases[i][2]);
         assert_int_equal(rmdir(cases[i][2]), 0);
     }
     assert_int_equal(chdir("/") | rmdir(dir), 0);
@@ -373,7 +378,7 @@ int main(void) {
         cmocka_unit_test(given_addresses_can_be_reached),
         cmocka_unit_test(tls_needs_three_files),
         cmocka_unit_test(files_are_read_as_people_write_them),
-        cmocka_unit_test(a_path_of_version_0_3_is_still_found),
+        cmocka_unit_test(a_path_with_two_meanings_is_refused),
         cmocka_unit_test(implausible_numbers_are_pointed_out),
         cmocka_unit_test(at_most_fifteen_members),
         cmocka_unit_test(some_options_change_while_the_process_runs),

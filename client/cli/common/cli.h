@@ -91,8 +91,6 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
  * -1 after the last one, '?' after an error message. Sets cli->help if the caller must print the
  * help text. `own` has at most 22 options and a zero entry. */
 int cli_option(struct cli *cli, int argc, char **argv, const struct option *own);
-/* Returns the `releases` of a command for long_options_next. Static storage. */
-const char *const *cli_released_options(const char *command);
 /* Parses a whole number from `low` to `high`. Returns false after an error message otherwise. */
 bool cli_number(const char *name, const char *text, uint64_t low, uint64_t high, uint64_t *value);
 /* Does the same for a size or a duration (base/parsers/number.h). */

@@ -74,10 +74,14 @@ bool cli_set_log(struct cli *cli, const char *name) {
 
 /* Reports the option that getopt_long has rejected. `word` is the last word that it has passed. */
 static void reject_option(const char *word, const struct option *all) {
-    int length = (int)strcspn(word, "="), n_matches = 0;
+    int length = (int)strcspn(word, "=");
+    replog_error why;
+    if (!optopt && long_options_is_ambiguous(word, all, &why)) {
+        cli_usage(NULL, "%s", why.text);
+        return;
+    }
     for (; all->name && strncmp(word, "--", 2) == 0; all++) {
         if (strncmp(all->name, word + 2, (size_t)length - 2) != 0) continue;
-        n_matches++;
         if (all->val != optopt || all->has_arg != no_argument || !word[length]) continue;
         cli_usage(NULL, "option '--%s' takes no value", all->name);
         return;
@@ -85,7 +89,7 @@ static void reject_option(const char *word, const struct option *all) {
     if (optopt)
         cli_usage(NULL, "unknown option '-%c'", optopt);
     else
-        cli_usage(NULL, "%s option '%.*s'", n_matches ? "ambiguous" : "unknown", length, word);
+        cli_usage(NULL, "unknown option '%.*s'", length, word);
 }
 
 /* Reports that the option `word` has no value, with its full name. */
@@ -110,10 +114,9 @@ int cli_option(struct cli *cli, int argc, char **argv, const struct option *own)
     size_t n = 0;
     for (; own[n].name; n++) all[n] = own[n];
     memcpy(all + n, shared, sizeof shared);
-    const char *const *releases = cli_released_options(cli_command());
     for (;;) {
         uint64_t ms = 0;
-        int option = long_options_next(argc, argv, ":e:h", all, releases);
+        int option = getopt_long(argc, argv, ":e:h", all, NULL);
         switch (option) {
         case 'e':
         case 1001:

@@ -15,7 +15,7 @@ struct extra_options {
 };
 
 bool append_extras_take_header(struct extra_options *o, const char *text);
-/* Takes the value of --time, which up to version 0.5 was an abbreviation of --timeout. */
+/* Takes the value of --time, which with a duration is short for --timeout. */
 void append_extras_take_time(struct extra_options *o, struct cli *cli, const char *text);
 /* Sets the extras of *defaults, if an option was given. The caller frees them, also after a
  * failure. `is_named`: the records may belong to named logs. */
