@@ -74,7 +74,10 @@ finish_tree() {
     rm "$tree/usr/sbin/update-ca-certificates"
     find "$tree/usr/share" ! -type d ! -name copyright ! -path "$tree/usr/share/doc/*" -delete
     find "$tree/usr/share/doc" -mindepth 2 ! -type d ! -name copyright -delete
-    rm -rf "$tree"/usr/lib/*/gconv "$tree"/{,usr/}lib/{systemd,sysusers.d} "$tree/etc/replog"
+    # Text files may be in UTF-16, and Java's properties are Latin-1.
+    find "$tree"/usr/lib/*/gconv ! -type d ! -name gconv-modules ! -name UTF-16.so \
+        ! -name ISO8859-1.so -delete
+    rm -rf "$tree"/{,usr/}lib/{systemd,sysusers.d} "$tree/etc/replog"
     find "$tree" -type d -empty -delete
     cp -r /usr/share/common-licenses "$tree/usr/share"
     for name in lib lib64; do # from Debian 13 on, packages have files in /usr only

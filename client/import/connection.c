@@ -220,10 +220,9 @@ static replog_status configure(struct setup *s) {
     struct import *im = s->im;
     struct buffer text = {0};
     replog_status status = im->from ? read_file(im->from, &text, &im->k.err) : REPLOG_OK;
-    if (!status && text.size_bytes && memchr(text.data, 0, text.size_bytes))
-        status = refuse(s, "it is binary, or in UTF-16: save the properties as UTF-8");
-    if (!status && !properties_parse(&s->file, (struct slice){text.data, text.size_bytes}))
-        status = error_no_memory(&im->k.err, "the properties");
+    if (!status &&
+        properties_parse(&s->file, (struct slice){text.data, text.size_bytes}, &im->k.err))
+        status = refuse(s, im->k.err.text);
     buffer_free(&text);
     for (size_t i = 0; i < sizeof fixed / sizeof *fixed; i++) /* old versions lack some */
         (void)rd_kafka_conf_set(s->conf, fixed[i][0], fixed[i][1], NULL, 0);

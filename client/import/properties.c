@@ -4,7 +4,9 @@
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/error.h"
 #include "base/json.h"
+#include "base/parsers/text_file.h"
 
 enum { PEM_LINE_BYTES = 64 };
 
@@ -29,36 +31,34 @@ static const char *skip_breaks(const char *at) {
     return at;
 }
 
-/* Takes the digits of \uXXXX. Returns -1 if there are none. */
-static long take_unit(const char **at) {
-    if (strncmp(*at, "\\u", 2) != 0 || strspn(*at + 2, "0123456789abcdefABCDEF") < 4) return -1;
-    const char digits[] = {(*at)[2], (*at)[3], (*at)[4], (*at)[5], '\0'};
-    *at += 6;
-    return strtol(digits, NULL, 16);
+static bool is_unit(const char *at) {
+    return strncmp(at, "\\u", 2) == 0 && strspn(at + 2, "0123456789abcdefABCDEF") >= 4;
 }
 
-static void put_utf8(struct buffer *out, long code) {
-    static const uint8_t marks[] = {0, 0xc0, 0xe0, 0xf0};
-    int n = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
-    buffer_u8(out, (uint8_t)(marks[n] | code >> 6 * n));
-    while (n-- > 0) buffer_u8(out, (uint8_t)(0x80 | (code >> 6 * n & 0x3f)));
+/* Takes a series of \uXXXX, which is UTF-16. Returns false if it has half a character. */
+static bool take_units(const char **at, struct buffer *out) {
+    struct buffer units = {0};
+    buffer_append(&units, "\xfe\xff", 2);
+    for (; is_unit(*at); *at = skip_breaks(*at + 6))
+        for (const char *digits = *at + 2; digits < *at + 6; digits += 2)
+            buffer_u8(&units, (uint8_t)strtol((char[]){digits[0], digits[1], '\0'}, NULL, 16));
+    replog_status status =
+        text_decode_all(NULL, (struct slice){units.data, units.size_bytes}, out, NULL);
+    out->failed |= units.failed;
+    buffer_free(&units);
+    return status == REPLOG_OK;
 }
 
-/* Returns the text before the first of `ends` that has no backslash; NULL if out of memory. */
-static char *take_text(const char **from, const char *ends) {
+/* Takes the text before the first of `ends` that has no backslash. */
+static replog_status take_text(const char **from, const char *ends, char **text,
+                               replog_error *err) {
     static const char letters[] = "tnrf", controls[] = "\t\n\r\f";
     struct buffer out = {0};
     const char *at = *from;
-    while (*(at = skip_breaks(at)) && !strchr(ends, *at)) {
-        long code = take_unit(&at);
-        const char *after = at;
-        long low = code >> 10 == 0x36 ? take_unit(&after) : -1;
-        if (low >> 10 == 0x37) {
-            code = 0x10000 + ((code & 0x3ff) << 10) + (low & 0x3ff);
-            at = after;
-        }
-        if (code >= 0) {
-            put_utf8(&out, code);
+    bool is_sound = true;
+    while (is_sound && *(at = skip_breaks(at)) && !strchr(ends, *at)) {
+        if (is_unit(at)) {
+            is_sound = take_units(&at, &out);
             continue;
         }
         bool is_escaped = *at == '\\';
@@ -71,45 +71,56 @@ static char *take_text(const char **from, const char *ends) {
     while (out.size_bytes && isspace(out.data[out.size_bytes - 1])) /* as in Kafka */
         out.size_bytes--;
     buffer_u8(&out, 0);
-    if (out.failed) buffer_free(&out);
-    return (char *)out.data;
+    *text = (char *)out.data;
+    if (out.failed) return error_no_memory(err, "the properties");
+    if (is_sound && json_is_utf8(out.data, out.size_bytes)) return REPLOG_OK;
+    return error_set(err, REPLOG_INVALID_ARGUMENT,
+                     "a character is malformed: write it as \\uXXXX, or as a pair of these");
 }
 
-/* Java reads Latin-1, in which a text is hardly ever valid UTF-8. Returns NULL if out of memory. */
-static char *to_utf8(struct slice text) {
-    struct buffer out = {0};
-    if (json_is_utf8(text.data, text.size_bytes))
-        buffer_append(&out, text.data, text.size_bytes);
-    else
-        for (size_t i = 0; i < text.size_bytes; i++) put_utf8(&out, text.data[i]);
-    buffer_u8(&out, 0);
-    if (out.failed) buffer_free(&out);
-    return (char *)out.data;
+/* `is_ambiguous`: an editor would show other characters than Java reads, beyond those of ASCII. */
+static replog_status take_entry(const char **at, bool is_ambiguous, struct property *p,
+                                replog_error *err) {
+    const char *first = *at;
+    replog_status status = take_text(at, "=: \t\f\r\n", &p->name, err);
+    *at = skip_breaks(skip_blanks(*at));
+    *at = skip_blanks(*at + (**at == '=' || **at == ':'));
+    if (!status) status = take_text(at, "\r\n", &p->value, err);
+    for (; !status && is_ambiguous && first < *at; first++)
+        if (!isascii(*first))
+            return error_set(err, REPLOG_INVALID_ARGUMENT,
+                             "it has UTF-8, but Java's properties are Latin-1: write other "
+                             "characters than ASCII as \\uXXXX, or add a byte order mark");
+    return status;
 }
 
-bool properties_parse(struct properties *all, struct slice text) {
-    bool has_bom = text.size_bytes >= 3 && memcmp(text.data, "\xef\xbb\xbf", 3) == 0;
-    char *copy = to_utf8(has_bom ? (struct slice){text.data + 3, text.size_bytes - 3} : text);
-    bool is_whole = copy != NULL;
-    const char *at = copy, *counted = copy;
-    size_t line = 1;
-    while (is_whole && *(at += strspn(at, " \t\f\r\n"))) {
-        if (*at == '#' || *at == '!') {
-            at += strcspn(at, "\r\n");
-            continue;
-        }
-        if (!(is_whole = ARRAY_GROW(all->items, all->n, all->capacity))) break;
-        struct property *p = &all->items[all->n++];
+replog_status properties_parse(struct properties *all, struct slice file, replog_error *err) {
+    struct buffer text = {0};
+    replog_error why;
+    replog_status status = text_decode_all("ISO-8859-1", file, &text, err);
+    const char *at = status ? "" : (const char *)text.data, *counted = at;
+    if (!status && strlen(at) < text.size_bytes)
+        status = error_set(err, REPLOG_INVALID_ARGUMENT,
+                           "it is binary, or in UTF-16 without a byte order mark: save the "
+                           "properties as Latin-1");
+    /* UTF-8 with a mark has become shorter. */
+    bool is_ambiguous =
+        text.size_bytes > file.size_bytes && json_is_utf8(file.data, file.size_bytes);
+    for (size_t line = 1; !status && *(at += strspn(at, " \t\f\r\n"));) {
         for (; counted < at; counted++)
             line += *counted == '\n' || (*counted == '\r' && counted[1] != '\n');
-        *p = (struct property){.name = take_text(&at, "=: \t\f\r\n"), .line = line};
-        at = skip_breaks(skip_blanks(at));
-        at = skip_blanks(at + (*at == '=' || *at == ':'));
-        p->value = take_text(&at, "\r\n");
-        is_whole = p->name && p->value;
+        if (*at == '#' || *at == '!') {
+            at += strcspn(at, "\r\n");
+        } else if (!ARRAY_GROW(all->items, all->n, all->capacity)) {
+            status = error_no_memory(err, "the properties");
+        } else {
+            all->items[all->n] = (struct property){.line = line};
+            if (take_entry(&at, is_ambiguous, &all->items[all->n++], &why))
+                status = error_set(err, why.status, "line %zu: %s", line, why.text);
+        }
     }
-    free(copy);
-    return is_whole;
+    buffer_free(&text);
+    return status;
 }
 
 const char *properties_take(struct properties *all, const char *name) {

@@ -16,9 +16,10 @@ struct properties {
 };
 void properties_free(struct properties *all);
 
-/* Adds the entries of a text in UTF-8 or Latin-1, up to its first NUL. Returns false if out of
- * memory. */
-bool properties_parse(struct properties *all, struct slice text);
+/* Adds the entries of a file. As in Kafka's tools it is Latin-1, unless it has a byte order mark.
+ * INVALID_ARGUMENT: the characters of an entry are malformed or ambiguous. Errors quote nothing of
+ * the file. After one, only properties_free may be called. */
+replog_status properties_parse(struct properties *all, struct slice file, replog_error *err);
 /* Returns the last value with this name, or NULL. Sets is_taken in all entries with that name. */
 const char *properties_take(struct properties *all, const char *name);
 

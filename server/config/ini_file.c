@@ -7,8 +7,10 @@
 
 #include "base/bytes.h"
 #include "base/error.h"
+#include "base/json.h"
+#include "base/parsers/text_file.h"
 
-static const char mark[] = "\xef\xbb\xbf", no_break[] = "\xc2\xa0", spaces[] = " \t\v\f";
+static const char no_break[] = "\xc2\xa0", spaces[] = " \t\v\f";
 
 struct reader {
     const struct ini_format *format;
@@ -21,6 +23,10 @@ struct reader {
 
 static bool is_space(char c) {
     return isspace((unsigned char)c) != 0;
+}
+
+static bool is_utf8(const char *text) {
+    return json_is_utf8(text, strlen(text));
 }
 
 /* Copies the text up to `end`, without the spaces around it. */
@@ -90,9 +96,6 @@ static replog_status take_section(struct reader *r, const char *text, replog_err
 
 static replog_status take_line(struct reader *r, const char *line, replog_error *err) {
     char name[INI_LINE_BYTES + 1] = "", value[INI_LINE_BYTES + 1], literal[INI_LINE_BYTES + 1];
-    /* Joined files have further marks. That before a free name has always been a part of it. */
-    while (strncmp(line, mark, 3) == 0 && (!r->format->has_free_names || strchr("[;#", line[3])))
-        line += 3;
     const char *text = line + strspn(line, spaces);
     if (strchr(";#", *text)) return REPLOG_OK; /* also an empty line */
     const char *separator = find_separator(text, r->format->has_free_names);
@@ -106,39 +109,17 @@ static replog_status take_line(struct reader *r, const char *line, replog_error 
         return error_set(err, REPLOG_INVALID_ARGUMENT, "neither a [section] nor name = value");
     if (!continues) text = separator + 1;
     copy_value(value, sizeof value, text);
+    if (!is_utf8(r->section) || !is_utf8(name) || !is_utf8(value))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "the entry or its section is not in UTF-8: save the file as UTF-8");
     copy_trimmed(literal, sizeof literal, text, find_comment(text, ";"));
-    const struct ini_entry entry = {
-        r->section,  continues ? NULL : name,        value,        literal,
-        (unsigned)strspn(line, spaces), r->n_sections};
+    const struct ini_entry entry = {r->section, continues ? NULL : name,        value,
+                                    literal,    (unsigned)strspn(line, spaces), r->n_sections};
     return r->format->take(r->user, &entry, err);
 }
 
 /* ---- The file */
 
-static void add_utf8(struct buffer *b, uint32_t c) {
-    unsigned more = c < 0x80 ? 0 : c < 0x800 ? 1 : c < 0x10000 ? 2 : 3;
-    buffer_u8(b, (uint8_t)((more ? 0xff80u >> more : 0) | c >> 6 * more));
-    while (more-- > 0) buffer_u8(b, (uint8_t)(0x80 | (c >> 6 * more & 0x3f)));
-}
-
-/* Converts UTF-16 with a byte order mark to UTF-8. Leaves other content alone. */
-static void convert_utf16(struct buffer *b) {
-    if (b->size_bytes < 2 || b->size_bytes % 2 != 0) return;
-    size_t high = b->data[0] == 0xff; /* index of the more significant byte */
-    if (b->data[high] != 0xfe || b->data[1 - high] != 0xff) return;
-    struct buffer text = {0};
-    uint32_t lead = 0;
-    for (size_t i = 2; i < b->size_bytes; i += 2) {
-        uint32_t c = (uint32_t)b->data[i + high] << 8 | b->data[i + 1 - high];
-        if (lead && c >> 10 == 0x37) c = 0x10000 + ((lead & 0x3ff) << 10 | (c & 0x3ff));
-        lead = c >> 10 == 0x36 ? c : 0;
-        if (!lead) add_utf8(&text, c);
-    }
-    buffer_free(b);
-    *b = text;
-}
-
-/* Reads the file as UTF-8, and adds a NUL that counts in the size. */
 static replog_status load(const char *path, const char *kind, struct buffer *b, replog_error *err) {
     char part[4096];
     FILE *file = fopen(path, "re");
@@ -153,16 +134,12 @@ static replog_status load(const char *path, const char *kind, struct buffer *b, 
     if (b->size_bytes > INI_FILE_BYTES)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "the %s %s is larger than %d MiB", kind,
                          path, INI_FILE_BYTES >> 20);
-    if (!b->failed) convert_utf16(b);
-    while (b->size_bytes > 0 && b->data[b->size_bytes - 1] == '\0') b->size_bytes--;
-    buffer_u8(b, '\0');
     return b->failed ? error_no_memory(err, "the %s", kind) : REPLOG_OK;
 }
 
 /* Passes the lines on, and counts them. Changes the text, which has a NUL at `end`. */
 static replog_status take_lines(struct reader *r, char *at, const char *end, int *line,
                                 replog_error *err) {
-    if (strncmp(at, mark, 3) == 0) at += 3;
     for (*line = 1; at < end; ++*line) {
         size_t n = strcspn(at, "\r\n");
         if (!at[n] && at + n < end)
@@ -183,14 +160,19 @@ static replog_status take_lines(struct reader *r, char *at, const char *end, int
 replog_status ini_file_read(const char *path, const struct ini_format *format, void *user,
                             replog_error *err) {
     struct reader r = {.format = format, .user = user};
-    struct buffer b = {0};
-    replog_status status = load(path, format->kind, &b, err);
-    if (status == REPLOG_OK && b.data) {
-        replog_error why;
+    struct buffer file = {0}, text = {0};
+    replog_error why;
+    replog_status status = load(path, format->kind, &file, err);
+    if (!status && text_decode_all(NULL, (struct slice){file.data, file.size_bytes}, &text, &why))
+        status = error_set(err, why.status, "%s: %s", path, why.text);
+    if (!status && text.data) {
         int line;
-        status = take_lines(&r, (char *)b.data, (char *)b.data + b.size_bytes - 1, &line, &why);
-        if (status != REPLOG_OK) (void)error_set(err, status, "%s:%d: %s", path, line, why.text);
+        while (text.size_bytes > 0 && !text.data[text.size_bytes - 1]) text.size_bytes--;
+        status =
+            take_lines(&r, (char *)text.data, (char *)text.data + text.size_bytes, &line, &why);
+        if (status) (void)error_set(err, status, "%s:%d: %s", path, line, why.text);
     }
-    buffer_free(&b);
+    buffer_free(&file);
+    buffer_free(&text);
     return status;
 }

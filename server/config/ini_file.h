@@ -2,7 +2,7 @@
  *
  * A comment begins with ';' or '#', at the start of a line or after a space. Lines may be indented,
  * and end with LF, CRLF or CR. A value may be in single or double quotes, without escapes. The file
- * is UTF-8, or UTF-16 with a byte order mark. */
+ * is UTF-8, or UTF-16 with a byte order mark. Comments may have any bytes but NUL. */
 #ifndef SERVER_CONFIG_INI_FILE_H
 #define SERVER_CONFIG_INI_FILE_H
 
@@ -13,11 +13,11 @@
 enum { INI_LINE_BYTES = 4000, INI_FILE_BYTES = 4 << 20 };
 
 struct ini_entry {
-    const char *section; /* "" before the first one */
-    const char *name;    /* with its quotes; NULL: the line continues the previous entry */
-    const char *value;   /* without quotes and comment */
-    const char *literal; /* with quotes, and with a comment after '#' */
-    unsigned indent;     /* bytes of white space before it */
+    const char *section;     /* "" before the first one */
+    const char *name;        /* with its quotes; NULL: the line continues the previous entry */
+    const char *value;       /* without quotes and comment */
+    const char *literal;     /* with quotes, and with a comment after '#' */
+    unsigned indent;         /* bytes of white space before it */
     unsigned section_number; /* counts the headings, also repeated ones */
 };
 

@@ -59,22 +59,6 @@ void json_text(struct buffer *b, const char *text) {
     }
 }
 
-void json_base64(struct buffer *b, const void *data, size_t size_bytes) {
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-    const uint8_t *p = data;
-    buffer_u8(b, '"');
-    for (size_t i = 0; i < size_bytes; i += 3) {
-        size_t left = size_bytes - i;
-        uint32_t v = (uint32_t)p[i] << 16;
-        if (left > 1) v |= (uint32_t)p[i + 1] << 8;
-        if (left > 2) v |= p[i + 2];
-        char quad[4] = {digits[v >> 18], digits[v >> 12 & 63], left > 1 ? digits[v >> 6 & 63] : '=',
-                        left > 2 ? digits[v & 63] : '='};
-        buffer_append(b, quad, sizeof quad);
-    }
-    buffer_u8(b, '"');
-}
-
 void json_member(struct buffer *b, const char *name) {
     if (b->size_bytes) {
         uint8_t last = b->data[b->size_bytes - 1];
@@ -110,15 +94,4 @@ void json_optional_member(struct buffer *b, const char *name, bool is_known, uin
         json_number(b, value);
     else
         buffer_printf(b, "null");
-}
-
-void json_bytes_member(struct buffer *b, const char *name, const char *name_b64, const void *data,
-                       size_t size_bytes) {
-    if (json_is_utf8(data, size_bytes)) {
-        json_member(b, name);
-        json_quoted(b, data, size_bytes);
-    } else {
-        json_member(b, name_b64);
-        json_base64(b, data, size_bytes);
-    }
 }

@@ -12,8 +12,6 @@ bool json_is_utf8(const void *data, size_t size_bytes);
 void json_quoted(struct buffer *b, const void *data, size_t size_bytes);
 /* Writes any text as a string. Bytes that are not UTF-8 become '?'. */
 void json_text(struct buffer *b, const char *text);
-/* Writes the bytes in base64 (RFC 4648, padded), with quotes. */
-void json_base64(struct buffer *b, const void *data, size_t size_bytes);
 void json_number(struct buffer *b, uint64_t value);
 /* Writes the name of a member and a colon, after a comma unless it is the first one. */
 void json_member(struct buffer *b, const char *name);
@@ -22,8 +20,5 @@ void json_text_member(struct buffer *b, const char *name, const char *text);
 void json_number_member(struct buffer *b, const char *name, uint64_t value);
 /* Writes a member with a number, or with null if that is unknown. */
 void json_optional_member(struct buffer *b, const char *name, bool is_known, uint64_t value);
-/* Writes "name":"..." if the bytes are UTF-8, otherwise "name_b64":"..." in base64. */
-void json_bytes_member(struct buffer *b, const char *name, const char *name_b64, const void *data,
-                       size_t size_bytes);
 
 #endif

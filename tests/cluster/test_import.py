@@ -138,8 +138,9 @@ def test_text_from_other_systems(t):
     for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
         check("--format json" in load(c, export).ok().text, "a warning")
         equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
-    for data, advice in (("名\t1\n".encode("utf-16-le"), "iconv"), (b"a\t1\rb\t2\r\n", "a CR inside"),
-                         ("a\t1\n".encode("utf-32-be"), "iconv"), (b'"a"\t"1"\n', "quotes")):
+    for data in ("名\t1\n".encode("utf-16-le"), "a\t1\n".encode("utf-32-be"), b"a\t\0\n"):
+        load(c, data).fails("NUL byte", "iconv", "--format bytes")
+    for data, advice in ((b"a\t1\rb\t2\r\n", "a CR inside"), (b'"a"\t"1"\n', "quotes")):
         check(advice in load(c, data).ok().text, f"a warning for {data!r}")
 
 
@@ -149,13 +150,13 @@ def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:
            "PATH": f"{os.path.dirname(t.replog)}:{os.environ['PATH']}"}
     for key, data in (("a", b"a,1\nb,2\n"), ("c", b"Stock\n\nc;1\n"),
                       ("d", gzip.compress(b"d\t1\n", mtime=0))):
-        result = load(c, data).ok()
+        result = load(c, data).fails("NUL byte") if key == "d" else load(c, data).ok()
         equal(result.text.count("warning"), 1 + (b"\n\n" in data), f"warnings in {result.text}")
         c.cli("get", key).fails("NOT_FOUND")
         command = re.search("use (.* --file -)", result.text)[1].replace("FILE", "-")
         t.run("sh", "-c", command, stdin=data, env=env).ok()
         equal(c.cli("get", key).ok().json[0]["value"], "1", f"the value after {command}")
-    check("gzip -dc" in load(c, gzip.compress(b"{}"), *JSON).fails("JSON").text, "a warning")
+    check("gzip -dc" in load(c, gzip.compress(b"{}"), *JSON).fails("NUL").text, "a warning")
     equal(load(c, b"a,1\n", "--format", "tsv").ok().text, "", "after a confirmation")
     for data in (b"a,b\t1,2\nc,d\n", b"Hello, world\n", b'{"a":1,"b":2}\n'):
         equal(load(c, data).ok().text, "", f"warnings for {data!r}")

@@ -79,7 +79,8 @@ def test_logins_work_in_the_forms_of_java_and_librdkafka(t):
     whole = d.login + d.trust
     d.works(whole)
     d.works("\ufeff# Windows \\\n" + whole.replace("\n", "\r\n"))
-    d.works(whole.replace("\\u00e4", "\xe4"))
+    for encoding in ("utf-8-sig", "utf-16"):
+        d.works(whole.replace("\\u00e4", "\xe4").encode(encoding))
     d.works(whole.replace("\\u00e4", "\xe4").encode("latin-1"))
     d.works(whole.replace("protocol=SASL_SSL", "protocol : sasl_ssl \t").replace("ism=", "ism "))
     d.works(whole.replace("servers=", f"servers=SSL://127.0.0.1:{free_port()} , INSIDE://"))
@@ -147,7 +148,8 @@ def test_unusable_entries_are_named_without_their_secrets(t):
 def test_a_wrong_file_fails_at_once(t):
     d = Desk(t)
     d.fails("", "address is missing")
-    d.fails((d.login + d.trust).encode("utf-16"), "UTF-16")
+    d.fails((d.login + d.trust).encode("utf-16-le"), "UTF-16")
+    d.fails((d.login + d.trust).replace("\\u00e4", "\xe4"), "are Latin-1")
     d.fails(d.servers + "security.protocol=TLS\n", "kafka.properties", "security.protocol")
     d.fails(d.login + store("trust", f"{t.dir}/missing"), "cannot open .*missing")
     d.fails(d.login + store("trust", t.dir), "no readable file")

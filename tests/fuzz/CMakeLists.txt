@@ -54,10 +54,11 @@ replog_fuzz(append_file replog_client PkgConfig::JANSSON OpenSSL::Crypto SOURCES
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_frames.c
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_names.c
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_order.c
-  ${CMAKE_SOURCE_DIR}/client/cli/import/append_utf16.c
   ${CMAKE_SOURCE_DIR}/client/cli/import/append_values.c
-  ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c)
+  ${CMAKE_SOURCE_DIR}/client/cli/common/extras_json.c
+  ${CMAKE_SOURCE_DIR}/client/cli/common/json_bytes.c)
 replog_fuzz(reply replog_client SOURCES ${CMAKE_SOURCE_DIR}/client/cli/common/common.c
+            ${CMAKE_SOURCE_DIR}/client/cli/common/json_bytes.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/partition.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/report.c
             ${CMAKE_SOURCE_DIR}/client/cli/common/table.c

@@ -27,7 +27,12 @@ static void try_value(const char *value) {
 static bool try_properties(struct slice text) {
     struct properties all = {0};
     bool has_setting = false;
-    CHECK(properties_parse(&all, text));
+    replog_status status = properties_parse(&all, text, NULL);
+    CHECK(status == REPLOG_OK || status == REPLOG_INVALID_ARGUMENT);
+    if (status) {
+        properties_free(&all);
+        return false;
+    }
     for (size_t i = 0; i < all.n; i++) {
         CHECK(all.items[i].line > (i ? all.items[i - 1].line : 0));
         has_setting |= properties_may_show_name(&all.items[i]);

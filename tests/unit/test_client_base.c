@@ -80,14 +80,6 @@ static void check_string(const char *bytes, size_t n, const char *expected) {
     buffer_free(&b);
 }
 
-static void check_base64(const char *bytes, const char *expected) {
-    struct buffer b = {0};
-    json_base64(&b, bytes, strlen(bytes));
-    buffer_u8(&b, 0);
-    assert_string_equal((char *)b.data, expected);
-    buffer_free(&b);
-}
-
 static void test_malformed_member(void **state) {
     (void)state;
     /* a CONFIG record at seq 5 with one member, whose id is encoded as bytes */
@@ -106,20 +98,13 @@ static void test_json(void **state) {
     check_string("", 0, "\"\"");
     check_string("a\"b\\c\n\t\x01\x7f\0z", 11, "\"a\\\"b\\\\c\\n\\t\\u0001\\u007f\\u0000z\"");
     check_string("\xc3\xa9\xe2\x82\xac", 5, "\"\xc3\xa9\xe2\x82\xac\"");
-    check_base64("", "\"\"");
-    check_base64("f", "\"Zg==\"");
-    check_base64("fo", "\"Zm8=\"");
-    check_base64("foo", "\"Zm9v\"");
-    check_base64("\xff\xfe\xfd", "\"//79\"");
     struct buffer b = {0};
     buffer_u8(&b, '{');
-    json_bytes_member(&b, "k", "k_b64", "ok", 2);
-    json_bytes_member(&b, "v", "v_b64", "\xff", 1);
+    json_text_member(&b, "k", "ok");
     json_member(&b, "n");
     json_number(&b, UINT64_MAX);
     buffer_append(&b, "}", 2);
-    assert_string_equal((char *)b.data,
-                        "{\"k\":\"ok\",\"v_b64\":\"/w==\",\"n\":18446744073709551615}");
+    assert_string_equal((char *)b.data, "{\"k\":\"ok\",\"n\":18446744073709551615}");
     buffer_free(&b);
 }
 

@@ -25,13 +25,31 @@ static void corners_are_read_as_in_java(void **state) {
                                            {"a=b\\\r\n  #c", "a", "b#c"},
                                            {"a=C:\\dir", "a", "C:dir"},
                                            {"a=\xe4", "a", "\xc3\xa4"},
+                                           {"# \xc3\xa4\na=\\u00e4", "a", "\xc3\xa4"},
+                                           {"a=\\ud83d\\\n \\ude00", "a", "\U0001f600"},
                                            {"\xef\xbb\xbf! c\ra b", "a", "b"}};
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         struct properties all = {0};
-        assert_true(properties_parse(&all, slice_of_text(cases[i][0])));
+        assert_int_equal(properties_parse(&all, slice_of_text(cases[i][0]), NULL), REPLOG_OK);
         assert_int_equal(all.n, 1);
         assert_string_equal(all.items->name, cases[i][1]);
         assert_string_equal(all.items->value, cases[i][2]);
+        properties_free(&all);
+    }
+}
+
+static void doubtful_characters_are_refused(void **state) {
+    (void)state;
+    static const char *const cases[][2] = {{"a=b\nc=\xc3\xa4", "line 2: it has UTF-8"},
+                                           {"\ufeffa=\xe4", "line 1: a character is malformed"},
+                                           {"a=\\ud83dx", "line 1: a character is malformed"},
+                                           {"\xff\xfe=", "half a character"}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct properties all = {0};
+        replog_error err;
+        assert_int_equal(properties_parse(&all, slice_of_text(cases[i][0]), &err),
+                         REPLOG_INVALID_ARGUMENT);
+        assert_non_null(strstr(err.text, cases[i][1]));
         properties_free(&all);
     }
 }
@@ -83,6 +101,7 @@ static void every_spelling_gives_the_same_entries(void **state) {
         struct buffer names[ENTRIES] = {0}, values[ENTRIES] = {0};
         size_t lines[ENTRIES];
         struct properties all = {0};
+        buffer_printf(&w.text, "\ufeff");
         for (size_t i = 0; i < ENTRIES; i++) {
             while (rng_between(&w.rng, 0, 1)) end_line(&w, PICK(&w.rng, fillers), " ");
             lines[i] = w.line;
@@ -92,7 +111,9 @@ static void every_spelling_gives_the_same_entries(void **state) {
             write_text(&w, &values[i]);
             if (i + 1 < ENTRIES || seed % 2) end_line(&w, seed % 5 ? "" : " \t", "");
         }
-        assert_true(properties_parse(&all, (struct slice){w.text.data, w.text.size_bytes}));
+        assert_int_equal(
+            properties_parse(&all, (struct slice){w.text.data, w.text.size_bytes}, NULL),
+            REPLOG_OK);
         assert_int_equal(all.n, ENTRIES);
         for (size_t i = 0; i < ENTRIES; i++) {
             assert_string_equal(all.items[i].name, (const char *)names[i].data);
@@ -126,6 +147,7 @@ static void options_of_jaas_are_found_by_their_whole_names(void **state) {
 int main(void) {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(corners_are_read_as_in_java),
+        cmocka_unit_test(doubtful_characters_are_refused),
         cmocka_unit_test(every_spelling_gives_the_same_entries),
         cmocka_unit_test(options_of_jaas_are_found_by_their_whole_names)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -244,7 +244,7 @@ static void similar_names_block_but_give_no_role(void **state) {
     (void)state;
     static const char *const names[] = {
         "Laptop",        "\"laptop\"",         "'laptop'",     "laptop.crt",  "certs/LAPTOP.pem",
-        "\"CN=laptop\"", "\u201claptop\u201d", "laptop\u00a0", "\ufefflaptop"};
+        "\"CN=laptop\"", "\u201claptop\u201d", "laptop\u00a0", "\u200blaptop"};
     char lines[200];
     for (size_t i = 0; i < sizeof names / sizeof names[0]; i++) {
         (void)snprintf(lines, sizeof lines, "%s = none\n", names[i]);
@@ -272,6 +272,7 @@ static void rules_are_read_as_people_write_them(void **state) {
                                          "a: none # was = admin", "\tSerial:a = NONE ; lost"};
     for (size_t i = 0; i < sizeof blocks / sizeof blocks[0]; i++)
         assert_int_equal(role_after(blocks[i], "a", "admin"), ROLE_NONE);
+    assert_int_equal(role_after("; J\xf6rg\n\ufeffa = read", "a", ""), ROLE_READ);
     assert_int_equal(role_after("a #1 = read", "a #1", ""), ROLE_READ);
     assert_int_equal(role_after(" \"a=b ;c\" = read", "a=b ;c", ""), ROLE_READ);
     read_rules("[TOKENS]\n  new = \"Read " HASH "\" # ours\n  old = none " HASH "\n");

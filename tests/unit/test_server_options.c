@@ -108,6 +108,9 @@ static void file_errors_name_line_and_key(void **state) {
         {"[replogd]\nretain_ms = 1M\n", ":2: retain_ms: \"1M\" is not a duration from 0 to"},
         {"[replogd]\nelection_ms = 5\n", "5 milliseconds is not between 50ms and 1m"},
         {"[replogd]\r\rid = 1\r\n  ID = 2\n", ":4: \"id\" is given twice"},
+        {"[replogd]\n; \xe4\nid = 1 # \xe4\ndir = /\xe4\n",
+         ":4: the entry or its section is not in UTF-8"},
+        {"\xff\xfe[", "half a character: save it as UTF-8"},
         {"[replogd] id = 1\n", ":1: name = value needs a line of its own"},
         {"[replogd]\ndir = \"/no/where\n", ":2: dir: the closing quote is missing"},
         {"[replogd]\ndir = /a\n  /b\n", ":3: neither"},
@@ -145,7 +148,8 @@ static void what_does_not_fit_is_refused(void **state) {
     assert_refused(parse(&o, "--id", "-3", NULL), "is not a number");
     assert_refused(parse(&o, "--id", "99999999999999999999", NULL), "is not a number");
     assert_refused(parse(&o, MINIMUM, "--frob", NULL), "unknown option --frob");
-    assert_refused(parse(&o, MINIMUM, "--log=x", NULL), "'--log': write --log-level or --log-format");
+    assert_refused(parse(&o, MINIMUM, "--log=x", NULL),
+                   "'--log': write --log-level or --log-format");
     assert_int_equal(parse(&o, MINIMUM, "--log-l", "warn", NULL), OPTIONS_RUN);
     assert_refused(parse(&o, MINIMUM, "--http", NULL), "--http needs a value");
     assert_refused(parse(&o, MINIMUM, "stray", NULL), "\"stray\" is not an option");
@@ -249,9 +253,11 @@ static void files_are_read_as_people_write_them(void **state) {
 static void check_dir(const char *written, const char *meaning) {
     char text[200];
     struct options o;
-    (void)snprintf(text, sizeof text, "[replogd]\nid=1\ncluster=1=localhost:1\ndir = %s\n", written);
+    (void)snprintf(text, sizeof text, "[replogd]\nid=1\ncluster=1=localhost:1\ndir = %s\n",
+                   written);
     write_file(text);
-    assert_int_equal(parse(&o, "--config", file_path, NULL), meaning ? OPTIONS_RUN : OPTIONS_REFUSED);
+    assert_int_equal(parse(&o, "--config", file_path, NULL),
+                     meaning ? OPTIONS_RUN : OPTIONS_REFUSED);
     if (meaning) assert_string_equal(o.dir, meaning);
 }
 
@@ -259,9 +265,12 @@ static void a_path_with_two_meanings_is_refused(void **state) {
     (void)state;
     static const char *const cases[][4] = {
         /* written, its meaning (NULL: refused), the other path, and how that is written */
-        {"a # b ; c", "a", "a # b", "'a # b'"}, {"\"a\"", "a", "\"a\"", "'\"a\"'"},
-        {"'a' #b", "a", "'a' #b", "\"'a' #b\""}, {"\"a ;b\"", "a ;b", "\"a", "'\"a'"},
-        {"'a", NULL, "'a", "\"'a\""}, {"#a", NULL, "#a", "'#a'"},
+        {"a # b ; c", "a", "a # b", "'a # b'"},
+        {"\"a\"", "a", "\"a\"", "'\"a\"'"},
+        {"'a' #b", "a", "'a' #b", "\"'a' #b\""},
+        {"\"a ;b\"", "a ;b", "\"a", "'\"a'"},
+        {"'a", NULL, "'a", "\"'a\""},
+        {"#a", NULL, "#a", "'#a'"},
         {"a #2", NULL, "a #2", "\"a #2\""}};
     char dir[] = "/tmp/test_server_paths_XXXXXX";
     assert_int_equal(chdir(mkdtemp(dir)), 0);

@@ -6,6 +6,9 @@
 
 #include "base/error.h"
 #include "base/json.h"
+#include "base/parsers/text_file.h"
+
+#define TOO_LONG "a password has at most 1024 bytes"
 
 static struct termios usual_mode;
 
@@ -31,16 +34,13 @@ static size_t read_hidden(const char *prompt, const char *user, struct password 
     return has_line ? strlen(p->text) : 0;
 }
 
-/* Removes what an editor adds to a line. Returns the reason for a refusal, or NULL. */
+/* Removes the end of the line. Returns the reason for a refusal, or NULL. */
 static const char *clean(struct password *p, size_t n) {
-    static const char mark[] = "\xef\xbb\xbf";
     bool is_cut = n == sizeof p->text - 1;
     while (n > 0 && (p->text[n - 1] == '\n' || p->text[n - 1] == '\r')) n--;
     p->text[n] = '\0';
-    if (n >= strlen(mark) && memcmp(p->text, mark, strlen(mark)) == 0)
-        memmove(p->text, p->text + strlen(mark), (n -= strlen(mark)) + 1);
     if (n == 0) return "the password is empty: type it, or give it on standard input";
-    if (n > PASSWORD_MAX_BYTES || is_cut) return "a password has at most 1024 bytes";
+    if (n > PASSWORD_MAX_BYTES || is_cut) return TOO_LONG;
     if (!json_is_utf8(p->text, n)) return "the password is not in UTF-8: convert it";
     for (size_t i = 0; i < n; i++)
         if ((unsigned char)p->text[i] < ' ' || p->text[i] == 127)
@@ -48,6 +48,19 @@ static const char *clean(struct password *p, size_t n) {
     if (p->text[0] == ' ' || p->text[n - 1] == ' ')
         return "the password begins or ends with a space, which clients drop: remove it";
     return NULL;
+}
+
+/* Returns the reason for a refusal, or NULL. */
+static const char *read_piped(struct password *p, replog_error *why) {
+    uint8_t bytes[2 * sizeof p->text]; /* for UTF-16 */
+    struct buffer text = {0};
+    size_t n = fread(bytes, 1, sizeof bytes, stdin);
+    if (n == sizeof bytes) return TOO_LONG;
+    replog_status status = text_decode_all(NULL, (struct slice){bytes, n}, &text, why);
+    n = min_u64(text.size_bytes, sizeof p->text - 1);
+    if (n) memcpy(p->text, text.data, n);
+    buffer_free(&text);
+    return status ? why->text : clean(p, n);
 }
 
 /* The name is not quoted, because it may be NAME:PASSWORD. */
@@ -61,9 +74,9 @@ bool password_is_for_name(const char *user) {
 int password_read(const char *user, struct password *password) {
     bool is_typed = isatty(STDIN_FILENO);
     struct password again;
-    size_t n = is_typed ? read_hidden("New password of", user, password)
-                        : fread(password->text, 1, sizeof password->text - 1, stdin);
-    const char *flaw = clean(password, n);
+    replog_error why;
+    const char *flaw = is_typed ? clean(password, read_hidden("New password of", user, password))
+                                : read_piped(password, &why);
     if (!flaw && is_typed &&
         (clean(&again, read_hidden("Repeat that of", user, &again)) ||
          strcmp(again.text, password->text) != 0))

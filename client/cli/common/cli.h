@@ -11,6 +11,7 @@
 
 #include "base/bytes.h"
 #include "base/parsers/number.h"
+#include "client/cli/common/json_bytes.h"
 #include "replog/client.h"
 
 enum { CLI_DONE = 0, CLI_FAILED = 1, CLI_USAGE = 2 };

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "base/json.h"
+#include "client/cli/common/json_bytes.h"
 
 static void write_bytes(struct buffer *b, const char *name, const char *name_b64, const void *data,
                         size_t size_bytes, bool as_base64) {

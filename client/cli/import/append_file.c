@@ -292,12 +292,8 @@ static bool contains(struct slice text, const char *bytes, size_t size_bytes) {
     return text.size_bytes && memmem(text.data, text.size_bytes, bytes, size_bytes);
 }
 
-/* Warns of lines that check_encoding must accept, because they may be binary data. */
-static void warn_of_bytes(struct append_file *f, struct slice text) {
-    if (contains(text, "\t\0", 2) || contains(text, "\0\t", 2))
-        advise(f, "input looks like UTF-16 or UTF-32: convert it with iconv, such as 'iconv -f "
-                  "UTF-16LE -t UTF-8', or confirm with --format bytes");
-    else if (contains(text, "\r", 1))
+static void warn_of_cr(struct append_file *f, struct slice text) {
+    if (contains(text, "\r", 1))
         advise(f, "a CR inside a line does not end its record: convert line ends with "
                   "tr -s '\\r' '\\n', or confirm with --format tsv");
 }
@@ -317,7 +313,7 @@ static bool is_from_consume(struct slice partition, struct slice rest) {
 
 static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
-    warn_of_bytes(f, text);
+    warn_of_cr(f, text);
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key") ||
         begins_with(text, "{\"partition\":") || append_is_from_kcat(text))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
@@ -436,17 +432,13 @@ static replog_status skip_line(struct append_file *f, struct slice text, replog_
 
 /* ---- Lines */
 
-/* Rejects a first line that shows an unsupported encoding, or unsupported line ends. */
-static replog_status check_encoding(struct slice text, bool has_newline, replog_error *err) {
-    const uint8_t *b = text.data;
-    bool has_alternate_zeros =
-        text.size_bytes >= 4 && !b[0] == !b[2] && !b[1] == !b[3] && !b[0] != !b[1];
-    if (has_alternate_zeros)
+/* Rejects a first line that is no text, or has unsupported line ends. */
+static replog_status check_first(struct slice text, bool has_newline, replog_error *err) {
+    if (contains(text, "", 1))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "input looks like UTF-16 without a byte order mark: convert it with "
-                         "'iconv -f UTF-16LE -t UTF-8', or "
-                         "keep its bytes with --format bytes");
-    if (!has_newline && text.size_bytes > 1 && memchr(b, '\r', text.size_bytes - 1))
+                         "it has a NUL byte: convert the input to UTF-8, as with 'iconv -f "
+                         "UTF-16LE -t UTF-8', or keep its bytes with --format bytes");
+    if (!has_newline && text.size_bytes > 1 && memchr(text.data, '\r', text.size_bytes - 1))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "lines end with CR alone: convert them with tr '\\r' '\\n', or keep the "
                          "bytes with --format bytes");
@@ -473,11 +465,8 @@ static replog_status take_text(struct append_file *f, struct slice text, bool ha
                                replog_error *err) {
     if (f->format != APPEND_BYTES) {
         if (f->lines == 1) warn_of_compression(f, text);
-        if (first_line(f) == 1 && check_encoding(text, has_newline || f->open_lines, err))
+        if (first_line(f) == 1 && check_first(text, has_newline || f->open_lines, err))
             return REPLOG_INVALID_ARGUMENT;
-        /* Concatenated files have byte order marks in later lines too. */
-        if (begins_with(text, "\xef\xbb\xbf"))
-            text = (struct slice){text.data + 3, text.size_bytes - 3};
         if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
         if (!text.size_bytes && !has_newline) return REPLOG_OK;
     }
@@ -565,45 +554,21 @@ static replog_status feed_lines(struct append_file *f, struct slice bytes, replo
     return extend_line(f, bytes, err);
 }
 
-static replog_status malformed_utf16(const struct append_file *f, replog_error *err) {
-    return error_set(err, REPLOG_INVALID_ARGUMENT,
-                     "line %" PRIu64
-                     ": input begins like UTF-16, but has a NUL or half a character: "
-                     "convert it with iconv, or keep its bytes with --format bytes",
-                     f->lines + 1);
-}
-
-static replog_status feed_utf16(struct append_file *f, struct slice bytes, replog_error *err) {
-    struct buffer text = {0};
-    bool is_sound = utf16_convert(&f->utf16, bytes, &text);
-    replog_status status =
-        text.failed ? error_no_memory(err, "a line") : feed_lines(f, contents(&text), err);
-    buffer_free(&text);
-    return status || is_sound ? status : malformed_utf16(f, err);
-}
-
-/* Switches to UTF-16 if the input so far is its byte order mark. */
-static void detect_utf16(struct append_file *f) {
-    f->utf16.is_big_endian = begins_with(contents(&f->text), "\xfe\xff");
-    f->is_utf16 = f->utf16.is_big_endian || begins_with(contents(&f->text), "\xff\xfe");
-    if (!f->is_utf16) return;
-    buffer_clear(&f->text);
-    f->frames = (struct frames){0};
-}
-
-static replog_status feed(struct append_file *f, struct slice bytes, replog_error *err) {
-    while (f->format != APPEND_BYTES && f->n_first_bytes < 2 && bytes.size_bytes) {
-        replog_status status = feed_lines(f, (struct slice){bytes.data, 1}, err);
-        if (status) return status;
-        bytes = (struct slice){bytes.data + 1, bytes.size_bytes - 1};
-        if (++f->n_first_bytes == 2) detect_utf16(f);
-    }
-    return f->is_utf16 ? feed_utf16(f, bytes, err) : feed_lines(f, bytes, err);
+static replog_status feed(struct append_file *f, struct slice bytes, bool is_last,
+                          replog_error *err) {
+    if (f->format == APPEND_BYTES) return feed_lines(f, bytes, err);
+    replog_error why;
+    buffer_clear(&f->decoded);
+    replog_status flaw = text_decode(&f->decoder, bytes, is_last, &f->decoded, &why);
+    replog_status status = feed_lines(f, contents(&f->decoded), err);
+    if (status || !flaw) return status;
+    return error_set(err, flaw, "line %" PRIu64 ": %s, or keep its bytes with --format bytes",
+                     f->lines + 1, why.text);
 }
 
 static replog_status take_end(struct append_file *f, replog_error *err) {
-    if (f->utf16.n_bytes) return malformed_utf16(f, err);
-    replog_status status = f->text.size_bytes ? take_line(f, false, err) : REPLOG_OK;
+    replog_status status = feed(f, (struct slice){0}, true, err);
+    if (!status && f->text.size_bytes) status = take_line(f, false, err);
     if (status) return status;
     f->has_wrong_skip = f->lines < f->skip_lines;
     if (f->has_wrong_skip)
@@ -631,7 +596,7 @@ static replog_status send_rest(struct append_file *f, replog_status status) {
 }
 
 replog_status append_file_feed(struct append_file *f, struct slice bytes, replog_error *err) {
-    return send_rest(f, feed(f, bytes, err));
+    return send_rest(f, feed(f, bytes, false, err));
 }
 
 replog_status append_file_end(struct append_file *f, replog_error *err) {
@@ -642,6 +607,8 @@ void append_file_free(struct append_file *f) {
     order_free(&f->order);
     replog_batch_free(f->batch);
     buffer_free(&f->text);
+    buffer_free(&f->decoded);
+    text_decoder_free(&f->decoder);
     json_decref(f->logs);
     json_decref(f->warned);
     append_line_free(&f->parsed);

@@ -5,10 +5,10 @@
 #ifndef CLIENT_CLI_IMPORT_APPEND_FILE_H
 #define CLIENT_CLI_IMPORT_APPEND_FILE_H
 
+#include "base/parsers/text_file.h"
 #include "client/cli/import/append_frames.h"
 #include "client/cli/import/append_json.h"
 #include "client/cli/import/append_order.h"
-#include "client/cli/import/append_utf16.h"
 
 /* Holds the largest record, even if JSON needs six bytes for each of its bytes. */
 enum { APPEND_MAX_LINE_BYTES = 7 << 20, APPEND_MAX_LARGE_LINE_BYTES = 61 << 20 };
@@ -84,9 +84,8 @@ struct append_file {
     struct append_line parsed;
     struct key_order order;
     struct frames frames;
-    size_t n_first_bytes; /* up to the two of a byte order mark */
-    bool is_utf16;
-    struct utf16 utf16;
+    struct text_decoder decoder;
+    struct buffer decoded; /* the text of the last read */
 };
 
 /* Processes the next bytes of the input, and sends all batches that they complete. */

@@ -54,9 +54,8 @@ enum frame_step frames_step(struct frames *s, uint8_t byte) {
         return FRAME_TEXT;
     }
     bool begins_line = !s->has_text, is_blank = byte == ' ' || byte == '\t' || byte == '\r';
-    bool is_order_mark = begins_line && (byte == 0xef || byte == 0xbb || byte == 0xbf);
     s->indent += is_blank && begins_line;
-    if (is_blank || is_order_mark || s->place == FRAMES_REST_OF_LINE) return FRAME_TEXT;
+    if (is_blank || s->place == FRAMES_REST_OF_LINE) return FRAME_TEXT;
     s->has_text = true;
     return s->depth ? step_in_record(s, byte, begins_line) : step_between_records(s, byte);
 }
