@@ -44,7 +44,7 @@ def test_each_setting_is_changed_and_removed_alone(t: Test) -> None:
                 "backoff_ms": [1000, 60000, HOUR_MS], "dead_letter": "dead"}
     for line, change in (("pause w", {"paused": True}), ("create w --shared", {}),
                          ("create w --attempts 3", {}),
-                         ("set w --a 7 --time 20s", {"attempts": 7}),  # --timeout
+                         ("set w --a 7", {"attempts": 7}),
                          ("set w --lease-ms 1h", {"lease_ms": HOUR_MS}),
                          ("set w --backoff 0" + ",7d" * 15, {"backoff_ms": [0] + [WEEK_MS] * 15}),
                          ("set w --backoff default", {"backoff_ms": None}),

@@ -167,7 +167,7 @@ def test_blank_lines_cause_one_warning_or_are_skipped(t: Test) -> None:
     data, json_lines = b"a\t1\r\n\r\n\n \n\t\t\nb\t\n\n", b"\n" + encode(put("k")) + b" \t\r\n"
     for text, options, lines, values in (
             (data, "", ["2"], ["1", "", "", " ", "\t", "", ""]),
-            (data, "--format tsv --ski 3", ["4"], [" ", "\t", "", ""]),
+            (data, "--format tsv --skip 3", ["4"], [" ", "\t", "", ""]),
             (data, "--skip-blank", [], ["1", ""]),
             (data, "--skip-blank --skip 5", [], [""]),
             (data, "--format bytes", [], ["1\r", "\r", "", " ", "\t", "", ""]),
@@ -255,7 +255,7 @@ def test_ignored_json_fields_are_checked_but_need_no_memory(t: Test) -> None:
 def test_help_after_a_key_writes_nothing(t):
     c = t.cluster(1)
     end = c.append("k", "precious")["last_seq"]
-    for args in ("k --help", "k -h", "k --he", "--ack all k --help", "k --help --ack all"):
+    for args in ("k --help", "k -h", "k --hel", "--ack all k --help", "k --help --ack all"):
         got = c.cli("append", *args.split()).ok()
         check(got.out.startswith(b"usage: replog append"), got)
         check("nothing was appended" in got.text and "'--' before KEY" in got.text, got)

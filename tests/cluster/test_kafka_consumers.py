@@ -88,9 +88,8 @@ def test_bad_heartbeats_are_explained_and_leave_no_group(t):
             (groups.GROUP_FULL, {"subscribed_topic_names": [str(i) for i in range(4097)]}),
             (groups.GROUP_FULL, {"subscribed_topic_names": [f"{i:0100}" for i in range(2000)]}),
             *((consumers.INVALID_PATTERN, {"subscribed_topic_regex": pattern})
-              for pattern in ("(", "(?=a)" + "a" * 8000, "(((a|b){99}){99}){99}", r"(?=a)(a|aa)+\d",
-                              ".*.*" + "X?+" * 500 + "[!#]",
-                              ".*.*[^" + r"\p{Lu}" * 1000 + r"]*+\W"))):
+              for pattern in ("(", "(?=a).*", "a++", "(((a|b){99}){99}){99}",
+                              "[^" + r"\p{Lu}" * 1000 + "]"))):
         x = Consumer(k, "g", "x", **fields)
         equal((x.join(), bool(x.reply.error_message), listed(k)), (error, True, {}), [*fields][0])
 

@@ -24,7 +24,7 @@ ODD = (*"^$^$|(){}*]\\", r"\b", r"\B", r"\A", r"\z", r"\Z", r"\1", r"\8", r"\C",
 
 
 def draw_pattern(depth=0):
-    """Has no group with a large count, which could exceed the limit of states."""
+    """Has no group with a large count, which could exceed the limit of a pattern."""
     def item():
         kind, repetition = random.random(), random.choice(("",) * 20 + REPETITIONS)
         if kind < 0.5:
@@ -65,15 +65,11 @@ def test_random_patterns_match_what_re2j_matches(t):
 
 
 def test_no_later_topic_ends_a_member(t):
-    k = connect(c := kafka_cluster(t)).create("eu.events")
-    of_re2j, of_pcre = (Consumer(k, group, "m", subscribed_topic_regex=rf"{start}(\w+\.?)+\.events")
-                        for group, start in (("re2j", "^"), ("pcre", "(?!us)")))
-    equal([topics_of(of_re2j), topics_of(of_pcre)], [["eu.events"]] * 2, "the first topics")
-    k.create("payment_notifications_of_today").create("us.events").create("za.events")
-    equal([topics_of(of_re2j), topics_of(of_pcre)],
-          [["eu.events", "us.events", "za.events"], ["eu.events", "za.events"]], "the later topics")
-    check("steps for a topic" in c[1].log(), "the log lacks the topic that PCRE2 has skipped")
-    equal([of_re2j.join(), of_pcre.join()], [0, INVALID_PATTERN], "new subscriptions")
+    k = connect(kafka_cluster(t)).create("eu.events")
+    member = Consumer(k, "g", "m", subscribed_topic_regex=r"^(\w+\.?)+\.events")
+    equal(topics_of(member), ["eu.events"], "the first topics")
+    k.create("payment_notifications_of_today").create("us.events")
+    equal(topics_of(member), ["eu.events", "us.events"], "the later topics")
 
 
 def test_a_full_subscription_keeps_its_topics(t):

@@ -30,7 +30,7 @@ def test_users_are_set_listed_and_deleted(t):
     site.c.cli("user", "delete", "ann").fails("NOT_FOUND", "no such user")
     equal(site.set_user("ann", f"\ufeff{PASSWORD}\r\n").ok().json, [{"name": "ann"}], "the output")
     site.set_user("Jörg B.", "x" * 1024, "--iterations", 16384).ok()
-    site.set_user("n" * 127, "pass wörd").ok()
+    site.c.cli("user", "set", "n" * 127, stdin="pass wörd\r\n".encode("utf-16")).ok()
     equal([tuple(row.values()) for row in site.c.cli("user", "list").ok().json],
           [(name, f"SCRAM-SHA-{bits}", n) for name, n in (
               ("Jörg B.", 16384), ("ann", 4096), ("n" * 127, 4096)) for bits in (256, 512)],

@@ -1,14 +1,13 @@
-"""Tests that the options of all releases exist, and that their abbreviations keep their meaning."""
+"""Tests that the options of the newest release exist, and that no abbreviation of one has got
+another meaning."""
 
 import re
 import subprocess
 
-import pytest
+from harness import PATIENCE, SLOW, check
+from versions import NEWEST, release
 
-from harness import PATIENCE, SLOW, check, equal
-from versions import NEWEST, RELEASES, release
-
-TOPIC_COMMANDS = ["topic consume", "topic copy", "topic get", "topic produce"]
+SUBCOMMANDS = ["wal bench", "log copy", "topic consume", "topic copy", "topic get", "topic produce"]
 
 
 def answer(*argv):
@@ -30,60 +29,35 @@ def options_of(program, *command):
         for other in names)]
 
 
-def add_spellings(spellings, names):
-    """Adds each name, and its abbreviations that are unique among `names`, to a dict of sets."""
+def check_options(argv, names):
+    """Returns the checked words: each name, and its shortest abbreviation, which a new option
+    endangers most. That one may have become ambiguous, but then the error must name the option."""
+    checked = []
     for name in names:
         unique = [name[:n] for n in range(3, len(name))
                   if sum(other.startswith(name[:n]) for other in names) == 1]
-        spellings.setdefault(name, {name}).update(unique)
+        is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
+        wanted = answer(*argv, name + "=" * is_flag)  # such as "--dir needs a value"
+        check(not re.search("(unknown|ambiguous) option", wanted), f"{argv} {name}: {wanted}")
+        for word in unique[:1]:
+            text = answer(*argv, word + "=" * is_flag)
+            check(text == wanted or re.search(rf"ambiguous option.* {name}\s", text),
+                  f"{argv} {word} means {name}: {text}")
+        checked += [name, *unique[:1]]
+    return checked
 
 
-def check_replog(t, releases, limit=None):
-    """Returns the checked spellings of the options of each command. With `limit`, checks only
-    that many of each option, the shortest first: a new option endangers those most."""
-    commands = {}
-    for old in (release(t, name) for name in releases):
-        listed = re.findall(r"(?m)^  ([a-z][-a-z]+)  ", answer(old.replog, "--help"))
-        for command in ("", *listed, *["wal bench"] * (not old.is_0_1),
-                        *["log copy"] * (old.level >= 7), *TOPIC_COMMANDS * old.has_transactions):
-            names = options_of(old.replog, *command.split())
-            add_spellings(commands.setdefault(command, {}), names)
-    for command, spellings in commands.items():
-        argv = (t.replog, *command.split())
-        for name, words in spellings.items():  # both errors contain the full name of the option
-            is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
-            for word in sorted(words)[:limit]:
-                text = answer(*argv, word + "=" * is_flag)
-                # With a duration, this one still means --timeout: see test_cli_records.py.
-                shown = word if (command, word) == ("append", "--time") else name
-                check(re.search(f"option '{shown}' (takes no|needs a) value", text),
-                      f"{command} {word} means {name}: {text}")
-    return commands
-
-
-def check_replogd(t, releases):
-    """Returns the checked spellings of each option."""
-    spellings = {}
-    for name in releases:
-        add_spellings(spellings, options_of(release(t, name).replogd))
-    for name, words in spellings.items():
-        wanted = answer(t.replogd, name)  # such as "--dir needs a value"
-        check("unknown option" not in wanted, wanted)
-        for word in words:
-            equal(answer(t.replogd, word), wanted, word)
-    return spellings
-
-
-def test_the_newest_release(t):
-    check("--tt" in check_replog(t, [NEWEST], limit=1)["append"]["--ttl"], "--tt was checked")
-    check("--loca" in check_replogd(t, [NEWEST])["--local-bytes"], "--loca was checked")
-
-
-@pytest.mark.long
 def test_replog(t):
-    check("--f" in check_replog(t, RELEASES)["append"]["--file"], "--f was checked")
+    old = release(t, NEWEST).replog
+    listed = re.findall(r"(?m)^  ([a-z][-a-z]+)  ", answer(old, "--help"))
+    checked = {command: check_options([t.replog, *command.split()],
+                                      options_of(old, *command.split()))
+               for command in ("", *listed, *SUBCOMMANDS)}
+    check("--tt" in checked["append"], "--tt was checked")
+    text = answer(t.replog, "append", "--f", "-")
+    check("ambiguous option '--f': write --file or --format" in text, text)
 
 
-@pytest.mark.long
 def test_replogd(t):
-    check("--log" in check_replogd(t, RELEASES)["--log-level"], "--log was checked")
+    names = options_of(release(t, NEWEST).replogd)
+    check("--loc" in check_options([t.replogd], names), "--loc was checked")

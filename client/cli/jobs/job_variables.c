@@ -3,9 +3,9 @@
 #include <ctype.h>
 #include <inttypes.h>
 
-#include "base/json.h"
 #include "base/visible.h"
 #include "client/cli/common/extras_json.h"
+#include "client/cli/common/json_bytes.h"
 
 enum { MAX_VARIABLE_BYTES = 128 << 10 }; /* MAX_ARG_STRLEN of Linux, with the name and the NUL */
 
