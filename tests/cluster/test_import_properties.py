@@ -88,7 +88,7 @@ def test_logins_work_in_the_forms_of_java_and_librdkafka(t):
     d.works(whole + "ssl.keystore.location=\nssl.keystore.password=\n")
     for bits in (256, 512):
         d.works(f"{d.plain}sasl.mechanism=SCRAM-SHA-{bits}\n{jaas('scram.Scram')}{d.trust}")
-    password = PASSWORD.replace("\\", "\\\\")
+    password = PASSWORD.replace("\\", "\\\\").replace("\xe4", "\\u00e4")
     d.works(f"metadata.broker.list={bootstrap(d.site.c)}\nsecurity.protocol=sasl_ssl\n"
             f"sasl.mechanisms=PLAIN\nsasl.username=mover\nsasl.password={password}\n"
             f"ssl.ca.location={d.keys.path('ca.crt')}\n")

@@ -2,6 +2,7 @@
 
 import pathlib
 import random
+import re
 
 import clients
 import kafka_groups as groups
@@ -21,6 +22,9 @@ REPETITIONS = (*"**++??", "*?", "+?", "{2}", "{0}", "{1,}", "{0,2}", "{2,3}?", "
 ODD = (*"^$^$|(){}*]\\", r"\b", r"\B", r"\A", r"\z", r"\Z", r"\1", r"\8", r"\C", r"\E", r"\Qa.\E",
        r"\Q\E", r"\Q", r"\x{110000}", r"\x6", r"\p", r"\p{Alpha}", "(?i)", "(?-i)", "(?)", "(?-)",
        "(?msU)", "(?i-i)", "(?=a)", "{,2}", "{01}", "{1001}", "{2,1}", "{1")
+# What RE2 refuses although RE2J accepts it: a part of the pattern, and of the error.
+LIMITS = ((r"\\[pP].*\d\d}", "too large"), (r"\d\d}.*\d}", "invalid repetition size"),
+          (r"\\[^\0-\x7f]", "invalid escape sequence"))
 
 
 def draw_pattern(depth=0):
@@ -59,9 +63,16 @@ def test_random_patterns_match_what_re2j_matches(t):
     valid = [(p, line.split()) for p, line in zip(patterns, lines, strict=True) if line != "!"]
     check(sum(bool(names) for _, names in valid) > 500, "too few patterns match a name")
     settle(member := Consumer(k, "g", "m"))
+    n_refused = 0
     for pattern, names in valid:
-        equal((member.beat(subscribed_topic_regex=pattern), topics_of(member)), (0, sorted(names)),
-              f"the topics of {pattern}")
+        error = member.beat(subscribed_topic_regex=pattern)
+        if error == INVALID_PATTERN and any(
+                re.search(part, pattern) and words in member.reply.error_message
+                for part, words in LIMITS):
+            n_refused += 1
+            continue
+        equal((error, topics_of(member)), (0, sorted(names)), f"the topics of {pattern}")
+    check(n_refused < len(valid) / 8, f"{n_refused} of {len(valid)} patterns were refused")
 
 
 def test_no_later_topic_ends_a_member(t):

@@ -1,4 +1,4 @@
-/* json_bytes.h: writes bytes that may be no text into JSON. It needs OpenSSL, unlike base/json.h. */
+/* json_bytes.h: writes bytes that may be no text into JSON. Unlike json.h, it needs OpenSSL. */
 #ifndef CLIENT_CLI_COMMON_JSON_BYTES_H
 #define CLIENT_CLI_COMMON_JSON_BYTES_H
 
