@@ -121,15 +121,9 @@ def test_a_member_refuses_invalid_settings(t: Test) -> None:
     consumer(c, "pause plain").fails("FAILED_PRECONDITION", "not shared")
 
 
-def test_an_old_member_and_a_broken_list_are_errors(t: Test) -> None:
+def test_a_broken_list_is_an_error(t: Test) -> None:
     c = t.cluster(1)
     proxy = FaultyProxy(c[1])
-    unknown = {"grpc": 3, "cause": "unknown-field"}
-    for line, fault in (("pause w", {"method": "SetConsumer", "grpc": 12}),
-                        ("create w --time-limit 1m", {"method": "CreateConsumer", **unknown}),
-                        ("skip w --parked", {"method": "SkipJob", **unknown})):
-        proxy.plan(fault)
-        consumer(c, line, proxy.address).fails("needs version 0.6: upgrade all members")
     page = {"method": "ListJobs", "grpc": 0, "reply": "0a04080110011002"}  # one job, and more
     proxy.plan(page)
     consumer(c, "jobs w", proxy.address).fails("FAILED_PRECONDITION", "no log q")

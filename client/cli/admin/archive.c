@@ -192,7 +192,7 @@ static replog_status await_check(struct cli *cli, struct archive_status *s, repl
     return status;
 }
 
-/* Fails only if no leader answers. One of version 0.5 reports no marker, and cannot compare. */
+/* Fails only if no leader answers. */
 static replog_status warn_of_lacking(struct cli *cli, uint32_t timeout_ms, replog_error *err) {
     struct archive_status s;
     struct archive_request request = {.action = ARCHIVE_SHOWS};
@@ -204,8 +204,7 @@ static replog_status warn_of_lacking(struct cli *cli, uint32_t timeout_ms, replo
     status = client_archive(cli->client, &request, timeout_ms, &s, err);
     if (status != REPLOG_OK)
         (void)snprintf(s.warning, sizeof s.warning,
-                       "cannot compare the cluster with its archive: %s",
-                       status == REPLOG_INVALID_ARGUMENT ? "the leader is too old" : err->text);
+                       "cannot compare the cluster with its archive: %s", err->text);
     visible_copy(visible, sizeof visible, s.warning);
     if (visible[0]) fprintf(stderr, "replog: warning: %s. " ARCHIVE_LACKING_ADVICE "\n", visible);
     return REPLOG_OK;
@@ -267,9 +266,7 @@ static int list_logs(struct cli *cli) {
     replog_error err;
     for (;;) {
         if (client_archived_logs(cli->client, after, cli->timeout_ms, &page, &err))
-            return cli_failed(err.status, err.status == REPLOG_INVALID_ARGUMENT
-                                              ? "this needs a leader of version 0.6 or later"
-                                              : err.text);
+            return cli_failed(err.status, err.text);
         if (page.n && !after[0]) table_begin(cli->json, "LOG\t>UP TO SEQ\t>ARCHIVED");
         for (size_t i = 0; i < page.n; i++) {
             if (table_is_open())

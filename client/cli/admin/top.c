@@ -78,9 +78,6 @@ static void sample(struct top *t) {
     t->now.mono_ms = clock_mono_ms();
     t->now.time_us = clock_wall_us();
     poll_or_exit(t);
-    if (!s->health.state[0])
-        snprintf(s->health.sentence, sizeof s->health.sentence,
-                 "Health unknown: the members run an older version");
     if (!t->outcome) return;
     *s = (replog_cluster_status){.health = {.state = "unreachable",
                                             .level = "critical",

@@ -38,7 +38,7 @@ static replog_status warn_of_consumers(const struct cli *cli, uint64_t first_seq
     replog_consumer *all;
     size_t n;
     replog_status status = replog_list_consumers(cli->client, cli->timeout_ms, &all, &n, err);
-    if (status) return status == REPLOG_UNIMPLEMENTED ? REPLOG_OK : status; /* 0.1 has none */
+    if (status) return status;
     for (size_t i = 0; i < n; i++) {
         const replog_consumer *c = &all[i];
         if (c->next_seq > upto) continue;

@@ -74,8 +74,7 @@ static bool is_better(const replog_cluster_status *a, const replog_cluster_statu
     if (!a->leader != !b->leader) return a->leader != 0;
     if (!a->cluster_id != !b->cluster_id) return a->cluster_id != 0;
     if (a->term != b->term) return a->term > b->term;
-    if (a->config_seq != b->config_seq) return a->config_seq > b->config_seq;
-    return a->health.state[0] && !b->health.state[0]; /* older versions report no health */
+    return a->config_seq > b->config_seq;
 }
 
 /* Returns true, and writes how, if the answer contradicts the best one. */

@@ -32,16 +32,12 @@ replog_status copy_kept_prepare(struct copy *c, const replog_log_info *target) {
     if (target->id && check_target(c, target)) return c->err.status;
     replog_status status = client_export_kept(c->source, &c->original, &page, &c->err);
     blob_unref(page.message);
-    if (status)
-        return status == REPLOG_UNIMPLEMENTED ? REPLOG_OK : copy_explain(c, c->source, status);
-    /* No log has this id, so the call only raises the feature level. */
+    if (status) return copy_explain(c, c->source, status);
+    /* No log has this id, so the call changes no log. A refusal comes before the target exists. */
     status =
         client_import_kept(c->target, c->name, &(struct log_record){.id = UINT64_MAX}, &c->err);
-    bool is_old =
-        status == REPLOG_UNIMPLEMENTED || (status == REPLOG_FAILED_PRECONDITION &&
-                                           replog_error_cause(&c->err) == REPLOG_CAUSE_OLD_MEMBERS);
-    c->imports = !is_old;
-    return is_old ? REPLOG_OK : copy_explain_end(c, c->target, status);
+    c->imports = true;
+    return copy_explain_end(c, c->target, status);
 }
 
 /* ---- Comparing */

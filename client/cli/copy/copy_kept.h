@@ -5,8 +5,8 @@
 
 #include "client/cli/copy/copy_state.h"
 
-/* Sets c->imports if the source has kept records, and both clusters support their copy. Refuses an
- * existing target that cannot hold them. `target` has the id 0 if it does not exist. */
+/* Sets c->imports if the source has kept records. Refuses an existing target that cannot hold
+ * them. `target` has the id 0 if it does not exist. */
 replog_status copy_kept_prepare(struct copy *c, const replog_log_info *target);
 /* Compares the kept records that the target has, and imports the others. Renews c->original and
  * c->found, whose blocks then begin at c->first_offset. */

@@ -54,9 +54,8 @@ struct copy_timers {
     uint64_t settled_us;         /* the target's timers up to this time have fired */
     bool had_timers;             /* the target, at the start of this run */
     bool has_common;             /* both logs had the same timer then */
-    bool is_source_old;          /* it does not report the content of its timers */
     /* The results */
-    uint64_t n_copied, n_omitted, n_cancelled, n_renewed;
+    uint64_t n_copied, n_cancelled, n_renewed;
     uint64_t drift_us; /* the largest difference between the expiries of a key */
 };
 
@@ -83,9 +82,7 @@ struct copy {
     uint64_t next_seq;     /* of the source's first record that is not copied yet */
     replog_error
         unset; /* why the target lacks the settings of a partition; status 0: it has them */
-    replog_error ungiven; /* likewise for the given settings of a topic */
-    replog_error
-        uncompressed;       /* why the target has refused the compression; status 0: it has not */
+    replog_error ungiven;   /* likewise for the given settings of a topic */
     bool defers_limit;      /* the target gets its retain_bytes after the copy */
     replog_session session; /* as the last run has left it */
     uint64_t as_of_seq, old_keys, dropped_records;
@@ -99,7 +96,6 @@ struct copy {
     size_t skipped_bytes;   /* of `skips` */
     bool has_moved_records; /* timers of the target have changed their offsets */
     struct reordered reordered;
-    bool is_offset_refused; /* the target's cluster cannot begin a log at an offset */
     replog_extras *extras;
     struct digest keys, records; /* of the source, so far */
     replog_batch *batch;

@@ -27,7 +27,7 @@ struct timed_key {
 /* A timer with records for later. */
 struct later {
     uint64_t hash, due_us, seq; /* the hash is that of its batch */
-    uint64_t id, rough_id;      /* equal in both logs; the second one omits the content */
+    uint64_t id;                /* equal in both logs */
     uint32_t pass;              /* that has last taken it */
     bool is_copied;             /* it waits in both logs, or has fired in the target */
     bool is_waiting;            /* in the last list of the source */
@@ -55,7 +55,6 @@ static bool add_later(struct laters *all, const struct later *l) {
 /* Returns true if the target has a timer like `l` that no earlier call has taken. */
 static bool take_found(struct copy *c, const struct later *l) {
     struct id_count *count = copy_table_find(&c->timers.found_ids, sizeof *count, l->id);
-    if (!count) count = copy_table_find(&c->timers.found_ids, sizeof *count, l->rough_id);
     if (!count || !count->n) return false;
     count->n--;
     return true;
@@ -89,7 +88,7 @@ static replog_status unpack(struct copy *c, const replog_record *r, replog_entry
 /* A timer of a list. */
 struct listed {
     const struct listed_timer *timer;
-    struct part part; /* has no records if the member is older than version 0.8 */
+    struct part part;
     struct later later;
 };
 
@@ -105,7 +104,7 @@ static replog_status identify(struct copy *c, struct listed *l) {
     uint64_t content = 0; /* includes the TTLs */
     replog_record r;
     replog_entry e;
-    if (t->content.size_bytes && !listed_timer_part(t, &l->part))
+    if (!listed_timer_part(t, &l->part))
         return error_set(&c->err, REPLOG_INTERNAL, "the timer of seq %" PRIu64 " is malformed",
                          t->seq);
     for (struct block_walk at = {0};
@@ -117,9 +116,8 @@ static replog_status identify(struct copy *c, struct listed *l) {
     }
     const uint64_t parts[] = {due_ms_of(t->due_us), t->n_records,
                               hash64(t->key.data, t->key.size_bytes)};
-    uint64_t rough_id = hash64(parts, sizeof parts);
     l->later =
-        (struct later){batch.hash, t->due_us, t->seq, rough_id ^ content, .rough_id = rough_id};
+        (struct later){batch.hash, t->due_us, t->seq, .id = hash64(parts, sizeof parts) ^ content};
     return REPLOG_OK;
 }
 
@@ -127,20 +125,14 @@ static replog_status identify(struct copy *c, struct listed *l) {
 
 typedef replog_status (*listed_fn)(struct copy *c, const struct listed *l);
 
-/* Opens a list at its first timer. A member that is too old gives no content, or no timers. */
+/* Opens a list at its first timer. */
 static replog_status open_list(struct copy *c, replog_client *client, replog_timers **list) {
-    replog_status status = REPLOG_OK;
-    for (int attempt = 0; attempt < 2; attempt++) {
-        replog_timers_close(*list);
-        *list = NULL;
-        if (replog_timers_open(client, list, &c->err)) return c->err.status;
-        if (attempt == 0) client_timers_ask_content(*list);
-        status = replog_timers_next(*list, 0, &(replog_timer){0}, &c->err);
-        if (!status || replog_error_cause(&c->err) != REPLOG_CAUSE_UNKNOWN_FIELD) break;
-    }
+    if (replog_timers_open(client, list, &c->err)) return c->err.status;
+    client_timers_ask_content(*list);
+    replog_status status = replog_timers_next(*list, 0, &(replog_timer){0}, &c->err);
     uint64_t time_us = client_timers_time_us(*list);
     if (time_us && client == c->target) c->timers.skew_us = time_us - clock_wall_us();
-    return status == REPLOG_UNIMPLEMENTED ? REPLOG_NOT_FOUND : status;
+    return status;
 }
 
 static replog_status each_timer(struct copy *c, replog_client *client, listed_fn fn) {
@@ -190,7 +182,6 @@ static replog_status note_original(struct copy *c, const struct listed *l) {
         key->due_us = t->due_us;
     }
     if (t->kind != REPLOG_TIMER_RECORDS) return REPLOG_OK;
-    c->timers.is_source_old |= !l->part.n_records;
     for (struct block_walk at = {0}; part_next_record(&l->part, &at, &r);) {
         if (!r.key_bytes || c->original.settings.no_kv) continue;
         if (!(key = add_key(c, r.key, r.key_bytes))) return copy_too_many_timers(c);
@@ -227,7 +218,6 @@ replog_status copy_timers_begin(struct copy *c) {
     t->n_sorted = t->original.n;
     if (t->n_sorted) qsort(t->original.items, t->n_sorted, sizeof(struct later), compare_laters);
     keep_untaken(c);
-    if (t->is_source_old) t->found.n = 0; /* they cannot be compared */
     return REPLOG_OK;
 }
 
@@ -399,10 +389,6 @@ static replog_status append_later(struct copy *c, const struct listed *l) {
 static replog_status copy_later(struct copy *c, const struct listed *l) {
     struct copy_timers *t = &c->timers;
     if (l->timer->kind != REPLOG_TIMER_RECORDS) return REPLOG_OK;
-    if (!l->part.n_records) {
-        t->n_omitted++;
-        return REPLOG_OK;
-    }
     struct later *known = t->n_sorted ? bsearch(&l->later, t->original.items, t->n_sorted,
                                                 sizeof *known, compare_laters)
                                       : NULL;
@@ -456,7 +442,7 @@ static bool match_laters(struct copy *c) {
     }
     keep_untaken(c);
     for (size_t i = 0; i < t->found.n; i++)
-        if (!t->is_source_old && !copy_is_due(c, t->found.items[i].due_us)) return false;
+        if (!copy_is_due(c, t->found.items[i].due_us)) return false;
     return true;
 }
 
@@ -485,8 +471,7 @@ static replog_status verify(struct copy *c) {
 replog_status copy_timers_finish(struct copy *c) {
     const struct copy_timers *t = &c->timers;
     if (c->from_log && each_timer(c, c->source, copy_later)) return c->err.status;
-    if (!t->is_source_old && !t->n_omitted && has_vanished_timers(t) && copy_fired(c))
-        return c->err.status;
+    if (has_vanished_timers(t) && copy_fired(c)) return c->err.status;
     return t->keys.n || t->original.n || t->had_timers ? verify(c) : REPLOG_OK;
 }
 

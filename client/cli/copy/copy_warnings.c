@@ -32,9 +32,6 @@ static void warn_of_place(const struct copy *c) {
 }
 
 static void warn_of_topic(const struct copy *c) {
-    if (has_kept_records(c) && !c->imports)
-        warn(
-            "the older records of this compacted partition have lost their order, offsets, headers and tombstones: copy it again when all members of both clusters run version 0.7 or later, without feature_level");
     if (c->topic[TOPIC_POLICY] == TOPIC_COMPACTS && c->found_topic[TOPIC_POLICY] != TOPIC_COMPACTS)
         warn(
             "only the source is a compacted partition: a retention of log %s also drops the last record of a key",
@@ -74,10 +71,6 @@ static void warn_of_size(const struct copy *c) {
 
 static void warn_of_timers(const struct copy *c) {
     const struct copy_timers *t = &c->timers;
-    if (t->n_omitted)
-        warn("the copy lacks the records for later of %" PRIu64
-             " timers: upgrade the source to version 0.8, and run the same command again",
-             t->n_omitted);
     if (t->n_cancelled)
         warn("%" PRIu64
              " timers of log %s were cancelled, because they no longer wait in the source",
@@ -102,13 +95,8 @@ void copy_warn(const struct copy *c) {
     warn_of_topic(c);
     if (c->from_log && start_of_copy(c) != start_of(&c->original))
         warn("the offsets differ: %" PRIu64 " in the source is %" PRIu64
-             " in the copy. To keep them, copy to a log that does not exist yet%s",
-             start_of(&c->original), start_of_copy(c),
-             c->is_offset_refused ? ", while all members run version 0.6 or later" : "");
-    if (c->uncompressed.status)
-        warn(
-            "the copy lacks the compression of the source, which 'replog log set' can add later: %s",
-            c->uncompressed.text);
+             " in the copy. To keep them, copy to a log that does not exist yet",
+             start_of(&c->original), start_of_copy(c));
     if (c->records.span < c->original.records)
         warn("the copy of log %s ends before offset %" PRIu64
              ", where a transaction was open: run the same command again after its end",

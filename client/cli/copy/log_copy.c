@@ -20,7 +20,7 @@ static const char help[] =
     "\n"
     "For all partitions of a topic, use 'replog topic copy' instead. The older records of\n"
     "a compacted partition keep their order, offsets and tombstones. They need a new or a\n"
-    "compacted target. The first such copy may need all members, and is final for the upgrade.\n"
+    "compacted target.\n"
     "\n"
     "NAME is created with the settings of the source, or must never have had a record. No\n"
     "other program may use it during the copy. After an interruption, run the same command\n"
@@ -38,7 +38,7 @@ static const char help[] =
     "  old_keys         the keys among these whose records the source had dropped\n"
     "  kept_records     the older records of a compacted partition, in addition to records\n"
     "  timers           the keys with a TTL and the batches for later that were copied\n"
-    "  omitted_timers   the batches for later that a source before version 0.8 withholds\n"
+    "  omitted_timers   always 0\n"
     "  same_offsets     true if the source has offsets, and the copy has the same ones\n"
     "  found_records    the records that were in the target before this run\n"
     "  dropped_records  the records that the target has dropped during this run\n";
@@ -55,7 +55,7 @@ static int print_result(const struct copy *c, bool json) {
         json_number_member(&line, "old_keys", c->old_keys);
         json_number_member(&line, "kept_records", c->kept_records);
         json_number_member(&line, "timers", c->timers.n_copied);
-        json_number_member(&line, "omitted_timers", c->timers.n_omitted);
+        json_number_member(&line, "omitted_timers", 0);
         json_number_member(&line, "found_records", c->found_records);
         json_number_member(&line, "dropped_records", c->dropped_records);
         buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
@@ -67,8 +67,6 @@ static int print_result(const struct copy *c, bool json) {
                       c->name, c->kept_records + c->records.count, c->keys.count, c->as_of_seq);
         if (c->timers.n_copied)
             buffer_printf(&line, ", with %" PRIu64 " timers", c->timers.n_copied);
-        if (c->timers.n_omitted)
-            buffer_printf(&line, ", but without %" PRIu64 " timers", c->timers.n_omitted);
         if (c->found_records)
             buffer_printf(&line, "; it already had %" PRIu64 " of the records", c->found_records);
     }

@@ -312,7 +312,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     }
     if (node) o.only_endpoint = cli->endpoints;
     cli->needs_no_leader = node;
-    if (!kept) /* cli_connect also finds this out from members before version 0.8 */
+    if (!kept)
         cli->if_compacted =
             "this omits the records that compaction has passed; 'replog read --kept' includes them, and 'replog scan' has their values";
     int status = cli_connect(cli, NULL);

@@ -59,7 +59,7 @@ struct topic_copy {
     struct copy all; /* the options, the clients for the whole topic, and the error */
     struct lookup source;
     uint64_t mark_id; /* 0: the target has no mark */
-    uint64_t n_records, n_omitted_timers;
+    uint64_t n_records;
     bool has_other_offsets; /* in some partition, because its timers have fired */
     bool with_groups;
     struct positions positions;
@@ -238,7 +238,6 @@ static replog_status copy_partition(struct topic_copy *t, const struct cli *cli,
     if (status)
         return error_set(&t->all.err, status, "partition %" PRIu64 ": %s", index, c.err.text);
     t->n_records += c.kept_records + c.records.count;
-    t->n_omitted_timers += c.timers.n_omitted;
     t->has_other_offsets |= !has_same_offsets(&c);
     fit_positions(&t->positions, &c, index);
     progress_end(&c.progress);
@@ -309,8 +308,6 @@ static void print_result(const struct topic_copy *t, bool json) {
                       " partitions, at %s offsets",
                       t->all.name, t->n_records, t->all.n_partitions,
                       t->has_other_offsets ? "other" : "the same");
-        if (t->n_omitted_timers)
-            buffer_printf(&line, ", but without %" PRIu64 " timers", t->n_omitted_timers);
         if (t->with_groups)
             buffer_printf(&line, "\nThe offsets of %" PRIu64 " groups are copied.",
                           t->positions.n_groups);

@@ -1,4 +1,4 @@
-/* replog group list and show. They read the keys of the groups' log, also of version 0.6. */
+/* replog group list and show. They read the keys of the groups' log. */
 #include "base/error.h"
 #include "client/cli/topics/group.h"
 #include "kafka/groups/txn_record.h"

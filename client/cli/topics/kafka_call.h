@@ -30,11 +30,10 @@ struct kafka_caller kafka_caller_of(const struct cli *cli, const char *kind, con
 struct kafka_api {
     uint32_t key, version;
     const struct kafka_type *request, *reply;
-    bool is_new; /* version 0.7 does not offer it */
 };
 /* Sends a request, and decodes the reply. Repeats the request after a change of the leader. Prints
  * progress and the leader's warnings. An error code in the reply also fails the call, with a
- * status and the reason in k->err. UNIMPLEMENTED: a member is older than version 0.7. */
+ * status and the reason in k->err. */
 replog_status kafka_call(struct kafka_caller *k, struct kafka_api api, const void *request,
                          void *reply);
 /* Sets k->err to a text that begins with the caller's object, and returns `status`. */
@@ -42,14 +41,12 @@ replog_status kafka_call_fail(struct kafka_caller *k, replog_status status, cons
     __attribute__((format(printf, 3, 4)));
 
 /* Defines kafka_call_NAME(k, &request, &reply), for an API with API_BY_GRPC. */
-#define KAFKA_CALL(name, key, version)     KAFKA_CALL_OF(name, key, version, false)
-#define KAFKA_NEW_CALL(name, key, version) KAFKA_CALL_OF(name, key, version, true)
-#define KAFKA_CALL_OF(name, key, version, is_new)                                                  \
+#define KAFKA_CALL(name, key, version)                                                             \
     static inline replog_status kafka_call_##name(struct kafka_caller *k,                          \
                                                   const struct kafka_##name##_request *request,    \
                                                   struct kafka_##name##_reply *reply) {            \
         const struct kafka_api api = {key, version, &kafka_##name##_request_type,                  \
-                                      &kafka_##name##_reply_type, is_new};                         \
+                                      &kafka_##name##_reply_type};                                 \
         return kafka_call(k, api, request, reply);                                                 \
     }
 KAFKA_CALL(list_offsets, 2, 7)
@@ -61,19 +58,19 @@ KAFKA_CALL(list_groups, 16, 5)
 KAFKA_CALL(create_topics, 19, 4)
 KAFKA_CALL(delete_topics, 20, 6)
 KAFKA_CALL(init_producer_id, 22, 5)
-KAFKA_NEW_CALL(describe_acls, 29, 3)
-KAFKA_NEW_CALL(create_acls, 30, 3)
-KAFKA_NEW_CALL(delete_acls, 31, 3)
+KAFKA_CALL(describe_acls, 29, 3)
+KAFKA_CALL(create_acls, 30, 3)
+KAFKA_CALL(delete_acls, 31, 3)
 KAFKA_CALL(describe_configs, 32, 4)
 KAFKA_CALL(create_partitions, 37, 3)
 KAFKA_CALL(delete_groups, 42, 2)
 KAFKA_CALL(incremental_alter_configs, 44, 1)
 KAFKA_CALL(offset_delete, 47, 0)
-KAFKA_NEW_CALL(describe_user_scram_credentials, 50, 0)
-KAFKA_NEW_CALL(alter_user_scram_credentials, 51, 0)
+KAFKA_CALL(describe_user_scram_credentials, 50, 0)
+KAFKA_CALL(alter_user_scram_credentials, 51, 0)
 KAFKA_CALL(describe_transactions, 65, 0)
 KAFKA_CALL(list_transactions, 66, 1)
-KAFKA_NEW_CALL(check_access, 30000, 0)
-KAFKA_NEW_CALL(confirm_access, 30001, 0)
+KAFKA_CALL(check_access, 30000, 0)
+KAFKA_CALL(confirm_access, 30001, 0)
 
 #endif
