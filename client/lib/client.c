@@ -24,7 +24,7 @@ static void leave_call_locked(struct client_lane *lane) {
     struct client_call *call = lane->call;
     if (!call) return;
     lane->call = NULL;
-    rpc_cancel(call->rpc);
+    client_call_cancel_locked(call);
     client_call_release_locked(call);
 }
 

@@ -42,7 +42,7 @@ struct kept_page {
     bool marks_replaced; /* in the next page, a PUT that compaction may remove has the seq 0 */
 };
 /* Replaces *page by the one that begins at its end, which is record.mark.records. The new page has
- * no offsets if the log's blocks begin there. UNIMPLEMENTED: the members are older than 0.7. */
+ * no offsets if the log's blocks begin there. */
 replog_status client_export_kept(replog_client *client, const replog_log_info *log,
                                  struct kept_page *page, replog_error *err);
 replog_status client_import_kept(replog_client *client, const char *name,

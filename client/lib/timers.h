@@ -5,7 +5,7 @@
 #include "replog/timers.h"
 #include "wire/timers.h"
 
-/* Makes the list include the records for later, which members before version 0.8 omit. */
+/* Makes the list include the records for later. */
 void client_timers_ask_content(replog_timers *timers);
 /* Returns the timer that replog_timers_next has just returned. It is valid as long as its key. */
 const struct listed_timer *client_timers_last(const replog_timers *timers);

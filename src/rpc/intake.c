@@ -64,8 +64,7 @@ static void on_closed(struct rpc_call *call, replog_status status, const char *t
     struct intake *in = rpc_call_user(call);
     mutex_lock(&in->lock);
     in->has_ended = true;
-    error_caused(&in->error, status, rpc_call_cause(call, status, text).code, "%s",
-                 text ? text : "");
+    error_caused(&in->error, status, rpc_call_cause(call, status).code, "%s", text ? text : "");
     mutex_unlock(&in->lock);
     in->wake(in->user);
 }

@@ -1,4 +1,4 @@
-"""Tests that errors carry their causes, and that only the texts of older members are searched."""
+"""Tests that errors carry their causes."""
 
 import hashlib
 import json
@@ -8,8 +8,8 @@ import re
 import pytest
 
 import node_client
-from causes import code_of_text, phrases, source
 from certificates import Certificates
+from documents import ROOT
 from harness import check, equal, wait
 from jobs import Jobs
 from named_logs import Logs
@@ -24,10 +24,9 @@ def error_of(call):
 
 
 def expect(cause, call):
-    """Checks the trailer of a failed call, and that older clients find the same in its text."""
+    """Checks the trailer of a failed call."""
     error = error_of(call)
     equal(trailers_of(error).get("replog-cause"), cause, f"the cause of {error.details()!r}")
-    equal(code_of_text(error), cause.split()[0], f"the phrase in {error.details()!r}")
 
 
 def raw(logs, method, request=b"", **metadata):
@@ -40,11 +39,10 @@ def append(logs, method="Append", value=b"v", **fields):
     return logs.stream(method, logs.stub.batch([(b"k", value)], **fields))
 
 
-def test_the_three_tables_of_phrases_are_equal_and_frozen(t):
-    equal(len(phrases()), 25, "phrases: a new cause needs none")
-    for path in ("client/python/replog/_causes.py", "client/node/src/cause.ts"):
-        table = re.search(r"PHRASES:.*?\n(.*?)\n[])]", source(path), re.S)[1]
-        equal(re.findall('"(.*?)"', table), [cell for row in phrases() for cell in row], path)
+def test_node_has_the_causes_of_c(t):
+    def source(path):
+        return pathlib.Path(ROOT, path).read_text("utf-8")
+
     codes = re.search(r"CODES = \[(.*?)]", source("client/node/src/cause.ts"), re.S)[1]
     in_c = re.search(r"define REPLOG_CAUSE_TABLE.*?\n\n", source("include/replog/status.h"), re.S)
     equal(sorted(re.findall('"(.*?)"', codes)), sorted(re.findall('"(.+)"', in_c[0])), "codes")

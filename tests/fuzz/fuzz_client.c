@@ -6,6 +6,7 @@
  * closed and freed. The window and the queues must stay within their limits. */
 #include "client/lib/calls/endpoints.h"
 #include "client/lib/appends/lane.h"
+#include "client/lib/calls/version.h"
 #include "fuzz.h"
 #include "wire/admin/status.h"
 #include "wire/unary.h"
@@ -83,7 +84,7 @@ struct rpc_call *rpc_start_with(struct rpc_channel *channel, const char *path, u
               !strcmp(headers[i].name, "replog-large") ||
               !strcmp(headers[i].name, "replog-cluster"));
     CHECK(!strncmp(path, "/replog.v1.Log/", 15) || !strncmp(path, "/replog.v1.Logs/Append", 22) ||
-          !strcmp(path, "/grpc.health.v1.Health/Check"));
+          !strcmp(path, "/grpc.health.v1.Health/Check") || !strcmp(path, VERSION_PATH));
     CHECK(channel && n_calls < MAX_CALLS);
     struct rpc_call *call = calloc(1, sizeof *call);
     CHECK(call != NULL);
@@ -111,7 +112,6 @@ const char *rpc_call_metadata(const struct rpc_call *call, const char *name) {
     if (strcmp(name, "replog-actual-seq") == 0)
         return outcomes[strlen(call->leader) % 4] ? "7" : NULL;
     if (strcmp(name, "replog-cause") == 0) return strchr(call->leader, '-') ? call->leader : NULL;
-    if (strcmp(name, "replog-no-cause") == 0) return strchr(call->leader, '!');
     CHECK(strcmp(name, "replog-leader") == 0 || strcmp(name, "replog-cluster") == 0);
     return call->leader[0] ? call->leader : NULL;
 }
@@ -376,6 +376,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
                                      .fixed_endpoints = choices >= 192};
     replog_error err;
     CHECK(!replog_client_open("127.0.0.1:7401,127.0.0.1:7402", &options, &client, &err));
+    for (int i = 0; i < CLIENT_MAX_KNOWN; i++) client->endpoints[i].is_vetted = choices % 5 != 4;
     CHECK(!replog_client_log(client, "orders", &named, &err));
     for (unsigned i = 0; i < choices / 2 % 4; i++) append((uint8_t)(choices / 8));
     worker_main(client);

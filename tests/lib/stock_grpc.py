@@ -7,7 +7,6 @@ import shutil
 import subprocess
 import sys
 
-import causes
 from documents import ROOT
 from harness import SLOW, check, equal, needs
 
@@ -98,8 +97,6 @@ def fails(call, code, *words):
               f"{code} wanted, got {e.code().name}: {e.details()}")
         for word in words:
             check(word in e.details(), f"the sentence should say {word!r}: {e.details()}")
-        check("replog-no-cause" not in trailers_of(e) or not causes.code_of_text(e),
-              f"the error has lost its cause: {e.details()}")
         return e
     check(False, f"{code} wanted, but it succeeded: {result}")
 

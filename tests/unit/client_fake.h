@@ -5,6 +5,7 @@
 #define TEST_CLIENT_FAKE_H
 
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "replog.desc.h"
 #include "replog.pb-c.h"
 #include "replog/client.h"
 #include "rpc/rpc.h"
@@ -58,12 +60,12 @@ static struct fake {
     int break_after;       /* records after which a Read stream breaks; 0: never */
     replog_status read_status; /* Read streams of node 1 fail with this at once; OK: no failure */
     replog_status other_read_status; /* the same for the other nodes */
-    /* As in version 0.1, refusals lack "replog-outcome", and a used number is acknowledged whatever
+    /* Refusals lack "replog-outcome", as behind a proxy, and a used number is acknowledged whatever
      * its records are. */
     bool no_outcomes;
-    unsigned old_nodes; /* a bit for each node that has only the fields and methods of 0.1 */
-    bool low_level;     /* the leader reports older members */
-    uint64_t probes;    /* number of CloseSession calls */
+    bool low_level;            /* the leader refuses session names, as one of 0.8 may */
+    atomic_int check_status;   /* checks of the version fail with this; OK: no failure */
+    atomic_uint checks, calls; /* the number of those checks, and of all other calls */
     uint64_t committed_seq, committed_cluster; /* of the last CommitPosition */
     char committed_log[FAKE_TEXT];             /* likewise */
     bool passes_to_seq;                        /* reads continue after the requested end */
@@ -119,10 +121,6 @@ static const char *fake_address(int node) {
     static char text[FAKE_NODES][32];
     sprintf(text[node], "127.0.0.1:%u", fake.ports[node]);
     return text[node];
-}
-
-static bool fake_is_old(struct rpc_call *call) {
-    return fake.old_nodes >> fake_state(call)->node & 1;
 }
 
 /* Checks that only the service Logs gets the name of a log. */
@@ -237,7 +235,7 @@ static void fake_append(struct rpc_call *call, const Replog__V1__AppendRequest *
         fake_refuse(call);
         return;
     }
-    bool is_other = m->session && state->cluster_id != fake.cluster_id && !fake_is_old(call);
+    bool is_other = m->session && state->cluster_id != fake.cluster_id;
     if (is_other) fake_reject(call, REPLOG_FAILED_PRECONDITION, "another cluster");
     uint64_t seq = is_other ? 0 : fake_admit(call, m);
     if (!seq) {
@@ -318,10 +316,12 @@ static void fake_on_open(struct rpc_call *call, const uint8_t *bytes, size_t siz
     if (goes_on && fake.no_sessions) {
         fake_reject(call, REPLOG_RESOURCE_EXHAUSTED, "the disk is full");
     } else if (goes_on && has_name && fake.low_level) {
-        fake_reject(call, REPLOG_UNAVAILABLE, fake_low_level);
+        const struct rpc_trailer trailers[] = {{"replog-outcome", "not-applied"},
+                                               {"replog-cause", "old-members"}};
+        rpc_finish_with(call, REPLOG_UNAVAILABLE, fake_low_level, trailers, 2);
     } else if (goes_on) {
         r.session = ++fake.last_session;
-        r.cluster_id = fake_is_old(call) ? 0 : fake.cluster_id;
+        r.cluster_id = fake.cluster_id;
         fake.opened++;
         fake_answer(call, &r.base);
     }
@@ -332,12 +332,7 @@ static void fake_on_close(struct rpc_call *call, const uint8_t *bytes, size_t si
     (void)bytes;
     (void)size_bytes;
     fake_lock();
-    fake.probes++;
-    if (fake_is_old(call))
-        rpc_finish(call, REPLOG_UNIMPLEMENTED, "no method CloseSession");
-    else if (fake_goes_on(call, true))
-        fake_reject(call, fake.low_level ? REPLOG_UNAVAILABLE : REPLOG_NOT_FOUND,
-                    fake.low_level ? fake_low_level : "there is no session");
+    if (fake_goes_on(call, true)) fake_reject(call, REPLOG_NOT_FOUND, "there is no session");
     fake_unlock();
 }
 
@@ -430,7 +425,7 @@ static uint64_t fake_send_chunk(struct rpc_call *call, const Replog__V1__ReadReq
     }
     r.records = list;
     r.next_seq = seq;
-    r.cluster_id = fake_is_old(call) ? 0 : fake.cluster_id;
+    r.cluster_id = fake.cluster_id;
     rpc_send_message(call, &r.base);
     return seq;
 }
@@ -494,10 +489,6 @@ static void fake_on_scan(struct rpc_call *call, const uint8_t *bytes, size_t siz
 static bool fake_has_logs(struct rpc_call *call) {
     fake_lock();
     struct fake_call *state = fake_state(call);
-    if (fake_is_old(call) && !state->over) {
-        rpc_finish(call, REPLOG_UNIMPLEMENTED, "unknown method");
-        state->over = true;
-    }
     state->is_of_logs = true;
     bool goes_on = !state->over;
     fake_unlock();
@@ -513,13 +504,25 @@ FAKE_OF_LOGS(append)
 FAKE_OF_LOGS(commit)
 FAKE_OF_LOGS(read)
 
-static void fake_serve(int node) {
+static void fake_permit(void *user, const struct rpc_call *call, const char *path,
+                        struct rpc_permission *permission) {
+    (void)user;
+    (void)call;
+    bool is_check = strstr(path, "ServerReflection") != NULL;
+    if (is_check) permission->status = (replog_status)fake.check_status;
+    fake.checks += is_check;
+    fake.calls += !is_check && !strstr(path, "Health");
+}
+
+/* Starts a server for a node. The reflection of an old one lacks the methods of replog. */
+static replog_status fake_listen(int node, const char *address, bool is_old,
+                                 struct rpc_server **server, replog_error *err) {
     static const struct rpc_method methods[] = {
         {"AppendStream", true, true, {.message = fake_on_stream, .closed = fake_closed}, NULL},
         {"Append", false, false, {.message = fake_on_append, .closed = fake_closed}, NULL},
         {"OpenSession", false, false, {.message = fake_on_open, .closed = fake_closed}, NULL},
-        {"CloseSession", false, false, {.message = fake_on_close, .closed = fake_closed}, NULL},
         {"CommitPosition", false, false, {.message = fake_on_commit, .closed = fake_closed}, NULL},
+        {"CloseSession", false, false, {.message = fake_on_close, .closed = fake_closed}, NULL},
         {"Status", false, false, {.message = fake_on_status, .closed = fake_closed}, NULL},
         {"Get", false, false, {.message = fake_on_get, .closed = fake_closed}, NULL},
         {"Truncate", false, false, {.message = fake_on_truncate, .closed = fake_closed}, NULL},
@@ -545,10 +548,18 @@ static void fake_serve(int node) {
                                              .methods = methods,
                                              .n_methods = sizeof methods / sizeof methods[0],
                                              .user = &fake.nodes[node]};
+    static const struct slice file = {replog_descriptor_set, sizeof replog_descriptor_set};
+    const struct rpc_server_options options = {.listen = address,
+                                               .permit = fake_permit,
+                                               .descriptor_files = &file,
+                                               .n_descriptor_files = !is_old};
+    return rpc_server_start(&options, services[node], 2, server, err);
+}
+
+static void fake_serve(int node) {
     replog_error err;
     for (int attempt = 0; attempt < 15; attempt++) { /* the port may be in use */
-        struct rpc_server_options options = {.listen = fake_address(node)};
-        if (!rpc_server_start(&options, services[node], 2, &fake.servers[node], &err)) return;
+        if (!fake_listen(node, fake_address(node), false, &fake.servers[node], &err)) return;
         fake.ports[node] += 20;
     }
     fprintf(stderr, "fake node %d: %s\n", node, err.text);
@@ -580,9 +591,10 @@ static void fake_reset(void) {
     fake.move_after = fake.full = fake.unavailable = fake.all_away = fake.break_after = 0;
     fake.read_status = fake.other_read_status = REPLOG_OK;
     fake.no_outcomes = fake.low_level = fake.passes_to_seq = false;
-    fake.old_nodes = 0;
+    fake.check_status = REPLOG_OK;
+    fake.checks = fake.calls = 0;
     fake.committed_log[0] = '\0';
-    fake.probes = fake.committed_seq = fake.committed_cluster = 0;
+    fake.committed_seq = fake.committed_cluster = 0;
     fake.streams = fake.opened = fake.refused = fake.reads = 0;
     fake_unlock();
 }

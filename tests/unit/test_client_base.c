@@ -14,7 +14,6 @@
 #include "client/lib/calls/endpoints.h"
 #include "client/lib/calls/records.h"
 #include "replog.pb-c.h"
-#include "rpc/rpc_impl.h"
 
 static void test_batch_bytes(void **state) {
     (void)state;
@@ -206,28 +205,25 @@ static void test_a_silent_leader_is_reported(void **state) {
     assert_string_equal(c.last_failure, "other:1: RESOURCE_EXHAUSTED: no space");
 }
 
+static replog_status end_call(replog_client *c, int endpoint, replog_status status,
+                              bool is_unreached) {
+    return client_call_status_locked(&(struct client_call){
+        .client = c, .endpoint = endpoint, .status = status, .is_unreached = is_unreached});
+}
+
 /* Several calls may fail at a member whose certificate has expired, while the others are fine. */
 static void test_one_member_refuses_the_client(void **state) {
     (void)state;
     static replog_client c;
-    static const struct rpc_call refused = {.is_unprocessed = true}, begun;
     const replog_status status = REPLOG_UNAUTHENTICATED;
     assert_int_equal(client_endpoints_parse(&c, "a:1,b:1,c:1", NULL), REPLOG_OK);
-    for (int i = 0; i < 5; i++)
-        assert_int_equal(client_call_status_locked(&c, 1, &refused, status, REPLOG_CAUSE_NONE),
-                         REPLOG_UNAVAILABLE);
-    assert_int_equal(client_call_status_locked(&c, 0, &refused, status, REPLOG_CAUSE_NONE),
-                     REPLOG_UNAVAILABLE);
-    assert_int_equal(client_call_status_locked(&c, 1, &begun, REPLOG_OK, REPLOG_CAUSE_NONE),
-                     REPLOG_OK);
-    assert_int_equal(client_call_status_locked(&c, 2, &refused, status, REPLOG_CAUSE_NONE),
-                     REPLOG_UNAVAILABLE);
-    assert_int_equal(client_call_status_locked(&c, 1, &refused, status, REPLOG_CAUSE_NONE),
-                     status); /* the last one */
-    assert_int_equal(client_call_status_locked(&c, 1, &refused, status, REPLOG_CAUSE_NONE),
-                     REPLOG_UNAVAILABLE);
-    assert_int_equal(client_call_status_locked(&c, 1, &begun, status, REPLOG_CAUSE_NONE),
-                     status); /* a wrong token */
+    for (int i = 0; i < 5; i++) assert_int_equal(end_call(&c, 1, status, true), REPLOG_UNAVAILABLE);
+    assert_int_equal(end_call(&c, 0, status, true), REPLOG_UNAVAILABLE);
+    assert_int_equal(end_call(&c, 1, REPLOG_OK, false), REPLOG_OK);
+    assert_int_equal(end_call(&c, 2, status, true), REPLOG_UNAVAILABLE);
+    assert_int_equal(end_call(&c, 1, status, true), status); /* the last one */
+    assert_int_equal(end_call(&c, 1, status, true), REPLOG_UNAVAILABLE);
+    assert_int_equal(end_call(&c, 1, status, false), status); /* a wrong token */
 }
 
 int main(void) {

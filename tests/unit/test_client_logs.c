@@ -1,7 +1,7 @@
 /* Tests the handles of named logs: their lifetime, and how their appends share a client. */
 #include "client_calls.h"
 
-enum { ALL_NODES = 7, MANY = 1000 };
+enum { MANY = 1000 };
 
 static const replog_append_options levels[] = {
     {.ack = REPLOG_ACK_QUORUM}, {.ack = REPLOG_ACK_LEADER}, {.ack = REPLOG_ACK_ALL}};
@@ -15,12 +15,6 @@ static replog_client *log_of(replog_client *c, const char *name) {
     replog_client *handle = NULL;
     assert_int_equal(replog_client_log(c, name, &handle, NULL), REPLOG_OK);
     return handle;
-}
-
-static void set_old(unsigned old_nodes) {
-    fake_lock();
-    fake.old_nodes = old_nodes;
-    fake_unlock();
 }
 
 static void keep_error(void *user, replog_status status, const replog_append_result *result,
@@ -128,35 +122,6 @@ static void many_refusals_do_not_hold_back_another_log(void **state) {
     replog_client_close(c);
 }
 
-static void older_members_fail_only_the_named_calls(void **state) {
-    (void)state;
-    static const char *const logs[] = {"", "new", "new", "", ""};
-    for (int i = 0; i < 3; i++) {
-        fake_reset();
-        replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
-        replog_client *log = log_of(c, "new");
-        replog_reader *reader;
-        replog_entry entry;
-        replog_error err;
-        set_old(ALL_NODES);
-        expect_only_refused(c, logs, &levels[i], "new", REPLOG_UNIMPLEMENTED, "finish the upgrade");
-        assert_int_equal(replog_reader_open(log, NULL, &reader, NULL), REPLOG_OK);
-        assert_int_equal(replog_reader_next(reader, 0, &entry, &err), REPLOG_UNIMPLEMENTED);
-        assert_non_null(strstr(err.text, "finish the upgrade"));
-        assert_int_equal(replog_delete_log(c, "new", false, 0, &err), REPLOG_UNIMPLEMENTED);
-        assert_non_null(strstr(err.text, "finish the upgrade"));
-        assert_int_equal(fake.reads, 0);
-        set_old(0);
-        expect_appended(log, "upgraded", &levels[i]);
-        assert_int_equal(append(log, "bad", &levels[i]).status, REPLOG_INVALID_ARGUMENT);
-        set_old(ALL_NODES); /* the next stream meets an older member again */
-        expect_only_refused(c, logs, &levels[i], "new", REPLOG_UNIMPLEMENTED, "finish the upgrade");
-        replog_reader_close(reader);
-        replog_client_close(log);
-        replog_client_close(c);
-    }
-}
-
 static void a_reader_outlives_its_handle_and_stays_with_its_log(void **state) {
     (void)state;
     replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
@@ -226,7 +191,6 @@ int main(void) {
                                reset_fake),
         cmocka_unit_test_setup(a_missing_right_fails_only_the_appends_to_its_log, reset_fake),
         cmocka_unit_test_setup(many_refusals_do_not_hold_back_another_log, reset_fake),
-        cmocka_unit_test_setup(older_members_fail_only_the_named_calls, reset_fake),
         cmocka_unit_test_setup(a_reader_outlives_its_handle_and_stays_with_its_log, reset_fake),
         cmocka_unit_test_setup(handles_may_be_closed_before_or_after_their_client, reset_fake),
     };

@@ -118,8 +118,8 @@ static int before_all(void **state) {
     return fake_start(3) || pthread_create(&id, NULL, proxy_main, NULL);
 }
 
-/* Opens a client whose calls get the page, after `passes` other calls. The cluster acknowledges a
- * used number without comparing the records. */
+/* Opens a client whose calls get the page, after the check of the version and `passes` other calls.
+ * The cluster acknowledges a used number without comparing the records. */
 static replog_client *behind_proxy(const struct page *page, int passes, int replaces,
                                    replog_client_options o) {
     fake_reset();
@@ -127,7 +127,9 @@ static replog_client *behind_proxy(const struct page *page, int passes, int repl
     fake.no_outcomes = true;
     fake_unlock();
     proxy.page = page;
-    proxy.passes = passes;
+    fake.check_status =
+        REPLOG_UNIMPLEMENTED; /* its reply would not fit into a frame of the proxy */
+    proxy.passes = 1 + passes;
     proxy.replaces = replaces;
     o.fixed_endpoints = true;
     return open_client(proxy.address, o);

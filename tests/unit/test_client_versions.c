@@ -1,169 +1,174 @@
-/* Tests the client library with members of version 0.1, which ignore the fields that they do not
- * know. */
+/* Tests that the client library refuses members before version 0.8, and waits for a leader of 0.8
+ * whose level is too low. */
 #include "client/lib/calls/endpoints.h"
-#include "client/lib/appends/features.h"
 #include "client_calls.h"
 
-enum { ALL_NODES = 7 };
-
-static const replog_condition absent = {.key = "k", .key_bytes = 1};
-static const replog_append_options if_absent = {.conditions = &absent, .n_conditions = 1};
+static char old[FAKE_NODES][32], all_old[100]; /* addresses of the same nodes, as old members */
 
 static int before_all(void **state) {
     (void)state;
-    return fake_start(6);
-}
-
-static void set_versions(unsigned old_nodes, bool low_level) {
-    fake_lock();
-    fake.old_nodes = old_nodes;
-    fake.low_level = low_level;
-    fake_unlock();
-}
-
-static void expect_refusal(replog_error err, const char *feature) {
-    expect_error(err, REPLOG_FAILED_PRECONDITION, REPLOG_OUTCOME_NOT_APPLIED, feature);
-    assert_non_null(strstr(err.text, "finish the upgrade"));
-}
-
-static const unsigned mixes[] = {ALL_NODES, 1}; /* old nodes: all, or only the leader */
-
-static void conditions_are_refused_until_the_upgrade_is_finished(void **state) {
-    (void)state;
-    for (int i = 0; i < 6; i++) {
-        replog_append_options o = if_absent;
-        o.ack = i / 2 == 1 ? REPLOG_ACK_ALL : REPLOG_ACK_QUORUM;
-        fake_reset();
-        set_versions(mixes[i % 2], false);
-        replog_client *c =
-            open_client(fake.endpoints, (replog_client_options){.no_session = i / 2 == 2});
-        expect_appended(c, "before", NULL);
-        expect_refusal(append(c, "conditional", &o), "conditions");
-        expect_appended(c, "after", NULL);
-        assert_int_equal(times("conditional"), 0);
-        set_versions(0, false);
-        expect_appended(c, "conditional", &o);
-        replog_client_close(c);
+    fake_start(6);
+    for (int i = 0; i < FAKE_NODES; i++) {
+        struct rpc_server *server;
+        if (fake_listen(i, "127.0.0.1:0", true, &server, NULL)) return 1;
+        sprintf(old[i], "127.0.0.1:%u", (unsigned)rpc_server_port(server));
     }
+    sprintf(all_old, "%s,%s,%s", old[0], old[1], old[2]);
+    return 0;
 }
 
-static void a_session_name_is_refused_until_the_upgrade_is_finished(void **state) {
-    (void)state;
-    for (int i = 0; i < 2; i++) {
-        replog_session session;
-        replog_error err;
-        fake_reset();
-        set_versions(mixes[i], false);
-        replog_client *c =
-            open_client(fake.endpoints, (replog_client_options){.session_name = "n"});
-        assert_int_equal(replog_get_session(c, 0, &session, &err), REPLOG_FAILED_PRECONDITION);
-        assert_non_null(strstr(err.text, "a session name"));
-        expect_refusal(append(c, "x", NULL), "a session name");
-        assert_int_equal(times("x"), 0);
-        set_versions(0, false);
-        expect_appended(c, "x", &if_absent);
-        assert_int_equal(fake.probes, 0); /* the name has proved the level */
-        replog_client_close(c);
-    }
+static void expect_old(const replog_error *err) {
+    assert_int_equal(err->status, REPLOG_FAILED_PRECONDITION);
+    assert_int_equal(replog_error_cause(err), REPLOG_CAUSE_OLD_MEMBERS);
+    assert_non_null(strstr(err->text, "runs a version before 0.8: upgrade the cluster"));
 }
 
-/* The level is about to rise, and programs repeat such a status. */
-static void conditions_wait_for_a_leader_that_has_older_members(void **state) {
-    (void)state;
-    replog_append_options o = if_absent;
-    o.timeout_ms = 1500;
-    set_versions(0, true);
-    replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
-    expect_error(append(c, "x", &o), REPLOG_DEADLINE_EXCEEDED, REPLOG_OUTCOME_NOT_APPLIED,
-                 "not every member");
-    set_versions(0, false);
-    expect_appended(c, "x", &if_absent);
-    replog_client_close(c);
+static void expect_old_append(replog_client *c, const replog_append_options *o) {
+    replog_error err = append(c, "refused", o);
+    expect_old(&err);
+    assert_int_equal(err.outcome, REPLOG_OUTCOME_NOT_APPLIED);
+    assert_int_equal(times("refused"), 0);
 }
 
-static void the_level_is_proved_once_and_only_for_conditions(void **state) {
-    (void)state;
-    replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
-    expect_appended(c, "a", NULL);
-    assert_int_equal(fake.probes, 0);
-    expect_appended(c, "b", &if_absent);
-    expect_appended(c, "c", &if_absent);
-    assert_int_equal(fake.probes, 1);
-    replog_client_close(c);
-}
-
-static void an_old_endpoint_does_not_hide_a_new_cluster(void **state) {
-    (void)state;
-    set_versions(6, false);
-    for (int i = 0; i < 12; i++) { /* each client begins at a random endpoint */
-        replog_client *c = open_client(fake.endpoints, (replog_client_options){.no_session = true});
-        assert_int_equal(append(c, "x", &if_absent).status, REPLOG_OK);
-        replog_client_close(c);
-    }
-}
-
-/* Returns the error that ends a read, and the number of records before it. */
-static replog_error read_all(const char *endpoints, replog_read_options o, unsigned *n) {
-    replog_client *c = open_client(endpoints, (replog_client_options){0});
+/* Returns the error that ends a read. */
+static replog_error read_all(replog_client *c, const char *only_endpoint) {
     replog_reader *r = NULL;
-    replog_entry entry;
     replog_error err = {0};
-    assert_int_equal(replog_reader_open(c, &o, &r, NULL), REPLOG_OK);
-    for (*n = 0; replog_reader_next(r, 0, &entry, &err) == REPLOG_OK;) ++*n;
+    assert_int_equal(
+        replog_reader_open(c, &(replog_read_options){.only_endpoint = only_endpoint}, &r, NULL),
+        REPLOG_OK);
+    while (replog_reader_next(r, 0, &(replog_entry){0}, &err) == REPLOG_OK) continue;
     replog_reader_close(r);
-    replog_client_close(c);
     return err;
 }
 
-static void filters_are_only_read_from_members_that_know_them(void **state) {
+static void no_append_reaches_an_old_member(void **state) {
     (void)state;
-    static const struct {
-        replog_read_options options;
-        const char *feature;
-    } reads[] = {{{.key_prefix = "k", .key_prefix_bytes = 1}, "key prefix"},
-                 {{.since_us = 1}, "since a time"},
-                 {{.from_end = true}, "from the end"},
-                 {{.consumer = "c"}, "consumer"},
-                 {{.from_seq = 1, .cluster_id = 77}, "cluster id"}};
-    char with_dead[100];
-    sprintf(with_dead, "127.0.0.1:1,%s", fake_address(0));
-    for (size_t i = 0; i < sizeof reads / sizeof reads[0]; i++) {
-        unsigned n;
-        set_versions(ALL_NODES, false);
-        replog_error err = read_all(i % 2 ? with_dead : fake.endpoints, reads[i].options, &n);
-        expect_error(err, REPLOG_FAILED_PRECONDITION, REPLOG_OUTCOME_UNKNOWN, reads[i].feature);
-        assert_int_equal(n, 0);
-        set_versions(3, false);
-        assert_int_equal(read_all(fake.endpoints, reads[i].options, &n).status, REPLOG_NOT_FOUND);
-        assert_int_equal(n, 900);
+    const replog_client_options clients[] = {{0},
+                                             {.session_name = "n"},
+                                             {.no_session = true},
+                                             {.no_session = true, .fixed_endpoints = true}};
+    for (size_t i = 0; i < sizeof clients / sizeof *clients; i++) {
+        replog_client *c = open_client(all_old, clients[i]);
+        expect_old_append(c, NULL);
+        expect_old_append(c, &(replog_append_options){.ack = REPLOG_ACK_ALL});
+        expect_old_append(c, &(replog_append_options){.ack = REPLOG_ACK_LEADER});
+        replog_client_close(c);
+    }
+    assert_int_equal(fake.calls, 0);
+}
+
+static void no_other_call_reaches_an_old_member(void **state) {
+    (void)state;
+    replog_client *c = open_client(all_old, (replog_client_options){.session_name = "n"});
+    replog_worker *worker;
+    replog_scan *scan;
+    replog_error err = read_all(c, NULL);
+    expect_old(&err);
+    err = read_all(c, old[1]);
+    expect_old(&err);
+    assert_non_null(strstr(err.text, old[1]));
+    assert_true(replog_get_session(c, 0, &(replog_session){0}, &err));
+    expect_old(&err);
+    assert_true(replog_truncate(c, 5, 0, NULL, &err));
+    expect_old(&err);
+    assert_int_equal(replog_scan_open(c, NULL, &scan, NULL), REPLOG_OK);
+    assert_true(replog_scan_next(scan, &(replog_pair){0}, &err));
+    expect_old(&err);
+    assert_int_equal(replog_worker_open(c, "w", &worker, NULL), REPLOG_OK);
+    assert_true(replog_worker_next(worker, true, 0, &(replog_job){0}, &err));
+    expect_old(&err);
+    replog_worker_close(worker);
+    replog_scan_close(scan);
+    replog_client_close(c);
+    assert_int_equal(fake.calls, 0);
+}
+
+static void old_endpoints_do_not_hide_a_new_one(void **state) {
+    (void)state;
+    char mixed[100];
+    sprintf(mixed, "%s,%s,%s", old[1], old[2], fake_address(0));
+    for (int i = 0; i < 12; i++) { /* each client begins at a random endpoint */
+        replog_client *c = open_client(
+            mixed, (replog_client_options){.no_session = i % 2, .fixed_endpoints = true});
+        if (i % 3 == 0) assert_int_equal(read_all(c, NULL).status, REPLOG_NOT_FOUND);
+        assert_int_equal(append(c, "x", NULL).status, REPLOG_OK);
+        replog_client_close(c);
+    }
+    assert_int_equal(times("x"), 12);
+}
+
+static void an_endpoint_is_checked_once(void **state) {
+    (void)state;
+    replog_client *c = open_client(fake_address(0), (replog_client_options){0});
+    expect_appended(c, "a", NULL);
+    expect_appended(c, "b", &(replog_append_options){.ack = REPLOG_ACK_ALL});
+    assert_int_equal(read_all(c, NULL).status, REPLOG_NOT_FOUND);
+    assert_int_equal(fake.checks, 1);
+    replog_client_close(c);
+}
+
+static void a_refused_check_lets_calls_pass_even_after_a_failed_one(void **state) {
+    (void)state;
+    const replog_status refusals[] = {REPLOG_UNIMPLEMENTED, REPLOG_PERMISSION_DENIED,
+                                      REPLOG_UNAUTHENTICATED};
+    for (size_t i = 0; i < sizeof refusals / sizeof *refusals; i++) {
+        fake_reset();
+        replog_client *c = open_client(old[0], (replog_client_options){0});
+        expect_old_append(c, NULL);
+        fake.check_status = refusals[i];
+        expect_appended(c, "passed", NULL);
+        assert_int_equal(fake.checks, 2);
+        replog_client_close(c);
     }
 }
 
-static void each_call_of_a_read_is_checked(void **state) {
+static void an_unanswered_check_is_repeated(void **state) {
     (void)state;
-    const replog_read_options prefix = {.key_prefix = "k", .key_prefix_bytes = 1};
-    unsigned n;
-    set_versions(3, false);
-    fake.break_after = 300;
-    assert_int_equal(read_all(fake.endpoints, (replog_read_options){0}, &n).status,
-                     REPLOG_NOT_FOUND);
-    assert_int_equal(n, 900);
-    assert_int_equal(fake.reads, 4); /* without a filter, any member continues */
-    assert_int_equal(read_all(fake.endpoints, prefix, &n).status, REPLOG_NOT_FOUND);
-    assert_int_equal(n, 900);
-    assert_in_range(fake.reads - 4, 10, 12); /* two old members between the calls of the new one */
+    replog_client *c =
+        open_client(old[0], (replog_client_options){.no_session = true, .fixed_endpoints = true});
+    fake.check_status = REPLOG_UNAVAILABLE;
+    expect_error(append(c, "x", &(replog_append_options){.timeout_ms = 300}),
+                 REPLOG_DEADLINE_EXCEEDED, REPLOG_OUTCOME_NOT_APPLIED, "nothing was appended");
+    fake.check_status = REPLOG_OK;
+    expect_old_append(c, NULL);
+    assert_int_equal(fake.calls, 0);
+    replog_client_close(c);
 }
 
-/* Members of all versions send no reply then. */
-static void a_filtered_read_after_the_last_record_is_empty(void **state) {
+static void a_full_member_still_gets_a_call_for_its_status(void **state) {
     (void)state;
-    const replog_read_options o = {.from_seq = 1002, .key_prefix = "k", .key_prefix_bytes = 1};
-    unsigned n;
-    assert_int_equal(read_all(fake.endpoints, o, &n).status, REPLOG_NOT_FOUND);
-    assert_int_equal(n, 0);
+    static replog_cluster_status status;
+    replog_client *c = open_client(old[0], (replog_client_options){0});
+    fake.check_status = REPLOG_RESOURCE_EXHAUSTED;
+    assert_int_equal(replog_get_status(c, 0, &status, NULL), REPLOG_OK);
+    fake.check_status = REPLOG_OK;
+    expect_old_append(c, NULL);
+    replog_client_close(c);
 }
 
-/* Concurrent calls of a client can make it ask other members while it waits for the level. */
+static void a_session_without_a_cluster_id_is_refused(void **state) {
+    (void)state;
+    fake.cluster_id = 0;
+    replog_client *c = open_client(fake_address(0), (replog_client_options){0});
+    expect_old_append(c, NULL);
+    replog_client_close(c);
+}
+
+static void a_session_name_waits_for_the_level_of_the_leader(void **state) {
+    (void)state;
+    fake.low_level = true;
+    replog_client *c = open_client(fake_address(0), (replog_client_options){.session_name = "n"});
+    replog_error err = append(c, "x", &(replog_append_options){.timeout_ms = 1500});
+    expect_error(err, REPLOG_DEADLINE_EXCEEDED, REPLOG_OUTCOME_NOT_APPLIED, fake_low_level);
+    assert_int_equal(replog_error_cause(&err), REPLOG_CAUSE_OLD_MEMBERS);
+    fake_lock();
+    fake.low_level = false;
+    fake_unlock();
+    expect_appended(c, "x", NULL);
+    replog_client_close(c);
+}
+
 static void failures_of_other_endpoints_do_not_hide_older_members(void **state) {
     (void)state;
     replog_client *c = open_client(fake.endpoints, (replog_client_options){0});
@@ -174,27 +179,24 @@ static void failures_of_other_endpoints_do_not_hide_older_members(void **state) 
     client_note_failure_locked(c, 1, REPLOG_UNAVAILABLE, REPLOG_CAUSE_NONE, "connection refused");
     bool is_redirected = client_endpoint_failed_locked(c, &redirect);
     bool is_kept = strstr(client_delay_text_locked(c), fake_low_level) != NULL;
-    client_level_found_locked(&c->lanes[0]);
-    client_note_failure_locked(c, 1, REPLOG_UNAVAILABLE, REPLOG_CAUSE_NONE, "connection refused");
-    bool is_replaced = strstr(client_delay_text_locked(c), "connection refused") != NULL;
     mutex_unlock(&c->mu);
     replog_client_close(c);
     assert_true(is_redirected);
     assert_true(is_kept);
-    assert_true(is_replaced);
 }
 
 int main(int argc, char **argv) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(conditions_are_refused_until_the_upgrade_is_finished),
-        cmocka_unit_test(a_session_name_is_refused_until_the_upgrade_is_finished),
-        cmocka_unit_test_setup(conditions_wait_for_a_leader_that_has_older_members, reset_fake),
+        cmocka_unit_test_setup(no_append_reaches_an_old_member, reset_fake),
+        cmocka_unit_test_setup(no_other_call_reaches_an_old_member, reset_fake),
+        cmocka_unit_test_setup(old_endpoints_do_not_hide_a_new_one, reset_fake),
+        cmocka_unit_test_setup(an_endpoint_is_checked_once, reset_fake),
+        cmocka_unit_test_setup(a_refused_check_lets_calls_pass_even_after_a_failed_one, reset_fake),
+        cmocka_unit_test_setup(an_unanswered_check_is_repeated, reset_fake),
+        cmocka_unit_test_setup(a_full_member_still_gets_a_call_for_its_status, reset_fake),
+        cmocka_unit_test_setup(a_session_without_a_cluster_id_is_refused, reset_fake),
+        cmocka_unit_test_setup(a_session_name_waits_for_the_level_of_the_leader, reset_fake),
         cmocka_unit_test_setup(failures_of_other_endpoints_do_not_hide_older_members, reset_fake),
-        cmocka_unit_test_setup(the_level_is_proved_once_and_only_for_conditions, reset_fake),
-        cmocka_unit_test_setup(an_old_endpoint_does_not_hide_a_new_cluster, reset_fake),
-        cmocka_unit_test_setup(filters_are_only_read_from_members_that_know_them, reset_fake),
-        cmocka_unit_test_setup(each_call_of_a_read_is_checked, reset_fake),
-        cmocka_unit_test_setup(a_filtered_read_after_the_last_record_is_empty, reset_fake),
     };
     if (argc > 1) cmocka_set_test_filter(argv[1]);
     fake_finish(cmocka_run_group_tests(tests, before_all, NULL));

@@ -1,4 +1,4 @@
-/* Tests how the cause of an error passes through the trailers, also those of older members. */
+/* Tests how the cause of an error passes through the trailers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,16 +11,9 @@
 
 #define REFUSED REPLOG_FAILED_PRECONDITION
 
-static const struct {
-    struct cause cause;
-    const char *text; /* as version 0.5 sends it */
-} refusals[] = {
-    {{REPLOG_CAUSE_MEMBER_REMOVED, 0},
-     "member 3 with incarnation 00000000000000ab was removed from the cluster (change at seq 9)"},
-    {{CAUSE_LEADER_LACKS, 0},
-     "member 1 reported seq 9 in term 2, whose leader has only written seq 8"},
-    {{CAUSE_CLUSTER_REPLACED, UINT64_MAX - 1},
-     "'replog recover' has replaced cluster 00000000000000ab by cluster fffffffffffffffe"}};
+static const struct cause refusals[] = {{REPLOG_CAUSE_MEMBER_REMOVED, 0},
+                                        {CAUSE_LEADER_LACKS, 0},
+                                        {CAUSE_CLUSTER_REPLACED, UINT64_MAX - 1}};
 enum { N_REFUSALS = sizeof refusals / sizeof refusals[0] };
 
 static const struct rpc_call without_trailers;
@@ -40,25 +33,19 @@ static void assert_cause(struct cause found, struct cause wanted) {
     assert_int_equal(found.number, wanted.number);
 }
 
-static void a_cause_arrives_with_any_text(void **state) {
+static void each_cause_arrives(void **state) {
     (void)state;
     for (struct cause c = {1, 7}; replog_cause_name(c.code)[0]; c.code++)
-        assert_cause(rpc_call_cause(ended_with(c), REFUSED, "is not parked"), c);
+        assert_cause(rpc_call_cause(ended_with(c), REFUSED), c);
     for (size_t i = 0; i < N_REFUSALS; i++)
-        assert_cause(rpc_peer_cause(ended_with(refusals[i].cause), REFUSED, ""), refusals[i].cause);
+        assert_cause(rpc_call_cause(ended_with(refusals[i]), REFUSED), refusals[i]);
 }
 
-static void only_the_text_of_an_older_member_counts(void **state) {
+static void an_error_without_a_cause_is_marked(void **state) {
     (void)state;
-    const char *gap = "sequence 9 does not follow: session 3 expects 5";
-    assert_cause(rpc_call_cause(&without_trailers, REFUSED, gap),
-                 (struct cause){REPLOG_CAUSE_SEQUENCE_GAP, 5});
-    assert_cause(rpc_call_cause(ended_with(CAUSE(NONE)), REFUSED, gap), CAUSE(NONE));
-    for (size_t i = 0; i < N_REFUSALS; i++) {
-        const char *text = refusals[i].text;
-        assert_cause(rpc_peer_cause(&without_trailers, REFUSED, text), refusals[i].cause);
-        assert_cause(rpc_peer_cause(ended_with(CAUSE(NONE)), REFUSED, text), CAUSE(NONE));
-    }
+    assert_non_null(rpc_call_metadata(ended_with(CAUSE(NONE)), "replog-no-cause"));
+    assert_cause(rpc_call_cause(ended_with(CAUSE(NONE)), REFUSED), CAUSE(NONE));
+    assert_cause(rpc_call_cause(&without_trailers, REFUSED), CAUSE(NONE));
 }
 
 static void the_causes_of_damage_are_not_sent(void **state) {
@@ -69,8 +56,8 @@ static void the_causes_of_damage_are_not_sent(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(a_cause_arrives_with_any_text),
-                                       cmocka_unit_test(only_the_text_of_an_older_member_counts),
+    const struct CMUnitTest tests[] = {cmocka_unit_test(each_cause_arrives),
+                                       cmocka_unit_test(an_error_without_a_cause_is_marked),
                                        cmocka_unit_test(the_causes_of_damage_are_not_sent)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

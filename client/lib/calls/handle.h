@@ -21,8 +21,8 @@ static inline const char *client_log_of(const replog_client *handle) {
 replog_status client_check_log_name(const char *name, replog_error *err);
 /* Returns an error if the client was inherited or closed. Must be called without the lock. */
 replog_status client_check_open(replog_client *c, replog_error *err);
-/* Returns the status of a failed call of the service Logs. Adds the name of a missing log, or the
- * advice for an older member, to its text. */
+/* Returns the status of a failed call of the service Logs. Adds the name of a missing log to its
+ * text. */
 replog_status client_explain_log(replog_error *err, struct slice log, replog_status status,
                                  replog_cause cause, const char *text);
 /* Does the same for a refused append, whose records and conditions may name further logs. */

@@ -14,7 +14,7 @@ void client_scouts_stop_locked(replog_client *c) {
     struct client_scouts *s = &c->scouts;
     for (int i = 0; i < CLIENT_MAX_ENDPOINTS; i++) {
         if (!s->calls[i]) continue;
-        if (!s->calls[i]->closed) rpc_cancel(s->calls[i]->rpc);
+        if (!s->calls[i]->closed) client_call_cancel_locked(s->calls[i]);
         client_call_release_locked(s->calls[i]);
     }
     *s = (struct client_scouts){0};
@@ -26,11 +26,9 @@ static void send_scouts_locked(replog_client *c, uint64_t now_ms) {
     s->are_out = true;
     for (int i = 0; i < c->n_given; i++) {
         if (i == s->endpoint || now_ms < c->endpoints[i].avoid_until_ms) continue;
-        mutex_unlock(&c->mu);
-        struct client_call *call = client_call_start(
-            c, NULL, CALL_SCOUT, i, "/grpc.health.v1.Health/Check", CLIENT_CONNECT_MS, &no_fields);
-        mutex_lock(&c->mu);
-        s->calls[i] = call;
+        s->calls[i] =
+            client_call_start_locked(client_call_new_locked(c, CALL_SCOUT, i),
+                                     "/grpc.health.v1.Health/Check", CLIENT_CONNECT_MS, &no_fields);
     }
 }
 

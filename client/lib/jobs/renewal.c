@@ -117,6 +117,6 @@ void renewal_end_locked(replog_worker *w) {
     *at = w->next;
     c->n_job_workers--;
     if (!w->renewal) return;
-    rpc_cancel(w->renewal->rpc);
+    client_call_cancel_locked(w->renewal);
     client_call_release_locked(w->renewal);
 }

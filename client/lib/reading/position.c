@@ -87,13 +87,9 @@ static void start_locked(replog_client *c, struct client_position *p, uint64_t n
     p->sent_seq = p->next_seq;
     p->due_ms = now_ms + COMMIT_EVERY_MS;
     c->busy_position = p;
-    mutex_unlock(&c->mu);
-    struct client_call *call = request.failed ? NULL
-                                              : client_call_start(c, NULL, CALL_COMMIT, endpoint,
-                                                                  method, timeout_ms, &request);
+    p->call = client_call_start_locked(client_call_new_locked(c, CALL_COMMIT, endpoint), method,
+                                       timeout_ms, &request);
     buffer_free(&request);
-    mutex_lock(&c->mu);
-    p->call = call;
     c->busy_position = NULL;
     cond_broadcast(&c->changed);
 }
@@ -111,7 +107,7 @@ uint64_t client_positions_step_locked(replog_client *c, uint64_t now_ms) {
 
 static void leave_call_locked(struct client_position *p) {
     if (!p->call) return;
-    rpc_cancel(p->call->rpc);
+    client_call_cancel_locked(p->call);
     client_call_release_locked(p->call);
     p->call = NULL;
 }
