@@ -1,3 +1,5 @@
+/* Elections. Sections and figures are those of the Raft paper (README.md). The rules that the
+ * CHECKs name are those of "What must always hold" in docs/internals/architecture.md. */
 #include "raft/raft_impl.h"
 
 #include "base/check.h"
@@ -67,8 +69,11 @@ static bool request_is_done(const struct raft *r) {
     return r->saved_term == r->requested_term && r->saved_vote == r->requested_vote;
 }
 
+/* Term and vote are persistent state, which is saved before any reply (figure 2). */
 void raft_save_vote(struct raft *r, struct raft_effects *fx) {
     if (r->term == r->requested_term && r->vote == r->requested_vote) return;
+    /* Rule 2: a second vote in a term could give it two leaders. */
+    CHECK(r->term != r->requested_term || r->requested_vote == 0);
     if (request_is_done(r)) r->vote_since_ms = r->now_ms;
     struct raft_effect *effect = raft_fx_push(fx, RAFT_FX_SAVE_VOTE);
     effect->save_vote.term = r->requested_term = r->term;
@@ -90,6 +95,8 @@ bool raft_leader_is_alive(const struct raft *r) {
     return r->leader != 0 && r->now_ms - r->leader_contact_ms < r->config.election_ms;
 }
 
+/* Returns true if the candidate's log ends in a later term, or in the same term and is no shorter.
+ * This election restriction gives each leader all committed records (5.4.1). */
 static bool is_up_to_date(const struct raft *r, const struct raft_msg *candidate) {
     uint64_t last_term = raft_log_last_term(&r->log);
     if (candidate->seq_term != last_term) return candidate->seq_term > last_term;
@@ -146,6 +153,7 @@ static void request_votes(struct raft *r, enum raft_msg_type type, uint64_t term
     }
 }
 
+/* Returns true if a majority has voted for this member (5.2); in a change, one of each set (6). */
 static bool has_won(const struct raft *r) {
     return raft_is_quorum(r, r->votes);
 }
@@ -209,7 +217,7 @@ void raft_election_tick(struct raft *r, struct raft_effects *fx) {
 }
 
 static void become_leader(struct raft *r, struct raft_effects *fx) {
-    CHECK(raft_vote_is_saved(r) && r->vote == r->config.self);
+    CHECK(raft_vote_is_saved(r) && r->vote == r->config.self); /* rule 2: one leader in a term */
     r->role = RAFT_LEADER;
     r->leader = r->config.self;
     raft_election_ended(r);
@@ -260,8 +268,9 @@ void raft_on_prevote_reply(struct raft *r, const struct raft_msg *m, struct raft
     if (has_won(r)) raft_campaign(r, false, fx);
 }
 
-/* Rejects the vote if the term of the message differs from r->term. In that case the message is
- * outdated, or its term was not adopted because the leader is alive. */
+/* Grants at most one vote in a term (5.2; figure 2, RequestVote). Rejects the vote if the term of
+ * the message differs from r->term. In that case the message is outdated, or its term was not
+ * adopted because the leader is alive. */
 void raft_on_vote(struct raft *r, const struct raft_msg *m, struct raft_effects *fx) {
     struct raft_msg reply = raft_msg_to(r, RAFT_VOTE_REPLY, m->from);
     reply.ok = m->term == r->term && r->leader == 0 && (r->vote == 0 || r->vote == m->from) &&

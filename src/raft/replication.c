@@ -2,7 +2,7 @@
  * is one at a time, repeated with every heartbeat. A rejection is followed at once by the next
  * probe, at a lower position; the first one that matches starts the stream. During a stream,
  * heartbeats carry the position of the last block sent: if a message was lost, the peer rejects the
- * heartbeat and is probed again. */
+ * heartbeat and is probed again. Sections, figures and rules are cited as in election.c. */
 #include "raft/raft_impl.h"
 
 #include <string.h>
@@ -108,10 +108,17 @@ void raft_leader_tick(struct raft *r, struct raft_effects *fx) {
 
 /* ---- Leader: commit */
 
-/* Commits the blocks that are durable on a quorum. Only blocks of the leader's own term are
- * counted in this way; committing one also commits all blocks before it. An older block on a
- * majority may still be overwritten by a log that ends in a higher term (figure 8 of the Raft
- * paper). `reached` is the seq that has just become durable on a member. */
+static bool is_durable_on_quorum(const struct raft *r, uint64_t seq) {
+    uint32_t members = 0;
+    for (unsigned i = 0; i < r->current.members.n; i++)
+        if ((i == r->self_index ? r->persisted : r->peers[i].match) >= seq) members |= 1u << i;
+    return raft_is_quorum(r, members);
+}
+
+/* Commits the blocks that are durable on a quorum (5.3; figure 2, last rule for leaders). Only
+ * blocks of the leader's own term are counted in this way; committing one also commits all blocks
+ * before it. An older block on a majority may still be overwritten by a log that ends in a higher
+ * term (5.4.2, figure 8). `reached` is the seq that has just become durable on a member. */
 static void advance_commit(struct raft *r, uint64_t reached, struct raft_effects *fx) {
     if (reached <= r->commit) return;
     uint64_t matches[RAFT_MAX_MEMBERS];
@@ -121,6 +128,8 @@ static void advance_commit(struct raft *r, uint64_t reached, struct raft_effects
     uint64_t seq = raft_quorum_value(r, matches);
     if (seq <= r->commit) return;
     if (raft_log_term_at(&r->log, seq) != r->term) return;
+    /* Rule 1: a committed record survives the loss of any minority, and any later election. */
+    CHECK(is_durable_on_quorum(r, seq) && raft_log_term_at(&r->log, seq) == r->term);
     r->commit = seq;
     raft_fx_push(fx, RAFT_FX_COMMIT)->commit.seq = seq;
     for (unsigned i = 0; i < r->current.members.n; i++) {
@@ -162,7 +171,7 @@ static void change_members(struct raft *r, const struct raft_entry *entry,
 }
 
 void raft_on_appended(struct raft *r, const struct raft_entry *entry, struct raft_effects *fx) {
-    CHECK(r->role == RAFT_LEADER && entry->term == r->term);
+    CHECK(r->role == RAFT_LEADER && entry->term == r->term); /* rule 2: one writer in a term */
     if (entry->members) change_members(r, entry, fx);
     raft_log_append(&r->log, entry);
 }
@@ -235,6 +244,7 @@ void raft_on_append_reply(struct raft *r, const struct raft_msg *m, struct raft_
     int i = raft_member_index(r, m->from);
     if (i < 0 || r->role != RAFT_LEADER || m->round > r->round) return;
     struct peer *p = &r->peers[i];
+    CHECK(p->id == m->from); /* rule 4: an acknowledgement counts only for its own directory */
     p->replied = true;
     p->reply_ms = r->now_ms;
     p->acked_round = max_u64(p->acked_round, m->round);
@@ -272,6 +282,7 @@ static void send_accept(struct raft *r, uint64_t round, struct raft_effects *fx)
     struct raft_msg reply = raft_msg_to(r, RAFT_APPEND_REPLY, r->leader);
     reply.ok = true;
     reply.durable_seq = durable_match(r);
+    CHECK(reply.durable_seq <= r->persisted); /* rule 1: only durable blocks are acknowledged */
     reply.match_seq = r->matched;
     reply.commit_seq = r->commit;
     reply.round = round;
@@ -324,7 +335,9 @@ static bool entries_are_sound(const struct raft_msg *m) {
     return true;
 }
 
+/* Drops a tail that conflicts with the leader's log (5.3; figure 2, AppendEntries, step 3). */
 static void truncate_tail(struct raft *r, uint64_t seq, struct raft_effects *fx) {
+    CHECK(r->role == RAFT_FOLLOWER && seq >= r->commit); /* rule 1: committed records stay */
     raft_log_truncate_tail(&r->log, seq);
     raft_truncate_members(r, seq);
     r->persisted = min_u64(r->persisted, seq);
@@ -380,6 +393,7 @@ static bool take_entries(struct raft *r, const struct raft_msg *m, bool *accepte
     return true;
 }
 
+/* Returns true if the consistency check passes (5.3; figure 2, AppendEntries, step 2). */
 static bool position_matches(const struct raft *r, const struct raft_msg *m) {
     if (m->seq <= r->log.base_seq) return true; /* committed, so it matches */
     return m->seq <= r->log.last_seq && raft_log_term_at(&r->log, m->seq) == m->seq_term;
@@ -410,6 +424,7 @@ void raft_on_append(struct raft *r, const struct raft_msg *m, struct raft_effect
     if (!take_entries(r, m, &accepted, fx)) return;
     uint64_t end = m->n_entries > 0 ? m->entries[m->n_entries - 1].last_seq : m->seq;
     r->matched = max_u64(r->matched, end);
+    /* A follower commits only blocks that match (figure 2, AppendEntries, step 5). */
     uint64_t commit = min_u64(m->commit_seq, r->matched);
     if (commit == m->commit_seq) r->current_until_ms = r->now_ms + RAFT_CURRENT_MS;
     if (commit > r->commit) {

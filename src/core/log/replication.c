@@ -190,6 +190,8 @@ static void send_blocks(struct core *c, struct core_peer *p, struct blob_slice b
     struct replication *r = &p->replication;
     struct peer_msg msg = {.kind = PEER_RAFT, .blocks = blocks};
     msg.raft = raft_append_header(c->raft, p->incarnation, r->next_seq - 1);
+    /* Rule 5 of architecture.md: a slow follower holds no more than its window in memory. */
+    CHECK(window_open(&r->inflight, c->options.peer_window_bytes));
     window_add(&r->inflight, last_seq, blocks.size_bytes);
     note_round(c, r, msg.raft.round);
     link_flow_sent(&r->flow, last_seq, r->inflight.bytes, c->now_ms);
