@@ -228,7 +228,6 @@ static replog_status open_replica(struct server *s, replog_error *err) {
                                               .heartbeat_ms = (uint32_t)o->heartbeat_ms,
                                               .election_ms = (uint32_t)o->election_ms,
                                               .peer_window_bytes = o->peer_window_bytes,
-                                              .max_level = (uint32_t)o->feature_level,
                                           },
                                       .segment_bytes = (uint32_t)o->segment_bytes,
                                       .pool_segments = (uint32_t)o->pool_segments,

@@ -148,7 +148,7 @@ bool access_has_tokens(struct server *s) {
 
 static void judge_doubt_locked(struct access *a) {
     struct stored_rights *stored = &a->stored;
-    bool matters = rights_count(stored->rights) > 0 || (stored->may_exist && !stored->is_loaded);
+    bool matters = rights_count(stored->rights) > 0 || !stored->is_loaded;
     bool is_doubtful = matters && clock_mono_ms() >= a->valid_ms;
     a->doubt_ms = matters && !is_doubtful ? a->valid_ms : 0;
     if (stored->is_doubtful != is_doubtful) a->version++;
@@ -175,7 +175,7 @@ uint64_t access_version(struct server *s) {
     return a ? a->version : 1;
 }
 
-void access_adopt(struct access *a, struct rights *rights, bool may_exist, uint64_t valid_ms) {
+void access_adopt(struct access *a, struct rights *rights, uint64_t valid_ms) {
     struct stored_rights *stored = &a->stored;
     struct rights *old = NULL;
     mutex_lock(&a->lock);
@@ -184,7 +184,6 @@ void access_adopt(struct access *a, struct rights *rights, bool may_exist, uint6
         stored->rights = rights_ref(rights);
         a->version++;
     }
-    stored->may_exist = may_exist;
     stored->is_loaded |= valid_ms != 0;
     a->valid_ms = max_u64(a->valid_ms, valid_ms);
     judge_doubt_locked(a);

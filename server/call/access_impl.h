@@ -31,6 +31,6 @@ void access_lock(struct access *a);
 replog_status access_identify_locked(const struct access *a, const struct rpc_call *call,
                                      struct access_caller *caller, replog_error *err);
 /* Takes over a table if it is newer. A valid_ms other than 0 confirms the table up to that time. */
-void access_adopt(struct access *a, struct rights *rights, bool may_exist, uint64_t valid_ms);
+void access_adopt(struct access *a, struct rights *rights, uint64_t valid_ms);
 
 #endif

@@ -10,7 +10,6 @@
 
 struct stored_rights {
     struct rights *rights;
-    bool may_exist;     /* the member has stored their feature level */
     bool is_loaded;     /* a read index has confirmed `rights` at least once */
     bool is_doubtful;   /* no recent read index has, so they permit nothing */
     bool needs_trust;   /* this member has TLS, so unconfirmed entries do not count */

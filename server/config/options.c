@@ -17,7 +17,6 @@
 #include "base/parsers/number.h"
 #include "base/visible.h"
 #include "server/config/ini_file.h"
-#include "record/levels.h"
 #include "rpc/rpc.h"
 #include "server/config/addresses.h"
 
@@ -135,9 +134,6 @@ static const struct spec specs[] = {
     {"local_bytes", KIND_SIZE, AT(local_bytes), 0, MIB, UINT64_MAX, "SIZE", "16G",
      "move the oldest records to the archive while all logs together are larger,\n"
      "                              or larger than the free space of a disk"},
-    {"feature_level", KIND_NUMBER, AT(feature_level), 0, 1, UINT32_MAX, "N", NULL,
-     "use no features above this level, so that the previous version can be\n"
-     "                              installed again; default: all that every member supports"},
     {"heartbeat_ms", KIND_DURATION, AT(heartbeat_ms), 0, 10, 10000, "DURATION", "100",
      "interval between messages of an idle leader"},
     {"election_ms", KIND_DURATION, AT(election_ms), 0, 50, 60000, "DURATION", "500",
@@ -419,6 +415,13 @@ static replog_status set_path(const struct spec *spec, struct options *o,
     return set_option(spec, o, value, err);
 }
 
+/* Returns the end of the error for an unknown setting. */
+static const char *advice_for(const char *name) {
+    return strstr(name, "feature_level") || strstr(name, "feature-level")
+               ? ": remove it. Only 'replog upgrade' ends the way back to the previous version"
+               : "";
+}
+
 static replog_status take_entry(void *user, const struct ini_entry *entry, replog_error *err) {
     struct file_state *f = user;
     if (strcasecmp(entry->section, "replogd") != 0)
@@ -426,7 +429,9 @@ static replog_status take_entry(void *user, const struct ini_entry *entry, replo
                          "\"%.60s\" is in section [%s]; put the line [replogd] above it",
                          entry->name ? entry->name : entry->value, entry->section);
     const struct spec *spec = entry->name ? find_spec(entry->name) : f->last;
-    if (!spec) return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"", entry->name);
+    if (!spec)
+        return error_set(err, REPLOG_INVALID_ARGUMENT, "unknown key \"%s\"%s", entry->name,
+                         advice_for(entry->name));
     bool goes_on = !entry->name || (spec->kind == KIND_CLUSTER && f->last == spec);
     if (f->seen[spec - specs] && !goes_on)
         return error_set(err, REPLOG_INVALID_ARGUMENT, "\"%s\" is given twice", spec->name);
@@ -622,11 +627,6 @@ static replog_status check_together(struct options *o, replog_error *err) {
                          ")",
                          o->election_ms, o->heartbeat_ms);
     }
-    if (o->feature_level > level_newest())
-        return error_set(err, REPLOG_INVALID_ARGUMENT,
-                         "feature_level is %" PRIu64 ", but this version supports levels up to "
-                         "%" PRIu32,
-                         o->feature_level, level_newest());
     if (o->reserve_bytes == 0) o->reserve_bytes = default_reserve(o);
     if (o->max_connections == 0) o->max_connections = default_connections(o);
     if (o->max_readers == 0) o->max_readers = default_readers(o);
@@ -705,8 +705,9 @@ static enum options_outcome parse(int argc, char **argv, struct options *options
                 return OPTIONS_REFUSED;
             if (flag == '?' || flag == ':') {
                 (void)error_set(err, REPLOG_INVALID_ARGUMENT,
-                                flag == ':' ? "--%s needs a value" : "unknown option %s",
-                                flag == ':' ? name_of(optopt, table) : argv[optind - 1]);
+                                flag == ':' ? "--%s needs a value%s" : "unknown option %s%s",
+                                flag == ':' ? name_of(optopt, table) : argv[optind - 1],
+                                advice_for(argv[optind - 1]));
                 return OPTIONS_REFUSED;
             }
             if (flag == OPT_CONFIG) file = optarg;

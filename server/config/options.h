@@ -53,7 +53,6 @@ struct options {
     uint64_t segment_bytes, pool_segments;
     uint64_t checkpoint_bytes, checkpoint_ms, retain_bytes, retain_ms, absent_limit, local_bytes;
     enum retain_beyond retain_beyond;
-    uint64_t feature_level; /* 0: all levels of this program */
     uint64_t heartbeat_ms, election_ms, stall_ms;
     uint64_t peer_window_bytes, tail_bytes, pending_bytes, compaction_bytes;
     uint64_t leader_priority, handshake_ms, transactional_id_ms;

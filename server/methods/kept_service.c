@@ -91,7 +91,7 @@ static void import_message(struct rpc_call *call, const uint8_t *bytes, size_t s
         unary_refuse(
             u, REPLOG_INVALID_ARGUMENT,
             "the records are malformed, above 3 MiB, or outside of the offsets: pass on one reply of ExportKept");
-    else if (!logs_lack_space(u, "named log"))
+    else
         unary_ask(u, &(struct core_event){.type = CORE_EV_LOG,
                                           .log = {.name = u->log, .record = &u->change}});
 }

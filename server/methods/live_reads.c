@@ -378,7 +378,7 @@ static void send_group_locked(struct live *l, const struct round *round, struct 
             hand_back_locked(l, r);
             continue;
         }
-        /* With markers, the C client of 0.3 accepts a gap only if a position has announced it. */
+        /* With markers, the C client accepts a gap only if a position has announced it. */
         bool has_gap = !l->id && g->markers && o->sent_seq && o->sent_seq < g->first_seq;
         if (!has_gap || send_locked(l, r, NULL, g->first_seq))
             (void)send_locked(l, r, records, round->end_seq);

@@ -45,12 +45,6 @@ static void wake(struct logins *l) {
     l->s->io.wake(l->s->io.ctx, l->worker);
 }
 
-/* A member that was absent while the level rose may not know of it. So no login relies on this. */
-static bool may_exist(struct server *s) {
-    const struct wal *wal = replica_log(s->replica);
-    return wal_level(wal) >= LEVEL_ACCESS || wal_identity(wal).bootstrap != WAL_BOOTSTRAPPED;
-}
-
 /* Returns a copy, with a reference to its table. */
 static struct stored_rights take_stored(struct access *a) {
     mutex_lock(&a->lock);
@@ -61,7 +55,7 @@ static struct stored_rights take_stored(struct access *a) {
 }
 
 void logins_adopt(struct server *s, struct rights *rights) {
-    if (s->logins) access_adopt(s->access, rights, may_exist(s), 0);
+    if (s->logins) access_adopt(s->access, rights, 0);
 }
 
 void logins_tick(struct server *s) {
@@ -182,7 +176,7 @@ static uint64_t check_next(struct logins *l) {
 static void indexed(struct replica_request *request, const struct replica_reply *reply) {
     struct logins *l = (struct logins *)(void *)request;
     if (reply->status == REPLOG_OK)
-        access_adopt(l->s->access, log_table_rights(reply->read_index.logs), may_exist(l->s),
+        access_adopt(l->s->access, log_table_rights(reply->read_index.logs),
                      l->asked_ms + LOGINS_VALID_MS);
     mutex_lock(&l->lock);
     l->has_answer = true;
@@ -271,7 +265,7 @@ replog_status logins_start(struct server *s, void (*review)(struct server *s), r
     mutex_lock(&s->access->lock);
     for (int i = 0; i < 2; i++) s->access->stored.secret[i] = random_u64();
     mutex_unlock(&s->access->lock);
-    access_adopt(s->access, NULL, may_exist(s), 0);
+    access_adopt(s->access, NULL, 0);
     l->reviewed_version = access_version(s); /* there are no ports yet */
 
     mutex_lock(&l->lock); /* the first step waits for `worker` */

@@ -25,7 +25,7 @@ replog_status logs_check_space(struct server *s, const char *what, replog_error 
     const struct replica_stats *stats = replica_stats(s->replica);
     uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_size_bytes(wal),
              free_bytes = stats_get(&stats->disk_free_bytes);
-    if (wal_level(wal) >= LEVEL_LOGS || !stats_get(&stats->disk_total_bytes) ||
+    if (replica_topics(s->replica).has_logs || !stats_get(&stats->disk_total_bytes) ||
         free_bytes >= needed_bytes)
         return REPLOG_OK;
     return error_set(

@@ -32,7 +32,7 @@ static struct slice unsent(const struct blob *shared, const struct buffer *own, 
 }
 
 /* Sends the first batch of `records` with only one offset, if a portion of portion_bytes would
- * divide it, and it then fits a reply. Programs for version 0.5 expect such a batch whole. Returns
+ * divide it, and it then fits a reply. A program then gets that batch whole. Returns
  * the bytes that it has taken from `records`, and sets *status unless that is 0. */
 static size_t send_shortened(struct read_outlet *o, struct slice records, size_t portion_bytes,
                              size_t reply_bytes, replog_status *status) {

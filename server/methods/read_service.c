@@ -388,7 +388,7 @@ struct read_pass {
     bool is_pending; /* the next block is on its way from the archive */
 };
 
-/* With markers, the C client of 0.3 accepts a gap in the default log only if a position has
+/* With markers, the C client accepts a gap in the default log only if a position has
  * announced it. So the reply ends here. */
 static void announce_gap(struct read *r, struct read_pass *pass) {
     struct read_outlet *o = &r->live.out;

@@ -46,7 +46,7 @@ enum archive_change {
     ARCHIVE_FORGET = 5,  /* retired objects were deleted */
     ARCHIVE_ADOPTED = 6, /* the objects of earlier clusters were copied */
     ARCHIVE_CHECKED = 7, /* the leader has read all objects, or has met a fault */
-    ARCHIVE_REWRITE = 8, /* like ADD, but it replaces the first object of a log; LEVEL_REWRITES */
+    ARCHIVE_REWRITE = 8, /* like ADD, but it replaces the first object of a log */
     ARCHIVE_LAST_CHANGE = ARCHIVE_REWRITE
 };
 
@@ -55,7 +55,7 @@ enum { ARCHIVE_MAX_ITEMS = 32, ARCHIVE_MAX_PLANS = 5 /* that a leader keeps open
 struct archive_record {
     enum archive_change change;
     /* A PLAN, ADD or REWRITE closes all earlier PLANs, except those from this id on; 0: all. A PLAN
-     * names the first open one, and the others name their successor. Needs LEVEL_PLANS. */
+     * names the first open one, and the others name their successor. */
     uint64_t open_id;
     union {
         struct {

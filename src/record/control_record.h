@@ -75,7 +75,7 @@ struct consumer {
     uint64_t hold_limit_bytes; /* it is given up when it holds back more log than this; 0: never */
     bool holds;                /* truncation waits for it */
     bool is_given_up;          /* truncation does not wait for it any more */
-    /* From LEVEL_WORK on. A shared consumer holds without a limit, and next_seq is its first
+    /* A shared consumer holds without a limit, and next_seq is its first
      * unfinished job. */
     bool is_shared, is_ordered;
     uint32_t lease_ms, attempts; /* in a CREATE, 0 means the default, or any if it exists */
@@ -107,8 +107,7 @@ enum consumer_change {
     CONSUMER_SEEK = 3,   /* in any direction */
     CONSUMER_DELETE = 4,
     CONSUMER_GIVE_UP = 5, /* by the leader: it holds back too much */
-    CONSUMER_SET =
-        6 /* from LEVEL_JOBS on: the settings in policy.changed; it is_shared and holds */
+    CONSUMER_SET = 6      /* the settings in policy.changed; it is_shared and holds */
 };
 struct consumer_record {
     enum consumer_change change;
@@ -119,13 +118,13 @@ void consumer_record_encode(const struct consumer_record *record, struct buffer 
 replog_status consumer_record_decode(struct slice value, struct consumer_record *record,
                                      replog_error *err);
 
-/* Other reasons for a REJECTED record, from LEVEL_LOGS on. They take the place of a condition. */
+/* Other reasons for a REJECTED record. They take the place of a condition. */
 enum {
     REJECTED_NO_LOG = 1000, /* the log of the append does not exist */
     /* A condition or a TTL in a log with no_kv, or with transactions. With an actual_seq, which is
-     * the log's limit for a value: the append is too large. Version 0.7 can store that, too. */
+     * the log's limit for a value: the append is too large. */
     REJECTED_NO_KV = 1001,
-    REJECTED_NO_LEASE = 1002 /* from LEVEL_WORK on: the lease of its job has ended */
+    REJECTED_NO_LEASE = 1002 /* the lease of its job has ended */
 };
 struct rejected_record {
     uint32_t condition; /* the first one that did not hold, from 1 */

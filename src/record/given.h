@@ -46,7 +46,7 @@ enum { LARGE_ABOVE_BYTES = REPLOG_MAX_VALUE_BYTES + 12 };
 
 /* The end of the error for a caller without the header replog-large. */
 #define LARGE_REFUSAL                                                                              \
-    "has a value above 1 MiB: use a client of version 0.8, in C with replog_client_take_large"
+    "has a value above 1 MiB: call replog_client_take_large in C, or send the header replog-large"
 
 struct large_text {
     char text[24];

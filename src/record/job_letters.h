@@ -1,4 +1,4 @@
-/* job_letters.h: what a shared consumer keeps about its dead letters, from LEVEL_LETTERS on.
+/* job_letters.h: what a shared consumer keeps about its dead letters.
  *
  * A dead letter *returns* as the job that it was, with its old seq and time. The log may have
  * dropped that seq, so WORK records bring a copy of the letter into the store. A letter can exceed

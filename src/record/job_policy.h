@@ -1,4 +1,4 @@
-/* job_policy.h: the settings that a shared consumer of a named log has from LEVEL_JOBS on.
+/* job_policy.h: the settings of a shared consumer of a named log.
  *
  *   changed (1), is_paused (1), time_limit_ms (4), n_backoff (1), each delay (4), length of
  *   dead_letter (1), that name

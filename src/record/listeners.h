@@ -1,6 +1,6 @@
 /* listeners.h: a member's addresses for Kafka's clients, as settings and hellos list them:
  * "HOST:PORT, NAME=HOST:PORT, ...". Members match their listeners by name. The main listener has
- * the empty name, and version 0.6 knows only that listener. */
+ * the empty name. */
 #ifndef RECORD_LISTENERS_H
 #define RECORD_LISTENERS_H
 

@@ -66,7 +66,7 @@ enum log_flag {
     /* CREATE and SET have settings of a topic. Such a SET concerns only the log with `id`, and also
      * requests that it be dropped up to `seq`. */
     LOG_OF_TOPIC = 8,
-    /* Such a SET gives an existing log TOPIC_COMPACTS, from LEVEL_NEW_POLICY on. Without LOG_NO_KV,
+    /* Such a SET gives an existing log TOPIC_COMPACTS. Without LOG_NO_KV,
      * a log without a view gets one, which SETTLE records fill. */
     LOG_BEGINS_COMPACTION = 16,
     LOG_ANONYMOUS = 32 /* ACCESS: it has passed a member without TLS, and confirms nothing */

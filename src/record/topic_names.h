@@ -6,6 +6,8 @@
 #include "base/bytes.h"
 #include "replog/limits.h"
 
+#define GROUP_LOG "#kafka" /* has Kafka's groups. No topic can have this name */
+
 enum { TOPICS_MAX_NAME_BYTES = REPLOG_MAX_NAME_BYTES - 6 }; /* leaves room for "#16383" */
 #define TOPICS_NAME_RULES "a topic's name has 1 to 122 letters, digits, '.', '_' or '-'"
 

@@ -8,14 +8,14 @@
  *   job    stage (1), seq (8), and unless it has ended: attempts (4), key_hash, time_us, token
  *          (8 each)
  *
- * From LEVEL_JOBS on, the highest bit of a field announces more:
+ * The highest bit of a field announces more:
  *
  *   n_parked  n_skipped (4) follows
  *   stage     details follow the job: doubts (1), is_excused + 2 * is_overdue + 4 * interruptions
  *             (1), lease_ms (4), at_us (8), length of the worker (1), worker, length of the reason
  *             (4), reason
  *
- * From LEVEL_LETTERS on, the highest bit of the position announces three fields before the tally:
+ * The highest bit of the position announces three fields before the tally:
  * struct job_letters, the size of the pieces of letters (4), and these pieces (job_letters.h).
  *
  * All integers are little-endian. */
@@ -29,7 +29,7 @@ enum job_stage {
     JOB_PENDING = 1, /* it waits for a worker, for its delay, or for an earlier job of its key */
     JOB_LEASED = 2,
     JOB_PARKED = 3,
-    JOB_SKIPPED = 4, /* from LEVEL_JOBS on: a record that is not opened yet, and will end then */
+    JOB_SKIPPED = 4, /* a record that is not opened yet, and will end then */
     JOB_NEW = 5      /* only in a leader's memory: the record was read, and is not opened yet */
 };
 
@@ -44,7 +44,7 @@ struct job_state {
     uint64_t token;
     uint32_t attempts; /* its failures, and a running lease */
     enum job_stage stage;
-    /* Details. Below LEVEL_JOBS, and in the default log, they end with their leader. */
+    /* Details. In the default log, they end with their leader. */
     uint64_t at_us;    /* leased: since then. Pending: the end of its delay; 0: it has none */
     uint32_t lease_ms; /* the longest lease that its worker may assume */
     uint8_t doubts;    /* leases that have passed without costing an attempt, since its release */

@@ -140,7 +140,7 @@ replog_status damage_salvage(const struct replica_io *io, const struct runs_opti
         replog_error why;
         damage_aside_path(aside.text, sizeof aside.text, new_store->dir, n);
         if (!damage_has_mark(io, aside.text, SALVAGE)) continue;
-        /* Version 0.7 may have filled the new store meanwhile. */
+        /* The new store may be filled already. */
         struct store *index = new_store->index;
         bool is_due = index->ops->applied(index) == 0 && runs_have_dir(io->disk, aside.text);
         replog_status status =

@@ -6,8 +6,7 @@
  *   reads a whole state from the others, as a trial (seed_relay.h). During its own trial, it serves
  *   no other one, so two members never rely on each other.
  * - Otherwise it replaces the whole store, once the leader has proven its own (gap_check.h). That
- *   is for a state that lacks entries, and for damage that only members of version 0.7 could
- *   repair.
+ *   is for a state that lacks entries, and for a damaged store without runs.
  *
  * The object is for the scrub worker. */
 #ifndef REPLICA_STORE_DAMAGE_H

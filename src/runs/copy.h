@@ -1,7 +1,7 @@
 /* copy.h: keeps the history of a store while the store is filled with a copy of another one.
  *
  * Such a store has the applied seq 0. Its blocks stay through restarts, and all else is cleared.
- * Version 0.7 clears everything. So does a write with an applied seq before runs_end_copy.
+ * A write with an applied seq before runs_end_copy clears everything.
  *
  * For the thread that writes the store, which is that of runs_open. */
 #ifndef RUNS_COPY_H

@@ -88,8 +88,7 @@ static replog_status load_identity(struct wal *wal, const struct wal_options *op
     const struct wal_identity *identity = &wal->manifest.identity;
     if (options->max_level && wal->manifest.level > options->max_level)
         return error_set(err, REPLOG_FAILED_PRECONDITION,
-                         "%s has feature level %" PRIu32 ", which cannot be lowered to %" PRIu32
-                         ": remove the option feature_level",
+                         "%s has feature level %" PRIu32 ", and this member supports %" PRIu32,
                          wal->dir, wal->manifest.level, options->max_level);
     bool offline = options->read_only && !options->member_id;
     if (identity->member_id != options->member_id && options->member_id &&

@@ -1,5 +1,5 @@
-/* frozen.h: the fields that the service Log takes. They are those of version 0.5, and never grow:
- * older members would ignore a new field there, and report success. */
+/* frozen.h: the fields that the service Log takes. They never grow: new features
+ * belong to the service Logs. */
 #ifndef WIRE_FROZEN_H
 #define WIRE_FROZEN_H
 

@@ -11,7 +11,7 @@
 #include "wire/message.h"
 #include "wire/request.h"
 
-/* ---- Compression. It has a field of its own, so topic_settings are those of version 0.6. */
+/* ---- Compression. It has a field of its own, outside of topic_settings. */
 
 enum { PASSED_SETTINGS = TOPIC_COMPRESSION };
 _Static_assert(PASSED_SETTINGS + 1 == TOPIC_SETTINGS, "each setting has a field");

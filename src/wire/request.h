@@ -7,13 +7,12 @@
 #include "base/protobuf.h"
 #include "replog/status.h"
 
-/* The name of a log. Only the service Logs takes it: version 0.1 ignores it in the other ones. */
+/* The name of a log. Only the service Logs takes it. */
 enum { REQUEST_RESERVED_FIELD = 15 };
 #define REQUEST_RESERVED_TEXT                                                                      \
     "the request has field 15, which is reserved for the name of a log: remove the field, or call the service replog.v1.Logs"
 /* The same holds for shared consumers and jobs. */
-#define REQUEST_JOBS_TEXT                                                                          \
-    "shared consumers and jobs need the service replog.v1.Logs, because older members would ignore them here"
+#define REQUEST_JOBS_TEXT "shared consumers and jobs need the service replog.v1.Logs"
 
 /* Returns true if the message has the field, and sets *field to its last occurrence. Accepts any
  * bytes, and ignores those after a malformed field. */

@@ -15,7 +15,7 @@
 
 struct open_session_reply {
     uint64_t session, last_sequence, last_seq;
-    uint64_t cluster_id; /* 0: from an older version */
+    uint64_t cluster_id;
 };
 void open_session_encode_reply(struct buffer *out, const struct open_session_reply *reply);
 bool open_session_decode_reply(const uint8_t *bytes, size_t size_bytes,

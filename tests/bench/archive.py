@@ -130,7 +130,6 @@ def imitated(o: argparse.Namespace, ids: tuple[int, ...], slowness: float) -> It
             with cluster_of(o, ids, "--election-ms", f"{1000 * slowness:.0f}", "--archive",
                             f"http://127.0.0.1:{server.server_port}/{BUCKET}/replog",
                             "--local-bytes", "100G") as c:
-                c.run("upgrade")
                 c.run("archive", "enable")
                 c.run("log", "create", "old", "--no-kv")
                 catch_up(c)

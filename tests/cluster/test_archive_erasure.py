@@ -6,7 +6,6 @@ import pytest
 
 from archives import archiving, await_backup, await_status, check_is_sound, place, restored
 from harness import check, equal, sound, wait
-from http_port import metric
 from many_logs import check_content, content
 from named_logs import SMALL_WAL, Logs
 from s3_mock import MockS3, error
@@ -59,7 +58,6 @@ def test_the_bases_lose_dropped_records(t, way):
         wait(lambda: b"CARRY" in t.run(t.replog, "wal", "dump", c[1].dir).out, 20, "a CARRY", 0.2)
         c.cli("truncate", "--upto", default_seq).ok()
     equal(logs.seqs("")[-20:], kept, "the default log")
-    equal(metric(c[1], "feature_level"), 7, "the level")
     check_erasure(t, c, logs)
 
 
@@ -77,7 +75,6 @@ def test_an_object_loses_truncated_records(t, log):
     c, logs = start(t, "--local-bytes", "1M", *SMALL_WAL)
     seq, kept = archive_secrets(c, logs, log)
     logs("Truncate", log=log, upto=seq)
-    wait(lambda: metric(c[1], "feature_level") == 8, 20, "the level rises")
     read = ["--log", log, "read"] if log else ["read"]
     wait(lambda: [r["seq"] for r in c.cli(*read).json] == kept, 20, "an exact trim", 0.2)
     check_erasure(t, c, logs)
@@ -91,14 +88,6 @@ def test_the_retention_ends_within_a_piece(t):
     logs("SetLog", log="people", retain_ms=0)
     equal(logs.seqs("people"), kept, "the records")
     check_erasure(t, c, logs)
-
-
-def test_a_held_level_keeps_dropped_records_with_a_warning(t):
-    c, logs = start(t, "--local-bytes", "1M", "--feature-level", "7")
-    logs("Truncate", log="people", upto=archive_secrets(c, logs, "people")[0])
-    wait(lambda: "archive_keeps_dropped_records" in c[1].log(), 20, "a warning")
-    equal(metric(c[1], "feature_level"), 7, "the level")
-    await_backup(c)
 
 
 def test_a_missing_right_to_delete_causes_a_warning_at_once(t):

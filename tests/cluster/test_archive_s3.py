@@ -66,7 +66,6 @@ def test_short_pages_slow_downs_bad_replies_and_redirects_are_no_errors(t):
 def test_a_failover_during_several_moves_and_uploads_loses_nothing(t):
     mock, goes_on = MockS3(), threading.Event()
     c = archiving(t, where := place(t, mock.location), 3, keep_ms=3600000)
-    c.cli("upgrade").ok()
     logs = Logs(t, c.leader())
     logs.create("old")
 

@@ -11,7 +11,7 @@ import threading
 import time
 
 from harness import Appender, Cluster, check, checkpoint_of, equal, sound, spawn, wait
-from operations import restored
+from operations import LEVEL, restored
 
 
 def at_work(c, path, *options):
@@ -111,19 +111,14 @@ def test_a_backup_of_a_truncated_log_has_the_store(t):
     equal(user_records(r, got["last_seq"]), user_records(c), "the records")
 
 
-def test_a_restore_keeps_a_feature_level_that_older_programs_can_copy(t):
+def test_a_restore_keeps_the_feature_level(t):
     c = t.cluster(1)
     last_seq = c.append("k", "v")["last_seq"]
     checkpoint_of(c, last_seq)
     c.cli("truncate", "--upto", str(last_seq)).ok()  # no CONFIG is left that has the level
     path = os.path.join(t.dir, "backup")
     c.cli("backup", path).ok()
-    with open(path, "rb") as f:
-        equal(f.read(84)[60:64], b"\2\0\0\0", "the level that a program needs to copy it")
-    node = t.node(1, "restored")
-    node.members, node.extra = f"1={node.address}", ["--feature-level", "2"]
-    t.run(t.replog, "restore", path, "--dir", node.dir, "--id", "1").ok()
-    t.run(*node.argv()).fails("has feature level 3")
+    equal(restored(t, path, "restored")[0].status()["feature_level"], LEVEL, "the level")
 
 
 def test_backups_pass_through_pipes(t):

@@ -127,16 +127,13 @@ def test_causes_pass_through_a_follower(t):
 
 
 def test_the_state_of_a_member_has_causes(t):
-    c = t.cluster(2, ["--feature-level", "1", "--max-readers", "1"], start=False, calm=True)
+    c = t.cluster(2, ["--max-readers", "1"], start=False, calm=True)
     expect("no-cluster", raw(Logs(t, c[1].start()), "Logs/ListLogs", cluster="1"))
     c[1].stop()
     c.start()
     c.ready()
     (follower,) = c.others(c.leader())
-    for logs in (Logs(t, c.leader()), Logs(t, follower)):  # each waits for an upgrade
-        call = logs.channel.unary_stream("/replog.v1.Log/OpenSession")
-        expect("old-members", call(logs.pb.OpenSessionRequest(name="s").SerializeToString(),
-                                   timeout=6 * T))
+    logs = Logs(t, follower)
     logs.put("", b"k")
     reader = logs.open("Read", follow=True)
     next(reader)

@@ -130,16 +130,6 @@ def test_export_import_and_copy_keep_the_extras(t: Test) -> None:
     run(c, f"log copy c --from-log a --from {c.endpoints}").fails("differ")
 
 
-def test_a_copy_warns_if_it_cannot_keep_the_offsets(t: Test) -> None:
-    c, old = start(t, "a"), t.cluster(1, ["--feature-level", "7"], name="old")
-    drop_two(c)
-    for offsets in ([1], [1, 2]):
-        run(c, "--log a append k v").ok()
-        got = run(old, f"log copy a --from {c.endpoints}").ok()
-        check("2 in the source is 1" in got.text and not got.json[0]["same_offsets"], got)
-        equal(column(old, "offset"), offsets, "the offsets of the copy")
-
-
 def test_a_rejected_batch_over_several_logs_leaves_no_gap(t: Test) -> None:
     c, options = start(t), "--batch 2 --whole-batches"
     run(c, "log create n --no-kv").ok()

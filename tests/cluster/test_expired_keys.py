@@ -3,13 +3,11 @@
 import os
 import time
 
-from harness import becomes, check, equal, wait
+from harness import check, equal
 from jobs import HOUR_MS
 from named_logs import Logs
 from small_disks import SMALL, fill, small_disk
 from stock_grpc import fails
-
-UNDATED = ["--feature-level", "10"]  # the entries of keys are those of version 0.6
 
 
 def keys_of(c, *words):
@@ -35,20 +33,22 @@ def write_keys(logs, *before, ttl_ms):
     return logs("Append", log="a", records=[code]).first_seq, due_us
 
 
-def on_full_disks(t, extra):
-    """A record for later holds back the DELETE. Deletes are still permitted."""
-    c = t.cluster(1, start=False, extra=[*SMALL, "--reserve-bytes", "100M", *extra])
+def on_full_disks(t, old=None, *options):
+    """A record for later holds back the DELETE. Deletes are still permitted. The program `old`
+    writes the keys, with these options, and without their expiries."""
+    c = t.cluster(1, start=False, extra=[*SMALL, "--reserve-bytes", "100M", *options])
     small_disk(disk := os.path.join(t.dir, "disk"), 240)
-    c[1].dir = os.path.join(disk, "data")
+    c[1].dir, c[1].program = os.path.join(disk, "data"), old
     c.start().ready()
     backlog = [{"key": b"z%d" % i, "ttl_ms": 2000} for i in range(300)]
     seq, due_us = write_keys(Logs(t, c[1]), [{"delay_ms": 2000}], backlog, ttl_ms=2000)
     c[1].kill()
+    c[1].program, c[1].extra = None, [word for word in c[1].extra if word not in options]
     ballast = fill(disk, 65)
     time.sleep(2)
     c[1].start()
     logs = Logs(t, c.leader())
-    check_reads(c, logs, {"long": None if extra else due_us, "plain": None})
+    check_reads(c, logs, {"long": None if old else due_us, "plain": None})
     deletion = {"log": "a", "records": [{"op": "DELETE", "key": b"other"}]}
     fails(lambda: logs("Append", conditions=[{"key": b"code", "seq": seq}], **deletion),
           "ABORTED", "")
@@ -59,19 +59,7 @@ def on_full_disks(t, extra):
 
 
 def test_on_full_disks(t):
-    on_full_disks(t, [])
-
-
-def test_undated_keys_on_full_disks(t):
-    c, logs, ballast = on_full_disks(t, UNDATED)
-    target, words = t.cluster(1, name="target"), ("log", "copy", "a", "--from", c.endpoints)
-    target.cli(*words).ok()
-    becomes(lambda: list(keys_of(target, "scan")), ["long", "plain"], 10, "the keys of a copy")
-    os.unlink(ballast)
-    wait(lambda: logs.info("a").timers == 1, 30, "the timers fire")
-    target.cli(*words).ok()
-    equal(list(keys_of(target, "scan")), ["long", "plain"], "the copied keys")
-    equal(Logs(t, target[1]).info("a").records, logs.info("a").records, "the copied records")
+    on_full_disks(t)
 
 
 def test_behind_a_backlog_after_an_outage(t):

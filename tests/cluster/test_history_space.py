@@ -73,15 +73,23 @@ def test_deleted_records_and_keys_leave_the_files_despite_a_restart(t):
     equal(Logs(t, c[1]).seqs("cut"), [last_seq], "the rest of the truncated log")
 
 
-def deleting_needs_no_room(t, *options, no_kv):
+def deleting_needs_no_room(t, old=None, *options, no_kv):
+    """The program `old` writes the log, with these options."""
     t.data_dir = os.path.join(t.dir, "disk")
     small_disk(t.data_dir, 1500)
-    c = t.cluster(1, ["--segment-bytes", "4M", "--store-write-buffer-bytes", "4M", *options])
+    sizes = ["--segment-bytes", "4M", "--store-write-buffer-bytes", "4M"]
+    c = t.cluster(1, [*sizes, *options], start=False)
+    c[1].program = old
+    c.start().ready()
     logs = Logs(t, c[1])
     logs.create("big", no_kv=no_kv)
     c.cli("--log", "big", "bench", "--fill", 150000, call_ms=60000).ok()
     c.cli("checkpoint").ok()
     check(store_mib(c[1]) > 140, "the store has the log")
+    if old:
+        c.stop()
+        c[1].program, c[1].extra = None, sizes
+        logs = Logs(t, c.start().leader())
     fill(t.data_dir, 10)
     wait(lambda: "disk_space_low" in c[1].log(), 10, "the disk is full")
     logs("DeleteLog", log="big")
@@ -95,7 +103,3 @@ def test_deleting_records_needs_no_room(t):
 
 def test_deleting_keys_needs_no_room(t):
     deleting_needs_no_room(t, no_kv=False)
-
-
-def test_deleting_records_from_before_runs_needs_no_room(t):
-    deleting_needs_no_room(t, "--feature-level", "4", no_kv=True)

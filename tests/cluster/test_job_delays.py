@@ -14,7 +14,6 @@ def leased(t, c, n, **settings):
     """Returns a new shared consumer, and n jobs of it."""
     logs = Logs(t, c.leader())
     logs.create("a")
-    c.cli("consumer", "create", "first", "--shared").ok()  # waits for the feature level
     jobs = Jobs(logs, "a", first_seq=logs.fill("a", n)[0]).create(**settings)
     return jobs, [jobs.one() for _ in range(n)]
 
@@ -57,15 +56,3 @@ def test_a_delay_survives_an_election_and_a_restart(t):
         sound(time.monotonic() - began > 5.9, "the job is not early")
         equal(seqs(again), seqs([soon]), "the jobs")
         (soon,) = again
-
-
-def test_the_first_delay_needs_all_members(t):
-    c = t.cluster(3, calm=True, extra=["--feature-level", "10"])  # no member pledges a level
-    jobs, (job,) = leased(t, c, 1, lease_ms=600000)
-    absent = c.others(c.leader())[0]
-    absent.stop()
-    fails(lambda: release(jobs, job, 1), "FAILED_PRECONDITION", "first delay", "absent")
-    absent.start()
-    c.ready()
-    release(jobs, job, 1)
-    equal(jobs.one().attempt, 2, "the attempt")

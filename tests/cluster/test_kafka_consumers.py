@@ -175,19 +175,6 @@ def test_a_new_cluster_fences_the_old_members(t, way):
     equal((x.join(), len(x.owned()), Group(k, "g").offsets()), (0, 1, {"a": 3}), "joining again")
 
 
-def test_the_first_member_raises_the_level(t):
-    c = kafka_cluster(t, 1, ["--feature-level", "10"])
-    x = Consumer(connect(c).create("a"), "g", "x", "a")
-    equal((x.join(), listed(x.k)), (UNSUPPORTED_VERSION, {}), "with an old member")
-    check("member 1 does not support" in x.reply.error_message, x.reply.error_message)
-    c.stop()
-    c[1].extra = [word for word in c[1].extra if word not in ("--feature-level", "10")]
-    x.k = connect(c.start())
-    equal((call(x.k, "ApiVersions", 3, client_software_name="a", client_software_version="1"
-                ).finalized_features_epoch, settle(x), c.status()["feature_level"]),
-          (10, [1], 14), "the levels")
-
-
 def test_a_resumed_classic_leader_skips_the_assignment(t):
     g = Group(k := connect(kafka_cluster(t)), "g", "i").enter()
     own = {"group_id": "g", "group_instance_id": "i", "protocol_type": "consumer"}

@@ -116,14 +116,6 @@ def test_an_interrupted_copy_continues_with_another_leader(t):
     becomes(lambda: c.cli("verify").rc, 0, 20, "equal members")
 
 
-def test_below_its_level_a_copy_has_the_values_and_warns(t):
-    c = kafka_cluster(t, 1, ["--feature-level", "10"])
-    k = compacted(c, "a", "z=1 a=1 a=2")
-    check("lost their order" in copy(c, "b").ok().text, "no warning")
-    equal({r.key: r.value for r in k.read("b")}, {b"a": b"2", b"z": b"1"}, "its values")
-    equal(view(c, "b")[1:], view(c, "a")[1:], "its end, settings and keys")
-
-
 def test_a_copy_warns_that_append_times_change(t):
     c = kafka_cluster(t)
     write(connect(c).create("a", message_timestamp_type="LogAppendTime"), "a", "k=v")

@@ -3,13 +3,13 @@
 import io
 
 import kafka_wire as wire
-from harness import check, equal, wait
+from harness import check, equal
 from kafka_clusters import connect, kafka_cluster, restore_in_place
 from kafka_consumers import Consumer, settle
 from kafka_epochs import FENCED_EPOCH, UNKNOWN_EPOCH, epoch_end, leader_epoch, one
 from kafka_messages import call, send
 from kafka_transactions import Producer, stable_offset
-from kafka_wire import Connection, batch, numbered
+from kafka_wire import batch, numbered
 from operations import change
 
 OLD_GENERATION, UNKNOWN_MEMBER, UNSUPPORTED_VERSION, UNKNOWN_TOPIC_ID = 22, 25, 35, 100
@@ -156,26 +156,6 @@ def test_a_stopping_leader_sends_a_waiting_consumer_to_its_successor(t):
     (answer,) = receive().responses[0].partitions
     equal((answer.error_code, answer.current_leader and answer.current_leader.leader_id),
           (wire.NOT_LEADER, c.leader().id), "the answer")
-
-
-def test_new_versions_wait_for_the_last_member(t):
-    def offered(node):
-        keys = call(Connection(node.kafka_port), "ApiVersions", 0).api_keys
-        return len(keys), {api.api_key: api.max_version for api in keys}[wire.METADATA]
-
-    c = kafka_cluster(t, 3, ["--feature-level", "10"])
-    connect(c).create("a")
-    for node in c.nodes:
-        equal({offered(other) for other in c.nodes}, {(27, 8)}, "the offer beside 0.6")
-        node.stop()
-        node.extra = node.extra[2:]
-        node.start()
-        c.ready()
-    wait(lambda: all(offered(node)[1] == 12 for node in c.nodes), 10, "the new versions")
-    connect(c).write("a", numbered(1))
-    equal(leader_epoch(connect(c), "a"), -1, "the epoch, while the members can go back")
-    c.cli("upgrade").ok()
-    check(leader_epoch(connect(c), "a") > 0, "the topic has an epoch")
 
 
 def test_clients_that_break_with_a_new_topic_id_get_no_ids_and_no_partitions(t):

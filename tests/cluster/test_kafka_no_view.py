@@ -47,13 +47,6 @@ def test_the_setting_is_reported_is_final_and_is_named_in_refusals(t):
     equal(c.cli("topic", "get", "a", "key").ok().json[0]["value"], "2", "a search of the records")
 
 
-def test_the_first_such_topic_needs_the_level_of_0_8(t):
-    c = kafka_cluster(t, 1, ["--feature-level", "15"])
-    k = connect(c).create("b", cleanup_policy="compact")
-    equal(k.try_create("a", **NO_VIEW)[0], wire.POLICY, "the creation")
-    equal(list(k.topics()), ["b"], "the topics")
-
-
 def test_more_keys_than_the_table_takes_are_compacted_through_failovers(t):
     """A lap takes about 1,000 keys."""
     c, n = kafka_cluster(t, 3, ["--compaction-bytes", "64K", "--election-ms", "300"]), 10_000

@@ -9,7 +9,6 @@ from kafka_wire import Connection, numbered
 from operations import change, join
 from test_kafka_access import Shop
 from test_kafka_followers import zone, zoned_cluster
-from test_log_compression import HELD_BACK
 
 WRONG_FACTOR, WRONG_REPLICAS, INVALID_REQUEST, NOT_IN_PROGRESS = 38, 39, 42, 85
 ALTER, LIST = 45, 46
@@ -58,12 +57,6 @@ def apply(k, name, factor):
     (error,) = set(reassign(k, assignment(name, *lists)))
     equal(call(k, "ListPartitionReassignments", 0).topics, [], "reassignments in progress")
     return error
-
-
-def offered(node, client):
-    k = Connection(node.kafka_port)
-    k.client = client
-    return {api.api_key for api in call(k, "ApiVersions", 0).api_keys} & {ALTER, LIST}
 
 
 def min_copies(k, name):
@@ -147,21 +140,6 @@ def test_a_reassignment_needs_the_grant_admin(t):
     shop.admin.create("own")
     equal(reassign(shop.connect("ann"), *(assignment(n, [1]) for n in ("orders", "none", "own"))),
           [wire.DENIED, wire.DENIED, 0], "the errors")
-
-
-def test_an_older_level_gives_no_reason_to_replace_a_topic(t):
-    c = kafka_cluster(t, 3, HELD_BACK, calm=True)
-    k = connect(c)
-    equal([offered(c[1], client) for client in ("terraform-provider-kafka", "other")],
-          [{ALTER, LIST}, set()], "the offers")
-    equal((create(k, "a", 1), apply(k, "a", 1)), (3, wire.POLICY), "before the upgrade")
-    becomes(lambda: "replog upgrade" in c.leader().log(), True, 10, "the advice")
-    c.stop()
-    for node in c.nodes:
-        node.extra = node.extra[len(HELD_BACK):]
-    c.start().ready()
-    c.cli("upgrade").ok()
-    equal((apply(k := connect(c), "a", 1), factors(k)), (0, {"a": 1}), "after it")
 
 
 def test_java_is_sent_only_to_replicas(t):

@@ -3,12 +3,11 @@
 import re
 
 import kafka_wire as wire
-from harness import check, equal
+from harness import equal
 from kafka_clusters import connect, kafka_cluster
 from kafka_messages import NO_ID, call, send
 from kafka_wire import DENIED, INVALID_CONFIG, TOPIC, Connection
 from test_kafka_access import Shop
-from test_log_compression import HELD_BACK
 
 BROKER, METRICS, GROUP = 4, 16, 32
 SET, RESET, ADD, REMOVE = range(4)
@@ -142,24 +141,6 @@ def test_a_promise_that_is_not_kept_is_logged(t):
     c.stop()
     equal([warned(c, topic) for topic in ("bold", "modest2?", "wide")],
           [sorted(promises | invalid), [], ["replication.factor"]], "the warnings")
-
-
-def test_an_older_level_reports_only_the_settings_in_effect(t):
-    c, source = kafka_cluster(t, 1, HELD_BACK), kafka_cluster(t, name="source")
-    given = {"retention.ms": "9000", "segment.ms": "5"}
-    connect(source).create("copied", **given)
-    k, copy = connect(c).create("a", **given), ("log", "copy", "copied", "--from", source.endpoints)
-    check("replog upgrade" in c.cli(*copy).ok().text, "the copy does not warn")
-    equal([k.settings(x)[1] for x in ("a", "copied")], [{"retention.ms": "9000"}] * 2, "before")
-    c.stop()
-    equal(warned(c, "a"), ["segment.ms"], "the warnings")
-    c[1].extra = c[1].extra[len(HELD_BACK):]
-    c.start().ready()
-    c.cli("upgrade").ok()
-    c.cli(*copy).ok()
-    k = connect(c)
-    equal((k.set("a", segment_ms=5), k.settings("a")[1], k.settings("copied")[1]),
-          (0, given, given), "after the upgrade")
 
 
 def test_topics_are_created_with_their_description_and_deleted_by_id(t):

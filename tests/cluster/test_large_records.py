@@ -231,15 +231,6 @@ def test_they_pass_the_archive(t):
     sound(values(archives.restored(t, where, "restored"), "a") == wanted, "the restored records")
 
 
-def test_they_need_the_level_of_0_8(t):
-    c = kafka_cluster(t, 1, ["--feature-level", "15"])
-    k = connect(c).create("a", **LARGE).create("b")
-    check("max.message.bytes" in c[1].log().partition("kafka_setting_not_enforced")[2], "a warning")
-    put(c, "a", "k", text(2 * MIB)).fails("FAILED_PRECONDITION")
-    equal([produce(k, "a", 2 * MIB), produce(k, "b", *[MIB] * 4), produce(k, "a", 1)],
-          [wire.POLICY, TOO_LARGE, 0], "the errors")
-
-
 @pytest.mark.long
 def test_a_member_returns_the_memory_of_large_values(t):
     needs(not re.search(rb"__[at]san_init", pathlib.Path(t.replogd).read_bytes()),

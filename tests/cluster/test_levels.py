@@ -1,4 +1,4 @@
-"""Tests rises of the feature level: by a first use while a member is absent, and on command."""
+"""Tests `replog upgrade`, and the feature level of new, restored and recovered clusters."""
 
 import os
 import pty
@@ -6,56 +6,70 @@ import subprocess
 
 from harness import Result, becomes, check, equal, spawn, wait
 from http_port import metric
-from kafka_clusters import connect, kafka_cluster
-from kafka_wire import Record
 from named_logs import SMALL_WAL, Logs
-from operations import LAST_LEVEL, LEVEL, change, join, restored
+from operations import LEVEL, join
+from small_disks import healthy_disk
+from test_upgrade import next_version
 
-FIRST_USES = {"log create a": 5, "--log a consumer create w --shared": 6,
-              "--log a consumer set w --backoff 1s": 8, "--log a append --header a=b k v": 9}
+UNFINISHED = "The upgrade is unfinished"
 
 
 def level(c):
     return c.status(at=c.leader())["feature_level"]
 
 
-def use_features(c):
-    for line, needed in FIRST_USES.items():
-        c.cli(*line.split()).ok()
-        equal(level(c), needed, f"the level after {line}")
+def install_next(t, c):
+    c.stop()
+    for node in c.nodes:
+        node.program = next_version(t)
+    c.start().ready()
+    return c
 
 
-def check_returns(c, node):
-    node.start()
-    c.wait_equal()
-    c.cli("verify").ok()
-    check("peer_message_rejected" not in node.log(), "the member has rejected the rise")
+def advice(c):
+    health = c.status()["health"]
+    return health["state"], UNFINISHED in health["advice"]
 
 
-def test_first_uses_need_no_absent_member(t):
-    c = kafka_cluster(t, 3)
-    (absent := c.leader()).kill()
-    for node in c.others(absent):
-        node.kill()
-        node.start()
-    equal(level(c), LEVEL, "the level of a new cluster")
-    use_features(c)
-    k = connect(c).create("topic")
-    equal(level(c), 14, "the level after the first topic")
-    c.cli("--log", "a", "append", "--ttl", "1h", "k", "v").ok()
-    k.write("topic", [Record(b"k", b"v", offset=0)])
+def test_a_new_cluster_needs_no_upgrade(t):
+    healthy_disk(t)
+    c = t.cluster(3)
+    equal(level(c), LEVEL, "the level")
+    becomes(lambda: advice(c), ("healthy", False), 20, "the health")
+    equal(c.cli("upgrade").ok().json[0]["features"], [], "what an upgrade adds")
+
+
+def test_the_setting_feature_level_is_refused(t):
+    node = t.cluster(1, start=False)[1]
+    t.run(*node.argv(), "--feature-level", "16").fails("remove it", "replog upgrade")
+    with open(path := f"{t.dir}/replogd.conf", "w") as file:
+        file.write("feature_level = 16\n")
+    t.run(*node.argv(), "--config", path).fails("feature_level", "remove it")
+    check(not os.path.exists(f"{node.dir}/wal"), "the member has created a log")
+
+
+def test_a_restored_or_recovered_cluster_rises_only_with_the_command(t):
+    c = t.cluster(1)
+    c.cli("backup", path := f"{t.dir}/backup").ok()
+    c.stop()
+    t.run(t.replog, "recover", c[1].dir).ok()
+    other = t.cluster(1, start=False, name="restored")
+    t.run(t.replog, "restore", path, "--dir", other[1].dir, "--id", "1").ok()
+    for cluster in (c, other):
+        cluster.created = True
+        install_next(t, cluster).append("k", "v")
+        equal(level(cluster), LEVEL, "the level")
+        cluster.cli("upgrade").ok()
+        equal(level(cluster), LEVEL + 1, "the level after the command")
+
+
+def test_a_member_that_is_being_filled_keeps_the_level(t):
+    """The WALs no longer have the CONFIG of the rise."""
+    c = install_next(t, t.cluster(3, SMALL_WAL))
     c.cli("upgrade").ok()
-    equal(level(c), LAST_LEVEL, "the level after the command")
-    check_returns(c, absent)
-    logs = "".join(node.log() for node in c.nodes)
-    check("feature_level_raised" in logs and "members_changed" not in logs, "the logged events")
-
-
-def test_a_released_member_returns_to_a_higher_level(t):
-    c = t.cluster(3, SMALL_WAL)
     c[3].stop()
     wait(lambda: c.cli("member", "release", 3).rc == 0, 20, "the release")
-    use_features(c)
+    c.cli("log", "create", "a").ok()
     seq = c.status()["last_seq"]
 
     def has_dropped_the_rise():
@@ -64,36 +78,11 @@ def test_a_released_member_returns_to_a_higher_level(t):
         return all(m["first_seq"] > seq for m in c.members()["members"][:2])
 
     wait(has_dropped_the_rise, 40, "the WALs begin after the rise")
-    check_returns(c, c[3])
-    c.stop()
-    t.run(t.replog, "recover", c[3].dir).ok()
     c[3].start()
-    equal((level(c), c.cli("--log", "a", "get", "k").ok().json[0]["value"]), (9, "v"), "its data")
-
-
-def grow_and_use_without(t, c, absent):
-    for node_id in (4, 5):
-        join(c, t.node(node_id))
-    change(c, "add", 4)
-    change(c, "add", 5, "--wait")
-    becomes(lambda: {m["role"] for m in c.members()["members"]}, {"voter"}, 20, "three voters")
-    c.nodes[absent].kill()
-    equal(level(c), LEVEL, "the level of the new cluster")
-    use_features(c)
-    check_returns(c, c.nodes[absent])
-
-
-def test_a_restored_cluster_needs_no_absent_member(t):
-    t.cluster(1).cli("backup", path := f"{t.dir}/backup").ok()
-    grow_and_use_without(t, restored(t, path, "restored")[0], 0)
-
-
-def test_a_recovered_cluster_needs_no_absent_member(t):
-    c = t.cluster(1)
-    c.stop()
-    t.run(t.replog, "recover", c[1].dir).ok()
-    c.start().ready()
-    grow_and_use_without(t, c, 2)
+    c.wait_equal()
+    c.cli("verify").ok()
+    c[3].stop()
+    t.run(t.replog, "recover", c[3].dir).fails("use replog 99.0.0 or later")
 
 
 def upgrade_on_terminal(c, typed, *options):
@@ -106,34 +95,36 @@ def upgrade_on_terminal(c, typed, *options):
 
 
 def test_the_command_says_what_becomes_final(t):
-    c = t.cluster(1, http=True)
+    healthy_disk(t)
+    c = install_next(t, t.cluster(1, http=True))
+    becomes(lambda: advice(c), ("healthy", True), 20, "the health")
     plan = c.cli("upgrade", "--dry-run").ok().json[0]
-    equal((plan["previous_level"], plan["feature_level"], len(plan["features"]), plan["dry_run"]),
-          (LEVEL, LAST_LEVEL, LAST_LEVEL - LEVEL, True), "the plan")
+    equal((plan["previous_level"], plan["feature_level"], plan["features"], plan["dry_run"]),
+          (LEVEL, LEVEL + 1, ["test records"], True), "the plan")
     upgrade_on_terminal(c, b"n\n").fails(
-        "shared consumers", f"before {plan['member_version']} can no longer run",
-        f"before {plan['backup_version']} can no longer make a backup", "was not raised")
-    check(b"feature level %d\n" % LEVEL in t.run(t.replog, "-e", c.endpoints, "status").out,
-          "the status shows the old level")
+        "test records", "before 99.0.0 can no longer run",
+        "before 99.0.0 can no longer make a backup", "was not raised")
+    shown = t.run(t.replog, "-e", c.endpoints, "status").out.decode()
+    check(f"feature level {LEVEL}\n" in shown and UNFINISHED in shown, f"the status: {shown}")
     check(b"is now" in upgrade_on_terminal(c, b"y\n").ok().out, "the confirmed upgrade")
-    equal((level(c), metric(c[1], "feature_level")), (LAST_LEVEL,) * 2, "the level")
+    equal((level(c), metric(c[1], "feature_level")), (LEVEL + 1,) * 2, "the level")
+    equal(advice(c), ("healthy", False), "the health after it")
     equal(c.cli("upgrade").ok().json[0],
-          {**plan, "previous_level": LAST_LEVEL, "features": [], "dry_run": False,
-           "begins_packing": False}, "a repetition")
+          {**plan, "previous_level": LEVEL + 1, "features": [], "dry_run": False}, "a repetition")
+    check("feature_level_raised" in c[1].log(), "the logged event")
 
 
 def test_the_command_names_the_member_that_prevents_it(t):
-    c = t.cluster(3, start=False)
-    c[3].extra = ["--feature-level", str(LEVEL)]
-    c.start().ready()
-    c.cli("upgrade").fails("FAILED_PRECONDITION", "member 3 does not support", "feature_level")
-    c[3].stop()
-    c.cli("upgrade", "--dry-run").fails("FAILED_PRECONDITION", "member 3 is absent")
+    c = install_next(t, t.cluster(3, calm=True))
+    (absent := c.others(c.leader())[0]).stop()
+    wait(lambda: f"member {absent.id} is absent" in c.cli("upgrade", "--dry-run").text, 20,
+         "the refusal")
+    c.cli("upgrade").fails("FAILED_PRECONDITION", f"member {absent.id} is absent")
     equal(level(c), LEVEL, "the level")
-    c[3].extra = []
-    c[3].start()
+    absent.start()
+    c.wait_equal()
     check(b"This is final" in upgrade_on_terminal(c, b"n\n", "--yes").ok().out, "the description")
-    equal(level(c), LAST_LEVEL, "the level")
+    equal(level(c), LEVEL + 1, "the level")
 
 
 def test_a_member_is_joining_until_the_change_has_ended(t):

@@ -1,18 +1,14 @@
 """Tests how users set and see the compression of a log, and when a cluster begins to pack."""
 
-import json
 from functools import partial
 
 from harness import becomes, check, equal
-from http_port import fetch, metric
+from http_port import metric
 from kafka_clusters import connect, kafka_cluster
 from kafka_codecs import ZSTD
 from kafka_wire import Connection, numbered
 from named_logs import Logs
-from small_disks import healthy_disk
 from stock_grpc import fails
-
-HELD_BACK = ["--feature-level", "10"]  # as with version 0.6
 
 
 def log(c, line):
@@ -33,7 +29,7 @@ def described(k, topic):
     return k.settings(topic)[1].get("compression.type")
 
 
-def test_only_a_compression_that_is_stored_makes_the_cluster_pack(t):
+def test_a_compression_is_checked_and_stored(t):
     c = t.cluster(1, http=True)
 
     def text(line):
@@ -51,14 +47,13 @@ def test_only_a_compression_that_is_stored_makes_the_cluster_pack(t):
         for name, request in (("CreateLog", create), ("SetLog", change), ("PreviewSetLog", change)):
             fails(partial(list, s.stream(name, request)), "INVALID_ARGUMENT", "lz4, zstd")
     check("compression: lz4" in text("set a --compression lz4 --dry-run"), "the dry run")
-    equal((listed(c), c.status()["feature_level"], c.status()["packs"], metric(c[1], "packs")),
-          (["none"], 5, False, 0), "the state without a compression")
+    equal(listed(c), ["none"], "the state without a compression")
 
     done = log(c, "set a --compression lz4 --retain-ms 1h").ok().json[0]
     equal((done["compression"], done["retain_ms"]), ("lz4", 3600_000), "both changes")
     for line in ("create b --compression zstd", "create b", "list b"):
         check("compression: zstd" in text(line), line)
-    equal((c.status()["packs"], metric(c[1], "packs")), (True, 1), "the state after it")
+    equal((c.status()["packs"], metric(c[1], "packs")), (True, 1), "the status and the metric")
     c.stop()
     equal(changes(t, c[1]), ["lz4", "zstd"], "the records")
     c[1].start()
@@ -81,47 +76,16 @@ def test_compression_type_is_the_same_setting(t):
               (0, given, [kept or "none"] * 3), given)
 
 
-def test_a_cluster_with_older_topics_is_advised_to_upgrade(t):
-    healthy_disk(t)
-    c = kafka_cluster(t, 3, HELD_BACK, http=True)
-
-    def expect_advice(is_given):
-        def seen():
-            pages = [json.loads(fetch(node, "/status.json")) for node in c.nodes]
-            return {(s["health"]["state"], "replog upgrade" in s["health"]["advice"])
-                    for s in (c.status(), *pages)}
-
-        becomes(seen, {("healthy", is_given)}, 20, "the health, and the advice")
-
-    connect(c).create("a", compression_type="zstd")
-    for node in c.nodes:
-        expect_advice(False)
-        node.stop()
-        equal(changes(t, node), [], "records that version 0.6 cannot read")
-        node.extra = node.extra[len(HELD_BACK):]
-        node.start()
-    expect_advice(True)
-    k = connect(c)
-    equal((k.set("a", compression_type="lz4"), described(k, "a")), (0, None), "Kafka's setting")
-    log(c, "set a --compression lz4").fails("replog upgrade")
-    check(c.cli("upgrade").ok().json[0]["begins_packing"], "the upgrade")
-    expect_advice(False)
-    log(c, "set a --compression lz4").ok()
-
-
-def test_a_copy_has_the_compression_and_loses_no_record_without_it(t):
+def test_a_copy_has_the_compression(t):
     source, limit = kafka_cluster(t), 1 << 20
     k = connect(source).create("a", compression_type="zstd", retention_bytes=limit)
     for first in range(0, 20, 5):
         k.write("a", numbered(5, first, size=60_000))
-    old, new = t.cluster(1, HELD_BACK, name="o"), t.cluster(1, name="t")
-    text = log(old, f"copy a --from {source.endpoints}").ok().text
-    check("lacks the compression" in text and "larger than the source" in text, text)
+    new = t.cluster(1, name="t")
     text = log(new, f"copy a --from {source.endpoints}").ok().text
     check("warning" not in text, text)
-    for c, expected in ((old, ["none", 0, 20]), (new, ["zstd", limit, 20])):
-        equal([listed(c, x)[0] for x in ("compression", "retain_bytes", "records")], expected,
-              "the copy")
+    equal([listed(new, x)[0] for x in ("compression", "retain_bytes", "records")],
+          ["zstd", limit, 20], "the copy")
 
 
 def test_a_copy_of_a_producers_batches_warns_of_its_size_or_is_compressed(t):
@@ -138,9 +102,6 @@ def test_a_copy_of_a_producers_batches_warns_of_its_size_or_is_compressed(t):
         check(warning in text and "copy with --compression" in text, text)
     log(c, f"copy plain {source} --compression zstd").fails("another compression")
     equal(log(c, f"copy small {source} --compression gzip").rc, 2, "the exit status")
-    old = t.cluster(1, HELD_BACK, name="o")
-    log(old, f"copy small {source} --compression zstd").fails("FAILED_PRECONDITION")
-    equal(listed(old), [], "the logs of a cluster that cannot compress")
     text = log(c, f"copy small {source} --compression zstd").ok().text
     check("warning" not in text, text)
     equal(k.read("small", 5), k.read("a", 5), "the records at their offsets")

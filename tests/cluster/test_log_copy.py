@@ -309,19 +309,6 @@ def test_offsets_stay_if_an_old_key_is_written_after_it_was_counted(t):
     complete(source, target)
 
 
-def test_offsets_differ_while_a_member_is_absent(t):
-    source, target = t.cluster(1), t.cluster(3, ["--feature-level", "10"], name="unpledged")
-    source.cli("log", "create", "a", "--no-kv").ok()
-    append(source, [(b"", b"dropped")])
-    drop_all(source)
-    append(source, [(b"", b"v")])
-    target.cli("log", "create", "first").ok()
-    target.others(target.leader())[0].stop()
-    for _ in range(2):
-        check("1 in the source is 0" in copy(source, target, call_ms=2500).ok().text, "the warning")
-    equal([r["offset"] for r in target.read("--log", "a")], [0], "the offsets")
-
-
 def test_the_source_drops_records_between_two_runs(t):
     source, target = clusters(t)
     append(source, [(b"", b"v")])

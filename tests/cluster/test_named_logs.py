@@ -136,23 +136,6 @@ def test_bad_requests_change_nothing(t):
         logs.put("a", b"k", conditions=[{"seq": logs.info("a").last_seq}])
 
 
-def test_the_first_log_needs_all_members(t):
-    c = t.cluster(3, calm=True)
-    leader = c.leader()
-    old = c.others(leader)[0]
-    old.stop()
-    old.extra += ["--feature-level", "3"]
-    old.start()
-    c.append("", "the leader has seen the setting", ack="all")
-    logs = Logs(t, leader)
-    fails(lambda: logs.create("a"), "FAILED_PRECONDITION", f"member {old.id} does not support")
-    old.stop()
-    del old.extra[-2:]
-    old.start()
-    c.wait_equal()
-    logs.create("a")
-
-
 def test_the_list_has_pages(t):
     _, logs = alone(t)
     for name in ("a", "a/1", "a/2", "a/3", "b"):

@@ -4,7 +4,6 @@ import multiprocessing
 import shutil
 
 from harness import checkpoint_of, die_with_parent, equal, wait
-from http_port import scrape
 from stock_grpc import grpc, messages_of
 
 
@@ -97,20 +96,6 @@ def test_other_records_are_refused_after_failover_truncation_restart_and_seeding
         c.cli("member", "replace", str(node.id), "--wait", timeout=60).ok()
     check_retries("after all members were seeded")
     equal(c.cli("get", "key").ok().json[0]["value"], "b", "the last acknowledged value")
-    c.cli("verify").ok()
-
-
-def test_below_level_3_the_log_is_the_proof(t):
-    c = t.cluster(3, http=True, extra=["--feature-level", "2"])
-    _, check_retries = begin(t, c)
-    check_retries("from memory", knows_rejected=False)
-    restart(c)
-    check_retries("from the disk", knows_rejected=False)
-    for node in c.nodes:
-        node.extra = []
-    restart(c)
-    wait(lambda: all(scrape(n)["replog_feature_level"] > 2 for n in c.nodes), 10, "the next level")
-    check_retries("after the upgrade", knows_rejected=False)
     c.cli("verify").ok()
 
 

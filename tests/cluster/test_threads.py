@@ -53,9 +53,9 @@ def test_producers_and_consumers_share_eight_threads(t):
 
 
 def test_many_threads_do_not_exceed_pending_bytes(t):
-    """At this level, the batches grow a thousand times after they have passed the gate."""
-    c = kafka_cluster(t, 1, ["--threads", "32", "--feature-level", "12"])
-    k, port = connect(c).create("a"), c[1].kafka_port
+    """In this topic, the batches grow a thousand times after they have passed the gate."""
+    c = kafka_cluster(t, 1, ["--threads", "32"])
+    k, port = connect(c).create("a", compression_type="uncompressed"), c[1].kafka_port
     data = wire.sealed(gzip.compress(wire.encoded(numbered(3, size=1_000_000))), 3, attributes=1)
     crowd = [Connection(port) for _ in range(32)]
     for _ in range(4):

@@ -154,13 +154,11 @@ def test_a_log_begins_at_its_first_offset(t: Test) -> None:
     fails(lambda: logs.read("copy", from_offset=MAX_OFFSET - 1), "OUT_OF_RANGE")
 
 
-def test_a_first_offset_needs_its_level_and_survives_trims_and_restarts(t: Test) -> None:
-    c = t.cluster(1, ["--feature-level", "8"], http=True)
+def test_a_first_offset_survives_trims_and_restarts(t: Test) -> None:
+    c = t.cluster(1, http=True)
     logs = Logs(t, c[1])
     logs.create("old")
     equal(logs.create("old", first_offset=7).appended_records, 0, "the offset of an existing log")
-    fails(lambda: logs.create("copy", first_offset=7), "FAILED_PRECONDITION", "does not support")
-    logs = restart(t, c)
     log_id = logs.create("copy", first_offset=2**60).id
     seqs = [logs.put("copy", b"") for _ in range(3)]
     logs = restart(t, c)

@@ -38,11 +38,10 @@ def test_a_topic_is_administered_without_the_port(t):
         return [log["retain_ms"] // DAY_MS for log in run("log list").ok().json]
 
     c = t.cluster(1)
-    run, level = runner(c), c.status()["feature_level"]
+    run = runner(c)
     for line in ("topic describe a", "topic delete a", "topic set a --partitions 2",
                  "group describe g", "group delete g", "group seek g --topic a --to end"):
         run(line).fails("NOT_FOUND")
-    equal(c.status()["feature_level"], level, "the level before the first topic")
     for is_new in (True, False):
         equal(run("topic create a --partitions 2 --config retention.ms=2d").ok().json,
               [{"name": "a", "partition_count": 2, "created": is_new}], "create")

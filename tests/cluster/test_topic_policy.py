@@ -124,12 +124,6 @@ def test_no_concurrent_change_undoes_it(t):
     equal({x["compacted"] for x in c.cli("log", "list").ok().json}, {True}, "the partitions")
 
 
-def test_the_change_needs_the_level_of_0_8(t):
-    k = connect(kafka_cluster(t, 1, ["--feature-level", "15"])).create("a", 2)
-    equal(k.set("a", cleanup_policy="compact"), wire.POLICY, "the change")
-    equal(k.settings("a"), (0, {}), "the settings")
-
-
 def test_one_archived_partition_keeps_the_whole_topic_unchanged(t):
     c = kafka_cluster(t, 1, archives.options(archives.place(t)))
     k = connect(c).create("a", 3)

@@ -7,7 +7,7 @@ import time
 
 from harness import Appender, Loss, check, check_once, equal, needs, wait
 from http_port import scrape
-from operations import LAST_LEVEL, LEVEL, join, takes_part
+from operations import LEVEL, join, takes_part
 
 NEW_RECORD = "?"  # the name of a record type that this version of the command line does not know
 
@@ -59,13 +59,15 @@ def test_a_loaded_cluster_is_upgraded_and_cannot_go_back(t):
         install(c, c[1], new)
         absent.kill()
         install(c, c[2], new)
-        time.sleep(1)
-        equal({level(c[1]), level(c[2])}, {LEVEL}, "the feature level while a member is absent")
+        c.cli("upgrade").fails("FAILED_PRECONDITION", "member 3 is absent or older")
         absent.start()  # with the old version, although all others are new
         takes_part(c, absent)
+        c.cli("member", "lead", "1").ok()
+        c.cli("upgrade").fails("FAILED_PRECONDITION", "member 3 is absent or older")
         equal(new_records(c), [], "records that the old version cannot read")
         install(c, absent, new)
-        wait(lambda: all(level(n) == LAST_LEVEL + 1 for n in c.nodes), 10, "the level rises")
+        c.cli("upgrade").ok()
+        wait(lambda: all(level(n) == LEVEL + 1 for n in c.nodes), 10, "the level rises")
         wait(lambda: len(new_records(c)) > 2, 10, "records of the new type")
 
         t.nodes_may_end = True
@@ -74,7 +76,7 @@ def test_a_loaded_cluster_is_upgraded_and_cannot_go_back(t):
         back.program = None
         back.start()
         equal(back.wait_end(), 1, "exit status of the old version")
-        check(f"has feature level {LAST_LEVEL + 1}" in back.last_word()
+        check(f"has feature level {LEVEL + 1}" in back.last_word()
               and "use replog 99.0.0" in back.last_word(),
               f"it names the version that is necessary: {back.last_word()}")
         c.cli("wal", "verify", back.dir).fails("use replog 99.0.0 or later")
@@ -86,13 +88,12 @@ def test_a_loaded_cluster_is_upgraded_and_cannot_go_back(t):
         join(c, older)
         c.nodes.remove(older)
         c.cli("member", "add", "4").fails(
-            f"supports feature level {LAST_LEVEL}.*install replog 99.0.0")
+            f"supports feature level {LEVEL}.*install replog 99.0.0")
 
 
-def test_a_level_that_is_held_back_permits_the_way_back(t):
+def test_an_unfinished_upgrade_permits_the_way_back(t):
     new = next_version(t)
     c = t.cluster(3, http=True)
-    c[2].extra = ["--feature-level", str(LEVEL)]  # one member is enough
     with loaded(c):
         for node in c.nodes:
             install(c, node, new)

@@ -300,7 +300,6 @@ def test_a_restore_brings_users_back_and_warns(t, place):
                            "--id", 1).ok().text
 
     site = Site(t, extra=SMALL_WAL).start("orders")
-    site.c.cli("upgrade").ok()
     site.c.cli("backup", f"{t.dir}/early.backup").ok()
     with_readers(site)
     if place == "store":

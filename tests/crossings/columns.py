@@ -14,7 +14,7 @@ from harness import equal, free_port, needs, wait
 from http_port import metric
 from kafka_clusters import bootstrap
 from named_logs import SMALL_WAL
-from operations import LAST_LEVEL, change, waits_at
+from operations import LEVEL, change, waits_at
 from rows import records
 from running import append
 from small_disks import MIB, SMALL, free_mib, healthy_disk, small_disk
@@ -313,7 +313,6 @@ def upgrade(x):
     for node in x.stage.c.nodes:
         node.program = old.replogd
     x.stage.configure(*SMALL_WAL)
-    x.stage.has_old_members = True
     new_rows = [row for row in x.rows if old.level < row.LEVEL]
     x.rows = [row for row in x.rows if row not in new_rows]
     x.begin()
@@ -322,10 +321,9 @@ def upgrade(x):
         node.program = None
     x.stage.configure(*SMALL_WAL)
     _restart_in_turn(x)
-    x.stage.has_old_members = False
     with x.traffic():
         done = x.stage.cli("upgrade").ok().json[0]
-    equal((done["previous_level"], done["feature_level"]), (old.level, LAST_LEVEL), "the levels")
+    equal((done["previous_level"], done["feature_level"]), (old.level, LEVEL), "the levels")
     x.begin_rows(new_rows)
     x.cross()
 

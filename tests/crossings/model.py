@@ -126,15 +126,13 @@ class Log:
 
         becomes(extent, (self.first, self.end), 15, f"the first and next offset of {self.name!r}")
 
-    def check_native(self, client, knows_kept=True):
-        """Members of version 0.7 neither report nor return kept records."""
+    def check_native(self, client):
         self.settle(client)
         handle, name = self.on(client), self.name or "the default log"
         with warnings.catch_warnings(action="ignore"), handle.read() as reader:
             got = list(reader)
-        if knows_kept or reader.omitted_before_offset:
-            equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
-                  f"the offset before which a read of {name} omits records")
+        equal(reader.omitted_before_offset, self.first if self.is_compacted else 0,
+              f"the offset before which a read of {name} omits records")
         equal_records([*map(fields_of, got)], self.native(self.first), f"the records of {name}")
         offsets = [*(r.offset for r in self.visible(self.first)), self.stable]
         for offset, r in zip(offsets, got):
@@ -149,9 +147,8 @@ class Log:
                for c in handle.list_consumers()},
               {consumer: (min([self.next_visible(offset), *self.pending]), False)
                for consumer, offset in self.positions.items()}, f"the consumers of {name}")
-        if self.name and knows_kept:
-            self.check_kept(client)
         if self.name:
+            self.check_kept(client)
             equal(self.info(client).retain_ms, self.retain_ms, f"the retention of {name}")
             equal(sorted((timer.kind, timer.key) for timer in handle.timers()),
                   sorted(self.timers), f"the timers of {name}")

@@ -114,7 +114,7 @@ class Row:
 
     def check(self):
         for log in self.logs:
-            log.check_native(self.stage.admin, not self.stage.has_old_members)
+            log.check_native(self.stage.admin)
         if self.topic:
             k = self.stage.kafka()
             equal(k.topics([self.topic]), {self.topic: (0, len(self.partitions))}, "the topic")
@@ -278,7 +278,6 @@ class Viewless(Compacted):
     name = "viewless"
     LOGS = [Log("totals", p, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
     SETTINGS = {**Compacted.SETTINGS, "replog.kv.view": "false"}
-    LEVEL = 16
 
 
 class Large(Compacted):
@@ -287,7 +286,6 @@ class Large(Compacted):
     name, CODEC = "large", "lz4"
     LOGS = [Log("images", p, has_keys=True, is_compacted=True, retain_ms=HOUR_MS) for p in range(2)]
     SETTINGS = {**Compacted.SETTINGS, "max.message.bytes": str(10 << 20)}
-    LEVEL = 16
     SIZE = (1 << 20) + 1
     n_writes = 0
 
@@ -393,14 +391,11 @@ class Timers(Row):
 
     name = "timers"
     LOGS = [Log("reminders", has_keys=True), Log("alarms", has_keys=True)]
-    undated = ()  # keys that were written below feature level 12
 
     def write(self):
         n, alarms = next(_numbers), self.logs[1]
         self.log.on(self.client).append(replog.put(f"later-{n}", "hidden", delay=86400))
         append(self.client, self.log, records(f"code-{n}"), ttl=86400)
-        if not self.log.on(self.client).get(f"code-{n}").expires_us:
-            self.undated += (b"code-%d" % n,)
         self.log.timers += [("records", b"later-%d" % n), ("expiry", b"code-%d" % n)]
         self.producer.write(self.log, records("plain"))
         alarms.settle(self.client)  # or the order of this record and the last expiry is open
@@ -412,7 +407,7 @@ class Timers(Row):
         handle = self.log.on(self.stage.admin)
         due = {timer.key: timer.due_us for timer in handle.timers() if timer.kind == "expiry"}
         shown = {pair.key: pair.expires_us for pair in handle.scan() if pair.expires_us}
-        equal(shown, {key: due[key] for key in due if key not in self.undated}, "the expiries")
+        equal(shown, due, "the expiries")
 
 
 class Groups(Topic):
@@ -468,7 +463,6 @@ class User(Row):
 
     name = "user"
     LOGS = [Log("bills", has_keys=True)]
-    LEVEL = 16
     PASSWORD = "open-sesame"
 
     def acl(self, verb, *args):

@@ -31,7 +31,6 @@ def refused(status, cause=None):
 
 
 class Stage:
-    has_old_members = False
 
     def __init__(self, t, size=3, name="n"):
         self.t, self.c = t, t.cluster(size, start=False, name=name, calm=size > 1)

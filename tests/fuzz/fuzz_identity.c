@@ -26,11 +26,7 @@ static void same_manifest(const struct manifest *a, const struct manifest *b) {
     CHECK(memcmp(&a->base, &b->base, sizeof a->base) == 0 && a->last_segment == b->last_segment);
     CHECK(memcmp(&a->truncation, &b->truncation, sizeof a->truncation) == 0);
     CHECK(a->data_seq == b->data_seq && a->adopted_seq == b->adopted_seq);
-    CHECK(a->pledges.own == b->pledges.own);
-    for (size_t i = 0; i < CONFIG_MAX_MEMBERS; i++) {
-        const struct pledge *x = &a->pledges.others[i], *y = &b->pledges.others[i];
-        CHECK(x->incarnation == y->incarnation && x->level == y->level);
-    }
+    CHECK(a->level == b->level || a->level + b->level == 1); /* 0 means 1 */
     CHECK(a->config.n_members == b->config.n_members);
     for (uint32_t i = 0; i < a->config.n_members; i++) {
         const struct config_member *x = &a->config.members[i], *y = &b->config.members[i];

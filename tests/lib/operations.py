@@ -11,8 +11,7 @@ import urllib.request
 
 from harness import Cluster, needs, spawn, wait
 
-LEVEL = 3  # the feature level that a cluster of this version takes by itself (src/record/levels.h)
-LAST_LEVEL = 16  # the highest one that it supports
+LEVEL = 17  # the feature level of this version (src/record/levels.h)
 
 
 def restored(t, path, name, *options):

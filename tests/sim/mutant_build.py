@@ -61,7 +61,8 @@ def apply(edits):
     original, edited, errors = {}, {}, []
     for e in edits:
         if e.file not in original:
-            original[e.file] = edited[e.file] = "\n" + (ROOT / e.file).read_text()
+            path = ROOT / e.file
+            original[e.file] = edited[e.file] = "\n" + (path.read_text() if path.exists() else "")
         found = [text[e.file].count("\n" + e.old) for text in (original, edited)]
         if f"MUTANT({e.mutant})" not in e.new:
             errors.append(f"{e.mutant}: an edit of {e.file} does not use MUTANT({e.mutant})")

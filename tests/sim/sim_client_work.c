@@ -225,10 +225,7 @@ static bool excuse_append(const struct sim_open_append *t, replog_status status,
         return true;
     }
     bool is_repeated = !o->no_session && t->ack != REPLOG_ACK_LEADER;
-    if (sim_excuse(sim, EXCUSE_NO_RETRY, !is_repeated && status == REPLOG_UNAVAILABLE) ||
-        sim_excuse(sim, EXCUSE_LEVEL_ABSENT,
-                   strstr(text, "not every member supports") && sim_n_destroyed(sim) > 0))
-        return true;
+    if (sim_excuse(sim, EXCUSE_NO_RETRY, !is_repeated && status == REPLOG_UNAVAILABLE)) return true;
     /* A timeout has the status of the last refusal, which may have come in its last moment. */
     if (t->ack == REPLOG_ACK_ALL && status == REPLOG_RESOURCE_EXHAUSTED &&
         strstr(text, "not answered within"))

@@ -23,7 +23,6 @@
     X(NO_RETRY, "interrupted without a session") \
     X(ALL_ABSENT, "ack ALL lacks a member") \
     X(AFTER_ALL, "queued after ack ALL") \
-    X(LEVEL_ABSENT, "feature level lacks a member") \
     X(STORE_BACKLOG, "backlog at a slow store") \
     X(LINK_BACKLOG, "backlog on a slow link") \
     X(LINK_EVICTED, "evicted on a slow link") \

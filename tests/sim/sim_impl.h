@@ -43,13 +43,7 @@ struct sim {
 
     struct sim_objects *objects; /* NULL: the members have no archive */
 
-    bool wants_logs;       /* a client has asked for a named log */
-    bool wants_jobs;       /* or for a shared consumer */
-    bool wants_archive;    /* or for the archive */
-    bool wants_details;    /* or for a feature of LEVEL_JOBS */
-    bool wants_extras;     /* or for a feature of LEVEL_EXTRAS */
     bool has_compression;  /* most named logs are compressed */
-    bool wants_expiries;   /* or of LEVEL_EXPIRIES */
     uint64_t peak_time_us; /* the highest time of the cluster that any member has had */
     uint64_t leader_time_us, n_rewinds; /* its last time at any leader, and how often that fell */
     /* The last time of the recent leaders, by their terms, and the true time then. */
@@ -59,12 +53,8 @@ struct sim {
     /* Returns true if a committed timer up to `seq` waits; NULL: the run has no such oracle. */
     bool (*has_timer)(struct sim *sim, uint64_t seq);
     int64_t highest_epoch;         /* that a client of Kafka has seen */
-    bool wants_topics;             /* or of LEVEL_TOPICS to LEVEL_EPOCHS */
-    bool wants_no_view;            /* or of LEVEL_NO_VIEW, LEVEL_NEW_POLICY or LEVEL_LARGE */
-    bool wants_users;              /* or of LEVEL_ACCESS */
     const uint8_t *secret_keys[2]; /* of the users, with SHA-256; NULL: there are none */
-    bool wants_txns;               /* or of LEVEL_TXNS */
-    bool wants_upgrade;            /* or for LEVEL_LAST itself */
+    uint32_t first_level;          /* as in struct core_options */
     bool no_init;                  /* nobody runs `replog init` when members start */
     bool unchecked;    /* the checkers are off: a test makes a member lie, which no member of a
                           cluster does */

@@ -26,9 +26,6 @@ size_t invariants_producers(const struct core *c) {
         ALWAYS("a producer has one slot for a log",
                p->state.slot == slot &&
                    producer_table_find(table, p->state.id, p->state.log_id) == p);
-        if (c->members.current.config.level < LEVEL_TXNS) /* later searches pass used slots */
-            ORDERED("the longest unused producer is evicted first",
-                    producer_table_oldest(table)->seq, p->seq);
         ORDERED("the last batch of a producer follows the creation of its log", p->state.log_id + 1,
                 p->seq, c->raft->log.last_seq);
         check_batches(c, &p->state);

@@ -55,7 +55,6 @@ static struct consumer draw_settings(struct sim_tenant *t, unsigned log, uint64_
     unsigned other = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
     if ((settings & SETTING_DEAD_LETTER) && other != log) {
         (void)snprintf(p->dead_letter, sizeof p->dead_letter, "%s", sim_log_name(other));
-        t->sim->wants_expiries = t->sim->wants_extras = true;
     }
     return c;
 }
@@ -77,7 +76,7 @@ static void create_consumer(struct sim_tenant *t, const struct sim_queue *q) {
     struct consumer c = {0};
     if (sim_tenant_one_in(t, 2)) wanted.next_seq = draw_position(t);
     if (!sim_tenant_one_in(t, 10)) {
-        wanted.sharing.shared = t->sim->wants_jobs = t->sim->wants_logs = true;
+        wanted.sharing.shared = true;
         wanted.sharing.ordered = sim_tenant_one_in(t, 2);
         bool has_policy = q->log && sim_tenant_one_in(t, 2) && sim_jobs_use_details(t->sim, q->log);
         c = draw_settings(t, q->log, has_policy ? SETTING_ALL : 0);
@@ -107,7 +106,6 @@ static void change_jobs(struct sim_tenant *t, const struct sim_queue *q, uint64_
                         bool is_skip) {
     struct buffer request = {0};
     jobs_encode_request(&request, &(struct jobs_ask){SIM_SHARED_NAME, seq, is_skip && !seq});
-    t->sim->wants_details |= is_skip && seq && q->log;
     sim_oracle_change_asked(t->sim, q->log, seq, is_skip);
     replog_status status =
         sim_tenant_call(t, is_skip ? SIM_LOGS("SkipJob") : SIM_LOGS("RetryJobs"), &request, q->log);

@@ -30,7 +30,7 @@ unsigned sim_jobs_draw_log(struct sim_tenant *t);
 /* Returns a lease with its use. Each release of a lease has the same details. */
 struct work_lease sim_jobs_use(struct sim *sim, unsigned log, struct work_lease lease,
                                enum lease_use use);
-/* Returns true if clients use the features of LEVEL_JOBS by now, and notes that for a named log. */
+/* Returns true if clients use policies and the details of jobs by now. */
 bool sim_jobs_use_details(struct sim *sim, unsigned log);
 /* Waits until the oracle knows what members have answered about jobs. Returns false if it never
  * will. */

@@ -28,11 +28,9 @@ bool sim_jobs_catch_up(struct sim *sim) {
     return false;
 }
 
-/* In some runs, the level rises only when there are many jobs. */
+/* In some runs, the details begin only when there are many jobs. */
 bool sim_jobs_use_details(struct sim *sim, unsigned log) {
-    if (log && sim->options.seed % 4 == 3 && sim->now_us < sim->quiet_us / 2) return false;
-    sim->wants_details |= log != 0;
-    return true;
+    return !log || sim->options.seed % 4 != 3 || sim->now_us >= sim->quiet_us / 2;
 }
 
 struct work_lease sim_jobs_use(struct sim *sim, unsigned log, struct work_lease lease,

@@ -38,7 +38,6 @@ bool sim_kafka_find_leader(struct sim_kafka *k) {
         .allow_auto_topic_creation = sim_tenant_one_in(k->t, 4) && !sim->has_compaction};
     if (k->conn) return true;
     if (request.allow_auto_topic_creation) sim_oracle_create_asked(sim);
-    sim->wants_topics |= request.allow_auto_topic_creation;
     const struct kafka_metadata_reply *reply = sim_kafka_call(k, "Metadata", &request);
     if (!reply) return false;
     a.error = (enum kafka_error)reply->topics.items->error_code;
@@ -60,7 +59,6 @@ static void change_policy(struct sim_tenant *t) {
     struct kafka_alterable_resource topic = {
         TYPE_TOPIC, slice_of_text(sim_log_name(SIM_OTHER_TOPIC)), {&edit, 1}};
     struct sim_kafka k;
-    t->sim->wants_no_view = true;
     sim_kafka_init(&k, t, SIM_ADMIN);
     (void)sim_kafka_call(
         &k, "IncrementalAlterConfigs",
@@ -92,8 +90,6 @@ static void create_compacted(struct sim_tenant *t) {
         change_policy(t);
     if (log.id) return;
     sim_oracle_create_asked(t->sim);
-    t->sim->wants_topics = true;
-    t->sim->wants_no_view |= t->sim->has_no_view && !t->sim->has_new_policy;
     sim_kafka_init(&k, t, SIM_ADMIN);
     (void)sim_kafka_call(&k, "CreateTopics",
                          &(struct kafka_create_topics_request){.topics = {&topic, 1}});
@@ -178,7 +174,6 @@ static enum kafka_error delete_records(struct sim_kafka *k, unsigned log) {
     struct kafka_delete_records_partition partition = {.offset = a.offset =
                                                            sim_kafka_draw_offset(k->t, log)};
     struct kafka_delete_records_topic topic = {slice_of_text(sim_log_name(log)), {&partition, 1}};
-    sim->wants_topics |= k->units && strcmp(k->units, SIM_ADMIN) == 0;
     const struct kafka_delete_records_reply *reply = sim_kafka_call(
         k, "DeleteRecords", &(struct kafka_delete_records_request){.topics = {&topic, 1}});
     if (!reply) return KAFKA_TIMED_OUT;

@@ -45,7 +45,6 @@ static bool beat(struct beater *b) {
     struct sim_tenant *t = b->k.t;
     sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
     if (!sim_kafka_find_leader(&b->k)) return false;
-    t->sim->wants_topics = true;
     const struct kafka_consumer_group_heartbeat_reply *reply =
         sim_kafka_call(&b->k, "ConsumerGroupHeartbeat", &b->request);
     int64_t error = reply ? reply->error_code : KAFKA_TIMED_OUT;

@@ -54,7 +54,6 @@ static enum kafka_error join_group(struct consumer_of_group *c) {
     const struct kafka_join_group_request request = {
         c->group,    c->session_ms,        REBALANCE_MS,   id_of(c),
         c->instance, slice_of_text("sim"), {&protocol, 1}, {0}};
-    c->k.t->sim->wants_topics = true;
     const struct kafka_join_group_reply *reply = call_and_wait(c, "JoinGroup", &request);
     if (!reply || reply->error_code)
         return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;

@@ -93,7 +93,6 @@ static void send_batch(struct kafka_producer *p, const struct batch *b) {
     struct kafka_produce_topic topic = {slice_of_text(sim_log_name(p->log)), {&partition, 1}};
     const struct kafka_produce_request request = {.acks = sim_tenant_one_in(p->k->t, 3) ? 1 : -1,
                                                   .topic_data = {&topic, 1}};
-    p->k->t->sim->wants_topics |= p->k->units && strcmp(p->k->units, SIM_ADMIN) == 0;
     sim_kafka_send(p->k, "Produce", &request);
     buffer_free(&bytes);
 }

@@ -27,7 +27,6 @@ static bool set(struct sim_kafka *k, const char *name, uint64_t value) {
     (void)snprintf(text, sizeof text, "%" PRIu64, value);
     struct kafka_alterable_config edit = {slice_of_text(name), 0, slice_of_text(text)};
     struct kafka_alterable_resource topic = {TOPIC, topic_name(), {&edit, 1}};
-    k->t->sim->wants_topics = true;
     const struct kafka_incremental_alter_configs_reply *reply =
         sim_kafka_call(k, "IncrementalAlterConfigs",
                        &(struct kafka_incremental_alter_configs_request){.resources = {&topic, 1}});

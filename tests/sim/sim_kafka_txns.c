@@ -259,7 +259,6 @@ static void take_epoch(struct transactor *p, int64_t id, int64_t epoch) {
 }
 
 static bool init_producer(struct transactor *p) {
-    p->t->sim->wants_txns = true;
     if (call(p, INIT,
              &(struct kafka_init_producer_id_request){p->name, (int64_t)p->timeout_ms, p->id,
                                                       p->epoch}))

@@ -73,7 +73,6 @@ static void give(struct sim_kafka *k) {
     struct grant *g = &grants[i];
     (void)snprintf(g->principal, sizeof g->principal, ACL_USER_PREFIX "u%u", (unsigned)i);
     (void)snprintf(g->group, sizeof g->group, "g%u", (unsigned)i);
-    k->t->sim->wants_users = true;
     g->is_given = change_user(k, g, false) && create_acl(k, g);
     n_grants = i + 1;
 }

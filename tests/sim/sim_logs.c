@@ -109,17 +109,14 @@ static void change(struct sim_tenant *t, unsigned log, enum log_change what) {
     if (what == LOG_SET) r.flags = (unsigned)sim_tenant_pick(t, 1, 3) * LOG_SETS_MS;
     if (what == LOG_CREATE && t->sim->has_extras && sim_tenant_one_in(t, 3)) {
         r.mark.records = sim_tenant_pick(t, 1, sim_tenant_one_in(t, 2) ? 200 : UINT64_C(1) << 61);
-        t->sim->wants_extras = true;
     }
     /* That log may change to compaction, whose oracle has a byte for each offset from 0 on. */
     if (t->sim->has_new_policy && log == SIM_N_LOGS) r.mark.records = 0;
     if (t->sim->has_compression && !sim_tenant_one_in(t, 4)) {
         static const enum topic_compression kinds[] = {TOPIC_LZ4, TOPIC_ZSTD, TOPIC_AS_SENT};
         log_record_set_topic(&r, TOPIC_COMPRESSION, kinds[sim_tenant_pick(t, 0, 2)]);
-        t->sim->wants_topics = true;
     }
     change_log_encode_request(&request, &r, false);
-    t->sim->wants_logs |= what == LOG_CREATE;
     if (what == LOG_CREATE) sim_oracle_create_asked(t->sim);
     const char *path = what == LOG_CREATE ? SIM_LOGS("CreateLog") : SIM_LOGS("SetLog");
     if (sim_tenant_call(t, path, &request, log) != REPLOG_OK) {

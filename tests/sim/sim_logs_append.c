@@ -130,7 +130,6 @@ void sim_logs_append_large(struct sim_tenant *t) {
     enum { MOST_LARGE = 2, LIMIT_BYTES = REPLOG_MAX_VALUE_BYTES + 4096 };
     unsigned log = (unsigned)sim_tenant_pick(t, 1, SIM_N_LOGS);
     if (t->n_large == MOST_LARGE || !sim_oracle_log(t->sim, log).id) return;
-    t->sim->wants_no_view = true;
     if (!sim_tenant_one_in(t, 4)) {
         struct buffer request = {0};
         change_log_encode_request(

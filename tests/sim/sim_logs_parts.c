@@ -28,9 +28,8 @@ static void draw_time(struct sim_tenant *t, struct sim_append *a) {
 }
 
 void sim_logs_draw_extras(struct sim_tenant *t, struct sim_append *a) {
-    t->sim->wants_extras = a->has_extras = true;
+    a->has_extras = true;
     if (sim_oracle_log(t->sim, a->log).no_kv && !sim_tenant_one_in(t, 10)) return;
-    t->sim->wants_expiries = true;
     a->most_ttl_ms = sim_tenant_one_in(t, 2) ? 50 : SIM_NEAR_MS;
 }
 
@@ -47,7 +46,6 @@ uint32_t sim_logs_make_append(struct sim_tenant *t, struct sim_append *a) {
         return sim_oracle_append(t->sim, a);
     struct sim_append parts[MOST_PARTS] = {*a};
     unsigned n = 0;
-    t->sim->wants_extras = true;
     for (uint64_t i = sim_tenant_one_in(t, 2) ? 1 : sim_tenant_pick(t, 2, MOST_PARTS); i > 0; i--) {
         struct sim_append *p = &parts[n];
         if (n > 0) {

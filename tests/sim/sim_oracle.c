@@ -418,11 +418,9 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     replog_record first;
     struct block_header plain = *header;
     const uint8_t *plain_bytes = bytes;
-    if ((header->flags & BLOCK_PACKED) && !o->packs)
-        sim_fail(sim, "[version] block %" PRIu64 " is packed before a CONFIG permits that",
-                 header->first_seq);
-    if ((header->flags & BLOCK_LARGE) && !o->large)
-        sim_fail(sim, "[version] block %" PRIu64 " is large before a CONFIG permits that",
+    replog_op op = header->flags & BLOCK_CONTROL ? block_first_op(bytes) : REPLOG_OP_PUT;
+    if (op != REPLOG_OP_TERM && op != REPLOG_OP_CONFIG && !o->has_floor)
+        sim_fail(sim, "[version] block %" PRIu64 " precedes the rise to the floor",
                  header->first_seq);
     sim_counters(sim)->large += (header->flags & BLOCK_LARGE) != 0;
     if (kafka_unpack(&plain_bytes, &plain, &o->unpacked, NULL) != REPLOG_OK)
@@ -437,8 +435,6 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     struct oracle_block b = oracle_block_of(header, first.op);
     o->just_dropped_seq = 0;
     o->time_us = header->timestamp_us;
-    if (header->flags & (BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_TTL))
-        oracle_need_extras_level(o, "a block with extras or parts");
     if (oracle_ends_timers(header, bytes)) {
         oracle_end_timers(o, header, bytes);
     } else if (oracle_is_letter(header, bytes)) {

@@ -92,9 +92,6 @@ static struct fact grant_of(uint64_t seq, struct slice group, int64_t epoch, str
 static void note_consumer(struct oracle *o, struct group_key *k, uint64_t seq,
                           const struct group_record *r) {
     const struct kafka_stored_consumer *m = &r->consumer;
-    if (o->level < LEVEL_EPOCHS)
-        sim_fail(o->sim, "[version] seq %" PRIu64 " has a consumer group, at level %" PRIu32, seq,
-                 o->level);
     CHECK(m->topics.n <= MAX_OWNED);
     memset(k->owned, 0, sizeof k->owned);
     for (size_t i = 0; i < m->topics.n; i++) {

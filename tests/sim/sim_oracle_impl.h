@@ -202,9 +202,9 @@ struct oracle {
     struct oracle_carry *carries;
     size_t n_carries, carries_capacity;
     uint32_t level;                 /* the feature level */
-    bool packs, large;              /* as in the last CONFIG */
+    bool has_floor;                 /* the last CONFIG has */
     struct blob *unpacked;          /* the plain form of the packed block that is being committed */
-    uint64_t n_counted;             /* records of the default log since LEVEL_WORK */
+    uint64_t n_counted;             /* records of the default log */
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */
     struct oracle_groups *groups;   /* NULL: none was stored yet */
     struct oracle_archive *archive; /* NULL: it has no archive */
@@ -234,8 +234,6 @@ bool oracle_matches(struct oracle *o, uint32_t append, uint32_t index, replog_op
                     struct slice key, struct slice value);
 bool oracle_has_ttl(struct oracle *o, uint32_t append);
 
-/* ---- sim_oracle_parts.c */
-void oracle_need_extras_level(const struct oracle *o, const char *what);
 /* Returns the block that the stores must have for a part. */
 struct oracle_block oracle_stored_block(const struct block_header *h, const struct part *part);
 /* Checks and notes the records of a client's block. */
@@ -383,7 +381,6 @@ void oracle_note_archive(struct oracle *o, unsigned log, const replog_record *r)
 void oracle_jobs_free(struct oracle *o);
 /* Returns the part of the shared consumers in the content of a store (sim_logs_model). */
 uint64_t oracle_jobs_content(const struct oracle *o);
-void oracle_need_work_level(const struct oracle *o, const char *what);
 /* Notes any CONSUMER record. Returns true if it leaves the position alone, because it is a SET or
  * the consumer is shared. */
 bool oracle_jobs_absorb(struct oracle *o, unsigned log, const struct consumer_record *r);

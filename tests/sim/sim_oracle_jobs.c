@@ -79,17 +79,10 @@ const struct oracle_block *oracle_job_block(const struct oracle *o, uint64_t seq
     return part ? &part->block : oracle_block_at(o, seq, NULL);
 }
 
-void oracle_need_work_level(const struct oracle *o, const char *what) {
-    if (o->level < LEVEL_WORK)
-        sim_fail(o->sim, "[version] %s follows seq %" PRIu64 ", at feature level %" PRIu32, what,
-                 o->end_seq, o->level);
-}
-
-static void need_jobs_level(const struct oracle *o, unsigned log, const char *what) {
-    if (o->level < LEVEL_JOBS || !log)
-        sim_fail(o->sim,
-                 "[version] %s follows seq %" PRIu64 " in log '%s', at feature level %" PRIu32,
-                 what, o->end_seq, sim_log_name(log), o->level);
+static void need_named_log(const struct oracle *o, unsigned log, const char *what) {
+    if (!log)
+        sim_fail(o->sim, "[version] %s follows seq %" PRIu64 " in the default log", what,
+                 o->end_seq);
 }
 
 /* ---- The content of the stores */
@@ -215,9 +208,7 @@ bool oracle_jobs_absorb(struct oracle *o, unsigned log, const struct consumer_re
     const struct consumer *c = &r->consumer;
     struct oracle_queue *q = strcmp(c->name, SIM_SHARED_NAME) == 0 ? queue_of(o, log) : NULL;
     bool is_set = r->change == CONSUMER_SET;
-    if (c->is_shared) oracle_need_work_level(o, "a shared consumer");
-    if (is_set || job_policy_is_set(&c->policy)) need_jobs_level(o, log, "a policy");
-    if (c->policy.dead_letter[0]) oracle_need_extras_level(o, "a dead-letter log");
+    if (is_set || job_policy_is_set(&c->policy)) need_named_log(o, log, "a policy");
     if (q && (is_set || r->change == CONSUMER_SEEK)) q->managed_seq = o->end_seq + 1;
     if (q && is_set) {
         change_settings(q, c);
@@ -316,7 +307,7 @@ static void open_job(struct oracle *o, struct oracle_queue *q, struct oracle_job
 /* A skipped record waits for its turn, and then ends. */
 static void skip_waiting(const struct oracle *o, struct oracle_queue *q,
                          const struct oracle_job *job, const struct oracle_job *next) {
-    need_jobs_level(o, q->log, "the skip of a waiting job");
+    need_named_log(o, q->log, "the skip of a waiting job");
     if (job->stage == STAGE_WAITING && oracle_was_asked(o, q, job, true)) return;
     if (next->stage != STAGE_ENDED || job != &q->jobs[q->n_opened])
         oracle_fail_job(o, "[job-skip]", job->seq, "changes from stage %d to %d", job->stage,
@@ -400,7 +391,7 @@ static void change_job(struct oracle *o, struct oracle_queue *q, struct cursor *
     size_t offset = c->offset;
     struct oracle_job next = decode_job(o, c);
     CHECK(!c->failed && next.stage <= STAGE_SKIPPED);
-    if (next.has_details) need_jobs_level(o, q->log, "a job with details");
+    if (next.has_details) need_named_log(o, q->log, "a job with details");
     struct oracle_job *job = oracle_find_job(q, next.seq);
     if (!job) oracle_fail_job(o, "[job-record]", next.seq, "is no record of its consumer");
     if (job->stage == STAGE_ENDED) {
@@ -454,7 +445,6 @@ uint64_t oracle_jobs_work(struct oracle *o, unsigned log, const replog_record *r
     struct oracle_queue *q = queue_of(o, log);
     struct cursor c = {.data = r->value, .size_bytes = r->value_bytes};
     struct oracle_tally t;
-    oracle_need_work_level(o, "a WORK record");
     if (!q) sim_fail(o->sim, "[job-record] the WORK at %" PRIu64 " has no consumer", r->seq);
     uint64_t position = cursor_u64(&c);
     struct job_letters letters = {0};
@@ -498,7 +488,6 @@ bool oracle_lease_holds(const struct oracle *o, const struct sim_job *lease) {
 }
 
 static void finish_job(struct oracle *o, const struct sim_job *lease) {
-    oracle_need_work_level(o, "a block with results");
     if (!oracle_lease_holds(o, lease))
         oracle_fail_job(o, "[job-results]", lease->seq,
                         "gets results, but its lease %" PRIu64 " is over", lease->token);
@@ -512,7 +501,7 @@ void oracle_jobs_enter(struct oracle *o, unsigned log, const struct oracle_block
 }
 
 void oracle_jobs_add(struct oracle *o, const struct oracle_block *b, const struct block_header *h) {
-    if (!b->is_foreign && o->level >= LEVEL_WORK) o->n_counted += b->data_seq - b->first_seq + 1;
+    if (!b->is_foreign) o->n_counted += b->data_seq - b->first_seq + 1;
     if (!o->jobs) return;
     const struct sim_job *lease =
         b->append == ORACLE_PROBE ? NULL : &o->appends[b->append].plan.job;

@@ -5,12 +5,6 @@
 #include "record/levels.h"
 #include "sim_oracle_impl.h"
 
-void oracle_need_extras_level(const struct oracle *o, const char *what) {
-    if (o->level < LEVEL_EXTRAS)
-        sim_fail(o->sim, "[version] %s follows seq %" PRIu64 ", at feature level %" PRIu32, what,
-                 o->end_seq, o->level);
-}
-
 /* Returns the part with readable records. */
 static struct part plain_part(const struct oracle *o, struct part part) {
     if (part.flags & BLOCK_PACKED) part.records.data = o->unpacked->data + BLOCK_HEADER_BYTES;

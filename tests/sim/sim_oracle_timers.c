@@ -17,7 +17,6 @@ struct oracle_timer {
     uint32_t bytes;
     unsigned key;       /* of its first record */
     unsigned n_cancels; /* requests that may have taken effect */
-    bool is_dated;      /* the entry of its key has due_us */
     bool is_cancelled, is_reported_cancelled, may_fire_early;
 };
 
@@ -104,7 +103,6 @@ void oracle_expiry_set(struct oracle *o, struct oracle_log *log, const replog_re
                                    .last_seq = put->seq,
                                    .due_us = o->time_us + 1000 * ttl_ms,
                                    .append = ORACLE_NO_APPEND,
-                                   .is_dated = o->level >= LEVEL_EXPIRIES,
                                    .key = oracle_key_number(o, key)};
     struct buffer record = {0};
     block_encode_record(&record, REPLOG_OP_DELETE, key);
@@ -188,7 +186,7 @@ void oracle_check_valid(const struct oracle *o, const struct oracle_log *log, ui
                         uint64_t floor, uint64_t expires_us) {
     const struct oracle_timer *t = expiry_of(log, seq);
     const struct oracle_block *b = t && floor ? oracle_block_at(o, floor, NULL) : NULL;
-    if (expires_us != (t && t->is_dated ? t->due_us : 0))
+    if (expires_us != (t ? t->due_us : 0))
         fail_timer(o, "[expired]", seq, "differs from the expiry that a read reports");
     if (b && t->due_us <= b->time_us)
         fail_timer(o, "[expired]", seq, "was due before a read, which returns its key");
@@ -198,7 +196,7 @@ void oracle_check_valid(const struct oracle *o, const struct oracle_log *log, ui
 bool oracle_condition_finds(const struct oracle *o, const struct oracle_log *log, uint64_t seq,
                             uint64_t found_seq) {
     const struct oracle_timer *t = expiry_of(log, seq);
-    if (found_seq == seq) return !t || !t->is_dated || t->due_us > o->time_us;
+    if (found_seq == seq) return !t || t->due_us > o->time_us;
     return found_seq == 0 && oracle_may_have_expired(o, log, seq, o->end_seq);
 }
 

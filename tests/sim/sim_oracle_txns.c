@@ -148,7 +148,6 @@ void oracle_txn_id(struct oracle *o, const struct part *part, struct slice key,
     struct kafka_stored_txn stored = {.producer_id = -1};
     struct slice name = {0};
     uint64_t hash = hash64(key.data, key.size_bytes) | 1;
-    oracle_txn_require(o, o->level >= LEVEL_TXNS, "version", "precedes the level of transactions");
     CHECK(!value.size_bytes || txn_record_decode(key, value, &arena, &name, &stored));
     while (id->key_hash && id->key_hash != hash) CHECK(++id < o->txns->ids + MOST_IDS);
     if (part->kind == PART_BEGIN) begin(o, id, part, name);

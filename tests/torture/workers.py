@@ -147,7 +147,7 @@ class Workers(kill_loop.KillLoop):
                 end = log.append(self.lib.put("", "")).last_seq  # the record of `ready` is no job
                 log.create_consumer("w", next_seq=end + 1, shared=True, ordered=is_ordered,
                                     lease_ms=LEASE_MS, attempts=1000)
-            client.log("ordered").set_consumer("w", dead_letter="results")  # needs all members
+            client.log("ordered").set_consumer("w", dead_letter="results")
             loads = [pool.submit(load, random.Random(self.rng.random()))
                      for load in (self.produce, self.disturb, self.configure)]
             try:

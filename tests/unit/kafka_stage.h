@@ -11,6 +11,7 @@
 
 #include "base/check.h"
 #include "kafka/batches/batch.h"
+#include "kafka/batches/packed.h"
 #include "kafka/batches/inflate.h"
 #include "kafka/messages.h"
 #include "kafka/topic_id.h"
@@ -69,9 +70,24 @@ static inline struct block_header kafka_stage_header(const struct kafka_intake *
                                  .term = 1};
 }
 
+/* Replaces the block of a batch with its plain form. It must be valid. */
+static inline void kafka_stage_unpack(struct kafka_intake *in) {
+    struct block_header h = kafka_stage_header(in);
+    const uint8_t *bytes = in->block->data;
+    struct blob *copy = NULL;
+    if (!(h.flags & BLOCK_PACKED)) return;
+    (void)block_seal(in->block->data, &h);
+    CHECK(!block_check(bytes, h.length, &h, NULL) && !kafka_unpack(&bytes, &h, &copy, NULL));
+    blob_unref(in->block);
+    in->block = blob_copy(bytes, h.length);
+    in->flags = h.flags;
+    blob_unref(copy);
+}
+
 /* Returns true if the block of a batch is valid, and each of its records stays the same on its way
  * to a consumer and back. */
-static inline bool kafka_stage_survives(const struct kafka_intake *in) {
+static inline bool kafka_stage_survives(struct kafka_intake *in) {
+    kafka_stage_unpack(in);
     struct block_header h = kafka_stage_header(in);
     replog_record r;
     (void)block_seal(in->block->data, &h);
@@ -84,8 +100,9 @@ static inline bool kafka_stage_survives(const struct kafka_intake *in) {
         kafka_batches_finish(&out);
         const uint8_t *head = (const uint8_t *)r.key - BLOCK_RECORD_HEADER_BYTES;
         size_t n = block_read_record(head, &r);
-        is_same = kafka_batch_take(kafka_stage_slice(&out.bytes), &again) == KAFKA_OK &&
-                  again.block->size_bytes > BLOCK_HEADER_BYTES + n &&
+        is_same = kafka_batch_take(kafka_stage_slice(&out.bytes), &again) == KAFKA_OK;
+        if (is_same) kafka_stage_unpack(&again);
+        is_same = is_same && again.block->size_bytes > BLOCK_HEADER_BYTES + n &&
                   memcmp(again.block->data + BLOCK_HEADER_BYTES, head, n) == 0;
         blob_unref(again.block);
         buffer_free(&out.bytes);

@@ -64,18 +64,19 @@ static inline struct block_header packed_stage_seal(const struct kafka_intake *i
     return h;
 }
 
-/* Returns true if `packed` unpacks to the bytes of `plain`, and has the same latest time. */
-static inline bool packed_stage_equals(const struct kafka_intake *packed,
-                                       const struct kafka_intake *plain) {
-    struct block_header h = packed_stage_seal(packed), wanted = packed_stage_seal(plain);
-    const uint8_t *bytes = packed->block->data;
-    struct blob *copy = NULL;
-    bool is_equal = kafka_latest_ms(bytes, &h) == kafka_latest_ms(plain->block->data, &wanted) &&
-                    !kafka_unpack(&bytes, &h, &copy, NULL) && h.flags == wanted.flags &&
-                    h.n_records == wanted.n_records && h.length == wanted.length &&
-                    memcmp(bytes + BLOCK_HEADER_BYTES, plain->block->data + BLOCK_HEADER_BYTES,
+/* Returns true if two blocks unpack to the same bytes, and have the same latest time. */
+static inline bool packed_stage_equals(const struct kafka_intake *a, const struct kafka_intake *b) {
+    struct block_header h = packed_stage_seal(a), other = packed_stage_seal(b);
+    const uint8_t *bytes = a->block->data, *others = b->block->data;
+    struct blob *copy = NULL, *other_copy = NULL;
+    bool is_equal = kafka_latest_ms(bytes, &h) == kafka_latest_ms(others, &other) &&
+                    !kafka_unpack(&bytes, &h, &copy, NULL) &&
+                    !kafka_unpack(&others, &other, &other_copy, NULL) && h.flags == other.flags &&
+                    h.n_records == other.n_records && h.length == other.length &&
+                    memcmp(bytes + BLOCK_HEADER_BYTES, others + BLOCK_HEADER_BYTES,
                            h.length - BLOCK_HEADER_BYTES) == 0;
     blob_unref(copy);
+    blob_unref(other_copy);
     return is_equal;
 }
 
@@ -95,19 +96,20 @@ static inline struct kafka_intake packed_stage_append(struct block_builder *reco
     return packed;
 }
 
-/* Takes any bytes as a batch, with the settings in the bits of `choice`. Packing must change
- * neither the error nor the records. */
+/* Takes any bytes as a batch, with the settings in the bits of `choice`. The error and the records
+ * must be those of a topic with another codec, which encodes each record again. */
 static inline struct kafka_intake packed_stage_produce(struct slice batch, unsigned choice) {
-    struct kafka_intake plain = {.log = slice_of_text("a"),
-                                 .compression = (enum topic_compression)(choice % 4),
-                                 .no_kv = choice & 4,
-                                 .drops_times = choice & 8,
-                                 .needs_keys = choice & 16},
-                        packed = plain;
-    packed.packs = true;
-    CHECK(kafka_batch_take(batch, &plain) == kafka_batch_take(batch, &packed));
-    CHECK(!packed.block || packed_stage_equals(&packed, &plain));
-    blob_unref(plain.block);
+    struct kafka_intake packed = {.log = slice_of_text("a"),
+                                  .compression = (enum topic_compression)(choice % 4),
+                                  .no_kv = choice & 4,
+                                  .drops_times = choice & 8,
+                                  .needs_keys = choice & 16},
+                        encoded = packed;
+    bool has_codec = batch.size_bytes >= KAFKA_BATCH_HEADER_BYTES && kafka_batch_codec(batch);
+    encoded.compression = has_codec ? TOPIC_UNCOMPRESSED : TOPIC_LZ4;
+    CHECK(kafka_batch_take(batch, &encoded) == kafka_batch_take(batch, &packed));
+    CHECK(!packed.block || packed_stage_equals(&packed, &encoded));
+    blob_unref(encoded.block);
     return packed;
 }
 

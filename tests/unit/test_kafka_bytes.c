@@ -98,6 +98,7 @@ static void every_codec_gives_the_same_records(void **state) {
         struct block_walk at = {0};
         replog_record r;
         assert_int_equal(take(batch_of(codec, 4, plain, 0), &in), KAFKA_OK);
+        kafka_stage_unpack(&in);
         const struct block_header h = kafka_stage_header(&in);
         for (size_t i = 0; i < 4 && block_next(in.block->data, &h, &at, &r); i++) {
             assert_int_equal(r.op, i == 1 ? REPLOG_OP_DELETE : REPLOG_OP_PUT);

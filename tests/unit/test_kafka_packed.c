@@ -105,7 +105,7 @@ static void padded_frames_and_joined_streams_are_encoded_again(void **state) {
 static enum kafka_error error_of(unsigned codec, struct slice frame) {
     struct buffer body = kafka_stage_pack(KAFKA_PLAIN, frame);
     struct buffer batch = kafka_stage_batch(codec, 2, &body);
-    struct kafka_intake in = {.log = slice_of_text("a"), .packs = true};
+    struct kafka_intake in = {.log = slice_of_text("a")};
     enum kafka_error error = kafka_batch_take(kafka_stage_slice(&batch), &in);
     blob_unref(in.block);
     buffer_free(&batch);

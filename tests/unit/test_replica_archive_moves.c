@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "core/retention/archiving.h"
-#include "record/levels.h"
 #include "replica/cold/archive_link.h"
 #include "replica_world.h"
 #include "sim_objects.h"
@@ -20,7 +19,7 @@ enum { KEEP_MS = 4000, RECORDS = 480, VALUE_BYTES = 1000, LOCAL_BYTES = 64000 };
     for (unsigned ms = 0; !(condition); ms += 50, world_run(w, 50)) assert_true(ms < 8 * KEEP_MS)
 
 static struct world *w;
-static uint64_t cluster_id, leader, absent, first_seq; /* of the first PUT */
+static uint64_t cluster_id, leader, absent, first_seq, filled_seq; /* of the first PUT */
 
 static struct archive_view view(void) {
     struct archive_view v;
@@ -49,7 +48,8 @@ static size_t check_objects(void) {
         n += p.object.id != name.history.id;
         name.history = p.object;
         assert_non_null(sim_objects_find(w->sim, &name));
-        assert_true(p.piece.first_seq <= seq + 1);
+        /* Records of the archive follow the RECORDS, and belong to no piece. */
+        assert_true(p.piece.first_seq <= seq + 1 || seq >= filled_seq);
     }
     archived_close(&c);
     return n;
@@ -66,7 +66,7 @@ static void enable(void) {
     succeeds((struct core_event){.type = CORE_EV_ARCHIVE, .archive.record = &r});
 }
 
-static void stall(bool upgrades) {
+static void stall(void) {
     w = world_new(3, 1);
     w->options->local_bytes = LOCAL_BYTES;
     w->sim->objects = sim_objects_new(w->sim);
@@ -74,16 +74,15 @@ static void stall(bool upgrades) {
     assert_true(world_settle(w, 10000));
     leader = world_leader(w, 10000);
     cluster_id = world_snapshot(w, leader).cluster_id;
-    if (upgrades)
-        succeeds((struct core_event){.type = CORE_EV_UPGRADE, .upgrade.level = LEVEL_PLANS});
     first_seq = world_snapshot(w, leader).last_seq + 1;
     world_fill(w, RECORDS, VALUE_BYTES);
+    filled_seq = world_snapshot(w, leader).last_seq;
     succeeds((struct core_event){.type = CORE_EV_CHECKPOINT});
     world_crash(w, absent = leader % 3 + 1);
     enable();
     AWAIT(count_objects() > 0);
     world_run(w, KEEP_MS);
-    assert_int_equal(count_objects(), upgrades ? ARCHIVE_MAX_PLANS : 1);
+    assert_int_equal(count_objects(), ARCHIVE_MAX_PLANS);
     assert_int_equal(view().archived_bytes, 0);
 }
 
@@ -105,16 +104,9 @@ static int finish(void **state) {
     return 0;
 }
 
-static void below_the_level_one_object_moves_at_a_time(void **state) {
-    (void)state;
-    stall(false);
-    catch_up();
-    assert_true(view().level < LEVEL_PLANS);
-}
-
 static void waiting_objects_outlast_the_expiry(void **state) {
     (void)state;
-    stall(true);
+    stall();
     world_fill(w, 1, VALUE_BYTES); /* causes a base */
     world_run(w, UINT64_C(4) * KEEP_MS);
     assert_int_equal(count_objects(), ARCHIVE_MAX_PLANS);
@@ -123,7 +115,7 @@ static void waiting_objects_outlast_the_expiry(void **state) {
 
 static void a_failover_leaves_no_object_behind(void **state) {
     (void)state;
-    stall(true);
+    stall();
     world_crash(w, leader);
     world_run(w, KEEP_MS);
     world_start(w, leader);
@@ -132,14 +124,14 @@ static void a_failover_leaves_no_object_behind(void **state) {
 
 static void the_moves_begin_again_after_an_enable(void **state) {
     (void)state;
-    stall(true);
+    stall();
     enable();
     catch_up();
 }
 
 static void a_carry_that_overtakes_a_move_loses_no_block(void **state) {
     (void)state;
-    stall(true);
+    stall();
     archiving_note_stale((struct core *)sim_member(w->sim, leader)->node, first_seq + 10);
     world_run(w, KEEP_MS);
     catch_up();
@@ -148,7 +140,6 @@ static void a_carry_that_overtakes_a_move_loses_no_block(void **state) {
 int main(void) {
 #define TEST(name) cmocka_unit_test_teardown(name, finish)
     const struct CMUnitTest tests[] = {
-        TEST(below_the_level_one_object_moves_at_a_time),
         TEST(waiting_objects_outlast_the_expiry),
         TEST(a_failover_leaves_no_object_behind),
         TEST(the_moves_begin_again_after_an_enable),

@@ -27,14 +27,9 @@ static int start(void **state) {
     (void)state;
     w = world_new(3, 1);
     w->options->max_open_jobs = MAX_OPEN;
-    w->sim->wants_jobs = w->sim->wants_logs = true;
     world_start_all(w);
-    for (int i = 0; i < 50; i++) { /* the first attempts raise the feature level */
-        world_run(w, 200);
-        leader = world_leader(w, 10000);
-        if (leader && world_wait(w, post_creation(), 5000) == REPLOG_OK) return 0;
-    }
-    return -1;
+    leader = world_leader(w, 10000);
+    return leader && world_wait(w, post_creation(), 5000) == REPLOG_OK ? 0 : -1;
 }
 
 static int finish(void **state) {

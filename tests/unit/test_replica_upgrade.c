@@ -1,5 +1,5 @@
-/* Tests clusters in which two versions of the program run: the normal one, and one with a further
- * feature level (record/levels.h). */
+/* Tests the rises of the feature level (core/cluster/upgrade.c). Members have programs of several
+ * versions, of which the newest has LEVEL_TEST. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,8 +17,24 @@ static void install(struct world *w, uint64_t id, uint32_t level) {
 }
 
 static uint32_t level_of(struct world *w, uint64_t id) {
-    uint32_t level = world_snapshot(w, id).config.level;
-    return level ? level : 1;
+    return world_snapshot(w, id).config.level;
+}
+
+static uint32_t stored_level(struct world *w, uint64_t id) {
+    return wal_level(sim_node_wal(w->sim, id));
+}
+
+static replog_status upgrade(struct world *w, uint32_t level, bool is_dry_run) {
+    const struct core_event event = {.type = CORE_EV_UPGRADE, .upgrade = {level, is_dry_run}};
+    return world_wait(w, world_post(w, world_leader(w, 10000), event), 10000);
+}
+
+static void check_all(struct world *w, uint32_t level) {
+    world_run(w, 3000);
+    for (uint64_t id = 1; id <= w->n; id++) {
+        assert_int_equal(level_of(w, id), level);
+        assert_int_equal(stored_level(w, id), level);
+    }
 }
 
 static void append(struct world *w) {
@@ -46,27 +62,98 @@ static struct world *upgraded(uint64_t seed) {
     return w;
 }
 
-static void the_level_rises_when_every_member_supports_it(void **state) {
+/* Returns three stopped members, whose directories have a cluster of level 9. */
+static struct world *old_cluster(uint64_t seed) {
+    struct world *w = world_new(3, seed);
+    w->sim->first_level = 9;
+    world_start_all(w);
+    for (unsigned n_stopped = 0; n_stopped < 3; world_run(w, 1))
+        for (uint64_t id = 1; id <= 3; id++) {
+            if (!sim_member(w->sim, id)->running ||
+                world_snapshot(w, id).bootstrap != WAL_BOOTSTRAPPED)
+                continue;
+            assert_int_equal(stored_level(w, id), 9);
+            world_crash(w, id);
+            n_stopped++;
+        }
+    return w;
+}
+
+static void a_new_cluster_has_the_highest_level_of_all_its_members(void **state) {
+    (void)state;
+    for (uint32_t level = LEVEL_FLOOR; level <= LEVEL_TEST; level++) {
+        struct world *w = world_new(3, level);
+        for (uint64_t id = 1; id <= 3; id++) install(w, id, id == 2 ? level : LEVEL_TEST);
+        world_start_all(w);
+        assert_int_equal(level_of(w, world_leader(w, 10000)), level);
+        check_all(w, level);
+        world_free(w);
+    }
+}
+
+/* The append arrives as soon as a member leads. The oracle rejects it before the rise. */
+static void a_leader_serves_only_after_the_rise_to_the_floor(void **state) {
+    (void)state;
+    struct world *w = old_cluster(1);
+    world_start(w, 1);
+    world_start(w, 2);
+    replog_status status = REPLOG_UNAVAILABLE;
+    for (int i = 0; i < 10000 && status != REPLOG_OK; i++, world_run(w, 1))
+        for (uint64_t id = 1; id <= 2 && status != REPLOG_OK; id++) {
+            const struct replica_view view = world_snapshot(w, id);
+            if (view.role != RAFT_LEADER || !view.is_current) continue;
+            status = world_wait(w, world_append(w, id, "k", "v", 1, ACK_QUORUM, 0, 0, 0), 5000);
+        }
+    assert_int_equal(status, REPLOG_OK);
+    world_start(w, 3); /* it was absent during the rise */
+    check_all(w, LEVEL_FLOOR);
+    world_free(w);
+}
+
+static void a_directory_stores_the_floor_only_with_a_majority(void **state) {
+    (void)state;
+    struct world *w = old_cluster(1);
+    install(w, 2, LEVEL_FLOOR - 1);
+    install(w, 3, LEVEL_FLOOR - 1);
+    world_start_all(w);
+    world_run(w, 10000);
+    assert_int_equal(stored_level(w, 1), 9);
+    assert_int_equal(world_snapshot(w, 1).term, 0);
+    assert_non_null(strstr(world_snapshot(w, 2).refused, "install replog 0.8.0 or later"));
+    install(w, 2, LEVEL_FLOOR);
+    install(w, 3, LEVEL_FLOOR);
+    world_start(w, 2);
+    append(w);
+    assert_int_equal(stored_level(w, 1), LEVEL_FLOOR);
+    world_free(w);
+}
+
+static void only_an_upgrade_of_all_members_raises_the_level(void **state) {
     (void)state;
     struct world *w = world_new(3, 1);
     world_start_all(w);
     for (uint64_t id = 1; id <= 3; id++) {
-        world_run(w, 3000);
-        for (uint64_t k = 1; k <= 3; k++)
-            assert_true(level_of(w, k) == level_automatic(LEVEL_LAST) && !new_records(w, k));
+        append(w);
+        assert_int_equal(upgrade(w, LEVEL_TEST, false), REPLOG_FAILED_PRECONDITION);
         install(w, id, LEVEL_TEST);
         world_start(w, id);
-        append(w);
+        check_all(w, LEVEL_LAST);
     }
+    assert_int_equal(upgrade(w, LEVEL_TEST, true), REPLOG_OK);
+    world_crash(w, 2);
+    world_run(w, 3000);
+    assert_int_equal(upgrade(w, LEVEL_TEST, false), REPLOG_FAILED_PRECONDITION);
+    world_start(w, 2);
+    check_all(w, LEVEL_LAST);
+    assert_int_equal(new_records(w, 1), 0);
+
+    assert_int_equal(upgrade(w, LEVEL_TEST, false), REPLOG_OK);
     for (int i = 0; i < 5; i++) {
         world_run(w, 1000);
         append(w);
     }
-    world_run(w, 1000);
-    for (uint64_t id = 1; id <= 3; id++) {
-        assert_int_equal(level_of(w, id), LEVEL_TEST);
-        assert_true(new_records(w, id) > 2);
-    }
+    check_all(w, LEVEL_TEST);
+    for (uint64_t id = 1; id <= 3; id++) assert_true(new_records(w, id) > 2);
     world_free(w);
 }
 
@@ -84,7 +171,8 @@ static void a_member_that_was_downgraded_while_absent_can_return(void **state) {
         world_start(w, 3);
         append(w);
         world_run(w, 3000);
-        assert_int_equal(level_of(w, 2), level_automatic(LEVEL_LAST));
+        assert_int_equal(upgrade(w, LEVEL_TEST, false), REPLOG_FAILED_PRECONDITION);
+        assert_int_equal(level_of(w, 2), LEVEL_LAST);
         world_start(w, 1);
         append(w);
         world_crash(w, 2); /* the other two still have a majority */
@@ -115,7 +203,7 @@ static void a_program_that_is_too_old_refuses_the_directory(void **state) {
     install(w, 1, LEVEL_TEST);
     assert_int_equal(open_as(w, 0, &err), REPLOG_OK);
     assert_int_equal(open_as(w, LEVEL_LAST, &err), REPLOG_FAILED_PRECONDITION);
-    assert_non_null(strstr(err.text, "remove the option feature_level"));
+    assert_non_null(strstr(err.text, "has feature level 18"));
 
     /* a directory of a version after the next one */
     assert_int_equal(disk->open(disk->ctx, SIM_LOG_DIR "/MANIFEST", DISK_WRITE, &file, NULL),
@@ -150,49 +238,17 @@ static void a_new_member_must_support_the_level(void **state) {
     assert_int_equal(world_wait(w, t, 5000), REPLOG_OK);
     world_run(w, 5000);
     assert_int_equal(level_of(w, id), LEVEL_TEST);
-    assert_int_equal(wal_level(sim_node_wal(w->sim, id)), LEVEL_TEST);
-    world_free(w);
-}
-
-/* Returns the status of a request that earlier versions do not know. */
-static replog_status ask(struct world *w, struct core_event event) {
-    uint64_t t = world_post(w, world_leader(w, 10000), event);
-    replog_status status = world_wait(w, t, 5000);
-    if (status) assert_non_null(strstr(world_request(w, t)->text, "not every member supports"));
-    return status;
-}
-
-static void names_and_conditions_wait_for_the_last_member(void **state) {
-    (void)state;
-    const struct consumer_record record = {.change = CONSUMER_CREATE, .consumer.name = "audit"};
-    const struct slice name = {(const uint8_t *)"pay", 3};
-    const struct world_conditional conditional = {.key = "a", .if_key = "a"};
-    struct world *w = world_new(3, 1);
-    install(w, 3, LEVEL_MEMBERS);
-    world_start_all(w);
-    for (int i = 0; i < 2; i++) {
-        replog_status expected = i ? REPLOG_OK : REPLOG_UNAVAILABLE;
-        append(w);
-        world_run(w, 3000);
-        assert_int_equal(
-            ask(w, (struct core_event){.type = CORE_EV_CONSUMER, .consumer.record = &record}),
-            expected);
-        assert_int_equal(
-            ask(w, (struct core_event){.type = CORE_EV_OPEN_SESSION, .open_session = name}),
-            expected);
-        uint64_t t = world_append_if(w, world_leader(w, 10000), &conditional);
-        assert_int_equal(world_wait(w, t, 5000), expected);
-        install(w, 3, LEVEL_LAST);
-        if (!i) world_start(w, 3);
-    }
+    assert_int_equal(stored_level(w, id), LEVEL_TEST);
     world_free(w);
 }
 
 int main(void) {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_level_rises_when_every_member_supports_it),
+        cmocka_unit_test(a_new_cluster_has_the_highest_level_of_all_its_members),
+        cmocka_unit_test(a_leader_serves_only_after_the_rise_to_the_floor),
+        cmocka_unit_test(a_directory_stores_the_floor_only_with_a_majority),
+        cmocka_unit_test(only_an_upgrade_of_all_members_raises_the_level),
         cmocka_unit_test(a_member_that_was_downgraded_while_absent_can_return),
-        cmocka_unit_test(names_and_conditions_wait_for_the_last_member),
         cmocka_unit_test(a_program_that_is_too_old_refuses_the_directory),
         cmocka_unit_test(a_new_member_must_support_the_level)};
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -9,7 +9,6 @@
 
 #include "base/hash.h"
 #include "record/block.h"
-#include "record/levels.h"
 
 static struct slice text(const char *s) {
     return (struct slice){(const uint8_t *)s, strlen(s)};
@@ -311,37 +310,20 @@ static void oversize_records_from_outside_are_refused(void **state) {
     blob_unref(blob);
 }
 
-static void the_newest_level_lists_exactly_the_known_flags(void **state) {
+static void only_known_flags_are_accepted(void **state) {
     (void)state;
     struct block_header h, seen;
     struct blob *blob = sample_batch(&h);
+    const unsigned known = BLOCK_BATCH | BLOCK_KEYED | BLOCK_CONTROL | BLOCK_LOG | BLOCK_JOB |
+                           BLOCK_EXTRAS | BLOCK_PARTS | BLOCK_TTL | BLOCK_PRODUCER | BLOCK_TXN |
+                           BLOCK_PACKED | BLOCK_LARGE;
     for (unsigned bit = 0; bit < 16; bit++) {
         h.flags = (uint16_t)(1u << bit);
         block_seal(blob->data, &h);
         bool is_known = block_peek(blob->data, blob->size_bytes, &seen, NULL) == REPLOG_OK;
-        assert_int_equal(is_known,
-                         ((level_info(level_newest())->block_flags | BLOCK_PACKED | BLOCK_LARGE) &
-                          h.flags) != 0);
+        assert_int_equal(is_known, (known & h.flags) != 0);
     }
     blob_unref(blob);
-}
-
-static void older_programs_copy_only_blocks_that_they_know(void **state) {
-    (void)state;
-    static const struct {
-        uint32_t to_copy, flags;
-    } released[] = {{1, 7}, {2, 7}, {2, 7}, {4, 15}, {4, 15}, {6, 31}, {7, 31}};
-    for (uint32_t i = 0; i < sizeof released / sizeof released[0]; i++) {
-        assert_int_equal(level_to_copy(i + 1, false, false), released[i].to_copy);
-        assert_int_equal(level_info(i + 1)->block_flags, released[i].flags);
-    }
-    assert_int_equal(level_to_copy(LEVEL_PACKS, false, false), LEVEL_TOPICS);
-    assert_int_equal(level_to_copy(LEVEL_PACKS, true, false), LEVEL_PACKS);
-    assert_int_equal(level_to_copy(LEVEL_LARGE, true, false), LEVEL_TXNS);
-    assert_int_equal(level_to_copy(LEVEL_LARGE, true, true), LEVEL_LARGE);
-    struct level next = *level_info(level_newest());
-    next.block_flags |= 0x8000;
-    assert_false(level_has_same_blocks(level_info(level_newest()), &next));
 }
 
 int main(void) {
@@ -355,8 +337,7 @@ int main(void) {
         cmocka_unit_test(markers_set_their_flag),
         cmocka_unit_test(limits_of_a_record),
         cmocka_unit_test(limits_of_a_batch),
-        cmocka_unit_test(the_newest_level_lists_exactly_the_known_flags),
-        cmocka_unit_test(older_programs_copy_only_blocks_that_they_know),
+        cmocka_unit_test(only_known_flags_are_accepted),
         cmocka_unit_test(oversize_records_from_outside_are_refused),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -119,50 +119,6 @@ static void protobuf_c_reads_the_same_hello(void **state) {
     buffer_free(&b);
 }
 
-/* Members of version 0.1 read the two seqs from other fields, so a reply must contain both. */
-static void version_0_1_understands_a_reply_that_accepts(void **state) {
-    (void)state;
-    struct peer_msg m = {.kind = PEER_RAFT, .raft = {.type = RAFT_APPEND_REPLY, .ok = true}};
-    m.raft.durable_seq = 70;
-    m.raft.match_seq = 90;
-    struct buffer b = wire(&m);
-    Replog__V1__PeerMessage *p = replog__v1__peer_message__unpack(NULL, b.size_bytes, b.data);
-    assert_non_null(p);
-    assert_true(p->seq == 70 && p->seq_term == 90);
-    assert_true(p->durable_seq == 70 && p->match_seq == 90);
-    replog__v1__peer_message__free_unpacked(p, NULL);
-    buffer_free(&b);
-}
-
-static struct raft_msg decoded(Replog__V1__PeerMessage *p) {
-    uint8_t bytes[100];
-    struct peer_msg got;
-    size_t n = replog__v1__peer_message__pack(p, bytes);
-    assert_int_equal(peer_decode(bytes, n, address, &got, &err), REPLOG_OK);
-    return got.raft;
-}
-
-static void a_reply_of_version_0_1_is_understood(void **state) {
-    (void)state;
-    Replog__V1__PeerMessage p = REPLOG__V1__PEER_MESSAGE__INIT;
-    p.type = RAFT_APPEND_REPLY + 1;
-    p.seq = 70;
-    p.seq_term = 90;
-    p.ok = 1;
-    struct raft_msg got = decoded(&p);
-    assert_true(got.durable_seq == 70 && got.match_seq == 90);
-    assert_true(got.seq == 0 && got.seq_term == 0);
-    p.durable_seq = 71; /* used by the current version */
-    p.match_seq = 91;
-    got = decoded(&p);
-    assert_true(got.durable_seq == 71 && got.match_seq == 91);
-    p.ok = 0; /* all versions use a position in a rejection */
-    p.durable_seq = p.match_seq = 0;
-    got = decoded(&p);
-    assert_true(got.seq == 70 && got.seq_term == 90);
-    assert_true(got.durable_seq == 0 && got.match_seq == 0);
-}
-
 static void every_kind_makes_the_round_trip(void **state) {
     (void)state;
     struct peer_msg got, hello = {.kind = PEER_HELLO};
@@ -272,8 +228,6 @@ int main(void) {
         cmocka_unit_test(a_raft_message_comes_back_as_it_was),
         cmocka_unit_test(protobuf_c_reads_the_same),
         cmocka_unit_test(protobuf_c_reads_the_same_hello),
-        cmocka_unit_test(version_0_1_understands_a_reply_that_accepts),
-        cmocka_unit_test(a_reply_of_version_0_1_is_understood),
         cmocka_unit_test(every_kind_makes_the_round_trip),
         cmocka_unit_test(what_is_no_message_is_refused),
         cmocka_unit_test(damaged_messages_are_safe),

@@ -34,8 +34,8 @@ void cli_print_backup(const struct cli *cli, const struct backup_summary *s, uin
     else
         printf("backed up seq %" PRIu64 " to %" PRIu64 ", up to %s, in %" PRIu64 " MiB\n",
                s->base.seq + 1, s->last.seq, time, (size_bytes >> 20) + 1);
-    if (!cli->json && s->level >= LEVEL_LOGS && s->base.seq > 0)
-        printf("its store has the earlier records of all logs\n");
+    if (!cli->json && s->base.seq > 0)
+        printf("its store has the keys, and any earlier records that the logs still keep\n");
     warn_of_archive(s);
 }
 

@@ -51,8 +51,8 @@ static void print_result(const char *dir, const struct wal_adoption *a, uint64_t
            "%s\n"
            "Next: start replogd with this directory, and add members with empty directories.\n",
            dir, a->member_id, cluster_id, a->first_seq, a->last.seq, time,
-           a->level >= LEVEL_LOGS && a->first_seq > 1
-               ? "Earlier records of all logs are in its store, which was not checked.\n"
+           a->first_seq > 1
+               ? "The keys and any earlier records are in its store, which was not checked.\n"
                  "Keep all other directories until 'replog verify' has passed in the new cluster.\n"
                : "",
            supersedes
@@ -93,16 +93,13 @@ static bool compare_archive(char *archive, char *credentials, uint64_t cluster_i
 static void warn_of_archive(const struct wal_adoption *a, char *archive, char *credentials,
                             char *log_dir) {
     (void)cli_flush();
-    if (archive ? compare_archive(archive, credentials, a->old_cluster_id, log_dir)
-                : a->level < LEVEL_ARCHIVE)
-        return;
+    if (archive && compare_archive(archive, credentials, a->old_cluster_id, log_dir)) return;
     fprintf(
         stderr,
         "replog: warning: the archive was not compared, and may have acknowledged records after seq %" PRIu64
         ": 'replog archive list --archive LOCATION' shows how far "
         "cluster %016" PRIx64 " reaches%s\n",
-        a->last.seq, a->old_cluster_id,
-        !archive && a->level >= LEVEL_JOBS ? ". Ignore this if it had no archive" : "");
+        a->last.seq, a->old_cluster_id, archive ? "" : ". Ignore this if it had no archive");
 }
 
 int cmd_recover(struct cli *cli, int argc, char **argv) {
@@ -157,10 +154,10 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
     else
         print_result(argv[optind], &a, cluster_id, supersedes);
     warn_of_archive(&a, archive, credentials, path);
-    if (a.level >= LEVEL_ACCESS) /* only the store, which is not opened, has their number */
-        fprintf(stderr,
-                "replog: warning: any users, passwords and ACLs are back as of seq %" PRIu64
-                ": repeat later revocations; see 'replog user list' and 'replog acl list'\n",
-                a.last.seq);
+    /* Only the store, which is not opened, has their number. */
+    fprintf(stderr,
+            "replog: warning: any users, passwords and ACLs are back as of seq %" PRIu64
+            ": repeat later revocations; see 'replog user list' and 'replog acl list'\n",
+            a.last.seq);
     return CLI_DONE;
 }

@@ -174,13 +174,10 @@ static enum step send_record(struct request *r) {
 
 enum step access_work_commit(struct access_work *w, step_fn *next) {
     struct request *r = w->r;
-    replog_error err;
     size_t n = sort_changes(w);
     w->next = next;
     if (r->arena.failed) return STEP_DONE;
     if (n == 0 && !w->confirmed_seq) return request_continue(r, next);
-    if (logs_check_space(r->s, "user or ACL", &err))
-        return fail(w, KAFKA_POLICY_VIOLATION, err.text);
     stats_add(&r->s->stats.access_changes, n);
     return request_continue(r, send_record);
 }

@@ -118,23 +118,12 @@ static void plan_topic(struct request *r, struct plan *plan, struct partitions o
     (void)plan_permit(r, &x->plans, plan);
 }
 
-/* Below LEVEL_EPOCHS, the leader omits the given settings of a record. */
-static void check_stored(struct request *r, struct plan *plan) {
-    const struct topic_log *first = topics_find(r->topics, plan->topic);
-    if (first && !topics_factor(first))
-        (void)plan_refuse(r, plan, KAFKA_POLICY_VIOLATION,
-                          "the cluster cannot store a replication factor yet: run 'replog "
-                          "upgrade', then retry");
-}
-
 static enum step finish(struct request *r) {
     const struct kafka_alter_partition_reassignments_request *in = r->in;
     const struct reassigning *x = r->state;
     const struct partition *p = x->list.items;
-    if (!r->topics) return partitions_index_topics(r, finish);
     for (size_t i = 0; i < x->plans.n; i++) {
         struct plan *plan = &x->plans.items[i];
-        if (plan->last.change) check_stored(r, plan);
         for (const struct partition *end = p + in->topics.items[i].partitions.n; p < end; p++) {
             struct kafka_reassigned *out = p->out;
             out->error_code = p->error ? p->error : plan->error;

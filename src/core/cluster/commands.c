@@ -67,7 +67,7 @@ static bool add_joining(struct core *c, const struct core_event *event, struct c
     const struct core_change *change = &event->change_member;
     const struct core_peer *p = find_waiting(c, event, fx);
     if (!p) return false;
-    char too_old[200];
+    char too_old[240];
     if (upgrade_is_too_old(c, &p->link.hello, too_old, sizeof too_old)) {
         fx_refuse(c, fx, event->token, REPLOG_FAILED_PRECONDITION, "%s", too_old);
         return false;

@@ -20,7 +20,7 @@ void clocks_received(struct core *c, struct core_peer *p, const struct peer_msg 
     if (!clocks_is_valid(msg->wall_ms)) return;
     struct peer_clock *clock = &p->clock;
     int64_t wall_us = clocks_of(c, msg->wall_ms * 1000);
-    bool has_estimate = clocks_is_valid(msg->estimate_us / 1000); /* not before version 0.8 */
+    bool has_estimate = clocks_is_valid(msg->estimate_us / 1000);
     clocks_hear(&clock->wall, wall_us, c->now_ms, LATE_MS);
     clock->estimate_us = has_estimate ? clocks_of(c, msg->estimate_us) : wall_us;
     clock->estimate_term = has_estimate ? msg->estimate_term : 0;

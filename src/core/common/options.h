@@ -85,6 +85,8 @@ struct core_options {
      * cluster like a program that knows no higher level. Default: all levels of this program;
      * replica_open sets it. */
     uint32_t max_level;
+    /* For tests: a new cluster begins with at most this level, like an upgraded one. 0: any. */
+    uint32_t first_level;
     struct logger *log; /* for log lines, whose term the core sets; borrowed; may be NULL */
     uint32_t priority;  /* as in struct core_limits */
 };

@@ -285,7 +285,7 @@ static void confirm(struct job_window *w, struct job *job, struct job_worker *wo
     renew(w, job, now_ms);
 }
 
-/* Libraries of version 0.5 send `done` for a job that the program has abandoned as lost. */
+/* A worker that has abandoned a job as lost must not finish it later. */
 static void revoke_lease(struct job_window *w, struct job *job) {
     if (job->state.stage == JOB_LEASED) return;
     job->state.token = 0;

@@ -7,7 +7,7 @@
 enum order_target {
     TARGET_OTHER,
     TARGET_UNKNOWN, /* a fetch has to show whether the seq is a record of the log */
-    TARGET_WAITING  /* the seq is a record that is not opened yet; skipping it needs LEVEL_JOBS */
+    TARGET_WAITING  /* the seq is a record that is not opened yet */
 };
 /* Returns the kind of job that a request would skip; TARGET_OTHER for all other requests. `known`
  * is the last result for this request, or TARGET_OTHER. */

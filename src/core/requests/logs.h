@@ -9,7 +9,6 @@ void logs_request(struct core *c, const struct core_event *event, struct core_ef
 void logs_committed(struct core *c, uint64_t seq, enum log_verdict verdict);
 /* Answers the requests that are done or late. */
 void logs_answer(struct core *c, struct core_effects *fx);
-void logs_tick(struct core *c, struct core_effects *fx);
 /* Answers the requests without a record, whose read index up to `context` is confirmed. */
 void logs_confirmed(struct core *c, uint64_t context, struct core_effects *fx);
 

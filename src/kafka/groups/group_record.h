@@ -5,15 +5,13 @@
  *   0 'g' GROUP 0        stored_consumer_group (KIP-848). The group also has an empty stored_group
  *   0 'g' GROUP 0 SEAT   stored_consumer. SEAT has two bytes, the high one first
  *
- * A group that has only offsets is empty. Keys that begin with NUL need LEVEL_EPOCHS, and version
- * 0.6 of `replog group` skips them. Their second byte is a type, and their values begin with one
- * byte for a version. */
+ * A group that has only offsets is empty. In keys that begin with NUL, the second byte is a
+ * type, and their values begin with one byte for a version. */
 #ifndef KAFKA_GROUPS_GROUP_RECORD_H
 #define KAFKA_GROUPS_GROUP_RECORD_H
 
 #include "kafka/messages.h"
-
-#define GROUP_LOG "#kafka" /* no topic can have this name */
+#include "record/topic_names.h"
 
 enum {
     GROUP_MAX_NAME_BYTES = 255, /* also of an instance, a protocol and its type */

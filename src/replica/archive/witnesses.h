@@ -1,5 +1,5 @@
 /* witnesses.h: has the other members read the marker, and a sample of an object that the leader has
- * just written. That proves that they share its archive. Version 0.5 reads only the marker. */
+ * just written. That proves that they share its archive. */
 #ifndef REPLICA_ARCHIVE_WITNESSES_H
 #define REPLICA_ARCHIVE_WITNESSES_H
 

@@ -11,9 +11,8 @@ void history_target_begin(struct history_target *h) {
     h->last_round_bytes = UINT64_MAX;
 }
 
-/* The first call only asks the leader for the sizes. A leader of version 0.7 would send everything
- * again, so that rounds would be in vain. The rounds also try members that are not heard: these may
- * not know a new member yet. */
+/* The first call only asks the leader for the sizes. The rounds also try members that are not
+ * heard: these may not know a new member yet. */
 bool history_target_ask(struct history_target *h, const struct sources *sources,
                         struct rpc_channel *leader) {
     bool probes = h->phase == HISTORY_PROBES;

@@ -36,7 +36,7 @@ struct seed_target {
     replog_error error;
     struct wal_pos pos;
     struct seed_sum sum;
-    struct continuity continuity; /* a source of version 0.4 does not check it */
+    struct continuity continuity;
     uint64_t stuck_seq, stuck_ms; /* end of the log, and since when it is there */
     uint64_t full_ms;             /* since when the disk is full; 0: it is not */
     uint64_t differs_ms;          /* since when the log has another history; 0: it has not */
@@ -180,13 +180,13 @@ static enum seed_state fetch_history(struct seed_target *t, replog_error *err) {
 
 /* ---- The state */
 
-/* A source of version 0.7 sends everything, and so does one with another history. */
+/* A source with another history sends everything. */
 static replog_status begin_reply(struct seed_target *t, const struct seed_reply *reply,
                                  replog_error *err) {
     struct copy_writer *w = &t->writer;
     if (!reply->applied_seq && w->prefixes.n)
         log_event(t->options.log, LOG_WARN, "history_not_kept",
-                  log_text("error", "the source has an older version, or another history"));
+                  log_text("error", "the source has another history"));
     replog_status status = reply->applied_seq ? REPLOG_OK : copy_writer_clear(w, err);
     t->continuity.omitted = &w->prefixes;
     copy_writer_expect(w, reply);

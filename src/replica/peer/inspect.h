@@ -7,7 +7,7 @@
 #include "replica/replica.h"
 #include "wire/admin/status.h"
 
-/* The problem of a member without disk space. Older versions report it in no other way. */
+/* The problem of a member without disk space. */
 #define INSPECT_DISK_FULL "its disk is full, or nearly full"
 /* The problem of a member whose store lags by CORE_STORE_LAGS_MS or more; also compared. */
 #define INSPECT_STORE_LAGS "its store is seconds behind its log"

@@ -9,8 +9,8 @@
  * TOPIC_MIN_LAG_MS. So a read up to any younger offset has every key that existed there.
  * cleanable_seq is the last such seq, or UINT64_MAX without that setting.
  *
- * The key-value view has the newest record of each key. For a log with no_kv, which needs
- * LEVEL_NO_VIEW, the leader has tables in memory instead (newest_keys.h).
+ * The key-value view has the newest record of each key. For a log with no_kv, the leader has
+ * tables in memory instead (newest_keys.h).
  *
  *   'i' ID OFFSET         the entry that ends there (struct kept_entry), with the seq of its KEEP
  *   'i' ID 2^64-1         no value. Its seq is that of the last record with EXTRA_EMPTY_KEY.

@@ -16,7 +16,6 @@ static replog_status examine(const struct disk *disk, const char *dir, struct wa
     *a = (struct wal_adoption){.member_id = manifest->identity.member_id,
                                .old_cluster_id = manifest->identity.cluster_id,
                                .first_seq = manifest->base.seq + 1,
-                               .level = manifest->level,
                                .is_copy = (*wal)->vote.is_copy,
                                .last = (*wal)->tail,
                                .last_us = n ? (*wal)->segments[n - 1]->last_us : 0};

@@ -10,7 +10,6 @@
 struct wal_adoption {
     uint64_t member_id, old_cluster_id;
     uint64_t first_seq; /* of the log */
-    uint32_t level;     /* its feature level */
     bool is_copy;       /* the directory is a copy of that of a member */
     struct wal_pos last;
     uint64_t last_us; /* timestamp of the last block, microseconds since 1970 */

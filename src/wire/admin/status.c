@@ -63,7 +63,7 @@ static uint32_t take_numbers(uint64_t *to, const uint64_t *from, uint32_t n) {
     return n;
 }
 
-/* ---- MemberFigures and ClusterHealth. An older version sends neither. */
+/* ---- MemberFigures and ClusterHealth */
 
 static Replog__V1__MemberFigures *put_figures(Replog__V1__MemberFigures *to,
                                               const replog_member_figures *from) {

@@ -58,8 +58,8 @@ bool inspect_decode_request(const uint8_t *bytes, size_t size_bytes,
 /* The leader's view of a member, from that member's replies. */
 struct member_view {
     uint64_t id, match_seq, checkpoint_seq, applied_seq, lag_bytes;
-    uint64_t incarnation; /* 0: from an older version */
-    uint64_t silence_ms;  /* 0: unknown */
+    uint64_t incarnation;
+    uint64_t silence_ms; /* 0: unknown */
     bool is_offline;
     struct clock_offset clock;
 };
@@ -67,7 +67,7 @@ struct member_view {
 struct member_report {
     uint64_t id, term, leader, first_seq, last_seq, durable_seq, commit_seq, applied_seq,
         checkpoint_seq, log_bytes, safe_seq, drop_upto, cluster_id, incarnation, config_seq;
-    /* first_seq is that of the WAL, and this that of the default log; 0: from an older version */
+    /* first_seq is that of the WAL, and this that of the default log */
     uint64_t default_first_seq;
     bool is_seeding; /* its store is being filled, and seeded_bytes of it were received */
     uint64_t seeded_bytes;
@@ -78,9 +78,9 @@ struct member_report {
     uint32_t n_events;
     replog_waiting waiting[16];
     uint32_t n_waiting;
-    char state[16];            /* leader, follower, candidate or damaged */
-    char problem[256];         /* why it does not serve; empty: it does */
-    char client_address[256];  /* empty: from an older version */
+    char state[16];    /* leader, follower, candidate or damaged */
+    char problem[256]; /* why it does not serve; empty: it does */
+    char client_address[256];
     uint64_t chain_seq, chain; /* hash of the log up to chain_seq; 0: not requested or unknown */
     uint32_t priority;         /* as in struct member_place */
     uint64_t reached[RAFT_MAX_MEMBERS], round_trips_us[RAFT_MAX_MEMBERS]; /* by incarnation */
@@ -89,7 +89,7 @@ struct member_report {
     uint64_t held_by[RAFT_MAX_MEMBERS]; /* ids of the members that truncation waits for */
     struct archive_figures archive;
     uint64_t archive_marker; /* that of the request, if it was read */
-    char archive_error[400]; /* otherwise the reason; empty: from an older version */
+    char archive_error[400]; /* otherwise the reason */
     struct time_figures time;
     uint64_t adopted_seq; /* see wal_adopted_seq */
     bool cannot_open_kafka;

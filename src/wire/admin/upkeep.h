@@ -22,7 +22,7 @@ static inline bool upkeep_has_offsets(const struct upkeep_range *range) {
     return range->log[0] || range->is_hidden;
 }
 
-/* All zero for a member that is absent, or older than version 0.8. */
+/* All zero for a member that is absent. */
 struct upkeep {
     bool is_known;
     bool scrubs, has_scrubbed;
