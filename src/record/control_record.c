@@ -162,6 +162,12 @@ bool config_find_in_block(const uint8_t *bytes, const struct block_header *h,
 
 /* ---- The rows of record_types.h */
 
+const char *replog_op_name(replog_op op) {
+#define NAME(type, ...) [REPLOG_OP_##type] = #type,
+    static const char *const names[] = {RECORD_TYPES(NAME)};
+    return (size_t)op < sizeof names / sizeof *names && names[op] ? names[op] : "?";
+}
+
 replog_status record_decode(const replog_record *r, union record_value *v, replog_error *err) {
     switch (r->op) {
 #define DECODE(type, place, value_type, decode, ...)                                               \

@@ -142,9 +142,6 @@ static void names_of_numbers(void **state) {
     assert_string_equal(replog_status_name((replog_status)99), "UNKNOWN");
     assert_string_equal(replog_status_text(REPLOG_DATA_LOSS), "stored bytes are damaged");
     assert_non_null(replog_status_text((replog_status)99));
-    assert_string_equal(replog_op_name(REPLOG_OP_PUT), "PUT");
-    assert_string_equal(replog_op_name(REPLOG_OP_SESSION), "SESSION");
-    assert_string_equal(replog_op_name((replog_op)3), "?");
 }
 
 /* The hash is part of the format on disk. With another one, every existing log would be

@@ -266,6 +266,10 @@ static void markers_that_say_nothing(void **state) {
     lie(&s, s.leader, s.listener, liar_append(s.term, s.tail, s.tail.seq, &out), "CHECKPOINT");
     liar_marker(&out, s.tail, s.term, REPLOG_OP_CONFIG, value);
     lie(&s, s.leader, s.listener, liar_append(s.term, s.tail, s.tail.seq, &out), "CONFIG");
+    for (replog_op op = REPLOG_OP_SESSION; op <= REPLOG_OP_REJECTED; op++) {
+        liar_marker(&out, s.tail, s.term, op, value);
+        lie(&s, s.leader, s.listener, liar_append(s.term, s.tail, s.tail.seq, &out), "malformed");
+    }
     world_free(s.w);
 }
 
