@@ -27,11 +27,11 @@
     X(CONFIG,     WITHOUT_BLOCK_LOG, struct config, config_decode, \
                   apply_config_record, encode_config, print_config, dump_config) \
     X(SESSION,    IN_ANY_BLOCK, struct session_record, session_record_decode, \
-                  apply_session, encode_session, print_session, NO_OP) \
+                  apply_session, encode_session, print_session, dump_session) \
     X(CONSUMER,   IN_ANY_LOG, struct consumer_record, consumer_record_decode, \
                   apply_consumer, encode_consumer, print_consumer, dump_consumer) \
     X(REJECTED,   IN_ANY_BLOCK, struct rejected_record, rejected_record_decode, \
-                  apply_rejected, encode_rejected, print_rejected, NO_OP) \
+                  apply_rejected, encode_rejected, print_rejected, dump_rejected) \
     X(LOG,        WITH_BLOCK_LOG, struct log_record, log_record_decode, \
                   apply_log, NO_OP, NO_OP, dump_log) \
     X(CARRY,      WITH_BLOCK_LOG, struct carry_record, carry_record_decode, \

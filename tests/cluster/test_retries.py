@@ -108,3 +108,17 @@ def test_a_stream_appends_nothing_after_a_number_that_is_taken(t):
         equal(found, TAKEN, f"the end of the stream at member {node.id}")
     c.append("", "end")
     equal([r["value"] for r in c.read("--prefix", "key")], ["first"], "the log")
+
+
+def test_a_dump_shows_sessions_and_rejections_like_a_read(t):
+    def shown(records):
+        return [(r["seq"], r.get("session"), r.get("actual_seq")) for r in records
+                if r["op"] in ("SESSION", "REJECTED")]
+
+    c = t.cluster(1)
+    s, _ = begin(t, c)
+    s.call("CloseSession", [s.pb.CloseSessionRequest(session=s.id).SerializeToString()])
+    read = shown(c.read("--markers"))
+    equal([(session, bool(actual)) for _, session, actual in read],
+          [(s.id, False), (None, True), (s.id, False)], "the records")
+    equal(shown(t.run(t.replog, "--json", "wal", "dump", c[1].dir).ok().json), read, "the dump")

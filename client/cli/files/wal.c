@@ -249,6 +249,17 @@ static void dump_config(struct dump *d) {
     if (!b->failed) d->entry.members = (const char *)b->data;
 }
 
+static void dump_session(struct dump *d) {
+    const struct session_record *s = &d->value.SESSION;
+    d->entry.session = s->change == SESSION_OPENS ? d->entry.seq : s->session;
+    d->entry.session_name = (const char *)s->name.data;
+    d->entry.session_name_bytes = s->name.size_bytes;
+}
+
+static void dump_rejected(struct dump *d) {
+    d->entry.actual_seq = d->value.REJECTED.actual_seq;
+}
+
 static void dump_log(struct dump *d) {
     static const char *const names[] = {
         [LOG_CREATE] = "create",     [LOG_SET] = "set",       [LOG_DELETE] = "delete",
@@ -484,7 +495,6 @@ static replog_status dump_records(struct dump *d, const struct block_header *hea
         d->entry.key_bytes = record.key_bytes;
         d->entry.value = record.value;
         d->entry.value_bytes = record.value_bytes;
-        d->entry.session = record.seq; /* printed for a SESSION only */
         d->entry.time_us = header->timestamp_us;
         d->entry.ends_batch = record.seq == block_last_seq(header);
         buffer_clear(&d->fields);
