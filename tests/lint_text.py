@@ -54,7 +54,7 @@ def files(*patterns):
 
 
 def code_files():
-    return files("*.c", "*.h", "*.proto")
+    return files("*.c", "*.cc", "*.h", "*.proto")
 
 
 def documents():

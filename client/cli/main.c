@@ -46,7 +46,7 @@ static const char usage[] =
     "  init        creates the cluster, once, from the members that --cluster names\n"
     "  tls         creates and renews certificates, and creates tokens\n"
     "  member      lists, adds, replaces and removes members\n"
-    "  upgrade     raises the feature level, after all members have a new version\n"
+    "  upgrade     finishes an upgrade, after all members have a new version\n"
     "  align-time  brings the cluster's time to the clocks, after their correction\n"
     "  moved       accepts the directory of a member that was moved to another disk\n"
     "\n"

@@ -135,8 +135,8 @@ static void normalize_serial(char *name, size_t size) {
     digits[0] = '0';
 }
 
-/* Sets the names of a rule. Only a name that needs its quotes loses them. In version 0.3, they were
- * a part of any other name, and such a rule must not begin to give a role. */
+/* Sets the names of a rule. Only a name that needs its quotes loses them. Any other name in quotes
+ * is only similar to that of a caller, so it may lower a role, but gives none. */
 static replog_status set_name(struct access_rule *rule, const char *name, replog_error *err) {
     size_t n = strlen(name);
     bool is_quoted = n > 2 && strchr("\"'", name[0]) && name[n - 1] == name[0];

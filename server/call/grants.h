@@ -4,10 +4,10 @@
  *
  * A list of grants is a text that members also send to each other in a header. It has a letter for
  * each level (r, w, a), and spaces between the grants: "a:billing* r:orders". "" has no grant.
- * The grant for a topic has a capital letter, to which versions before 0.7 give no level.
+ * The grant for a topic has a capital letter.
  *
  * A grant may have %XX for any byte, and then covers only groups and transactional ids. In a list,
- * it has '%' instead of ':', to which versions before 0.8 give no level.
+ * it has '%' instead of ':'.
  *
  * Thread-safe. The functions that read a list accept any text. */
 #ifndef SERVER_CALL_GRANTS_H

@@ -13,8 +13,7 @@
 
 enum { HISTORY_MS = 3600000, HISTORY_BYTES = 128 << 20 }; /* the uncompacted end of a log */
 enum { DELETES = 1, COMPACTS = 2 }; /* the value of SETTING_POLICY is a set of these */
-/* The replication factor is a given text, but no setting of Kafka. Version 0.7 stores and copies
- * every number of the list, and changes only those of its settings. */
+/* The replication factor is a given text, but no setting of Kafka. */
 enum { GIVEN_FACTOR = GIVEN_NUMBERS - 1 };
 _Static_assert(+SETTINGS <= +GIVEN_LARGE, "each setting has a number and a bit");
 

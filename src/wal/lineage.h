@@ -2,7 +2,7 @@
  * replaced through `replog recover`, and the one that has replaced it.
  *
  * Each line has a cluster id in hexadecimal, the oldest first. The file counts only if it has the
- * id of the log's own cluster. Version 0.3 ignores it. */
+ * id of the log's own cluster. */
 #ifndef WAL_LINEAGE_H
 #define WAL_LINEAGE_H
 

@@ -41,10 +41,11 @@ def test_a_new_cluster_needs_no_upgrade(t):
 
 def test_the_setting_feature_level_is_refused(t):
     node = t.cluster(1, start=False)[1]
-    t.run(*node.argv(), "--feature-level", "16").fails("remove it", "replog upgrade")
     with open(path := f"{t.dir}/replogd.conf", "w") as file:
         file.write("feature_level = 16\n")
-    t.run(*node.argv(), "--config", path).fails("feature_level", "remove it")
+    for words in (("--feature-level", "16"), ("--config", path)):
+        done = t.run(*node.argv(), *words)
+        check(done.rc == 2 and "remove it. Only 'replog upgrade'" in done.text, done)
     check(not os.path.exists(f"{node.dir}/wal"), "the member has created a log")
 
 

@@ -103,8 +103,8 @@ def set_environment():
                  "HTTPS_PROXY", "ALL_PROXY", "REPLOG_ENDPOINTS", "PYTEST_ADDOPTS"):
         os.environ.pop(name, None)
     if shutil.which("ccache"):  # all clones, and the deliberate bugs, then share their objects
-        os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CCACHE_BASEDIR=os.getcwd(),
-                          CCACHE_NOHASHDIR="1")
+        os.environ.update(CMAKE_C_COMPILER_LAUNCHER="ccache", CMAKE_CXX_COMPILER_LAUNCHER="ccache",
+                          CCACHE_BASEDIR=os.getcwd(), CCACHE_NOHASHDIR="1")
     os.environ.update(
         PYTHONDONTWRITEBYTECODE="1", PYTHONHASHSEED="0",
         ASAN_OPTIONS="detect_leaks=1:abort_on_error=0:exitcode=99",

@@ -147,7 +147,7 @@ static enum field value_field(const struct parser *p) {
     return get(p, PAYLOAD) && !get(p, VALUE) && !get(p, VALUE_B64) ? PAYLOAD : VALUE;
 }
 
-/* Writes the field "log". Writes "" for the log of the defaults, which older members accept. */
+/* Writes the field "log". Writes "" for the log of the defaults. */
 static replog_status get_log(const struct parser *p, const struct append_defaults *defaults,
                              char log[REPLOG_MAX_NAME_BYTES + 1]) {
     const char *name = json_string_value(get(p, LOG));

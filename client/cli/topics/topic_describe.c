@@ -194,7 +194,7 @@ replog_status topic_describe(struct topic_cmd *cmd) {
         first->topic[TOPIC_MAX_BATCH_BYTES] > LARGE_ABOVE_BYTES + 1)
         fprintf(
             stderr,
-            "replog: warning: max.message.bytes is from version 0.7, and permits no value above 1 MiB: set it again with 'replog topic set'\n");
+            "replog: warning: max.message.bytes was set before an upgrade, and permits no value above 1 MiB: set it again with 'replog topic set'\n");
     uint64_t batch_bytes =
         min_u64((uint64_t)s.values[SETTING_MAX_BYTES],
                 is_large ? REPLOG_MAX_LARGE_BATCH_BYTES : REPLOG_MAX_BATCH_BYTES);

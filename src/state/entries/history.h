@@ -5,8 +5,7 @@
  *   'c' NAME             struct log_state: no_kv (1), id, retain_ms, retain_bytes, drop_upto,
  *                        first_seq, last_seq, dropped, end, carried_at; then archived_seq and
  *                        archived, timers, the settings in `topic`, and txns, up to the last one
- *                        that is not zero. time_bound is the entry's seq, because `replog backup`
- *                        of 0.6 rejects a longer value
+ *                        that is not zero. time_bound is the entry's seq
  *   'c' NAME 0 CONSUMER  a consumer of that log (consumer_table.h)
  *   'g' ID               its leader epochs (epochs.h)
  *   'h' ID               its given settings, if it has any (record/given.h)
