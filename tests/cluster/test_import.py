@@ -138,7 +138,8 @@ def test_text_from_other_systems(t):
     for export in (t.run(t.replog, "-e", c.endpoints, "read").out, c.cli("read").out):
         check("--format json" in load(c, export).ok().text, "a warning")
         equal(load(c, export, "--format", "tsv").ok().text, "", "no warning")
-    for data in ("名\t1\n".encode("utf-16-le"), "a\t1\n".encode("utf-32-be"), b"a\t\0\n"):
+    for data in ("名\t1\n".encode("utf-16-le"), "\na\t1\n".encode("utf-16-le"),
+                 "a\t1\n".encode("utf-32-be"), b"a\t\0\n"):
         load(c, data).fails("NUL byte", "iconv", "--format bytes")
     for data, advice in ((b"a\t1\rb\t2\r\n", "a CR inside"), (b'"a"\t"1"\n', "quotes")):
         check(advice in load(c, data).ok().text, f"a warning for {data!r}")

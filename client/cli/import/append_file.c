@@ -432,13 +432,17 @@ static replog_status skip_line(struct append_file *f, struct slice text, replog_
 
 /* ---- Lines */
 
-/* Rejects a first line that is no text, or has unsupported line ends. */
-static replog_status check_first(struct slice text, bool has_newline, replog_error *err) {
-    if (contains(text, "", 1))
+/* Rejects input that is no text up to its first line end, which in UTF-16 may end with a NUL. Also
+ * rejects unsupported line ends. */
+static replog_status check_beginning(const struct append_file *f, struct slice text,
+                                     bool has_newline, replog_error *err) {
+    if (first_line(f) == 1 ? contains(text, "", 1)
+                           : f->lines == 2 && text.size_bytes && !*text.data)
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "it has a NUL byte: convert the input to UTF-8, as with 'iconv -f "
                          "UTF-16LE -t UTF-8', or keep its bytes with --format bytes");
-    if (!has_newline && text.size_bytes > 1 && memchr(text.data, '\r', text.size_bytes - 1))
+    if (f->lines == 1 && !has_newline && text.size_bytes > 1 &&
+        memchr(text.data, '\r', text.size_bytes - 1))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "lines end with CR alone: convert them with tr '\\r' '\\n', or keep the "
                          "bytes with --format bytes");
@@ -465,8 +469,7 @@ static replog_status take_text(struct append_file *f, struct slice text, bool ha
                                replog_error *err) {
     if (f->format != APPEND_BYTES) {
         if (f->lines == 1) warn_of_compression(f, text);
-        if (first_line(f) == 1 && check_first(text, has_newline || f->open_lines, err))
-            return REPLOG_INVALID_ARGUMENT;
+        if (check_beginning(f, text, has_newline, err)) return REPLOG_INVALID_ARGUMENT;
         if (text.size_bytes && text.data[text.size_bytes - 1] == '\r') text.size_bytes--;
         if (!text.size_bytes && !has_newline) return REPLOG_OK;
     }
