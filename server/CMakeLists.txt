@@ -3,12 +3,14 @@ file(GLOB_RECURSE server_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*
 list(REMOVE_ITEM server_sources ${CMAKE_CURRENT_SOURCE_DIR}/main.c
                                 ${CMAKE_CURRENT_SOURCE_DIR}/kafka/patterns/pattern.c)
 
-# replog-import uses the patterns, too. They have the only file of C++.
-add_library(replog_patterns STATIC kafka/patterns/pattern.c kafka/patterns/regex.cc)
-target_include_directories(replog_patterns PUBLIC ${PROJECT_SOURCE_DIR})
-target_link_libraries(replog_patterns PUBLIC replog_base PRIVATE PkgConfig::RE2 replog_options)
-set_target_properties(replog_patterns PROPERTIES CXX_STANDARD 17 CXX_STANDARD_REQUIRED ON
-                                                 CXX_EXTENSIONS OFF CXX_SCAN_FOR_MODULES OFF)
+# The only file of C++. The flags of RE2 must reach no file of C.
+add_library(replog_regex STATIC kafka/patterns/regex.cc)
+target_include_directories(replog_regex PUBLIC ${PROJECT_SOURCE_DIR})
+target_link_libraries(replog_regex PRIVATE PkgConfig::RE2 replog_options)
+set_target_properties(replog_regex PROPERTIES CXX_STANDARD 17 CXX_STANDARD_REQUIRED ON
+                                              CXX_EXTENSIONS OFF CXX_SCAN_FOR_MODULES OFF)
+add_library(replog_patterns STATIC kafka/patterns/pattern.c) # also for replog-import
+target_link_libraries(replog_patterns PUBLIC replog_regex replog_base PRIVATE replog_options)
 
 set(page ${CMAKE_CURRENT_SOURCE_DIR}/page)
 file(GLOB_RECURSE page_names CONFIGURE_DEPENDS RELATIVE ${page}
