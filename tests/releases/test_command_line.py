@@ -98,6 +98,7 @@ def test_the_example_settings_stay_valid(t):
     settings = dict(re.findall(r"(?m)^; (\w+) = (\w+)$", text))  # no addresses or files
     check(len(settings) > 10, f"settings: {settings}")
     settings.pop("feature_level", None)  # a member refuses it
+    del settings["plaintext_logins"]  # it needs a port for Kafka
     path = pathlib.Path(t.dir, "replogd.conf")
     path.write_text("\n".join(["[replogd]", *map(" = ".join, settings.items())]) + "\n")
     c = old.cluster(1, ["--config", str(path)])

@@ -16,6 +16,10 @@ def answer(*argv):
                           stderr=subprocess.STDOUT, text=True, timeout=10 * SLOW * PATIENCE).stdout
 
 
+def is_flag(argv, name):
+    return "takes no value" in answer(*argv, f"{name}=", "-Z")
+
+
 def options_of(program, *command):
     """Returns the names that the help mentions and the program accepts. -Z ends each attempt."""
     text = answer(program, *command, "--help") + answer(program, "--help")
@@ -24,7 +28,7 @@ def options_of(program, *command):
                               answer(program, *command, name, "-Z", "-Z"))]
     check("--help" in names and len(names) >= 4, f"options of {command}: {names}")
     # The help also mentions options of other programs, which may abbreviate one of this program.
-    return [name for name in names if not any(
+    return [name for name in names if is_flag([program, *command], name) or not any(
         other.startswith(f"{name}-") and f"'{other}' needs" in answer(program, *command, name)
         for other in names)]
 
@@ -36,11 +40,11 @@ def check_options(argv, names):
     for name in names:
         unique = [name[:n] for n in range(3, len(name))
                   if sum(other.startswith(name[:n]) for other in names) == 1]
-        is_flag = "takes no value" in answer(*argv, f"{name}=", "-Z")
-        wanted = answer(*argv, name + "=" * is_flag)  # such as "--dir needs a value"
+        end = "=" * is_flag(argv, name)  # with it, no command runs
+        wanted = answer(*argv, name + end)  # such as "--dir needs a value"
         check(not re.search("(unknown|ambiguous) option", wanted), f"{argv} {name}: {wanted}")
         for word in unique[:1]:
-            text = answer(*argv, word + "=" * is_flag)
+            text = answer(*argv, word + end)
             check(text == wanted or re.search(rf"ambiguous option.* {name}\s", text),
                   f"{argv} {word} means {name}: {text}")
         checked += [name, *unique[:1]]
