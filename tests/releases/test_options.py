@@ -63,5 +63,6 @@ def test_replog(t):
 
 
 def test_replogd(t):
-    names = options_of(release(t, NEWEST).replogd)
+    names = [name for name in options_of(release(t, NEWEST).replogd)
+             if name != "--feature-level"]  # a member refuses it
     check("--loc" in check_options([t.replogd], names), "--loc was checked")
