@@ -65,8 +65,10 @@ DATA = ("op", "key", "value", "value_b64", "offset", "headers")
 
 
 def transcript(t, server, client):
-    """Runs the script, and returns what a script may rely on."""
-    c, results = server.cluster(1, kafka=True), {}
+    """Runs the script on a cluster that the release has created. Returns what it may rely on."""
+    c, results = release(t, NEWEST).cluster(1, kafka=True), {}
+    install(c[1], server)
+    c.ready()
     directory = pathlib.Path(t.dir, f"{server.name}-{client.name}")
     directory.mkdir()
     replog = (client.replog, "-e", c.endpoints)
