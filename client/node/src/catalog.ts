@@ -1,5 +1,4 @@
 /** Looks up named logs, and converts their settings. */
-import { MAX_VALUE_BYTES } from "./batch.js";
 import type { Cluster } from "./cluster.js";
 import { shown, validate } from "./errors.js";
 import type { Compression, LogInfo } from "./types.js";
@@ -24,10 +23,7 @@ export function validateMessageBytes(sizeBytes: number | undefined): void {
 export function toLogInfo(raw: RawLogInfo): LogInfo {
   const name = typeof raw.compression === "string"
     ? raw.compression.replace("COMPRESSION_", "").toLowerCase() : "unknown";
-  return {
-    ...raw, compression: name === "unspecified" ? "none" : name as Compression,
-    maxValueBytes: raw.maxValueBytes || MAX_VALUE_BYTES,
-  };
+  return { ...raw, compression: name as Compression };
 }
 
 /** Returns the logs of all pages. */

@@ -33,7 +33,7 @@ export function settingsOf(given: JobSettings, nameOf: NameOf, isChange: boolean
   };
 }
 
-/** Omits the settings of version 0.6 unless they are used: programs compare whole consumers. */
+/** Omits the policies of jobs unless they are used: programs compare whole consumers. */
 export function toListed(raw: RawConsumer): ListedConsumer {
   const { timeLimitMs, backoff, deadLetter, paused, ...consumer } = raw;
   const backoffMs = backoff?.delaysMs.length && backoff.delaysMs;

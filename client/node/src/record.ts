@@ -41,8 +41,8 @@ export function allowShadowing({ prototype }: { prototype: RecordExtras }): void
 }
 
 /**
- * The extras are getters. Programs for version 0.5 convert the bigints that they know, and pass the
- * rest of a record to JSON.stringify, which would throw for a further one.
+ * The extras are getters. Programs convert the bigints of a record, and pass the rest to
+ * JSON.stringify, which would throw for a further one.
  */
 export class ReceivedRecord implements ReadRecord {
   #offset?: number | bigint;

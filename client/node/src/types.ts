@@ -148,7 +148,7 @@ export interface Pair {
   seq: bigint;
   /**
    * The end of its TTL by the cluster's time, in microseconds since 1970. Not enumerable. Missing
-   * without a TTL, and for a key that was written below feature level 12.
+   * without a TTL, and for a key that was stored in the format of a version before 0.7.
    */
   expiresUs?: bigint;
 }
@@ -173,7 +173,7 @@ export type Header = readonly [name: string, value: Buffer | null];
 
 /** Further fields of a record or job. They are getters, which a copy of the object lacks. */
 export interface RecordExtras {
-  /** Its number in a named log, from 0n. Undefined in the default log, and before version 0.6. */
+  /** Its number in a named log, from 0n. Undefined in the default log. */
   readonly offset: bigint | undefined;
   /** In the order in which they were written. */
   readonly headers: readonly Header[];
@@ -302,7 +302,7 @@ export interface Consumer
 export interface ListedConsumer extends Consumer {
   /**
    * The number of seqs from `nextSeq` up to the last PUT or DELETE. In a named log, only its own
-   * writes count. Before version 0.4: 0n.
+   * writes count.
    */
   lag: bigint;
   /** null: the consumer is not shared. */
@@ -401,9 +401,9 @@ export type Compression = "none" | "uncompressed" | "lz4" | "zstd";
 
 /** The settings of a log that can change. */
 export interface LogSettings extends Retention {
-  /** Without it, a new log has "none", and an existing log keeps its own. Needs version 0.7. */
+  /** Without it, a new log has "none", and an existing log keeps its own. */
   compression?: Compression;
-  /** Permits values up to this size, from 1 MiB to 10 MiB. Needs version 0.8. */
+  /** Permits values up to this size, from 1 MiB to 10 MiB. */
   maxMessageBytes?: number;
 }
 

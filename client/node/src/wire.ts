@@ -29,7 +29,6 @@ export type RawLogInfo = Omit<LogInfo, "compression"> & { compression: string | 
 /** The fields of each reply that the module uses. */
 export interface Replies {
   OpenSession: Session & { session: bigint; clusterId: bigint };
-  CloseSession: object;
   AppendStream: AppendResult & {
     sequence: bigint; failedCondition: number; actualSeq: bigint; noLog: boolean; noKv: boolean;
     noLease: boolean; bundleBytes: number; furtherSeqs: bigint[];
@@ -40,7 +39,7 @@ export interface Replies {
   };
   Get: Pair;
   GetMany: { values: Buffer[]; seqs: bigint[]; expiresUs: bigint[]; asOfSeq: bigint };
-  Scan: { pairs: Pair[]; asOfSeq: bigint; reverse: boolean };
+  Scan: { pairs: Pair[]; asOfSeq: bigint };
   CreateConsumer: { consumer: RawConsumer };
   SetConsumer: { consumer: RawConsumer };
   CommitPosition: { consumer: RawConsumer; preparedSeq: bigint };
@@ -77,10 +76,9 @@ const methods = { ...methodsOfLog, ...root.lookupService("replog.v1.Logs").metho
 /** The fields of a request. */
 export type Fields = Record<string, unknown> & { log?: string };
 
-/** Returns the service for a request. In Log, older versions would ignore `log` and `shared`. */
-export function serviceOf(method: Method, { log, consumer }: Fields): Service {
-  const isShared = method === "CreateConsumer" && (consumer as ListedConsumer).shared;
-  return log || isShared || !(method in methodsOfLog) ? "Logs" : "Log";
+/** Returns the service for a request. */
+export function serviceOf(method: Method, { log }: Fields): Service {
+  return log || !(method in methodsOfLog) ? "Logs" : "Log";
 }
 
 /** Encodes a request. The concatenation of two results is a request with the fields of both. */

@@ -364,8 +364,7 @@ class Client(Log):
                    timeout: float | None = None) -> LogInfo:
         """Creates a named log, or returns the existing one if it has the same settings.
 
-        `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ. The first log of
-        an upgraded cluster needs all members, or raises "FAILED_PRECONDITION".
+        `LogInfo` describes the settings. Raises "ALREADY_EXISTS" if they differ.
         Without `compression`, a new log has "none", and an existing log may have any.
         `max_message_bytes` permits values up to that size, from 1 MiB to 10 MiB.
         """

@@ -55,7 +55,7 @@ class Pair:
 
     Attributes:
         expires_us: The end of its TTL by the cluster's time, in microseconds since 1970. None: it
-            has no TTL, or was written below feature level 12.
+            has no TTL, or was stored in the format of a version before 0.7.
     """
 
     key: bytes
@@ -110,8 +110,7 @@ class Record(_WithOffset):
     Attributes:
         time_us: The time of the append, in microseconds since 1970. It never decreases.
         ends_batch: True if the reader returns no further record of the same batch.
-        offset: The number of earlier records that its log has ever had. None in the default log,
-            and from members before version 0.6.
+        offset: The number of earlier records that its log has ever had. None in the default log.
         headers: Pairs of a name and a value, in their order.
         event_time_ms: The time that its writer has given it, or None.
         ttl_ms: The TTL that its writer has given it, or None.
@@ -227,7 +226,7 @@ class JobInfo:
         state: "PENDING" if it waits for a worker, its delay, or an earlier job of its key.
         attempts: The number of its failures, and a running lease.
         worker: The process of its present or last lease. Like the next three, it is empty or 0
-            in the default log, and before version 0.6.
+            in the default log.
         reason: Of its last failure.
         due_us: The end of the delay of a pending job, in microseconds since 1970.
         leased_us: The start of the lease of a leased job.
@@ -253,7 +252,7 @@ class Consumer:
         hold_limit_bytes: The size of the log that it may hold back; 0: no limit.
         lost: True if unprocessed records were given up. Reading then fails with "OUT_OF_RANGE".
         lag: The number of seqs from `next_seq` up to the last put or delete; in a named log, the
-            number of its records. None except from `list_consumers`; 0 from members before 0.4.
+            number of its records. None except from `list_consumers`.
         shared: True if workers share it. Each of its records is then a job; see `Log.work`.
         ordered: True if a job waits until all earlier ones with its key have ended.
         lease_ms: A job returns if its worker is silent for this time; 0 unless `shared`.
@@ -331,11 +330,11 @@ class LogInfo:
         lag: The largest lag of its consumers that are not lost; 0 except from `Client.logs`.
         lost_consumers: The number of its consumers that are lost.
         key_bytes: An estimate of the disk space of its keys and values, in addition to `bytes`.
-            Like the next two, it is 0 except from `Client.logs`, and before version 0.5.
+            Like the next two, it is 0 except from `Client.logs`.
         held_bytes: The part of `bytes` that consumers hold back from retention or truncation.
         archived_bytes: The part of `bytes` that is in the archive, and not on the disks.
         timers: The number of its waiting timers. Like the next two, it is 0 except from
-            `Client.logs`, and before version 0.6.
+            `Client.logs`.
         timer_bytes: Their size, in addition to `bytes`.
         timer_late_ms: The time for which the first one has been due.
         compression: "lz4" or "zstd": the leader compresses new batches. "none": it stores them as
