@@ -67,7 +67,6 @@ export class Producer {
   readonly #maxBytes: number;
   readonly #batchBytes: number;
   readonly #timeoutMs: number;
-  readonly #takesLarge: boolean;
   readonly #unreported: Unreported;
   readonly #waiters = new Waiters();
   readonly #inFlight: Batch[] = [];
@@ -89,10 +88,7 @@ export class Producer {
     const { maxBytes = 16 * 2 ** 20, batchBytes = 256 * 2 ** 10, timeoutMs = 120000 } = options;
     this.#outlet = outlet;
     this.#maxBytes = positive("maxBytes", maxBytes, Number.MAX_SAFE_INTEGER);
-    this.#takesLarge = !!options.largeValues && outlet.isNamed;
-    // A large value travels alone, because its log may refuse it.
-    this.#batchBytes = Math.min(positive("batchBytes", batchBytes, MAX_BATCH_BYTES) - HEADER_BYTES,
-      this.#takesLarge ? MAX_VALUE_BYTES : Infinity);
+    this.#batchBytes = positive("batchBytes", batchBytes, MAX_BATCH_BYTES) - HEADER_BYTES;
     this.#timeoutMs = positive("timeoutMs", timeoutMs);
     this.#unreported = new Unreported(outlet.name);
   }
@@ -101,7 +97,8 @@ export class Producer {
    * Takes a copy of a record. Resolves when the producer has taken it, which is **before** it is
    * durable. If this fails, the record was not taken, and `onDone` is not called.
    * @param key null: the record has no key.
-   * @param value null: deletes the key.
+   * @param value null: deletes the key. One from 1 MiB to 10 MiB is sent alone, and fails later if
+   * it exceeds the limit of its named log.
    * @param onDone is called once, in the order of the sends. Without it, the next `send`, `flush`
    * or `close` rejects with a failure of the record. So it does with an exception of `onDone`.
    * @throws RESOURCE_EXHAUSTED, without a promise, if sends of 64 MiB already wait for space.
@@ -120,7 +117,7 @@ export class Producer {
       if (this.#isClosed) throw new ReplogError("CANCELLED", "producer was closed");
       this.#outlet.checkOpen();
       write = sized(value === null, key === null ? "" : key, value === null ? "" : value,
-        this.#takesLarge && !(options as SendOptions | undefined)?.ttlMs);
+        this.#outlet.isNamed && !(options as SendOptions | undefined)?.ttlMs);
       if (typeof options === "function" && onDone === undefined) onDone = options;
       else if (options !== undefined)
         addExtras(write, checkedPlain("send", options as SendOptions), this.#outlet.isNamed);
@@ -214,9 +211,10 @@ export class Producer {
 
   #take(write: SizedWrite, onDone?: OnDone): void {
     const sizeBytes = recordBytes(write), { extras } = write, before = this.#gathered;
+    const isAlone = write.valueBytes > MAX_VALUE_BYTES; // its log may refuse the batch
     const surplusBytes = extras ? Math.max(0, extras.countedBytes - extras.fields.length) : 0;
     if (before.sizeBytes + before.surplusBytes + sizeBytes + surplusBytes > this.#batchBytes
-      || before.callbacks.length === MAX_WRITES) this.#submit();
+      || before.callbacks.length === MAX_WRITES || isAlone) this.#submit();
     const batch = this.#gathered, end = batch.sizeBytes + sizeBytes;
     if (end > this.#buffer.length) {
       const larger = Buffer.allocUnsafe(2 * end);
@@ -229,6 +227,7 @@ export class Producer {
     this.#usedBytes += sizeBytes + RECORD_OVERHEAD_BYTES;
     this.#taken++;
     this.#unwatch ??= this.#watch();
+    if (isAlone) this.#submit();
   }
 
   /** Makes the flush of the client and the exit of the process take care of the records. */

@@ -117,7 +117,7 @@ export interface ProducerOptions {
   batchBytes?: number;
   /** The limit of a wait for space, and that of the append of a batch. Default: 120,000. */
   timeoutMs?: number;
-  /** `send` takes values up to 10 MiB, which their log may still refuse. */
+  /** @deprecated Has no effect. */
   largeValues?: boolean;
 }
 

@@ -49,8 +49,7 @@ class Log:
                 or the window stayed full, or "DEADLINE_EXCEEDED". Check `outcome` before a retry.
         """
         self._core.check_may_wait("append")
-        return self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout,
-                           large_values=True).result()
+        return self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout).result()
 
     def submit(self, *writes: Write, conditions: Sequence[Condition] = (), ack: Ack = "quorum",
                timeout: float | None = None, large_values: bool = False) -> Future[Appended]:
@@ -60,11 +59,10 @@ class Log:
         An invalid batch, a window that stays full and a closed client raise an error here. The
         future has all other errors, and cannot be cancelled. Its callbacks run on a thread of the
         client and must not block. They may call `submit`, which then does not wait for space.
-        With `large_values`, it leaves values from 1 MiB to 10 MiB to the limit of their log.
+        `large_values` has no effect.
         """
         future: Future[Appended]
-        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout,
-                                         takes_large=large_values)
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
         if rest:
             run(rest)
         return future
@@ -77,10 +75,9 @@ class Log:
             max_bytes: The limit of the records without a result, with 64 bytes more for each.
             batch_bytes: The limit of a batch. A record above either limit is sent alone.
             timeout: The limit in seconds for each batch with its retries, and for a `send`.
-            large_values: `send` takes values up to 10 MiB, which their log may still refuse.
+            large_values: Has no effect.
         """
-        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout,
-                                   large_values)
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
 
     def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends of the client, to any log, have succeeded or failed.

@@ -47,6 +47,7 @@ class _Gathered:
 
     items: list[Any]  # the key, the value and the callback of each record, in turn
     start: int
+    limit: int  # a further record must end at this place or before it
 
 
 class _Submitted(NamedTuple):
@@ -123,16 +124,12 @@ class BaseProducer:
     """
 
     def __init__(self, members: Members, window: Window, log: str, max_bytes: int, batch_bytes: int,
-                 timeout_s: float, large_values: bool, in_callback: Callable[[], bool],
-                 after_send: Work | None) -> None:
+                 timeout_s: float, in_callback: Callable[[], bool], after_send: Work | None) -> None:
         self._members, self._window, self._changed = members, window, window.changed
         self._log, self._name = log, f"producer of log {log}" if log else "producer"
         self._max_bytes = checked_number("max_bytes", max_bytes, 1)
         self._batch_bytes = checked_size("batch_bytes", batch_bytes, MAX_BATCH_BYTES) - HEADER_BYTES
         self._timeout_s = checked_s(timeout_s)
-        self._takes_large = bool(large_values and log)
-        if self._takes_large:  # a large value travels alone, because its log may refuse it
-            self._batch_bytes = min(self._batch_bytes, MAX_VALUE_BYTES)
         self._in_callback, self._after_send = in_callback, after_send
         self._waiting: OrderedDict[Latch, _Record] = OrderedDict()  # for space
         self._gathered: deque[_Gathered] = deque()
@@ -157,8 +154,7 @@ class BaseProducer:
         if type(value) is not bytes and value is not None:
             value = to_bytes(value, "value")
         if value is None or (size_bytes := len(key) + len(value)) > MAX_KEY_BYTES:
-            size_bytes = check_record(key, value,
-                                      self._takes_large and not (extras and extras.ttl_ms))
+            size_bytes = check_record(key, value, self._log != "" and not (extras and extras.ttl_ms))
         if extras is not None and extras.size_bytes:
             check_named(self._log, "a producer with headers, event_time_ms or ttl")
             key, value = extras.encode(key, value), None
@@ -168,7 +164,8 @@ class BaseProducer:
         if self._members.owner.is_inherited:
             raise inherited_error()
         with self._changed:
-            if (end := self._taken + size_bytes + RECORD_BYTES) <= self._open_until:
+            end = self._taken + size_bytes + RECORD_BYTES
+            if end <= self._open_until and size_bytes <= MAX_VALUE_BYTES:
                 # See BaseReader._take.
                 self._taken = end; self._items += key, value, on_done  # noqa: E702
                 return None
@@ -211,19 +208,21 @@ class BaseProducer:
         """Adds a record to the last batch or to a new one. Returns false if it may not."""
         items, size_bytes = record
         gathered = self._gathered
-        batch = _Gathered([], 0)
+        batch = _Gathered([], 0, 0)
+        is_alone = size_bytes - RECORD_BYTES > MAX_VALUE_BYTES  # its log may refuse the batch
         # No call follows until the record is taken, and so no signal handler runs.
         end, limit = self._taken + size_bytes, self._answered + self._max_bytes
         if self._is_closed or self._window.closed or (end > limit and self._taken > self._answered):
             return False
         self._open_until = 0
-        if not gathered or end > gathered[-1].start + self._batch_bytes:
+        if not gathered or is_alone or end > gathered[-1].limit:
             batch.start, self._items = self._taken, batch.items
+            batch.limit = 0 if is_alone else self._taken + self._batch_bytes
             gathered += (batch,)
         self._taken = end
         self._items += items
         if not (self._waiting or self._failures):
-            batch_end = gathered[-1].start + self._batch_bytes
+            batch_end = gathered[-1].limit
             self._open_until = limit if limit < batch_end else batch_end
         self._window.post_locked(self._advance)
         return True
@@ -399,7 +398,8 @@ class Producer(BaseProducer):
         `put` describes the options.
 
         If it raises an error, it has not taken the record: "INVALID_ARGUMENT" if that exceeds a
-        limit, "RESOURCE_EXHAUSTED" if the producer stayed full, or an earlier failure.
+        limit, "RESOURCE_EXHAUSTED" if the producer stayed full, or an earlier failure. A value from
+        1 MiB to 10 MiB is sent alone, and fails later if it exceeds the limit of its named log.
         """
         extras = (None if headers is None and event_time_ms is None and ttl is None
                   else checked_extras(headers, event_time_ms, ttl))

@@ -281,8 +281,7 @@ class Log:
 
         If it is cancelled, the outcome is unknown: the batch enters the log once, or not at all.
         """
-        return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout,
-                                        large_values=True))
+        return await (await self.submit(*writes, conditions=conditions, ack=ack, timeout=timeout))
 
     @copies_conditions
     async def submit(self, *writes: Write, conditions: Sequence[Condition] = (),
@@ -293,8 +292,7 @@ class Log:
         Batches enter the log in the order of the calls. Cancelling the future does not stop one.
         """
         future: asyncio.Future[Appended]
-        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout,
-                                         takes_large=large_values)
+        future, rest = self._core.submit(self._log_name, writes, conditions, ack, timeout)
         if rest:
             await rest
         return future
@@ -302,8 +300,7 @@ class Log:
     def producer(self, *, max_bytes: int = 16 << 20, batch_bytes: int = 256 << 10,
                  timeout: float = 120, large_values: bool = False) -> Producer:
         """Returns a `Producer` for a stream of records, without a call to the cluster."""
-        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout,
-                                   large_values)
+        return self._core.producer(Producer, self._log_name, max_bytes, batch_bytes, timeout)
 
     async def flush(self, *, timeout: float | None = None) -> None:
         """Waits until all earlier appends have succeeded or failed."""
