@@ -8,14 +8,13 @@ import random
 from certificates import Certificates
 from client_driver import for_each_language
 from faulty_proxy import FaultyProxy
-from harness import SLOW, check, checkpoint_of, equal, paused, sound, wait
+from harness import check, checkpoint_of, equal, paused, sound, wait
 from operations import restored
 from proxy import Proxy
 from small_disks import SMALL, fill, small_disk
 
 MIB = 1 << 20
 REFUSED = ("INVALID_ARGUMENT", "not-applied", 0)
-UNSUPPORTED = ("FAILED_PRECONDITION", "not-applied", 0)
 # What a proxy may answer after the member has processed a call.
 PROXY_FAULTS = [*({"http": status} for status in (401, 403, 404, 413, 502, 503, 504)),
                 {"http": 502, "pageBytes": 40000}, *({"grpc": code} for code in range(1, 17)),
@@ -448,54 +447,6 @@ def a_member_refuses_a_retry_whose_number_has_other_records(t, connect):
         results.append(client.append(numbered(len(results))))
     check_once(c, results, 2)
     c.cli("get", "taken").fails("NOT_FOUND")
-
-
-@for_each_language
-def conditions_and_names_wait_for_the_end_of_an_upgrade(t, connect):
-    c = t.cluster(1, extra=["--feature-level", "1"])
-    for options, condition, feature in (({}, [("if", b"n99", 0)], "conditions"),
-                                        ({"session": "early"}, [], "sessions with a name")):
-        hasty = connect(c.endpoints, timeout_ms=int(1500 * SLOW), **options)
-        hasty.call("submit", numbered(99), *condition)
-        [refused] = hasty.rows("results")
-        check(refused[0] in ("UNAVAILABLE", "DEADLINE_EXCEEDED") and refused[1] == "not-applied"
-              and feature in " ".join(map(str, refused)), f"a timeout names {feature}: {refused}")
-    client, named = connect(c.endpoints), connect(c.endpoints, session="writer")
-    rows = [client.append(numbered(0))]
-    client.call("submit", numbered(1), ("if", b"n1", 0))
-    c[1].stop()
-    c[1].extra = []
-    c[1].start()
-    check_once(c, rows + client.results() + [named.append(numbered(2))], 3)
-
-
-@for_each_language
-def a_member_that_ignores_fields_is_avoided_or_refused(t, connect):
-    c = t.cluster(1)
-    old = FaultyProxy(c[1])
-    # Version 0.1 sends no cluster_id. Its reply has a record with seq 1 and the key "x".
-    old.plan({"method": "Read", "always": True, "reply": "0a07080118012201781802", "grpc": 0},
-             {"method": "CloseSession", "always": True, "grpc": 12})
-    mixed, alone = connect(f"{old.address},{c.endpoints}", fixed=1), connect(old.address, fixed=1)
-    follow(mixed)
-    seq, _ = alone.append(numbered(0))
-    check_next(mixed, [0])
-    mixed = connect(f"{old.address},{c.endpoints}", fixed=1)
-    equal(mixed.append(numbered(0), ("if", b"n0", 0)), ("ABORTED", "not-applied", seq), "condition")
-    equal(alone.append(numbered(0), ("if", b"n0", 0)), UNSUPPORTED, "without another endpoint")
-    for option in ({"prefix": b"n"}, {"consumer": "c"}, {"cluster": 5, "from": 1}):
-        alone.call("open", **option)
-        alone.send("next", 1)
-        records, last = alone.receive()
-        sound(not records and last[1] == "FAILED_PRECONDITION", f"{option}: {records}, {last}")
-    alone.call("open")
-    equal([row[2] for row in alone.rows("next", 1)], [b"x"], "a read without filters")
-    old.plan({"method": "Read", "always": True, "grpc": 0},
-             {"method": "OpenSession", "always": True, "reply": "0801", "grpc": 0})
-    alone.call("open", consumer="c")
-    equal(alone.status("next", 1), "FAILED_PRECONDITION", "an end without a reply")
-    equal(connect(old.address, fixed=1, session="writer").append(numbered(1)), UNSUPPORTED, "name")
-    equal(logged(c), [(seq, 0)], "the log")
 
 
 @for_each_language

@@ -46,30 +46,6 @@ def a_repeated_seek_or_deletion_brings_no_job_back(t, connect):
         equal(client.status("seek", "w", records[0]), "NOT_FOUND", "a seek without the consumer")
 
 
-@for_each_language
-def a_seek_or_deletion_in_doubt_outlasts_a_member_of_0_4(t, connect):
-    c = t.cluster(1, extra=["--sync", "none"])
-    logs, proxy = Logs(t, c[1]), FaultyProxy(c[1])
-    client = connect(proxy.address, fixed=1)
-    logs.create("named")
-    records = logs.fill("named", 2)
-    client.call("use", "named")
-    client.call("create-consumer", "w", records[0])
-    for method, command, wanted in (("CommitPosition", ("seek", "w", records[1]), records[1:]),
-                                    ("DeleteConsumer", ("delete-consumer", "w"), [])):
-        refusal = {"method": method, "outcome": "not-applied"}
-        faults = ({"method": method, "passes": 2}, {"method": method, "grpc": 14},
-                  {**refusal, "grpc": 3, "cause": "unknown-field"})
-        proxy.plan(*faults, {**refusal, "grpc": 7})
-        equal((client.status(*command), client.value("outcome")),
-              ("PERMISSION_DENIED", ("unknown",)), "a refusal of the plain request")
-        proxy.plan(*faults)
-        client.call(*command)
-        equal(proxy.plan(), 0, "the faults that are left")
-        equal([x.next_seq for x in logs("ListConsumers", log="named").consumers], wanted,
-              "the positions")
-
-
 def test_a_seek_ignores_the_state_of_a_reader(t):
     logs = Logs(t, t.cluster(1)[1])
     records, jobs = logs.fill("", 2), Jobs(logs, "").create()

@@ -5,6 +5,7 @@ import time
 
 from bulk_calls import DEFAULT
 from driven_queue import DELAYED, LEASED, PARKED, Connect, for_each_client
+from faulty_proxy import FaultyProxy
 from harness import Test, becomes, check, equal, wait
 from record_options import HOUR_MS, WAIT_MS, item, put
 from work_relay import WorkRelay
@@ -125,16 +126,15 @@ def a_lost_job_cannot_be_ended(t: Test, connect: Connect) -> None:
 
 @for_each_client
 def a_batch_releases_a_job_whose_failure_was_refused(t: Test, connect: Connect) -> None:
-    relay = WorkRelay(t, t.cluster(1)[1])
-    q = connect(relay.address, fixed=1)
+    proxy = FaultyProxy(t.cluster(1)[1])
+    q = connect(proxy.address, fixed=1)
     seqs = q.create(5, backoff=HOUR_MS)
     q.takes_batch(seqs)
     for index, end in enumerate([("fail", b"why"), ("give-back",), ("fail", b"why")]):
         q.refuses("INVALID_ARGUMENT", *end, delay=13 * HOUR_MS, index=index)
     q.call("done", index=2)
-    relay.is_old = True
-    q.send("fail", b"why", "retry=0", "index=3")
-    check("upgrade" in str(q.receive()[1]), "the refusal of an older member")
+    proxy.plan({"method": "Work", "grpc": 9, "outcome": "not-applied", "cause": "old-members"})
+    q.refuses("FAILED_PRECONDITION", "fail", b"why", "retry=0", "index=3")
     q.call("finish")
     equal((q.states(), q.counts()), ({seqs[i]: DELAYED for i in (0, 1, 3)}, (3, 0)), "the jobs")
 
@@ -232,47 +232,3 @@ def an_unclaimed_job_that_was_leased_ahead_returns(t: Test, connect: Connect) ->
     check(not leases_ahead(), "a slow program gets a job ahead")
     wait(leases_ahead, 10, "a prompt program gets a job ahead again", interval=0)
     other.call("done")
-
-
-@for_each_client
-def an_older_member_gets_no_new_fields(t: Test, connect: Connect) -> None:
-    relay = WorkRelay(t, t.cluster(1)[1], is_old=True)
-    q = connect(relay.address, fixed=1)
-    seqs = q.create(5, attempts=1)
-    for seq, end in zip(seqs, [("done",), ("fail", b"why"), ("give-back",), ("stop",)]):
-        q.takes(seq)
-        q.call(*end)
-    q.new_worker()
-    q.takes(seqs[4])
-    equal(relay.n_refused, 1, "the refused requests")
-    for command in (("fail", b"why", "retry=0"), ("fail", b"why", "delay=5"), ("release", 5),
-                    ("give-back", "delay=5"), ("create-queue", "v", "backoff=5"),
-                    ("set-queue", "w", "attempts=2"), ("pause", "w"), ("skip", "w", "parked")):
-        q.send(*command)
-        text = " ".join(map(str, q.receive()[1]))
-        check(re.match("error (INVALID_ARGUMENT|UNIMPLEMENTED) .*upgrade", text), (command, text))
-    q.call("done", put(b"result"), log="out")
-    equal(q.states(), dict.fromkeys(seqs[1:4], PARKED), "the jobs")
-    relay.new_methods.append("Work")
-    check("upgrade" in q.refuses("UNIMPLEMENTED", "take", "one", WAIT_MS), "no advice without jobs")
-
-
-@for_each_client
-def an_older_leader_continues_a_lease(t: Test, connect: Connect) -> None:
-    relay = WorkRelay(t, t.cluster(1)[1])
-    for use, end in (("done", ("done",)), ("release", ("fail", b"why")), ("release", ("stop",)),
-                     ("renew", ("lost",))):
-        relay.is_old = False
-        q = connect(relay.address, fixed=1)
-        (seq,) = q.create(1, end[0], lease_ms=1500 if use == "renew" else HOUR_MS)
-        q.takes(seq)
-        relay.is_old = True
-        relay.requests.clear()
-        q.call(*end)
-        if end == ("stop",):
-            q.new_worker()
-        else:
-            wait(lambda: relay.seqs(use), 10, f"a request with {use}")
-            equal(q.value("lost"), (), "lost jobs")
-        equal(set(relay.seqs(use)), {seq}, f"the jobs in {use}")
-        q.close()

@@ -2,8 +2,8 @@
 
 import random
 
-from client_driver import for_each_language
-from harness import equal, sound
+from client_driver import Driver, for_each_language
+from harness import check, equal, paused, sound
 
 MIB = 1 << 20
 REFUSED = ("INVALID_ARGUMENT", "not-applied", 0)
@@ -69,3 +69,17 @@ def a_producer_sends_a_large_value_alone(t, connect):
               [item[1] in keys for item in items], "the results")
         client.call("open")
         equal(b"".join(row[2] for row in client.rows("next", 9)), keys, "the records")
+
+
+def test_a_producer_fills_batches_above_the_limit_of_a_value(t):
+    c = t.cluster(1)
+    c.cli("log", "create", "usual").ok()
+    for language in "python", "aio", "node":
+        client = Driver(t, language, c.endpoints)
+        client.call("use", "usual")
+        client.call("producer", batch_bytes=3 * MIB)
+        with paused(c.nodes):
+            client.call("send", ("put", b"k", bytes(MIB // 2)), count=8)
+        client.call("open", **{"from": client.rows("flush")[0][0]})
+        ends = "".join(str(row[4]) for row in client.rows("next", 8))
+        check("000" in ends, f"{language} has no batch of 2 MiB: the ends are {ends}")

@@ -30,7 +30,8 @@ def records_arrive_in_order_and_bad_ones_fail_alone(t: Test, connect: Connect) -
     wait(lambda: logged(c, "red", b"n"), 10, "a record arrives without a flush")
     with paused(c.nodes):
         sent += send(client, b"n-before", 300)
-        for bad in (("delete", b""), ("put", b"n" * 65537, b""), ("put", b"n", bytes(MIB + 1))):
+        for bad in (("delete", b""), ("put", b"n" * 65537, b""),
+                    ("put", b"n", bytes(10 * MIB + 1))):
             equal((client.status("send", bad), *client.value("outcome")),
                   ("INVALID_ARGUMENT", "not-applied"), "a bad record")
         sent += send(client, b"n-after", 300)

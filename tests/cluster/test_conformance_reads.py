@@ -3,8 +3,7 @@
 import time
 
 from client_driver import for_each_language
-from faulty_proxy import FaultyProxy
-from harness import SLOW, check, checkpoint_of, equal, wait
+from harness import SLOW, checkpoint_of, equal, wait
 
 
 def put(client, *keys):
@@ -27,20 +26,13 @@ def scans_take_a_limit_and_run_backwards(t, connect):
     client = connect(c.endpoints)
     put(client, b"a", b"k", b"k1", b"k2", b"k\xff", b"l")
 
-    def scan(at, prefix, **options):
-        return [row[1] for row in at.call("scan", prefix, **options)[0]]
+    def scan(prefix, **options):
+        return [row[1] for row in client.call("scan", prefix, **options)[0]]
 
-    equal(scan(client, b"k", limit=2), [b"k", b"k1"], "a limit")
-    equal(scan(client, b"k", reverse=1), [b"k\xff", b"k2", b"k1", b"k"], "backwards")
-    equal(scan(client, b"", reverse=1, limit=1), [b"l"], "the last key")
-    equal(scan(client, b"j", reverse=1, limit=1), [], "no key")
-    old = FaultyProxy(c[1])  # version 0.3 answers with "x" and "y", whatever the options are
-    old.plan({"method": "Scan", "always": True, "reply": "0a030a01780a030a01791005", "grpc": 0})
-    alone = connect(old.address, fixed=1)
-    equal(scan(alone, b"", limit=1), [b"x"], "a limit at an older member")
-    alone.send("scan", b"", reverse=1)
-    pairs, last = alone.receive()
-    check(not pairs and last[1] == "FAILED_PRECONDITION", f"at an older member: {pairs}, {last}")
+    equal(scan(b"k", limit=2), [b"k", b"k1"], "a limit")
+    equal(scan(b"k", reverse=1), [b"k\xff", b"k2", b"k1", b"k"], "backwards")
+    equal(scan(b"", reverse=1, limit=1), [b"l"], "the last key")
+    equal(scan(b"j", reverse=1, limit=1), [], "no key")
 
 
 @for_each_language

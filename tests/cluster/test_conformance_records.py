@@ -9,7 +9,6 @@ from faulty_proxy import FaultyProxy
 from harness import Test, check, equal, paused, wait
 from jobs import Jobs
 from named_logs import Logs
-from operations import takes_part
 from record_options import (FIRST_USES, HOUR_MS, WAIT_MS, Extras, appended, extras_of, item,
                             numbered, offsets, put, read, refused, two_logs)
 
@@ -266,31 +265,3 @@ def a_killed_leader_divides_and_repeats_no_batch(t: Test, connect: Connect) -> N
         rows = read(client)
         equal(offsets(rows), numbered(names), f"the records of {log}")
         equal([row[0] - distance for row in rows], [seq for seq, _ in results], "their seqs")
-
-
-# ---- The feature level
-
-
-@for_each_language
-def a_first_use_needs_all_members_and_spares_other_appends(t: Test, connect: Connect) -> None:
-    c = t.cluster(3, start=False, calm=True)
-    c[3].extra = ["--feature-level", "8", "--election-ms", "60000"]
-    c.start().ready()
-    clients = [two_logs(connect(c.endpoints, session=session)) for session in (None, "writer")]
-    seqs = []
-    for client in clients:
-        for what, items in FIRST_USES.items():
-            for batch in ([put()], items, [put()]):
-                client.call("submit", *batch)
-            before, failed, after = client.rows("results")
-            equal(failed[:2], ("FAILED_PRECONDITION", "not-applied"), what)
-            equal(client.value("cause"), ("old-members",), f"the cause for {what}")
-            check(3 in failed[3:], f"the error names the member: {failed}")
-            seqs += [before[0], after[0]]
-    equal((client.rows("timers"), client.value("cancel-timer", seqs[0])), ([], (0,)), "timers")
-    c[3].kill()
-    refused(client, "FAILED_PRECONDITION", "without a member", put(time=1))
-    c[3].extra = []
-    takes_part(c, c[3].start())
-    seqs += [appended(client, put(time=1)) for client in clients]
-    equal([(row[5], row[0]) for row in read(client)], list(enumerate(seqs)), "the records")

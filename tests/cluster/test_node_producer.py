@@ -16,7 +16,7 @@ def test_unawaited_sends_and_disposal_lose_nothing(t: Test) -> None:
 
 
 @pytest.mark.parametrize("name", ["mistakes+failures+callbacks+closing", "turns+resending+encoding",
-                                  "bound"])
+                                  "bound", "largeValues"])
 def test_a_scenario_holds(t: Test, name: str) -> None:
     equal(t.run(*scenario(t, t.cluster(1).endpoints, name)).ok().err, b"", "warnings")
 

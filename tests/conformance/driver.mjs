@@ -219,11 +219,9 @@ const commands = {
     return [pairs.asOfSeq];
   },
   producer(...words) {
-    const { max_bytes: size, batch_bytes: limit, timeout_ms: ms, large_values: large } =
-      settings(words);
+    const { max_bytes: size, batch_bytes: limit, timeout_ms: ms } = settings(words);
     producer = log.producer(
-      { maxBytes: optional(size), batchBytes: optional(limit), timeoutMs: optional(ms),
-        largeValues: !!large });
+      { maxBytes: optional(size), batchBytes: optional(limit), timeoutMs: optional(ms) });
   },
   async send(...words) {
     const { count, silent } = settings(words);

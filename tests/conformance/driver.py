@@ -64,7 +64,8 @@ def append_of(items):
                 writes.append(replog.delete(decode(key), **options))
     except (TypeError, OverflowError, UnicodeError) as error:  # Python cannot express the item
         raise replog.ReplogError("INVALID_ARGUMENT", str(error)) from error
-    return writes, {"conditions": conditions, **options_of(i for i in items if ":" not in i)}
+    ack = options_of(i for i in items if ":" not in i).get("ack", "quorum")
+    return writes, {"conditions": conditions, "ack": ack}
 
 
 def scan_options(words):
@@ -153,6 +154,7 @@ def write_pairs(pairs: replog.Pairs) -> Words:
 
 def producer_options(words: Sequence[str]) -> dict[str, Any]:
     options = log_options(words)
+    options.pop("large_values", None)
     if "timeout_ms" in options:
         options["timeout"] = options.pop("timeout_ms") / 1000
     return options

@@ -6,7 +6,7 @@
 The driver opens one client, with fixed endpoints if fixed=1. If that fails, it prints an error line
 and exits with 1. It reads one command from each line of its input, then closes the client and exits
 with 0. Numbers are decimal. A KEY, VALUE or REASON is "x" and its bytes in hexadecimal. A NAME may
-contain "=".
+contain "=". Only C needs large_values; the other drivers ignore it.
 
 An answer has any number of data lines, and then "ok [WORD...]" or "error STATUS TEXT". STATUS is a
 name such as OUT_OF_RANGE. Below, "=>" precedes the data lines, and the "ok" line if it has words.

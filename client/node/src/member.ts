@@ -5,6 +5,7 @@ import { expected, ReplogError } from "./errors.js";
 import { Lanes } from "./lanes.js";
 import { credentials } from "./tls.js";
 import type { Tls } from "./types.js";
+import { Version } from "./version.js";
 
 const CONNECT_MS = 1000; // other members are tried after this time
 const REDIAL_MS = 10000; // a slow connection attempt is abandoned after this time
@@ -41,6 +42,7 @@ export class Member {
   isRefused = false;
   /** The next connection waits at least this long for the answer to a PING. */
   minPingMs = 0;
+  readonly version: Version;
   #channel?: grpc.Client;
   #side?: Member;
   #lanes?: Lanes;
@@ -50,7 +52,9 @@ export class Member {
   #droppedMs = -Infinity;
   #down?: { firstMs: number; lastMs: number };
 
-  constructor(readonly address: string, readonly tls?: Tls) {}
+  constructor(readonly address: string, readonly tls?: Tls) {
+    this.version = new Version(address);
+  }
 
   /** A second connection, on which the renewal of a lease does not wait for large messages. */
   get side(): Member {
@@ -82,13 +86,15 @@ export class Member {
     return this.#state() === grpc.connectivityState.READY;
   }
 
-  /** True if a connection attempt has failed recently. */
+  /** True if a connection attempt has failed recently, or the member is too old. */
   get isAvoided(): boolean {
+    if (this.version.isOld) return true;
     return !!this.#down && performance.now() < this.#down.lastMs + AVOID_MS && !this.isReady;
   }
 
-  /** True if all connection attempts have failed for some time. */
+  /** True if all connection attempts have failed for some time, or the member is too old. */
   get isUnreachable(): boolean {
+    if (this.version.isOld) return true;
     return this.isAvoided && performance.now() > this.#down!.firstMs + UNREACHABLE_MS;
   }
 

@@ -76,9 +76,10 @@ const methods = { ...methodsOfLog, ...root.lookupService("replog.v1.Logs").metho
 /** The fields of a request. */
 export type Fields = Record<string, unknown> & { log?: string };
 
-/** Returns the service for a request. */
-export function serviceOf(method: Method, { log }: Fields): Service {
-  return log || !(method in methodsOfLog) ? "Logs" : "Log";
+/** Returns the service for a request. Log refuses `log` and `shared`. */
+export function serviceOf(method: Method, { log, consumer }: Fields): Service {
+  const isShared = method === "CreateConsumer" && (consumer as ListedConsumer).shared;
+  return log || isShared || !(method in methodsOfLog) ? "Logs" : "Log";
 }
 
 /** Encodes a request. The concatenation of two results is a request with the fields of both. */

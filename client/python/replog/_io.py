@@ -383,7 +383,10 @@ class Threads:
         return _Worker(work, name)
 
     def background(self, work: Work) -> None:
-        _thread.start_new_thread(lambda: run(work()), ())  # Thread.start is not safe to interrupt
+        try:
+            _thread.start_new_thread(lambda: run(work()), ())  # Thread.start is unsafe to interrupt
+        except RuntimeError as error:
+            raise _no_thread_error() from error
 
     def invoke(self, channel: Any, path: str, requests: bytes | Requests, timeout_s: float | None,
                metadata: Metadata) -> Rpc:

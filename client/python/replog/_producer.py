@@ -124,7 +124,8 @@ class BaseProducer:
     """
 
     def __init__(self, members: Members, window: Window, log: str, max_bytes: int, batch_bytes: int,
-                 timeout_s: float, in_callback: Callable[[], bool], after_send: Work | None) -> None:
+                 timeout_s: float, in_callback: Callable[[], bool],
+                 after_send: Work | None) -> None:
         self._members, self._window, self._changed = members, window, window.changed
         self._log, self._name = log, f"producer of log {log}" if log else "producer"
         self._max_bytes = checked_number("max_bytes", max_bytes, 1)
@@ -154,7 +155,8 @@ class BaseProducer:
         if type(value) is not bytes and value is not None:
             value = to_bytes(value, "value")
         if value is None or (size_bytes := len(key) + len(value)) > MAX_KEY_BYTES:
-            size_bytes = check_record(key, value, self._log != "" and not (extras and extras.ttl_ms))
+            takes_large = bool(self._log) and not (extras and extras.ttl_ms)
+            size_bytes = check_record(key, value, takes_large)
         if extras is not None and extras.size_bytes:
             check_named(self._log, "a producer with headers, event_time_ms or ttl")
             key, value = extras.encode(key, value), None

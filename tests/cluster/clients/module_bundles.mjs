@@ -38,7 +38,7 @@ function serve(call) {
 
 const server = new grpc.Server();
 server.addService(service,
-  { OpenSession: (_, reply) => reply(null, { session: 1 }), AppendStream: serve });
+  { OpenSession: (_, reply) => reply(null, { session: 1, clusterId: 1 }), AppendStream: serve });
 const bind = promisify(server.bindAsync.bind(server));
 const port = await bind("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
 
@@ -57,7 +57,7 @@ async function appendAll(limitBytes, firstFault, ackOf = () => "quorum") {
   await client.close();
 }
 
-await appendAll(0); // an older member
+await appendAll(0); // a member that offers no bundles
 await appendAll(300, undefined, (key) => (key % 7 < 4 ? "quorum" : "leader"));
 await appendAll(300, (call, sequence, keys) => {
   call.write(replyFor(sequence, keys.slice(0, 2)));

@@ -12,7 +12,7 @@ let sessions = 0, keys = [], failures = [], isLeader = true, trailer = notApplie
 
 const server = new grpc.Server();
 server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
-  OpenSession: (_, reply) => reply(null, { session: ++sessions }),
+  OpenSession: (_, reply) => reply(null, { session: ++sessions, clusterId: 1 }),
   AppendStream: (call) => call.on("data", ({ session, sequence, records }) => {
     keys.push(`${records[0].key}`);
     const code = keys.at(-1) !== "small" && failures.shift();
@@ -26,12 +26,6 @@ server.addService(loader.loadSync(process.argv[2])["replog.v1.Log"], {
   Read: (call) => onRead(call),
   Scan: (call) => call.write({ pairs: [{ seq: 1 }] }, () => fail(call, UNAVAILABLE)),
 });
-const asOldMember = (call) => call.emit("error",
-  { code: grpc.status.UNIMPLEMENTED, details: `no method ${call.getPath()}` });
-const asOldUnary = (call, reply) =>
-  reply({ code: grpc.status.UNIMPLEMENTED, details: `no method ${call.getPath()}` });
-server.addService(loader.loadSync(process.argv[2])["replog.v1.Logs"],
-  { AppendStream: asOldMember, Read: asOldMember, CreateConsumer: asOldUnary, Work: asOldUnary });
 const bind = promisify(server.bindAsync.bind(server));
 const port = await bind("127.0.0.1:0", grpc.ServerCredentials.createInsecure());
 const client = new Client(`127.0.0.1:${port}`, { timeoutMs: 20000 });
@@ -90,16 +84,5 @@ await assert.rejects(reader[Symbol.asyncIterator]().next(), { status: "PERMISSIO
 const pairs = client.scan()[Symbol.asyncIterator]();
 await pairs.next();
 await assert.rejects(pairs.next(), { status: "UNAVAILABLE", message: /start again/ });
-
-// A member without named logs fails only their calls, and the session continues.
-const named = client.log("red"), around = [append()];
-const refusals = [named.append([put("named", "v")]), named.read()[Symbol.asyncIterator]().next()];
-refusals.push(client.createConsumer("w", { shared: true }),
-  client.work("w")[Symbol.asyncIterator]().next());
-around.push(append());
-await Promise.all(refusals.map((refusal) => assert.rejects(refusal,
-  { status: "UNIMPLEMENTED", outcome: "not-applied", message: /upgrade/ })));
-assert.deepEqual(await Promise.all(around), ["5/3", "5/4"]);
-assert.ok(!keys.includes("named"));
 client.close();
 server.forceShutdown();

@@ -132,7 +132,7 @@ const scenarios = {
     }
   },
 
-  // Programs for version 0.5 compare and serialize these objects.
+  // Programs compare and serialize these objects.
   async shapes() {
     const log = await named("shapes");
     const [seq] = await fill(log, 1);

@@ -48,13 +48,26 @@ const scenarios = {
     await assert.rejects(sendSome(missing.producer())[Symbol.asyncDispose](), { code: "no-log" });
   },
 
+  async largeValues() {
+    const log = await named("large"), value = Buffer.alloc(2 ** 21);
+    await client.setLog("large", { maxMessageBytes: 2 ** 22 });
+    for (const largeValues of [false, true]) {
+      const producer = log.producer({ largeValues });
+      await producer.send("k", value);
+      await producer.close();
+      await assert.rejects(client.producer({ largeValues }).send("k", value), invalid);
+    }
+    assert.equal((await recordsOf(log)).length, 2);
+  },
+
   async mistakes() {
     for (const options of [{ max_bytes: 1 }, { maxBytes: 0 }, { batchBytes: 2 ** 22 }, 5])
       assert.throws(() => client.producer(options), invalid);
     const log = await named("mistakes"), producer = sendSome(log.producer());
     for (const call of [["k"], [undefined, "v"], [null, null], [put("k", "v")], ["k", "v", 1],
       ["k", "v", {}, {}], ["k", "v", { delayMs: 1 }], ["k", "v", () => {}, {}],
-      ["ä".repeat(32769), ""], ["k", Buffer.alloc(2 ** 20 + 1)]])
+      ["ä".repeat(32769), ""], ["k", Buffer.alloc(10 * 2 ** 20 + 1)],
+      ["k", Buffer.alloc(2 ** 20 + 1), { ttlMs: 1 }]])
       await assert.rejects(producer.send(...call), invalid);
     await producer.close();
     assert.equal((await recordsOf(log)).length, 30);

@@ -69,6 +69,18 @@ class Threads(Case):
         self.assertRaisesRegex(ReplogError, "named log", self.client.get_many, ["key"])
         self.assertRaisesRegex(ReplogError, "max_records", self.log.read().batches, 0)
 
+    def test_the_option_large_values_has_no_effect(self) -> None:
+        self.client.set_log(self.id(), max_message_bytes=4 << 20)
+        value = bytes(2 << 20)
+        for option in False, True:
+            self.log.submit(put("k", value), large_values=option).result()
+            with self.log.producer(large_values=option) as producer:
+                producer.send("k", value)
+                self.assertRaisesRegex(ReplogError, "no ttl", producer.send, "k", value, ttl=1)
+            self.assertRaisesRegex(ReplogError, "use a named log", self.client.submit,
+                                   put("k", value), large_values=option)
+        self.assertEqual([record.value == value for record in self.log.read()], [True] * 4)
+
     def test_results_are_ordinary_frozen_dataclasses(self) -> None:
         seq = self.log.append(put("k", "v")).first_seq
         [[record]], pairs = self.log.read().batches(), self.log.get_many(["k"])

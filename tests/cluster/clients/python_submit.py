@@ -93,7 +93,7 @@ class Records(unittest.TestCase):
             writes = [put(b"k" * n_key, b"v" * n_value)]
             self.assertEqual(encode("a", writes, (), "quorum", None, None),
                              encode("a", writes, [], "quorum", None, None))
-        for write in (put(bytes(MAX_KEY_BYTES + 1), ""), put("", bytes(MAX_VALUE_BYTES + 1))):
+        for write in (put(bytes(MAX_KEY_BYTES + 1), ""), put("", bytes(10 * MAX_VALUE_BYTES + 1))):
             with self.assertRaisesRegex(ReplogError, "split it"):
                 encode("a", [write], (), "quorum", None, None)
 
