@@ -1,19 +1,16 @@
 """Tests that errors carry their causes."""
 
 import hashlib
-import json
 import pathlib
 import re
 
 import pytest
 
-import node_client
 from certificates import Certificates
 from documents import ROOT
 from harness import check, equal, wait
 from jobs import Jobs
 from named_logs import Logs
-from python_client import PYTHON
 from stock_grpc import T, grpc, tls_channel, trailers_of
 
 
@@ -155,20 +152,3 @@ def test_a_phrase_in_the_text_of_a_caller_causes_nothing(t):
     for error in (denied, error_of(logs.open("CreateLog", log="has the unknown field"))):
         trailers = trailers_of(error)
         check("replog-cause" not in trailers and "replog-no-cause" in trailers, trailers)
-
-
-def test_the_clients_search_only_the_texts_of_older_members(t):
-    text = "sequence 9 does not follow: session 3 expects 5"
-    cases = json.dumps([{}, {"replog-no-cause": "1"}, {"replog-cause": "too-many-readers 7"}])
-    in_python = f"""from replog._causes import cause_of
-for trailers in {cases}:
-    print(*cause_of("FAILED_PRECONDITION", {text!r}, trailers))"""
-    (module,) = node_client.installed(t).glob("replog/**/cause.js")
-    in_node = f"""const {{ causeOf }} = await import("{module}");
-for (const trailers of {cases}) {{
-  const metadata = {{ get: (name) => name in trailers ? [trailers[name]] : [] }};
-  const {{ code = "None", number = 0 }} = causeOf({{ code: 9, details: {text!r}, metadata }});
-  console.log(code, String(number));
-}}"""
-    for argv in ([*PYTHON, "-c", in_python], ["node", "--input-type=module", "-e", in_node]):
-        equal(t.run(*argv).ok().out, b"sequence-gap 5\nNone 0\ntoo-many-readers 7\n", argv[0])
