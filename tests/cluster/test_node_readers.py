@@ -72,16 +72,18 @@ def test_a_follower_outlasts_frequent_restarts_and_its_own_pause(t: Test) -> Non
 def test_the_service_of_the_readme_outlasts_an_outage(t: Test) -> None:
     text, = (block for block in documents.blocks_of(README, "js") if "follow: true" in block)
     path, c = program(t, "service.mjs", text), t.cluster(1)
+    c.cli("log", "create", "shop").ok()
     service = spawn(["timeout", "--foreground", "120", "node", path], encoding="utf-8",
                     stdout=subprocess.PIPE, stderr=subprocess.PIPE,
                     env={**os.environ, "REPLOG_ENDPOINTS": c.endpoints})
-    c.append("invoice/1", "v")
+    c.cli("--log", "shop", "append", "invoice/1", "v").ok()
     equal(service.stdout.readline(), "invoice/1\n", "the first record")
     c[1].kill()
     check(service.stderr.readline().startswith("still trying"), "the report of the outage")
     c[1].start()
-    c.append("invoice/2", "v")
+    c.cli("--log", "shop", "append", "invoice/2", "v").ok()
     equal(service.stdout.readline(), "invoice/2\n", "the record after the outage")
     service.terminate()
     equal((service.communicate(), service.returncode), (("", ""), 0), "the end")
-    equal(c.read("--consumer", "billing"), [], "the records after the stored position")
+    equal(c.read("--log", "shop", "--consumer", "billing"), [],
+          "the records after the stored position")

@@ -84,15 +84,17 @@ def test_a_service_from_the_readme_outlasts_an_outage(t):
     c, out, err = t.cluster(1), Path(t.dir, "service.out"), Path(t.dir, "service.err")
     [program] = [b for b in blocks_of("client/python/README.md", "python") if "greeter" in b]
     program = program.replace("signal.raise_signal(signal.SIGTERM)", "")
+    c.cli("log", "create", "shop").ok()
     with out.open("wb") as output, err.open("wb") as errors:
         service = spawn([*PYTHON, "-c", program, c.endpoints], stdout=output, stderr=errors)
-    c.append("user/4", "1")
+    c.cli("--log", "shop", "append", "user/4", "1").ok()
     becomes(out.read_text, "b'1'\n", 20, "the output")
     c[1].stop()
     wait(lambda: "still waiting" in err.read_text(), 40, "the report of the outage")
     c[1].start()
     logs = Logs(t, c[1])
-    c.append("user/4", "2")
+    c.cli("--log", "shop", "append", "user/4", "2").ok()
     becomes(out.read_text, "b'1'\nb'2'\n", 20, "the output")
     service.terminate()
-    equal((service.wait(20), logs("ListConsumers").consumers[0].lag), (0, 0), "the end and the lag")
+    equal((service.wait(20), logs("ListConsumers", log="shop").consumers[0].lag), (0, 0),
+          "the end and the lag")
