@@ -64,8 +64,9 @@ def append_of(items):
                 writes.append(replog.delete(decode(key), **options))
     except (TypeError, OverflowError, UnicodeError) as error:  # Python cannot express the item
         raise replog.ReplogError("INVALID_ARGUMENT", str(error)) from error
-    ack = options_of(i for i in items if ":" not in i).get("ack", "quorum")
-    return writes, {"conditions": conditions, "ack": ack}
+    options = options_of(i for i in items if ":" not in i)
+    options.pop("large_values", None)
+    return writes, {"conditions": conditions, **options}
 
 
 def scan_options(words):

@@ -14,6 +14,16 @@ Connect = Callable[..., Driver]
 PUT = ("put", b"k", b"v")
 
 
+def cluster_of(t: Test, name: str, size: int) -> Cluster:
+    """Starts a cluster of a release. Its `cli` is the command line of that release."""
+    old, c = release(t, name), t.cluster(size, start=False)
+    for node in c.nodes:
+        node.program = old.replogd
+    c.replog, c.created = old.replog, old.is_0_1
+    c.start().ready()
+    return c
+
+
 def is_refusal(c: Cluster, words: tuple[object, ...]) -> bool:
     return any(f"the member at {node.address} runs a version before 0.8: upgrade the cluster, or "
                "use the client of its version" in " ".join(map(str, words)) for node in c.nodes)
@@ -24,7 +34,9 @@ def check_refused(c: Cluster, client: Driver, *command: object) -> None:
     client.send(*command)
     rows, last = client.receive()
     check(not rows and last[1] == "FAILED_PRECONDITION" and is_refusal(c, last), (command, last))
-    equal(client.value("cause") + client.value("outcome"), ("old-members", "not-applied"), command)
+    equal(client.value("cause"), ("old-members",), f"the cause for {command}")
+    if client.language != "c":  # it has outcomes only for appends
+        equal(client.value("outcome"), ("not-applied",), f"the outcome of {command}")
     check(time.monotonic() - began < 10 * SLOW, f"{command} has waited for its timeout")
 
 
@@ -38,28 +50,25 @@ def check_append_refused(c: Cluster, client: Driver, *items: object) -> None:
 @for_each_language
 @pytest.mark.long
 def version_0_1_gets_no_condition_that_it_would_ignore(t: Test, connect: Connect) -> None:
-    old = release(t, "0_1")
-    c = old.cluster(1)
+    c = cluster_of(t, "0_1", 1)
     for session in None, "writer":
         check_append_refused(c, connect(c.endpoints, session=session), PUT, ("if", b"k", 0))
-    old.client_of(c).cli("get", "k").fails("NOT_FOUND")
+    c.cli("get", "k").fails("NOT_FOUND")
 
 
 @for_each_language
 @pytest.mark.long
 def version_0_3_gets_no_scan_that_it_would_not_reverse(t: Test, connect: Connect) -> None:
-    old = release(t, "0_3")
-    c = old.cluster(1)
+    c = cluster_of(t, "0_3", 1)
     for key in "a", "b":
-        old.client_of(c).append(key, "v")
+        c.append(key, "v")
     check_refused(c, connect(c.endpoints), "scan", b"", "reverse=1")
 
 
 @for_each_language
 @pytest.mark.long
 def version_0_7_gets_no_call_until_its_upgrade(t: Test, connect: Connect) -> None:
-    old = release(t, "0_7")
-    c = old.cluster(3)
+    c = cluster_of(t, "0_7", 3)
     client = connect(c.endpoints)
     for ack in "quorum", "leader", "all":
         check_append_refused(c, client, PUT, f"ack={ack}")
@@ -69,7 +78,7 @@ def version_0_7_gets_no_call_until_its_upgrade(t: Test, connect: Connect) -> Non
     check_refused(c, client, "next", 1)
     client.call("worker", "w")
     check_refused(c, client, "take", "one", 60000)
-    old.client_of(c).cli("get", "k").fails("NOT_FOUND")
+    c.cli("get", "k").fails("NOT_FOUND")
     for node in c.nodes:
         install(node, release(t, "0_8"))
     seq = appended(client, PUT)
