@@ -42,7 +42,7 @@ def test_a_new_cluster_needs_no_upgrade(t):
 def test_the_setting_feature_level_is_refused(t):
     node = t.cluster(1, start=False)[1]
     with open(path := f"{t.dir}/replogd.conf", "w") as file:
-        file.write("feature_level = 16\n")
+        file.write("[replogd]\nfeature_level = 16\n")
     for words in (("--feature-level", "16"), ("--config", path)):
         done = t.run(*node.argv(), *words)
         check(done.rc == 2 and "remove it. Only 'replog upgrade'" in done.text, done)

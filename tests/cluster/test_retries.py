@@ -28,9 +28,9 @@ class Session:
     def call(self, method, requests, node=None):
         def attempt():
             found = self.caller.apply(call, ((node or self.c.leader()).address, method, requests))
-            return None if found[0] == "UNAVAILABLE" else found
+            return None if found[:1] == ("UNAVAILABLE",) else [found]  # a reply may be empty
 
-        return wait(attempt, 20, "an answer of a leader")
+        return wait(attempt, 20, "an answer of a leader")[0]
 
     def request(self, number, values, absent=None):
         return self.pb.AppendRequest(
