@@ -113,7 +113,7 @@ def test_a_stream_appends_nothing_after_a_number_that_is_taken(t):
 def test_a_dump_shows_sessions_and_rejections_like_a_read(t):
     def shown(records):
         return [(r["seq"], r.get("session"), r.get("actual_seq")) for r in records
-                if r["op"] in ("SESSION", "REJECTED")]
+                if r["op"] in ("SESSION", "REJECTED") and r["seq"] >= s.id]
 
     c = t.cluster(1)
     s, _ = begin(t, c)
