@@ -22,8 +22,8 @@ def test_the_first_program_compiles_and_runs(t):
     program = build_program(t, blocks[0], "replog", pc_dir, "first")
     result = t.run(program, c.endpoints).ok()
     check(result.out, f"it prints what it read: {result}")
-    values = [r["value"] for r in c.read()]
-    sound(all(v in result.out.decode() for v in values[-2:]), f"what is in the log: {result}")
+    values = [r["value"] for r in c.cli("--log", "accounts", "read").ok().json]
+    sound(values and all(v in result.out.decode() for v in values), f"what is in the log: {result}")
     for name in ("replogd", "replog"):
         check(os.access(os.path.join(prefix, "bin", name), os.X_OK), f"bin/{name} is installed")
 
