@@ -259,7 +259,7 @@ def test_a_closed_output_ends_the_worker_instead_of_parking_all_jobs(t: Test) ->
     equal((worker.wait(T), states(c)), (1, [("pending", 1)]), "the exit status and the jobs")
 
 
-def test_a_lost_reply_is_no_failure_and_an_old_member_is_one(t: Test) -> None:
+def test_a_lost_reply_is_no_failure_and_a_malformed_one_is(t: Test) -> None:
     c = start(t, "--attempts 1")
     proxy = FaultyProxy(c[1])
     worker = start_worker(c, "-e", proxy.address, "--until-empty")
@@ -273,10 +273,7 @@ def test_a_lost_reply_is_no_failure_and_an_old_member_is_one(t: Test) -> None:
     for verb, method in (("retry", "RetryJobs"), ("skip", "SkipJob")):
         equal(proxy.plan({"method": method, "after": 1, "http": 502}), 0, "unused faults")
         c.cli("consumer", verb, "w", seq, at=proxy.address).ok()
-    for line, method in (("work w -- true", "Work"), ("consumer jobs w", "ListJobs"),
-                         ("consumer create x --shared", "CreateConsumer")):
-        equal(proxy.plan({"method": method, "grpc": 12}), 0, "unused faults")
-        c.cli(*line.split(), at=proxy.address).fails("UNIMPLEMENTED", "shared .* upgrade")
+    equal(proxy.plan(), 0, "unused faults")
     proxy.plan({"method": "Work", "grpc": 0, "reply": "0a0101"})
     c.cli("work", "w", "--", "true", at=proxy.address).fails("malformed reply")
 

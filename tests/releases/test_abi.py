@@ -1,6 +1,7 @@
-"""Compares the binary interface of libreplog.so.0 with that of the releases. CONTRIBUTING.md has
-the rules."""
+"""Compares the interface of the C library with that of the releases. CONTRIBUTING.md has the
+rules."""
 
+import os
 import pathlib
 import re
 import shutil
@@ -10,20 +11,64 @@ import pytest
 from builds import build, shared_library
 from documents import ROOT
 from harness import check, equal, needs
-from versions import PROGRAMS, Version, for_releases, lines_of, release
+from versions import Version, current, for_releases, lines_of
 
 ABI_CHANGE = 4  # a bit in the exit status of abidiff; lower bits are errors
 
 
-def differences(t, old, directory):
+def declarations(t, version):
+    """Returns the constants, functions and types of the headers by their names. gcc lists them in
+    the syntax of Go."""
+    path = pathlib.Path(t.dir, f"{version.name}.go")
+    includes = "".join(f"#include <replog/{header.name}>\n"
+                       for header in sorted(version.source.glob("include/replog/*.h")))
+    t.run("gcc", "-S", "-o", os.devnull, f"-fdump-go-spec={path}", "-I", version.source / "include",
+          "-xc", "-", stdin=includes.encode()).ok()
+    text = re.sub(r"Godump_\d+_\w+ \[\d+\]\w+; ", "", path.read_text())  # padding
+    return dict(re.findall(r"(?im)^(?:// )?(?:const|func|type) _(replog_\w+) (.*)", text))
+
+
+def manual_of(version):
+    paths = [version.source / "README.md", *version.source.glob("docs/**/*.md"),
+             *version.source.glob("docs/examples/*.c")]
+    return "".join(path.read_text() for path in paths)
+
+
+@for_releases(min_level=16)
+def the_headers_only_extend_the_declarations_of(t, old):
+    before, after = declarations(t, old), declarations(t, current(t))
+    check(len(before) > 300, f"declarations: {before}")
+    removed = set(before) - set(after)
+    equal(removed & set(re.findall(r"\w+", manual_of(old))), set(), "removed names of the manual")
+    for name in set(before) - removed:
+        if not removed & set(re.findall(r"_(replog_\w+)", before[name])):
+            # Fields at the end do not disturb an initialiser without names.
+            check(after[name] == before[name] or before[name].endswith("}")
+                  and after[name].startswith(before[name][:-1]),
+                  f"{name}: {before[name]} became {after[name]}")
+
+
+@for_releases(min_level=16)
+def the_changelog_has_the_removed_names_of(t, old):
+    known = set(re.findall(r"\w+", pathlib.Path(ROOT, "CHANGELOG.md").read_text()))
+    equal(set(declarations(t, old)) - set(declarations(t, current(t))) - known, set(),
+          "removed names without a replacement")
+
+
+def soname_number(t, directory):
+    dynamic = t.run("readelf", "-d", directory / "libreplog.so").ok().out.decode()
+    return int(re.search(r"soname: \[libreplog\.so\.(\d+)]", dynamic)[1])
+
+
+def differences(t, old_directory, directory):
     """Returns a report of all that the library in a directory breaks; empty if it only adds."""
     needs(shutil.which("abidiff"), "no abidiff (abigail-tools)")
-    libraries = [old.lib / "libreplog.so.0", directory / "libreplog.so.0"]
+    libraries = [old_directory / "libreplog.so", directory / "libreplog.so"]
     for library in libraries:  # without it, abidiff silently compares only the names
         check(b".debug_info" in t.run("readelf", "-S", library).ok().out, f"types in {library}")
 
     # --headers-dir compares only the names of files, and internal headers have the same ones.
-    headers = "".join(path.read_text() for path in old.source.glob("include/replog/*.h"))
+    headers = "".join(path.read_text() for path in pathlib.Path(ROOT).glob("include/replog/*.h"))
     handles = "|".join(re.findall(r"typedef struct (\w+) \1;", headers))
     opaque = pathlib.Path(t.dir, "opaque.ini")
     opaque.write_text(f"[suppress_type]\ntype_kind = struct\nname_regexp = ^({handles})$\n")
@@ -38,10 +83,12 @@ def differences(t, old, directory):
     return "".join(late) + (result.out.decode() if result.rc else "")
 
 
-@for_releases(min_level=2)
-def the_library_has_the_abi_of(t, old):
-    report = differences(t, old, shared_library(t))
-    check(not report, report)
+@for_releases(min_level=16)
+def the_library_has_a_higher_soname_or_the_abi_of(t, old):
+    directory = shared_library(t)
+    if soname_number(t, directory) <= soname_number(t, old.lib):
+        report = differences(t, old.lib, directory)
+        check(not report, report)
 
 
 class Copy(Version):
@@ -63,10 +110,10 @@ class Copy(Version):
         with open(self.source / file, "a", encoding="utf-8") as f:
             f.write(text)
 
-    def differences_to(self, old):
+    def differences_to(self, directory):
         build(self.t, self.source, self.source / "build", "replog_shared",
               options=["-DREPLOG_PROGRAMS=OFF"])
-        return differences(self.t, old, self.lib)
+        return differences(self.t, directory, self.lib)
 
 
 # Edits of the headers, and a part of the report for each.
@@ -85,7 +132,7 @@ BREAKING = [
 
 @pytest.mark.long
 def test_changed_structs_and_symbols_are_noticed(t):
-    old, new = release(t, "0_3"), Copy(t)
+    old, new = shared_library(t), Copy(t)
     for header, before, after, _ in BREAKING:
         new.replace(f"include/replog/{header}", before, after)
     new.replace("cmake/replog.map", "replog_flush;", "replog_late;")
@@ -93,56 +140,3 @@ def test_changed_structs_and_symbols_are_noticed(t):
     report = new.differences_to(old)
     wanted = [edit[-1] for edit in BREAKING] + ["1 Removed", "replog_late"]
     equal([text for text in wanted if text not in report], [], f"unnoticed changes in {report}")
-
-
-DECLARATION = """
-typedef struct replog_client_options_v99 {
-    replog_client_options base;
-    const char *instead; /* replaces the endpoints */
-} replog_client_options_v99;
-replog_status replog_client_open_v99(const char *endpoints,
-    const replog_client_options_v99 *options, replog_client **client, replog_error *err);
-"""
-DEFINITION = """
-replog_status replog_client_open_v99(const char *endpoints,
-    const replog_client_options_v99 *options, replog_client **client, replog_error *err) {
-    if (options && options->instead) endpoints = options->instead;
-    return replog_client_open(endpoints, options ? &options->base : NULL, client, err);
-}
-"""
-USER = """#include <replog/client.h>
-int main(int argc, char **argv) {
-    replog_client_options_v99 options = {.base.timeout_ms = 30000, .instead = argv[argc - 1]};
-    replog_client *client;
-    uint64_t seq;
-    return replog_client_open_v99("", &options, &client, NULL) ||
-           replog_committed(client, 0, &seq, NULL);
-}
-"""
-
-
-@pytest.mark.long
-def test_a_new_option_that_follows_the_rules_breaks_nothing(t):
-    old, new = release(t, "0_3"), Copy(t)
-    new.replace("include/replog/connection.h", "void replog_client_close(",
-                DECLARATION + "void replog_client_close(")
-    new.append("client/lib/client.c", DEFINITION)
-    new.append("cmake/replog.map", "REPLOG_99 { replog_client_open_v99; } REPLOG_0.3;\n")
-    equal(new.differences_to(old), "", "differences")
-
-    def run(program, version, c):
-        return t.run("env", f"LD_LIBRARY_PATH={version.lib}", program, c.endpoints)
-
-    c = t.cluster(3)
-    binary, recompiled = (v.compile(PROGRAMS / "client.c", link=["-L", v.lib, "-lreplog"])
-                          for v in (old, new))
-    wanted = lines_of(run(binary, old, c))
-    for program in (binary, recompiled):
-        equal(lines_of(run(program, new, c)), wanted, f"the output of {program}")
-
-    source = pathlib.Path(t.dir, "user.c")
-    source.write_text(USER)
-    user = new.compile(source, link=["-L", new.lib, "-lreplog"])
-    run(user, new, c).ok()
-    refused = run(user, old, c)
-    check(refused.rc != 0 and b"REPLOG_99" in refused.err, f"no option is ignored: {refused}")

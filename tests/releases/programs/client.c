@@ -1,4 +1,4 @@
-/* Uses replog/client.h as version 0.1 has it. The output is the same for every cluster of three
+/* Uses replog/client.h. The output is the same for every cluster of three
  * members. usage: client ENDPOINTS */
 #include <replog/client.h>
 #include <stdio.h>

@@ -1,5 +1,5 @@
-/* Uses extras, producers, timers, the settings of consumers and batches of jobs as version 0.6 has
- * them. The output is the same for every cluster. usage: extras ENDPOINTS */
+/* Uses extras, producers, timers, the settings of consumers and batches of jobs.
+ * The output is the same for every cluster. usage: extras ENDPOINTS */
 #include <replog/get_many.h>
 #include <replog/jobs.h>
 #include <replog/logs.h>
@@ -62,8 +62,9 @@ static void read_back(replog_client *log) {
     replog_entry entry;
     replog_value *values;
     uint64_t offset;
-    must(replog_reader_open_at_offset(log, FIRST_OFFSET + 1, &(replog_read_options_v2){0}, &reader,
-                                      &err));
+    must(replog_reader_open(
+        log, &(replog_read_options){.has_from_offset = true, .from_offset = FIRST_OFFSET + 1},
+        &reader, &err));
     for (int i = 0; i < 3; i++) {
         must(replog_reader_next(reader, 0, &entry, &err));
         if (replog_reader_offset(reader, &offset))
@@ -106,7 +107,7 @@ static void use_timers(replog_client *client, replog_client *log) {
 }
 
 static void create_queue(replog_client *log) {
-    replog_consumer_v3 queue = {.base.name = "w", .sharing.shared = true};
+    replog_consumer queue = {.name = "w", .sharing.shared = true};
     replog_settings *s;
     uint64_t delay_ms;
     must(replog_settings_new(&s, &err));
@@ -115,7 +116,8 @@ static void create_queue(replog_client *log) {
     must(replog_settings_set_time_limit(s, HOUR_MS, &err));
     must(replog_settings_set_backoff(s, (uint64_t[]){HOUR_MS}, 1, &err));
     must(replog_settings_set_dead_letter(s, "letters", &err));
-    must(replog_create_consumer_with(log, &queue, s, 0, NULL, &err));
+    queue.settings = s;
+    must(replog_create_consumer(log, &queue, 0, NULL, &err));
     must(replog_pause_consumer(log, "w", true, 0, &err));
     must(replog_get_consumer(log, "w", 0, NULL, s, &err));
     printf("settings %d %s %d\n", (int)replog_settings_time_limit(s),
@@ -137,14 +139,19 @@ static void work_on_batches(replog_client *client, replog_worker *w) {
     for (size_t step = 0, n; step < BATCH_JOBS;) {
         must(replog_worker_next_batch(w, true, 0, jobs, BATCH_JOBS - step, &n, &err));
         for (size_t i = 0; i < n; i++, step++) {
-            if (replog_worker_offset(w, i, &offset) && !replog_worker_is_lost_at(w, i))
+            if (replog_worker_offset(w, i, &offset) &&
+                !replog_worker_is_lost(replog_worker_job(w, i)))
                 print_record(offset, replog_worker_extras(w, i));
-            if (step == 0) must(replog_worker_done_at(w, i, 0, &err));
-            if (step == 1) must(replog_worker_append_at(w, i, client, batch, NULL, NULL, &err));
-            if (step == 2) must(replog_worker_release_at(w, i, 0, &err));
-            if (step == 3) must(replog_worker_release_later_at(w, i, HOUR_MS, 0, &err));
-            if (step == 4) must(replog_worker_give_back_at(w, i, HOUR_MS, 0, &err));
-            if (step == 5) must(replog_worker_fail_at(w, i, "hopeless", 0, false, 0, &err));
+            if (step == 0) must(replog_worker_done(replog_worker_job(w, i), 0, &err));
+            if (step == 1)
+                must(
+                    replog_worker_append(replog_worker_job(w, i), client, batch, NULL, NULL, &err));
+            if (step == 2) must(replog_worker_release(replog_worker_job(w, i), 0, &err));
+            if (step == 3)
+                must(replog_worker_release_later(replog_worker_job(w, i), HOUR_MS, 0, &err));
+            if (step == 4) must(replog_worker_give_back(replog_worker_job(w, i), HOUR_MS, 0, &err));
+            if (step == 5)
+                must(replog_worker_fail(replog_worker_job(w, i), "hopeless", 0, false, 0, &err));
         }
     }
     replog_batch_free(batch);
@@ -185,8 +192,9 @@ int main(int argc, char **argv) {
     if (argc != 2) return 2;
     must(replog_client_open(argv[1], &(replog_client_options){.timeout_ms = 60000}, &client, &err));
     for (int i = 0; i < 2; i++)
-        must(replog_create_log_at(client, names[i], &(replog_log_settings){0}, FIRST_OFFSET, 0,
-                                  &info, &created, &err));
+        must(replog_create_log(client, names[i],
+                               &(replog_log_settings){.first_offset = FIRST_OFFSET}, 0, &info,
+                               &created, &err));
     must(replog_client_log(client, "extras", &log, &err));
     create_queue(log);
     produce(log);

@@ -1,4 +1,4 @@
-/* Uses named logs and the structs ending in _v2 as version 0.4 has them. The output is the same for
+/* Uses named logs, a count and the lag of consumers. The output is the same for
  * every cluster. usage: named ENDPOINTS */
 #include <replog/client.h>
 #include <stdio.h>
@@ -14,7 +14,7 @@ static void must(replog_status status) {
 
 static void use(replog_client *log) {
     replog_batch *batch = replog_batch_new();
-    replog_consumer_v2 *consumers;
+    replog_consumer *consumers;
     replog_reader *reader;
     replog_entry entry;
     size_t n;
@@ -23,24 +23,24 @@ static void use(replog_client *log) {
     for (size_t i = 1; i <= 3; i++) must(replog_batch_put(batch, "key", i, "value", 5, &err));
     must(replog_append(log, batch, NULL, NULL, &err));
     replog_batch_free(batch);
-    must(replog_reader_open_v2(log, &(replog_read_options_v2){.count = 2}, &reader, &err));
+    must(replog_reader_open(log, &(replog_read_options){.count = 2}, &reader, &err));
     while (replog_reader_next(reader, 0, &entry, &err) == REPLOG_OK)
         printf("%s %zu %zu\n", replog_op_name(entry.op), entry.key_bytes, entry.value_bytes);
     replog_reader_close(reader);
-    must(replog_list_consumers_v2(log, 0, &consumers, &n, &err));
-    for (size_t i = 0; i < n; i++) printf("%s %d\n", consumers[i].base.name, (int)consumers[i].lag);
+    must(replog_list_consumers(log, 0, &consumers, &n, &err));
+    for (size_t i = 0; i < n; i++) printf("%s %d\n", consumers[i].name, (int)consumers[i].lag);
     free(consumers);
 }
 
 int main(int argc, char **argv) {
-    replog_client_options_v2 options = {.base.timeout_ms = 60000};
+    replog_client_options options = {.timeout_ms = 60000};
     replog_client *client, *log;
     replog_log_info info, *logs;
     uint64_t retain_bytes = 1 << 30;
     bool created;
     size_t n;
     if (argc != 2) return 2;
-    must(replog_client_open_v2(argv[1], &options, &client, &err));
+    must(replog_client_open(argv[1], &options, &client, &err));
     must(replog_create_log(client, "a", &(replog_log_settings){0}, 0, &info, &created, &err));
     must(replog_create_log(client, "b", &(replog_log_settings){.no_kv = true}, 0, &info, &created,
                            &err));

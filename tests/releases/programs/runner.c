@@ -1,4 +1,4 @@
-/* Uses compression, expiries, the runner and the retries of jobs as version 0.7 has them. The
+/* Uses compression, expiries, the runner and the retries of jobs. The
  * output is the same for every cluster. usage: runner ENDPOINTS */
 #include <replog/get_many.h>
 #include <replog/jobs.h>
@@ -18,13 +18,12 @@ static void must(replog_status status) {
 }
 
 static void create_logs(replog_client *client) {
-    const replog_log_settings settings = {0};
+    const replog_log_settings settings = {.compression = REPLOG_COMPRESSION_LZ4};
     replog_compression compression;
     replog_log_info info;
     bool created;
-    must(replog_create_compressed_log(client, "runner", &settings, 0, REPLOG_COMPRESSION_LZ4, 0,
-                                      &info, &created, &err));
-    must(replog_create_log_at(client, "failed", &settings, 0, 0, &info, &created, &err));
+    must(replog_create_log(client, "runner", &settings, 0, &info, &created, &err));
+    must(replog_create_log(client, "failed", NULL, 0, &info, &created, &err));
     must(replog_set_log_compression(client, "runner", REPLOG_COMPRESSION_ZSTD, 0, NULL, &err));
     must(replog_get_log_compression(client, "runner", 0, &compression, &err));
     printf("compression %d\n", (int)compression);
@@ -38,16 +37,15 @@ static void use_expiries(replog_client *log) {
     replog_pair pair;
     void *value;
     size_t value_bytes;
-    uint64_t expires_us;
     must(replog_extras_set_ttl(x, HOUR_MS, &err));
     must(replog_batch_put_with(batch, "brief", 5, "v", 1, x, &err));
     must(replog_append(log, batch, NULL, NULL, &err));
-    must(replog_get_with_expiry(log, "brief", 5, false, 0, &value, &value_bytes, NULL, &expires_us,
-                                &err));
+    must(replog_get(log, "brief", 5, false, 0, &value, &value_bytes, NULL, &err));
     must(replog_get_many(log, (replog_key[]){{"brief", 5}}, 1, false, 0, &values, NULL, &err));
     must(replog_scan_open(log, &(replog_scan_options){0}, &scan, &err));
     must(replog_scan_next(scan, &pair, &err));
-    printf("expiry %d %d %d\n", expires_us > 0, replog_values_expiries(values, 1)[0] == expires_us,
+    uint64_t expires_us = replog_values_expiries(values, 1)[0];
+    printf("expiry %d %d %d\n", expires_us > 0, values[0].value_bytes == value_bytes,
            replog_scan_expiry(scan) == expires_us);
     replog_scan_close(scan);
     free(values);
@@ -83,7 +81,7 @@ static void work(replog_client *log, replog_settings *s) {
 }
 
 int main(int argc, char **argv) {
-    replog_consumer_v3 queue = {.base.name = "w", .sharing.shared = true};
+    replog_consumer queue = {.name = "w", .sharing.shared = true};
     replog_client *client, *log;
     replog_settings *s;
     if (argc != 2) return 2;
@@ -94,7 +92,8 @@ int main(int argc, char **argv) {
     must(replog_settings_set_attempts(s, 2, &err));
     must(replog_settings_set_backoff(s, (uint64_t[]){HOUR_MS}, 1, &err));
     must(replog_settings_set_dead_letter(s, "failed", &err));
-    must(replog_create_consumer_with(log, &queue, s, 0, NULL, &err));
+    queue.settings = s;
+    must(replog_create_consumer(log, &queue, 0, NULL, &err));
     use_expiries(log);
     work(log, s);
     replog_settings_free(s);

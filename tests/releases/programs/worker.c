@@ -1,5 +1,6 @@
-/* Uses shared consumers, workers and causes as version 0.5 has them. The output is the same for
+/* Uses shared consumers, workers and causes. The output is the same for
  * every cluster. usage: worker ENDPOINTS */
+#include <replog/jobs.h>
 #include <replog/worker.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,29 +25,34 @@ static void take(replog_worker *worker) {
 
 /* Prints the consumers and the jobs, skips the first job, and retries the other ones. */
 static void review(replog_client *log) {
-    replog_consumer_v3 *consumers;
-    replog_job_info *jobs;
+    replog_consumer *consumers;
+    replog_jobs *jobs;
+    replog_job_info job;
+    uint64_t first_seq = 0;
     uint64_t retried;
     size_t n;
-    must(replog_list_consumers_v3(log, 0, &consumers, &n, &err));
+    must(replog_list_consumers(log, 0, &consumers, &n, &err));
     for (size_t i = 0; i < n; i++)
-        printf("%s %d %d\n", consumers[i].base.name, consumers[i].sharing.shared,
+        printf("%s %d %d\n", consumers[i].name, consumers[i].sharing.shared,
                (int)consumers[i].jobs.parked);
     free(consumers);
-    must(replog_list_jobs(log, "w", 0, &jobs, &n, &err));
-    for (size_t i = 0; i < n; i++) printf("listed %d %u\n", (int)jobs[i].state, jobs[i].attempts);
-    must(replog_skip_job(log, "w", jobs[0].seq, 0, &err));
-    free(jobs);
+    must(replog_jobs_open(log, "w", 0, &jobs, &err));
+    while (replog_jobs_next(jobs, 0, &job, &err) == REPLOG_OK) {
+        printf("listed %d %u\n", (int)job.state, job.attempts);
+        if (!first_seq) first_seq = job.seq;
+    }
+    replog_jobs_close(jobs);
+    must(replog_skip_job(log, "w", first_seq, 0, &err));
     must(replog_retry_jobs(log, "w", 0, 0, &retried, &err));
 }
 
 static void work(replog_client *client, replog_client *log) {
-    replog_consumer_v3 shared = {.base.name = "w", .sharing = {.shared = true, .attempts = 1}};
+    replog_consumer shared = {.name = "w", .sharing = {.shared = true, .attempts = 1}};
     replog_batch *batch = replog_batch_new();
     replog_worker *worker;
     replog_job job;
     must(replog_create_consumer(log, &(replog_consumer){.name = "plain"}, 0, NULL, &err));
-    must(replog_create_consumer_v3(log, &shared, 0, NULL, &err));
+    must(replog_create_consumer(log, &shared, 0, NULL, &err));
     for (size_t i = 1; i <= 3; i++) must(replog_batch_put(batch, "job", i, "value", 5, &err));
     must(replog_append(log, batch, NULL, NULL, &err));
     must(replog_worker_open(log, "w", &worker, &err));
@@ -69,7 +75,7 @@ static void work(replog_client *client, replog_client *log) {
 int main(int argc, char **argv) {
     replog_client *client, *log;
     replog_log_info info;
-    replog_log_info_v2 *logs;
+    replog_log_info *logs;
     bool created;
     size_t n;
     if (argc != 2) return 2;
@@ -77,8 +83,8 @@ int main(int argc, char **argv) {
     must(replog_create_log(client, "jobs", &(replog_log_settings){0}, 0, &info, &created, &err));
     must(replog_client_log(client, "jobs", &log, &err));
     work(client, log);
-    must(replog_list_logs_v2(client, NULL, 0, &logs, &n, &err));
-    for (size_t i = 0; i < n; i++) printf("%s %d\n", logs[i].base.name, (int)logs[i].base.records);
+    must(replog_list_logs(client, NULL, 0, &logs, &n, &err));
+    for (size_t i = 0; i < n; i++) printf("%s %d\n", logs[i].name, (int)logs[i].records);
     free(logs);
     must(replog_delete_log(client, "jobs", true, 0, &err));
     print_failure(replog_skip_job(log, "w", 1, 0, &err));
