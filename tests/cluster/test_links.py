@@ -263,14 +263,19 @@ def test_new_clients_use_near_members(t):
     far = c.others(c.leader())[0]
     links.join(CLIENT, [far.id], round_trip_ms=900)
     endpoints = ",".join(n.address for n in (far, *c.others(far)))
+    before = {node.id: links.carried_bytes(node.id, CLIENT) for node in c.nodes}
+
+    def sent_bytes(node):
+        return links.carried_bytes(node.id, CLIENT) - before[node.id]
+
     for language in LANGUAGES:
         for _ in range(8):
             client = Driver(t, language, endpoints)
             client.call("get", b"key")
             client.close()
-        check(links.carried_bytes(far.id, CLIENT) < 100000, f"{language} has used the far member")
+        check(sent_bytes(far) < 100000, f"{language} has used the far member")
     for node in c.others(far):
-        check(links.carried_bytes(node.id, CLIENT) > 100000, f"nobody has used member {node.id}")
+        check(sent_bytes(node) > 100000, f"nobody has used member {node.id}")
 
 
 def test_a_client_far_from_all_members_is_served(t):
