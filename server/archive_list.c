@@ -10,20 +10,22 @@
 #include "archive/layout.h"
 #include "archive/reach.h"
 #include "base/error.h"
+#include "base/json.h"
 #include "base/parsers/time_text.h"
 #include "server/objects/location.h"
 #include "wire/admin/archive.h"
 
 enum { CHOICES = 5 /* clusters that are shown unasked */ };
 
-typedef void print_fn(FILE *out, const struct cluster_folder *f, const struct reach *r);
+/* Returns false if out of memory. */
+typedef bool print_fn(FILE *out, const struct cluster_folder *f, const struct reach *r);
 
 static struct archive_path marker_of(const struct cluster_folder *f) {
     struct archive_name name = {.folder = IN_CLUSTERS, .marker = {f->cluster_id, f->marker}};
     return f->marker ? archive_path(&name) : (struct archive_path){""};
 }
 
-static void print_text(FILE *out, const struct cluster_folder *f, const struct reach *r) {
+static bool print_text(FILE *out, const struct cluster_folder *f, const struct reach *r) {
     (void)fprintf(out, "cluster %016" PRIx64 " (%s%s)\n  marker    %s\n", f->cluster_id,
                   f->base_us ? "last base " : "no base",
                   f->base_us ? time_format(f->base_us).text : "",
@@ -38,27 +40,33 @@ static void print_text(FILE *out, const struct cluster_folder *f, const struct r
             (void)fprintf(out, "  hole      seq %" PRIu64 " to %" PRIu64 "\n", range->last_seq + 1,
                           reach_hole_end(r, i));
     }
+    return true;
 }
 
-static void print_json(FILE *out, const struct cluster_folder *f, const struct reach *r) {
-    (void)fprintf(out,
-                  "{\"cluster\":\"%016" PRIx64 "\",\"marker\":\"%s\",\"base_time_us\":%" PRIu64
-                  ",\"known_seq\":%" PRIu64 ",\"ranges\":[",
-                  f->cluster_id, marker_of(f).text, f->base_us, r->known_seq);
+static bool print_json(FILE *out, const struct cluster_folder *f, const struct reach *r) {
+    struct buffer b = {0};
+    json_open_object(&b, NULL);
+    json_members(&b, JSON_ID("cluster", f->cluster_id), JSON_TEXT("marker", marker_of(f).text),
+                 JSON_NUMBER("base_time_us", f->base_us), JSON_NUMBER("known_seq", r->known_seq));
+    json_open_array(&b, "ranges");
     for (size_t i = 0; i < r->n; i++)
-        (void)fprintf(out,
-                      "%s{\"first_seq\":%" PRIu64 ",\"first_time_us\":%" PRIu64
-                      ",\"last_seq\":%" PRIu64 ",\"last_time_us\":%" PRIu64 "}",
-                      i ? "," : "", r->ranges[i].first_seq, r->ranges[i].first_us,
-                      r->ranges[i].last_seq, r->ranges[i].last_us);
-    (void)fprintf(out, "]}\n");
+        json_object_of(&b, NULL, JSON_NUMBER("first_seq", r->ranges[i].first_seq),
+                       JSON_NUMBER("first_time_us", r->ranges[i].first_us),
+                       JSON_NUMBER("last_seq", r->ranges[i].last_seq),
+                       JSON_NUMBER("last_time_us", r->ranges[i].last_us));
+    json_close_array(&b);
+    json_close_object(&b);
+    bool is_whole = !b.failed;
+    if (is_whole) (void)fprintf(out, "%.*s\n", (int)b.size_bytes, (const char *)b.data);
+    buffer_free(&b);
+    return is_whole;
 }
 
 static replog_status show_one(struct objects *o, const struct cluster_folder *f, print_fn *print,
                               FILE *out, replog_error *err) {
     struct reach reach = {0};
     replog_status status = reach_find(o, f->cluster_id, &reach, err);
-    if (status == REPLOG_OK) print(out, f, &reach);
+    if (status == REPLOG_OK && !print(out, f, &reach)) status = error_no_memory(err, "the list");
     free(reach.ranges);
     if (status != REPLOG_OK)
         return error_set(err, status,

@@ -12,6 +12,7 @@
 #include "backup/restore.h"
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/json.h"
 #include "base/owner.h"
 #include "base/parsers/time_text.h"
 #include "record/config.h"
@@ -38,10 +39,16 @@ static void close_store(void *ctx, struct store *store) {
 static void print_result(const struct restore *r, bool json, const char *archive,
                          const char *credentials) {
     if (json) {
-        printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"last_seq\":%" PRIu64
-               ",\"last_time_us\":%" PRIu64 ",\"cut_off\":%s}\n",
-               r->member_id, r->cluster_id, r->last.seq, r->last_us,
-               r->is_cut_off ? "true" : "false");
+        struct buffer b = {0};
+        json_object_of(&b, NULL, JSON_NUMBER("member", r->member_id),
+                       JSON_ID("cluster", r->cluster_id), JSON_NUMBER("last_seq", r->last.seq),
+                       JSON_NUMBER("last_time_us", r->last_us),
+                       JSON_BOOL("cut_off", r->is_cut_off));
+        if (b.failed)
+            (void)fputs("replogd: restored, but out of memory for the summary\n", stderr);
+        else
+            printf("%.*s\n", (int)b.size_bytes, (const char *)b.data);
+        buffer_free(&b);
         return;
     }
     printf("restored up to seq %" PRIu64 ", of %s%s\n"

@@ -164,7 +164,10 @@ static int print_usage(void) {
 }
 
 static int print_version(bool is_json) {
-    puts(is_json ? "{\"version\":\"" REPLOG_VERSION "\"}" : "replog " REPLOG_VERSION);
+    if (is_json)
+        cli_print_object(JSON_TEXT("version", REPLOG_VERSION));
+    else
+        puts("replog " REPLOG_VERSION);
     return cli_finish_output();
 }
 

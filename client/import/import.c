@@ -50,11 +50,8 @@ void import_say(struct import *im, const char *kind, const char *subject, const 
     va_end(args);
     im->n_problems += strcmp(kind, "refused") == 0;
     if (im->cli.json) {
-        buffer_u8(&line, '{');
-        json_text_member(&line, "kind", kind);
-        json_text_member(&line, "subject", subject);
-        json_text_member(&line, "text", text);
-        buffer_u8(&line, '}');
+        json_object_of(&line, NULL, JSON_TEXT("kind", kind), JSON_TEXT("subject", subject),
+                       JSON_TEXT("text", text));
     } else {
         visible_copy(shown[0], sizeof *shown, subject);
         visible_copy(shown[1], sizeof *shown, text);

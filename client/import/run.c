@@ -55,7 +55,6 @@ static uint64_t count_lag(const struct import *im) {
 }
 
 static void report(struct import *im) {
-    struct buffer line = {0};
     char size[QUANTITY_BYTES], lag[48];
     (void)snprintf(lag, sizeof lag, "%" PRIu64 " offsets are left", count_lag(im));
     if (!im->cli.json) {
@@ -66,16 +65,10 @@ static void report(struct import *im) {
                    im->n_problems);
         return;
     }
-    buffer_u8(&line, '{');
-    json_text_member(&line, "kind", "progress");
-    json_number_member(&line, "lag", count_lag(im));
-    json_number_member(&line, "copied", im->n_copied);
-    json_number_member(&line, "compared", im->n_compared);
-    json_number_member(&line, "problems", im->n_problems);
-    buffer_u8(&line, '}');
-    (void)cli_print(&line);
+    cli_print_object(JSON_TEXT("kind", "progress"), JSON_NUMBER("lag", count_lag(im)),
+                     JSON_NUMBER("copied", im->n_copied), JSON_NUMBER("compared", im->n_compared),
+                     JSON_NUMBER("problems", im->n_problems));
     (void)cli_flush();
-    buffer_free(&line);
 }
 
 static replog_status run_round(struct import *im) {

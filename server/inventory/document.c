@@ -137,12 +137,10 @@ static bool put_details(struct buffer *out, const struct inventory_document *d,
     uint64_t id = listing_number(q->get(q->user, parameters[i]), UINT64_MAX);
     const void *row = listing_find(&l, id);
     if (!row) return true;
-    json_member(out, "item");
-    buffer_u8(out, '{');
+    json_open_object(out, "item");
     listing_put_row(out, &l, row);
-    buffer_u8(out, '}');
-    json_member(out, "history");
-    lag_history_json(&d->histories[i], id, d->inventory->measured_ms, out);
+    json_close_object(out);
+    lag_history_json(&d->histories[i], id, d->inventory->measured_ms, "history", out);
     if (i == INVENTORY_TOPICS) put_topic(out, d->inventory, row, q);
     if (i == INVENTORY_GROUPS) put_group(out, d->inventory, row, q);
     return true;
@@ -162,7 +160,7 @@ static uint64_t find_topic_of(const struct inventory *v, const char *search) {
 void inventory_document_put(const struct inventory_document *d, const struct listing_query *query,
                             struct buffer *out) {
     const struct inventory *v = d->inventory;
-    buffer_u8(out, '{');
+    json_open_object(out, NULL);
     if (v) json_number_member(out, "age_ms", clock_mono_ms() - v->measured_ms);
     if (v && !put_details(out, d, query)) {
         for (enum inventory_list i = 0; i < INVENTORY_LISTS; i++) {
@@ -174,9 +172,7 @@ void inventory_document_put(const struct inventory_document *d, const struct lis
         if (v->txns.n)
             listing_put(out, &LISTING("transactions", txn_fields, v->txns.items, v->txns.n), query);
     }
-    if (v) {
-        json_member(out, "hides_names");
-        buffer_printf(out, "%s", v->with_names ? "false" : "true");
-    }
-    buffer_printf(out, "}\n");
+    if (v) json_bool_member(out, "hides_names", !v->with_names);
+    json_close_object(out);
+    buffer_u8(out, '\n');
 }

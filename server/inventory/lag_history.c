@@ -1,9 +1,9 @@
 #include "server/inventory/lag_history.h"
 
-#include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/array.h"
+#include "base/json.h"
 #include "server/inventory/inventory.h"
 
 struct lag_series {
@@ -41,16 +41,19 @@ void lag_history_add(struct lag_history *h, const void *rows, size_t n, size_t r
     h->n_samples++;
 }
 
-void lag_history_json(const struct lag_history *h, uint64_t id, uint64_t now_ms,
+void lag_history_json(const struct lag_history *h, uint64_t id, uint64_t now_ms, const char *name,
                       struct buffer *out) {
     const struct lag_series *s = find(h, id);
     uint64_t first =
         h->n_samples - min_u64(s ? h->n_samples - s->first_sample : 0, LAG_HISTORY_STEPS);
-    buffer_u8(out, '[');
+    json_open_array(out, name);
     for (uint64_t i = first; s && i < h->n_samples; i++) {
         size_t at = i % LAG_HISTORY_STEPS;
-        buffer_printf(out, "%s[%" PRIu64 ",%.0f]", i > first ? "," : "", now_ms - h->times_ms[at],
-                      s->lags ? (double)s->lags[at] : 0.0);
+        json_open_array(out, NULL);
+        json_number_member(out, NULL, now_ms - h->times_ms[at]);
+        json_member(out, NULL);
+        buffer_printf(out, "%.0f", s->lags ? (double)s->lags[at] : 0.0);
+        json_close_array(out);
     }
-    buffer_u8(out, ']');
+    json_close_array(out);
 }

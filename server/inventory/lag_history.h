@@ -19,7 +19,7 @@ struct lag_history {
 void lag_history_add(struct lag_history *h, const void *rows, size_t n, size_t row_bytes,
                      uint64_t now_ms);
 /* Appends the JSON array of a row's samples, each as [age in ms, lag], the oldest first. */
-void lag_history_json(const struct lag_history *h, uint64_t id, uint64_t now_ms,
+void lag_history_json(const struct lag_history *h, uint64_t id, uint64_t now_ms, const char *name,
                       struct buffer *out);
 
 #endif

@@ -53,8 +53,7 @@ void listing_put_row(struct buffer *out, const struct listing *l, const void *ro
         if (text_of(row, f)) {
             json_text_member(out, f->name, text_of(row, f));
         } else if (f->kind == LISTING_FLAG) {
-            json_member(out, f->name);
-            buffer_printf(out, "%s", number_of(row, f) ? "true" : "false");
+            json_bool_member(out, f->name, number_of(row, f));
         } else if (f->kind < LISTING_FLAG && number_of(row, f) != UINT64_MAX) {
             json_number_member(out, f->name, number_of(row, f));
         }
@@ -114,8 +113,7 @@ static size_t choose(const struct listing *l, const char *search, const char *so
 static void put_total(struct buffer *out, const struct listing *l, const struct match *matches,
                       size_t n) {
     const struct listing_field *f;
-    json_member(out, "total");
-    buffer_u8(out, '{');
+    json_open_object(out, "total");
     for (size_t i = 0; (f = field_at(l, i)); i++) {
         if (f->kind != LISTING_SUM && f->kind != LISTING_MAX) continue;
         uint64_t total = 0;
@@ -125,7 +123,7 @@ static void put_total(struct buffer *out, const struct listing *l, const struct 
         }
         json_number_member(out, f->name, total);
     }
-    buffer_u8(out, '}');
+    json_close_object(out);
 }
 
 static const char *own_parameter(const struct listing *l, const struct listing_query *q,
@@ -145,20 +143,17 @@ void listing_put(struct buffer *out, const struct listing *l, const struct listi
                            LISTING_MAX_ROWS);
     size_t from = listing_number(own_parameter(l, query, "from"), 0);
     if (from >= n) from = n - min_u64(n, limit);
-    json_member(out, l->name);
-    buffer_u8(out, '{');
-    json_number_member(out, "count", l->n);
-    json_number_member(out, "matches", n);
-    json_number_member(out, "from", from);
-    json_number_member(out, "limit", limit);
+    json_open_object(out, l->name);
+    json_members(out, JSON_NUMBER("count", l->n), JSON_NUMBER("matches", n),
+                 JSON_NUMBER("from", from), JSON_NUMBER("limit", limit));
     put_total(out, l, matches, n);
-    json_member(out, "rows");
-    buffer_u8(out, '[');
+    json_open_array(out, "rows");
     for (size_t i = from; i < n && i < from + limit; i++) {
-        buffer_printf(out, "%s{", i > from ? "," : "");
+        json_open_object(out, NULL);
         listing_put_row(out, l, matches[i].row);
-        buffer_u8(out, '}');
+        json_close_object(out);
     }
-    buffer_printf(out, "]}");
+    json_close_array(out);
+    json_close_object(out);
     free(matches);
 }

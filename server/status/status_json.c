@@ -64,18 +64,15 @@ static void put_event(struct buffer *b, uint64_t member, struct log_recent event
     if (!with_names) hide_names(event.text);
     char *fields = event.text + strcspn(event.text, " ");
     if (*fields) *fields++ = '\0';
-    json_number_member(b, "time_ms", event.time_us / 1000);
-    json_number_member(b, "member", member);
-    json_text_member(b, "level", log_level_names[event.level]);
-    json_text_member(b, "event", event.text);
-    json_text_member(b, "fields", fields);
+    json_members(b, JSON_NUMBER("time_ms", event.time_us / 1000), JSON_NUMBER("member", member),
+                 JSON_TEXT("level", log_level_names[event.level]), JSON_TEXT("event", event.text),
+                 JSON_TEXT("fields", fields));
 }
 
 /* Merges the events of all members, the newest first. */
 static void put_events(struct buffer *b, const struct survey *survey, bool with_names) {
     uint32_t taken[CONFIG_MAX_MEMBERS] = {0};
-    json_member(b, "events");
-    buffer_u8(b, '[');
+    json_open_array(b, "events");
     for (unsigned n = 0; n < MAX_EVENTS; n++) {
         const struct log_recent *newest = NULL;
         unsigned from = 0;
@@ -89,100 +86,89 @@ static void put_events(struct buffer *b, const struct survey *survey, bool with_
         }
         if (!newest) break;
         taken[from]++;
-        buffer_printf(b, "%s{", n ? "," : "");
+        json_open_object(b, NULL);
         put_event(b, survey->config->members[from].id, *newest, with_names);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    buffer_u8(b, ']');
+    json_close_array(b);
 }
 
 static void put_consumers(struct buffer *b, struct replica *replica) {
     struct replica_lags lags;
     replica_consumer_lags(replica, &lags);
     json_number_member(b, "consumer_count", lags.n_consumers);
-    json_member(b, "consumers");
-    buffer_u8(b, '[');
-    for (unsigned i = 0; i < lags.n; i++) {
-        buffer_printf(b, "%s{", i ? "," : "");
-        json_text_member(b, "name", lags.items[i].consumer.name);
-        json_number_member(b, "next_seq", lags.items[i].consumer.next_seq);
-        json_number_member(b, "lag", lags.items[i].lag);
-        buffer_u8(b, '}');
-    }
-    buffer_u8(b, ']');
+    json_open_array(b, "consumers");
+    for (unsigned i = 0; i < lags.n; i++)
+        json_object_of(b, NULL, JSON_TEXT("name", lags.items[i].consumer.name),
+                       JSON_NUMBER("next_seq", lags.items[i].consumer.next_seq),
+                       JSON_NUMBER("lag", lags.items[i].lag));
+    json_close_array(b);
 }
 
 static void put_amounts(struct buffer *b, uint64_t records, uint64_t bytes, uint64_t records_per_s,
                         uint64_t bytes_per_s) {
-    json_number_member(b, "records", records);
-    json_number_member(b, "bytes", bytes);
-    json_number_member(b, "records_per_s", records_per_s);
-    json_number_member(b, "bytes_per_s", bytes_per_s);
+    json_members(b, JSON_NUMBER("records", records), JSON_NUMBER("bytes", bytes),
+                 JSON_NUMBER("records_per_s", records_per_s),
+                 JSON_NUMBER("bytes_per_s", bytes_per_s));
 }
 
 static void put_timers(struct buffer *b, const struct timer_figures *timers) {
-    json_number_member(b, "timers", timers->n);
-    json_number_member(b, "timer_bytes", timers->bytes);
-    json_number_member(b, "timer_late_ms", timers->late_ms);
+    json_members(b, JSON_NUMBER("timers", timers->n), JSON_NUMBER("timer_bytes", timers->bytes),
+                 JSON_NUMBER("timer_late_ms", timers->late_ms));
 }
 
 static void put_named_logs(struct buffer *b, struct replica *replica, bool with_names) {
     struct log_figures f;
     replica_log_figures(replica, &f);
     json_number_member(b, "carried_bytes", f.carried_bytes);
-    json_member(b, "named_logs");
-    buffer_u8(b, '{');
+    json_open_object(b, "named_logs");
     json_number_member(b, "count", f.n_logs);
     json_number_member(b, "lagging", f.n_lagging);
     put_amounts(b, f.records, f.bytes, f.records_per_s, f.bytes_per_s);
     json_number_member(b, "key_bytes", f.all_key_bytes);
     put_timers(b, &f.all_timers);
-    json_member(b, "logs");
-    buffer_u8(b, '[');
+    json_open_array(b, "logs");
     for (const replog_log_info *l = f.logs; l < f.logs + f.n; l++) {
-        buffer_printf(b, "%s{", l > f.logs ? "," : "");
+        json_open_object(b, NULL);
         json_number_member(b, "id", l->id);
         if (with_names) json_text_member(b, "name", l->name);
         put_amounts(b, l->records, l->bytes, l->records_per_s, l->bytes_per_s);
         json_number_member(b, "key_bytes", f.key_bytes[l - f.logs]);
         json_number_member(b, "lag", l->lag);
         put_timers(b, &f.timers[l - f.logs]);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    buffer_printf(b, "]}");
+    json_close_array(b);
+    json_close_object(b);
 }
 
 static void put_job_counts(struct buffer *b, const replog_job_counts *jobs) {
-    json_number_member(b, "waiting", jobs->waiting);
-    json_number_member(b, "open", jobs->open);
-    json_number_member(b, "parked", jobs->parked);
-    json_number_member(b, "oldest_ms", jobs->oldest_ms);
+    json_members(b, JSON_NUMBER("waiting", jobs->waiting), JSON_NUMBER("open", jobs->open),
+                 JSON_NUMBER("parked", jobs->parked), JSON_NUMBER("oldest_ms", jobs->oldest_ms));
 }
 
 static void put_jobs(struct buffer *b, struct replica *replica, bool with_names) {
     struct job_figures f;
     if (!replica_job_figures(replica, MAX_SHARED_CONSUMERS, &f)) b->failed = true;
-    json_member(b, "jobs");
-    buffer_u8(b, '{');
+    json_open_object(b, "jobs");
     json_number_member(b, "count", f.n_consumers);
     put_job_counts(b, &f.jobs);
-    json_member(b, "consumers");
-    buffer_u8(b, '[');
+    json_open_array(b, "consumers");
     for (size_t i = 0; i < f.n; i++) {
         const struct consumer_figures *c = &f.consumers[i];
-        buffer_printf(b, "%s{", i > 0 ? "," : "");
+        json_open_object(b, NULL);
         json_number_member(b, "id", c->id);
         json_number_member(b, "log_id", c->log_id);
         if (consumer_figures_show_name(c, with_names)) json_text_member(b, "name", c->name);
         if (with_names && c->log_id) json_text_member(b, "log", c->log);
         put_job_counts(b, &c->jobs);
         if (c->n_dead_letters) json_number_member(b, "dead_letters", c->n_dead_letters);
-        json_member(b, "at_limit");
-        buffer_printf(b, "%s", c->is_at_limit ? "true" : "false");
-        json_member(b, "paused");
-        buffer_printf(b, "%s}", c->is_paused ? "true" : "false");
+        json_bool_member(b, "at_limit", c->is_at_limit);
+        json_bool_member(b, "paused", c->is_paused);
+        json_close_object(b);
     }
-    buffer_printf(b, "]}");
+    json_close_array(b);
+    json_close_object(b);
     free(f.consumers);
 }
 
@@ -190,35 +176,30 @@ static void put_groups(struct buffer *b, const struct server *s) {
     struct group_figures f;
     group_board_read(s->group_board, &f);
     if (f.n_groups == 0) return;
-    json_member(b, "kafka_groups");
-    buffer_u8(b, '{');
-    json_number_member(b, "count", f.n_groups);
-    json_number_member(b, "members", f.members);
-    json_number_member(b, "lag", f.lag);
-    json_member(b, "groups");
-    buffer_u8(b, '[');
+    json_open_object(b, "kafka_groups");
+    json_members(b, JSON_NUMBER("count", f.n_groups), JSON_NUMBER("members", f.members),
+                 JSON_NUMBER("lag", f.lag));
+    json_open_array(b, "groups");
     for (const struct group_figure *g = f.groups; g < f.groups + f.n; g++) {
-        buffer_printf(b, "%s{", g > f.groups ? "," : "");
+        json_open_object(b, NULL);
         json_number_member(b, "id", g->id);
         if (s->options.http_log_names) json_text_member(b, "name", g->name);
         json_number_member(b, "members", g->members);
         json_number_member(b, "lag", g->lag);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    buffer_printf(b, "]}");
+    json_close_array(b);
+    json_close_object(b);
 }
 
 static void put_archive(struct buffer *b, const struct member_report *leader) {
     if (!leader || leader->archive.condition == ARCHIVE_IS_OFF) return;
     const struct archive_figures *f = &leader->archive;
-    json_member(b, "archive");
-    buffer_u8(b, '{');
-    json_text_member(b, "condition", archive_condition_name(f->condition));
-    json_number_member(b, "lag_ms", f->lag_ms);
-    json_number_member(b, "first_time_ms", f->first_time_us / 1000);
-    json_number_member(b, "archived_bytes", f->archived_bytes);
-    json_number_member(b, "local_bytes", f->local_bytes);
-    buffer_u8(b, '}');
+    json_object_of(b, "archive", JSON_TEXT("condition", archive_condition_name(f->condition)),
+                   JSON_NUMBER("lag_ms", f->lag_ms),
+                   JSON_NUMBER("first_time_ms", f->first_time_us / 1000),
+                   JSON_NUMBER("archived_bytes", f->archived_bytes),
+                   JSON_NUMBER("local_bytes", f->local_bytes));
 }
 
 void status_json(struct buffer *b, const struct server *s, const struct status_reply *reply,
@@ -226,7 +207,7 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     const replog_cluster_status *c = &reply->cluster;
     struct status_details details[sizeof c->members / sizeof c->members[0]];
     for (uint32_t i = 0; i < c->n_members; i++) details[i] = details_of(&c->members[i], survey, i);
-    buffer_u8(b, '{');
+    json_open_object(b, NULL);
     json_number_member(b, "time_ms", survey->time_ms);
     json_number_member(b, "answered_by", reply->answered_by);
     status_json_fields(b, reply, details);
@@ -240,5 +221,6 @@ void status_json(struct buffer *b, const struct server *s, const struct status_r
     put_groups(b, s);
     put_archive(b, survey_leader(survey));
     put_events(b, survey, s->options.http_log_names);
-    buffer_printf(b, "}\n");
+    json_close_object(b);
+    buffer_u8(b, '\n');
 }

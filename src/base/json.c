@@ -1,5 +1,7 @@
 #include "base/json.h"
 
+#include <inttypes.h>
+
 size_t json_char_bytes(const void *data, size_t left) {
     const uint8_t *p = data;
     uint8_t c = p[0];
@@ -60,10 +62,9 @@ void json_text(struct buffer *b, const char *text) {
 }
 
 void json_member(struct buffer *b, const char *name) {
-    if (b->size_bytes) {
-        uint8_t last = b->data[b->size_bytes - 1];
-        if (last != '{' && last != '[') buffer_u8(b, ',');
-    }
+    uint8_t last = b->size_bytes ? b->data[b->size_bytes - 1] : '\n';
+    if (last != '{' && last != '[' && last != '\n' && last != '=') buffer_u8(b, ',');
+    if (!name) return;
     json_quoted(b, name, strlen(name));
     buffer_u8(b, ':');
 }
@@ -78,6 +79,24 @@ void json_number(struct buffer *b, uint64_t value) {
     buffer_append(b, digits + at, sizeof digits - at);
 }
 
+void json_open_object(struct buffer *b, const char *name) {
+    json_member(b, name);
+    buffer_u8(b, '{');
+}
+
+void json_close_object(struct buffer *b) {
+    buffer_u8(b, '}');
+}
+
+void json_open_array(struct buffer *b, const char *name) {
+    json_member(b, name);
+    buffer_u8(b, '[');
+}
+
+void json_close_array(struct buffer *b) {
+    buffer_u8(b, ']');
+}
+
 void json_text_member(struct buffer *b, const char *name, const char *text) {
     json_member(b, name);
     json_text(b, text);
@@ -88,10 +107,45 @@ void json_number_member(struct buffer *b, const char *name, uint64_t value) {
     json_number(b, value);
 }
 
-void json_optional_member(struct buffer *b, const char *name, bool is_known, uint64_t value) {
+void json_bool_member(struct buffer *b, const char *name, bool value) {
     json_member(b, name);
+    buffer_append(b, value ? "true" : "false", value ? 4 : 5);
+}
+
+void json_null_member(struct buffer *b, const char *name) {
+    json_member(b, name);
+    buffer_append(b, "null", 4);
+}
+
+void json_optional_member(struct buffer *b, const char *name, bool is_known, uint64_t value) {
     if (is_known)
-        json_number(b, value);
+        json_number_member(b, name, value);
     else
-        buffer_printf(b, "null");
+        json_null_member(b, name);
+}
+
+void json_numbers_member(struct buffer *b, const char *name, const uint64_t *values, size_t n) {
+    json_open_array(b, name);
+    for (size_t i = 0; i < n; i++) json_number_member(b, NULL, values[i]);
+    json_close_array(b);
+}
+
+void json_fields(struct buffer *b, const struct json_field *fields) {
+    for (const struct json_field *f = fields; f->name; f++) {
+        json_member(b, f->name);
+        if (f->type == JSON_AS_NUMBER) json_number(b, f->number);
+        if (f->type == JSON_AS_SIGNED) buffer_printf(b, "%" PRId64, f->integer);
+        if (f->type == JSON_AS_DECIMAL) buffer_printf(b, "%.*f", f->digits, f->decimal);
+        if (f->type == JSON_AS_ID) buffer_printf(b, "\"%016" PRIx64 "\"", f->number);
+        if (f->type == JSON_AS_BOOL) buffer_printf(b, f->number ? "true" : "false");
+        if (f->type == JSON_AS_TEXT) json_text(b, f->text);
+        if (f->type == JSON_AS_UTF8)
+            json_text(b, json_is_utf8(f->text, strlen(f->text)) ? f->text : "");
+    }
+}
+
+void json_fields_object(struct buffer *b, const char *name, const struct json_field *fields) {
+    json_open_object(b, name);
+    json_fields(b, fields);
+    json_close_object(b);
 }

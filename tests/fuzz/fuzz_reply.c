@@ -227,7 +227,9 @@ static void pairs(struct fuzz *f) {
 
 static void print_consumer(const replog_consumer *consumer) {
     struct buffer line = {0};
+    json_open_object(&line, NULL);
     cli_json_consumer(&line, consumer);
+    json_close_object(&line);
     check_json(&line);
     buffer_free(&line);
 }

@@ -98,12 +98,23 @@ static void test_json(void **state) {
     check_string("a\"b\\c\n\t\x01\x7f\0z", 11, "\"a\\\"b\\\\c\\n\\t\\u0001\\u007f\\u0000z\"");
     check_string("\xc3\xa9\xe2\x82\xac", 5, "\"\xc3\xa9\xe2\x82\xac\"");
     struct buffer b = {0};
-    buffer_u8(&b, '{');
+    json_open_object(&b, NULL);
     json_text_member(&b, "k", "ok");
-    json_member(&b, "n");
-    json_number(&b, UINT64_MAX);
-    buffer_append(&b, "}", 2);
-    assert_string_equal((char *)b.data, "{\"k\":\"ok\",\"n\":18446744073709551615}");
+    json_numbers_member(&b, "n", (uint64_t[]){UINT64_MAX, 0}, 2);
+    json_open_array(&b, "a");
+    json_object_of(&b, NULL, JSON_SIGNED("s", INT64_MIN), JSON_DECIMAL("d", 0.5, 3),
+                   JSON_ID("x", 171));
+    json_object_of(&b, NULL, JSON_TEXT("t", "\"\xff"), JSON_UTF8("u", "\"\xff"),
+                   JSON_BOOL("b", true));
+    json_null_member(&b, NULL);
+    json_close_array(&b);
+    json_bool_member(&b, "z", false);
+    json_close_object(&b);
+    buffer_u8(&b, '\0');
+    assert_string_equal((char *)b.data,
+                        "{\"k\":\"ok\",\"n\":[18446744073709551615,0],\"a\":["
+                        "{\"s\":-9223372036854775808,\"d\":0.500,\"x\":\"00000000000000ab\"},"
+                        "{\"t\":\"\\\"?\",\"u\":\"\",\"b\":true},null],\"z\":false}");
     buffer_free(&b);
 }
 

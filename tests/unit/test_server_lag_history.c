@@ -12,7 +12,7 @@
 static void check_start(const struct lag_history *h, uint64_t id, uint64_t now_ms,
                         const char *text) {
     struct buffer out = {0};
-    lag_history_json(h, id, now_ms, &out);
+    lag_history_json(h, id, now_ms, NULL, &out);
     assert_true(out.size_bytes >= strlen(text));
     assert_memory_equal(out.data, text, strlen(text));
     buffer_free(&out);

@@ -111,10 +111,11 @@ int cmd_checkpoint(struct cli *cli, int argc, char **argv) {
     replog_error err;
     replog_status outcome = replog_checkpoint(cli->client, cli->timeout_ms, &seq, &safe_seq, &err);
     if (outcome) return cli_failed(outcome, err.text);
-    printf(cli->json ? "{\"seq\":%" PRIu64 ",\"safe_seq\":%" PRIu64 "}\n"
-                     : "checkpoint at seq %" PRIu64 "; the stores of all members hold seq %" PRIu64
-                       "\n",
-           seq, safe_seq);
+    if (cli->json)
+        cli_print_object(JSON_NUMBER("seq", seq), JSON_NUMBER("safe_seq", safe_seq));
+    else
+        printf("checkpoint at seq %" PRIu64 "; the stores of all members hold seq %" PRIu64 "\n",
+               seq, safe_seq);
     return CLI_DONE;
 }
 
@@ -292,15 +293,10 @@ struct disagreements {
 
 static void add_disagreement(void *user, const char *endpoint, const char *text) {
     struct disagreements *d = user;
-    if (!d->json) {
+    if (d->json)
+        json_object_of(&d->text, NULL, JSON_TEXT("endpoint", endpoint), JSON_TEXT("reason", text));
+    else
         buffer_printf(&d->text, "\n%s %s", endpoint, text);
-        return;
-    }
-    buffer_u8(&d->text, d->text.size_bytes ? ',' : '[');
-    buffer_u8(&d->text, '{');
-    json_text_member(&d->text, "endpoint", endpoint);
-    json_text_member(&d->text, "reason", text);
-    buffer_u8(&d->text, '}');
 }
 
 int cmd_status(struct cli *cli, int argc, char **argv) {
@@ -312,11 +308,12 @@ int cmd_status(struct cli *cli, int argc, char **argv) {
     if (status) return status;
     struct buffer b = {0};
     if (cli->json) {
-        buffer_u8(&b, '{');
+        json_open_object(&b, NULL);
         status_json_fields(&b, &s, NULL);
-        json_member(&b, "disagree");
-        if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);
-        buffer_printf(&b, "%s]}", others.text.size_bytes ? "" : "[");
+        json_open_array(&b, "disagree");
+        buffer_append(&b, others.text.data, others.text.size_bytes);
+        json_close_array(&b);
+        json_close_object(&b);
     } else {
         status_text(&b, &s);
         if (others.text.size_bytes) buffer_append(&b, others.text.data, others.text.size_bytes);

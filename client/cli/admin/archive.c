@@ -83,38 +83,30 @@ enum { ENABLE_MS = 60000, FIRST_POLL_MS = 50, LAST_POLL_MS = 5000, FEW_LOGS = 5 
 
 static void print_json(const struct archive_status *s, bool with_check) {
     struct buffer b = {0};
-    buffer_u8(&b, '{');
-    json_text_member(&b, "condition", archive_condition_name(s->figures.condition));
-    json_text_member(&b, "problem", s->problem);
-    json_text_member(&b, "location", s->location);
-    json_text_member(&b, "marker", s->marker);
-    json_number_member(&b, "keep_ms", s->keep_ms);
-    json_number_member(&b, "first_seq", s->first_seq);
-    json_number_member(&b, "first_time_us", s->figures.first_time_us);
-    json_number_member(&b, "last_seq", s->last_seq);
-    json_number_member(&b, "lag_ms", s->figures.lag_ms);
-    json_number_member(&b, "base_time_us", s->base_time_us);
-    json_number_member(&b, "base_bytes", s->base_bytes);
-    json_number_member(&b, "archived_bytes", s->figures.archived_bytes);
-    json_number_member(&b, "local_bytes", s->figures.local_bytes);
-    json_number_member(&b, "inherited_clusters", s->inherited_clusters);
+    json_open_object(&b, NULL);
+    json_members(&b, JSON_TEXT("condition", archive_condition_name(s->figures.condition)),
+                 JSON_TEXT("problem", s->problem), JSON_TEXT("location", s->location),
+                 JSON_TEXT("marker", s->marker), JSON_NUMBER("keep_ms", s->keep_ms),
+                 JSON_NUMBER("first_seq", s->first_seq),
+                 JSON_NUMBER("first_time_us", s->figures.first_time_us),
+                 JSON_NUMBER("last_seq", s->last_seq), JSON_NUMBER("lag_ms", s->figures.lag_ms),
+                 JSON_NUMBER("base_time_us", s->base_time_us),
+                 JSON_NUMBER("base_bytes", s->base_bytes),
+                 JSON_NUMBER("archived_bytes", s->figures.archived_bytes),
+                 JSON_NUMBER("local_bytes", s->figures.local_bytes),
+                 JSON_NUMBER("inherited_clusters", s->inherited_clusters));
     if (with_check) {
         char findings[sizeof s->check.findings], *rest;
-        json_number_member(&b, "checked_objects", s->check.objects);
-        json_number_member(&b, "checked_bytes", s->check.bytes);
-        json_number_member(&b, "faults", s->check.n_faults);
-        json_member(&b, "findings");
+        json_members(&b, JSON_NUMBER("checked_objects", s->check.objects),
+                     JSON_NUMBER("checked_bytes", s->check.bytes),
+                     JSON_NUMBER("faults", s->check.n_faults));
         memcpy(findings, s->check.findings, sizeof findings);
-        buffer_u8(&b, '[');
-        for (char *line = findings; (line = strtok_r(line, "\n", &rest)); line = NULL) {
-            if (b.size_bytes && b.data[b.size_bytes - 1] != '[') buffer_u8(&b, ',');
-            json_text(&b, line);
-        }
-        buffer_u8(&b, ']');
+        json_open_array(&b, "findings");
+        for (char *line = findings; (line = strtok_r(line, "\n", &rest)); line = NULL)
+            json_text_member(&b, NULL, line);
+        json_close_array(&b);
     }
-    buffer_u8(&b, '}');
-    cli_print(&b);
-    buffer_free(&b);
+    cli_finish_object(&b);
 }
 
 static void print_line(const char *label, const char *text) {
@@ -212,9 +204,8 @@ static replog_status warn_of_lacking(struct cli *cli, uint32_t timeout_ms, replo
 
 static void print_log(FILE *out, const struct archived_log *log, bool json) {
     if (json)
-        fprintf(out,
-                "{\"name\":\"%s\",\"archived_seq\":%" PRIu64 ",\"archived_bytes\":%" PRIu64 "}\n",
-                log->name, log->seq, log->bytes);
+        cli_print_object(JSON_TEXT("name", log->name), JSON_NUMBER("archived_seq", log->seq),
+                         JSON_NUMBER("archived_bytes", log->bytes));
     else
         fprintf(out, "%s%s: up to seq %" PRIu64 ", %.1f MiB\n",
                 log->name[0] ? "log " : "default log", log->name, log->seq, mib(log->bytes));

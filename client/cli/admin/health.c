@@ -41,7 +41,7 @@ int cmd_health(struct cli *cli, int argc, char **argv) {
     bool is_serving = false;
     replog_status status = ask(cli, &is_serving, &err);
     if (status != REPLOG_OK) return cli_failed(status, err.text);
-    if (cli->json) printf("{\"serving\":%s}\n", is_serving ? "true" : "false");
+    if (cli->json) cli_print_object(JSON_BOOL("serving", is_serving));
     if (!is_serving)
         return cli_failed(REPLOG_UNAVAILABLE, "the member is not serving: see 'replog status'");
     if (!cli->json) puts("serving");

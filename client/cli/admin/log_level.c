@@ -30,16 +30,11 @@ static int set_level(const struct cli *cli, const char *endpoint, char *level, u
     replog_status status = direct_call(cli, endpoint, &replog__v1__admin__descriptor, "SetLogLevel",
                                        &request.base, NULL, &err);
     if (status) return cli_failedf(status, "%s: %s", endpoint, err.text);
-    struct buffer line = {0};
-    if (cli->json) {
-        buffer_printf(&line, "{\"endpoint\":");
-        json_text(&line, endpoint);
-        buffer_printf(&line, ",\"level\":\"%s\",\"seconds\":%" PRIu64 "}", level, seconds);
-    } else {
-        buffer_printf(&line, "%s: level %s for %" PRIu64 " s", endpoint, level, seconds);
-    }
-    cli_print(&line);
-    buffer_free(&line);
+    if (cli->json)
+        cli_print_object(JSON_TEXT("endpoint", endpoint), JSON_TEXT("level", level),
+                         JSON_NUMBER("seconds", seconds));
+    else
+        printf("%s: level %s for %" PRIu64 " s\n", endpoint, level, seconds);
     return CLI_DONE;
 }
 

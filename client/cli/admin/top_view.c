@@ -188,7 +188,7 @@ static void put_number(struct buffer *b, const char *name, uint64_t value) {
 void top_json(struct buffer *b, const struct top_sample *before, const struct top_sample *now) {
     const replog_cluster_status *s = &now->status;
     struct rates r = rates_of(before, now, leader_of(s));
-    buffer_u8(b, '{');
+    json_open_object(b, NULL);
     put_number(b, "time_ms", now->time_us / 1000);
     status_health_json(b, &s->health);
     put_number(b, "leader", s->leader);
@@ -197,19 +197,19 @@ void top_json(struct buffer *b, const struct top_sample *before, const struct to
     put_number(b, "bytes_per_s", r.bytes_per_s);
     put_number(b, "append_p50_us", r.append.p50_us);
     put_number(b, "append_p99_us", r.append.p99_us);
-    json_member(b, "members");
-    buffer_u8(b, '[');
+    json_open_array(b, "members");
     for (uint32_t i = 0; i < s->n_members; i++) {
         const replog_member_status *m = &s->members[i];
         struct latency sync = rates_of(before, now, m).sync;
-        buffer_printf(b, "%s{", i ? "," : "");
+        json_open_object(b, NULL);
         put_number(b, "id", m->id);
         json_text_member(b, "state", m->state);
         put_number(b, "lag_bytes", lag_bytes(s, m));
         put_number(b, "disk_free_bytes", free_bytes(m));
         put_number(b, "syncs_per_s", sync.per_s);
         put_number(b, "sync_p99_us", sync.p99_us);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    buffer_printf(b, "]}");
+    json_close_array(b);
+    json_close_object(b);
 }

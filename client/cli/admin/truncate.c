@@ -153,11 +153,19 @@ int cmd_truncate(struct cli *cli, int argc, char **argv) {
     if (cli->log && r.first_seq <= upto) warn_of_transaction(cli);
     struct buffer b = {0};
     if (cli->json) {
-        buffer_printf(&b, "{\"requested\":%" PRIu64 ",\"first_seq\":%" PRIu64, r.requested,
-                      r.first_seq);
-        json_member(&b, "held_by");
-        cli_json_holders(&b, r.held_by, r.n_held_by);
-        buffer_u8(&b, '}');
+        json_open_object(&b, NULL);
+        json_members(&b, JSON_NUMBER("requested", r.requested),
+                     JSON_NUMBER("first_seq", r.first_seq));
+        json_open_array(&b, "held_by");
+        for (const replog_holder *h = r.held_by; h < r.held_by + r.n_held_by; h++) {
+            json_open_object(&b, NULL);
+            json_members(&b, JSON_NUMBER("id", h->id),
+                         JSON_NUMBER("checkpoint_seq", h->checkpoint_seq));
+            if (h->consumer[0]) json_members(&b, JSON_UTF8("consumer", h->consumer));
+            json_close_object(&b);
+        }
+        json_close_array(&b);
+        json_close_object(&b);
     } else {
         buffer_printf(&b, "requested up to %" PRIu64 "; the log begins at %" PRIu64, r.requested,
                       r.first_seq);

@@ -52,20 +52,15 @@ static const char *describe(const replog_verify_result *r, const replog_member_h
 
 static void print_json(const replog_verify_result *r) {
     struct buffer b = {0};
-    buffer_printf(&b, "{\"seq\":%" PRIu64 ",\"members\":[", r->seq);
-    for (uint32_t i = 0; i < r->n_members; i++) {
-        const replog_member_hash *m = &r->members[i];
-        size_t n = strlen(m->error);
-        buffer_printf(
-            &b, "%s{\"id\":%" PRIu64 ",\"chain\":\"%016" PRIx64 "\",\"store\":\"%016" PRIx64 "\"",
-            i ? "," : "", m->id, m->chain, m->store);
-        json_member(&b, "error");
-        json_quoted(&b, m->error, json_is_utf8(m->error, n) ? n : 0);
-        buffer_printf(&b, ",\"differs\":%s}", !m->error[0] && describe(r, m)[0] ? "true" : "false");
-    }
-    buffer_printf(&b, "]}");
-    cli_print(&b);
-    buffer_free(&b);
+    json_open_object(&b, NULL);
+    json_number_member(&b, "seq", r->seq);
+    json_open_array(&b, "members");
+    for (const replog_member_hash *m = r->members; m < r->members + r->n_members; m++)
+        json_object_of(&b, NULL, JSON_NUMBER("id", m->id), JSON_ID("chain", m->chain),
+                       JSON_ID("store", m->store), JSON_UTF8("error", m->error),
+                       JSON_BOOL("differs", !m->error[0] && describe(r, m)[0]));
+    json_close_array(&b);
+    cli_finish_object(&b);
 }
 
 static void print_text(const replog_verify_result *r, uint32_t n_equal) {

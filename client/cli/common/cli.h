@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "base/bytes.h"
+#include "base/json.h"
 #include "base/parsers/number.h"
 #include "client/cli/common/json_bytes.h"
 #include "replog/client.h"
@@ -170,16 +171,18 @@ replog_status cli_poll_cluster(const struct cli *cli, replog_cluster_status *bes
 bool cli_print(struct buffer *line);
 /* Like cli_print, but prints exactly the given bytes. */
 bool cli_write(const void *data, size_t size_bytes);
+/* Closes the JSON object in `line`, prints it, and frees the buffer. */
+void cli_finish_object(struct buffer *line);
+/* Prints a JSON object with the given fields of json.h. */
+#define cli_print_object(...) cli_print_fields(JSON_FIELDS(__VA_ARGS__))
+void cli_print_fields(const struct json_field *fields);
 /* Prints that a name was deleted, if the output is JSON. Returns CLI_DONE. */
 int cli_print_deleted(const struct cli *cli, const char *name);
 /* Flushes stdout. Returns false if any output was lost, which cli_finish_output reports later. */
 bool cli_flush(void);
 /* Flushes stdout. Returns CLI_DONE, or CLI_FAILED after an error message. */
 int cli_finish_output(void);
-/* Write a JSON array of ids, or of the members and consumers that hold truncation back. */
-void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n);
-void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n);
-/* Writes a consumer as a JSON object. */
+/* Writes the members of a consumer into an open JSON object. */
 void cli_json_consumer(struct buffer *b, const replog_consumer *consumer);
 /* Returns the name of a job's state. */
 const char *cli_job_state(replog_job_state state);

@@ -254,40 +254,29 @@ int cli_connect(struct cli *cli, const replog_client_options *options) {
     return status == REPLOG_INVALID_ARGUMENT ? CLI_USAGE : CLI_FAILED;
 }
 
-int cli_print_deleted(const struct cli *cli, const char *name) {
-    if (!cli->json) return CLI_DONE;
+void cli_finish_object(struct buffer *line) {
+    json_close_object(line);
+    (void)cli_print(line); /* cli_finish_output reports a failure */
+    buffer_free(line);
+}
+
+void cli_print_fields(const struct json_field *fields) {
     struct buffer line = {0};
-    buffer_printf(&line, "{\"name\":");
-    json_quoted(&line, name, strlen(name));
-    buffer_printf(&line, ",\"deleted\":true}");
-    cli_print(&line);
-    buffer_free(&line);
+    json_open_object(&line, NULL);
+    json_fields(&line, fields);
+    cli_finish_object(&line);
+}
+
+int cli_print_deleted(const struct cli *cli, const char *name) {
+    if (cli->json) cli_print_object(JSON_TEXT("name", name), JSON_BOOL("deleted", true));
     return CLI_DONE;
 }
 
-void cli_json_ids(struct buffer *b, const uint64_t *ids, uint32_t n) {
-    buffer_u8(b, '[');
-    for (uint32_t i = 0; i < n; i++) {
-        if (i) buffer_u8(b, ',');
-        json_number(b, ids[i]);
-    }
-    buffer_u8(b, ']');
-}
-
-static void text_member(struct buffer *b, const char *name, const char *text) {
-    size_t n = strlen(text);
-    json_member(b, name);
-    json_quoted(b, text, json_is_utf8(text, n) ? n : 0);
-}
-
 void cli_json_consumer(struct buffer *b, const replog_consumer *c) {
-    buffer_u8(b, '{');
-    text_member(b, "name", c->name);
-    buffer_printf(
-        b, ",\"next_seq\":%" PRIu64 ",\"hold\":%s,\"hold_limit_bytes\":%" PRIu64 ",\"lost\":%s",
-        c->next_seq, c->hold ? "true" : "false", c->hold_limit_bytes, c->lost ? "true" : "false");
-    if (c->deleted) buffer_printf(b, ",\"deleted\":true");
-    buffer_u8(b, '}');
+    json_members(b, JSON_UTF8("name", c->name), JSON_NUMBER("next_seq", c->next_seq),
+                 JSON_BOOL("hold", c->hold), JSON_NUMBER("hold_limit_bytes", c->hold_limit_bytes),
+                 JSON_BOOL("lost", c->lost));
+    if (c->deleted) json_bool_member(b, "deleted", true);
 }
 
 const char *cli_job_state(replog_job_state state) {
@@ -300,20 +289,6 @@ const char *cli_job_state(replog_job_state state) {
         return "parked";
     }
     return "unknown";
-}
-
-void cli_json_holders(struct buffer *b, const replog_holder *holders, uint32_t n) {
-    buffer_u8(b, '[');
-    for (uint32_t i = 0; i < n; i++) {
-        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
-        json_member(b, "id");
-        json_number(b, holders[i].id);
-        json_member(b, "checkpoint_seq");
-        json_number(b, holders[i].checkpoint_seq);
-        if (holders[i].consumer[0]) text_member(b, "consumer", holders[i].consumer);
-        buffer_u8(b, '}');
-    }
-    buffer_u8(b, ']');
 }
 
 void cli_holder(struct buffer *b, const replog_holder *h) {
@@ -371,8 +346,9 @@ static void print_session(struct buffer *b, const replog_entry *e, bool json) {
 static void print_consumer(struct buffer *b, const replog_entry *e, bool json) {
     const replog_consumer *c = e->consumer;
     if (c && json) {
-        json_member(b, "consumer");
+        json_open_object(b, "consumer");
         cli_json_consumer(b, c);
+        json_close_object(b);
     } else if (c) {
         buffer_printf(b, "name=");
         terminal_field(b, c->name, strlen(c->name));
@@ -392,7 +368,7 @@ void cli_entry_titles(const struct cli *cli, bool is_one_by_one) {
 void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
     const char *op = replog_op_name(e->op);
     if (json) {
-        buffer_u8(line, '{');
+        json_open_object(line, NULL);
         json_number_member(line, "seq", e->seq);
         json_number_member(line, "term", e->term);
         json_text_member(line, "op", op);
@@ -409,17 +385,17 @@ void cli_entry(struct buffer *line, const replog_entry *e, bool json) {
     RECORD_TYPES(PRINT)
     if (!json) return;
     json_number_member(line, "time_us", e->time_us);
-    json_member(line, "ends_batch");
-    buffer_printf(line, "%s}", e->ends_batch ? "true" : "false");
+    json_bool_member(line, "ends_batch", e->ends_batch);
+    json_close_object(line);
 }
 
 void cli_json_pair(struct buffer *b, const replog_pair *pair, uint64_t expires_us) {
-    buffer_u8(b, '{');
+    json_open_object(b, NULL);
     json_bytes_member(b, "key", "key_b64", pair->key, pair->key_bytes);
     json_bytes_member(b, "value", "value_b64", pair->value, pair->value_bytes);
     json_number_member(b, "seq", pair->seq);
     if (expires_us) json_number_member(b, "expires_us", expires_us);
-    buffer_u8(b, '}');
+    json_close_object(b);
 }
 
 bool cli_print_pair(const struct cli *cli, struct buffer *line, const replog_pair *pair,

@@ -1,7 +1,5 @@
 #include "client/cli/common/extras_json.h"
 
-#include <inttypes.h>
-
 #include "client/cli/common/json_bytes.h"
 
 static void write_bytes(struct buffer *b, const char *name, const char *name_b64, const void *data,
@@ -14,38 +12,29 @@ static void write_bytes(struct buffer *b, const char *name, const char *name_b64
     }
 }
 
-static void write_literal(struct buffer *b, const char *name, const char *literal) {
-    json_member(b, name);
-    buffer_append(b, literal, strlen(literal));
-}
-
-void extras_json_headers(struct buffer *b, const replog_extras *extras, bool all_base64) {
+void extras_json_headers(struct buffer *b, const char *name, const replog_extras *extras,
+                         bool all_base64) {
     replog_header h;
-    buffer_u8(b, '[');
-    for (size_t i = 0, at = 0; replog_extras_next_header(extras, &at, &h); i++) {
-        if (i) buffer_u8(b, ',');
-        buffer_u8(b, '{');
+    json_open_array(b, name);
+    for (size_t at = 0; replog_extras_next_header(extras, &at, &h);) {
+        json_open_object(b, NULL);
         write_bytes(b, "name", "name_b64", h.name, h.name_bytes, all_base64);
         if (!h.value)
-            write_literal(b, "value", "null");
+            json_null_member(b, "value");
         else
             write_bytes(b, "value", "value_b64", h.value, h.value_bytes, all_base64);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    buffer_u8(b, ']');
+    json_close_array(b);
 }
 
 void extras_json_members(struct buffer *b, const replog_extras *extras) {
     int64_t time_ms;
-    if (replog_extras_next_header(extras, &(size_t){0}, &(replog_header){0})) {
-        json_member(b, "headers");
-        extras_json_headers(b, extras, false);
-    }
-    if (replog_extras_event_time(extras, &time_ms)) {
-        json_member(b, "event_time_ms");
-        buffer_printf(b, "%" PRId64, time_ms);
-    }
+    if (replog_extras_next_header(extras, &(size_t){0}, &(replog_header){0}))
+        extras_json_headers(b, "headers", extras, false);
+    if (replog_extras_event_time(extras, &time_ms))
+        json_members(b, JSON_SIGNED("event_time_ms", time_ms));
     if (replog_extras_ttl(extras)) json_number_member(b, "ttl_ms", replog_extras_ttl(extras));
-    if (replog_extras_empty_key(extras)) write_literal(b, "empty_key", "true");
-    if (replog_extras_null_value(extras)) write_literal(b, "null_value", "true");
+    if (replog_extras_empty_key(extras)) json_bool_member(b, "empty_key", true);
+    if (replog_extras_null_value(extras)) json_bool_member(b, "null_value", true);
 }

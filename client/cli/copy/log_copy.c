@@ -47,19 +47,14 @@ static int print_result(const struct copy *c, bool json) {
     struct buffer line = {0};
     copy_warn(c);
     if (json) {
-        buffer_u8(&line, '{');
-        json_text_member(&line, "name", c->name);
-        json_number_member(&line, "as_of_seq", c->as_of_seq);
-        json_number_member(&line, "records", c->records.count);
-        json_number_member(&line, "keys", c->keys.count);
-        json_number_member(&line, "old_keys", c->old_keys);
-        json_number_member(&line, "kept_records", c->kept_records);
-        json_number_member(&line, "timers", c->timers.n_copied);
-        json_number_member(&line, "omitted_timers", 0);
-        json_number_member(&line, "found_records", c->found_records);
-        json_number_member(&line, "dropped_records", c->dropped_records);
-        buffer_printf(&line, ",\"same_offsets\":%s", has_same_offsets(c) ? "true" : "false");
-        buffer_u8(&line, '}');
+        json_object_of(
+            &line, NULL, JSON_TEXT("name", c->name), JSON_NUMBER("as_of_seq", c->as_of_seq),
+            JSON_NUMBER("records", c->records.count), JSON_NUMBER("keys", c->keys.count),
+            JSON_NUMBER("old_keys", c->old_keys), JSON_NUMBER("kept_records", c->kept_records),
+            JSON_NUMBER("timers", c->timers.n_copied), JSON_NUMBER("omitted_timers", 0),
+            JSON_NUMBER("found_records", c->found_records),
+            JSON_NUMBER("dropped_records", c->dropped_records),
+            JSON_BOOL("same_offsets", has_same_offsets(c)));
     } else {
         buffer_printf(&line,
                       "log %s copied and verified: %" PRIu64 " records and %" PRIu64

@@ -151,8 +151,8 @@ static void print_consumer(const struct cli *cli, const struct whole_consumer *w
     const replog_consumer *c = &whole->info;
     struct buffer line = {0};
     if (cli->json) {
+        json_open_object(&line, NULL);
         cli_json_consumer(&line, c);
-        if (!line.failed) line.size_bytes--; /* the closing brace */
         if (is_listed) json_number_member(&line, "lag", whole->info.lag);
     } else {
         buffer_printf(&line, "%s\tat seq %" PRIu64, c->name, c->next_seq);
@@ -165,7 +165,7 @@ static void print_consumer(const struct cli *cli, const struct whole_consumer *w
                           cli->log ? "records" : "seqs");
     }
     if (whole->info.sharing.shared) jobs_describe(cli, &line, whole, is_listed);
-    if (cli->json) buffer_u8(&line, '}');
+    if (cli->json) json_close_object(&line);
     cli_print(&line);
     buffer_free(&line);
 }
@@ -472,13 +472,9 @@ int cmd_consumer(struct cli *cli, int argc, char **argv) {
 static void print_session(const struct cli *cli, const replog_session *s) {
     struct buffer line = {0};
     if (cli->json) {
-        buffer_u8(&line, '{');
-        json_member(&line, "name");
-        json_quoted(&line, s->name, strlen(s->name));
-        buffer_printf(&line,
-                      ",\"session\":%" PRIu64 ",\"last_sequence\":%" PRIu64 ",\"last_seq\":%" PRIu64
-                      "}",
-                      s->session, s->last_sequence, s->last_seq);
+        json_object_of(&line, NULL, JSON_TEXT("name", s->name), JSON_NUMBER("session", s->session),
+                       JSON_NUMBER("last_sequence", s->last_sequence),
+                       JSON_NUMBER("last_seq", s->last_seq));
     } else if (table_is_open()) {
         terminal_field(&line, s->name, strlen(s->name));
         buffer_printf(&line, "\t%" PRIu64 "\t%" PRIu64, s->last_sequence, s->last_seq);

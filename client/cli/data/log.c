@@ -100,29 +100,20 @@ struct log_cmd {
 /* Writes a log as a JSON object, without the closing brace. */
 static void begin_json(struct buffer *b, const struct listed_log *listed) {
     const replog_log_info *log = &listed->info;
-    const struct {
-        const char *name;
-        uint64_t value;
-    } numbers[] = {{"id", log->id},
-                   {"retain_ms", log->settings.retain_ms},
-                   {"retain_bytes", log->settings.retain_bytes},
-                   {"max_value_bytes", listed->max_value_bytes},
-                   {"first_seq", log->first_seq},
-                   {"last_seq", log->last_seq},
-                   {"records", log->records},
-                   {"bytes", log->bytes},
-                   {"appended_records", log->appended_records},
-                   {"appended_bytes", log->appended_bytes},
-                   {"records_per_s", log->records_per_s},
-                   {"bytes_per_s", log->bytes_per_s},
-                   {"consumers", log->consumers},
-                   {"lost_consumers", log->lost_consumers}};
-    buffer_printf(b, "{\"name\":");
-    json_text(b, log->name);
-    for (size_t i = 0; i < sizeof numbers / sizeof numbers[0]; i++)
-        buffer_printf(b, ",\"%s\":%" PRIu64, numbers[i].name, numbers[i].value);
-    buffer_printf(b, ",\"no_kv\":%s", log->settings.no_kv ? "true" : "false");
-    json_text_member(b, "compression", log_compression_name(listed->topic[TOPIC_COMPRESSION]));
+    json_open_object(b, NULL);
+    json_members(
+        b, JSON_TEXT("name", log->name), JSON_NUMBER("id", log->id),
+        JSON_NUMBER("retain_ms", log->settings.retain_ms),
+        JSON_NUMBER("retain_bytes", log->settings.retain_bytes),
+        JSON_NUMBER("max_value_bytes", listed->max_value_bytes),
+        JSON_NUMBER("first_seq", log->first_seq), JSON_NUMBER("last_seq", log->last_seq),
+        JSON_NUMBER("records", log->records), JSON_NUMBER("bytes", log->bytes),
+        JSON_NUMBER("appended_records", log->appended_records),
+        JSON_NUMBER("appended_bytes", log->appended_bytes),
+        JSON_NUMBER("records_per_s", log->records_per_s),
+        JSON_NUMBER("bytes_per_s", log->bytes_per_s), JSON_NUMBER("consumers", log->consumers),
+        JSON_NUMBER("lost_consumers", log->lost_consumers), JSON_BOOL("no_kv", log->settings.no_kv),
+        JSON_TEXT("compression", log_compression_name(listed->topic[TOPIC_COMPRESSION])));
 }
 
 /* Writes settings as in "7d, 1G, no keys". */
@@ -153,7 +144,7 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
     struct buffer line = {0};
     if (cmd->cli->json) {
         begin_json(&line, log);
-        if (created) buffer_printf(&line, ",\"created\":%s", *created ? "true" : "false");
+        if (created) json_bool_member(&line, "created", *created);
     } else {
         const char *state = !created ? "changed" : *created ? "created" : "exists already";
         buffer_printf(&line, "log %s %s; retention: ", log->info.name,
@@ -163,7 +154,7 @@ static int print_changed(const struct log_cmd *cmd, const struct listed_log *log
         put_value_limit(&line, log, cmd->record.max_message_bytes);
     }
     if (drops) drops_put(&line, drops, drops->total.log.info.records, false);
-    if (cmd->cli->json) buffer_u8(&line, '}');
+    if (cmd->cli->json) json_close_object(&line);
     cli_print(&line);
     buffer_free(&line);
     return CLI_DONE;
@@ -208,16 +199,15 @@ static void put_topic(struct buffer *b, const struct listed_log *log) {
 
 static void put_listed_json(struct buffer *b, const struct listed_log *log) {
     begin_json(b, log);
-    json_number_member(b, "lag", log->info.lag);
-    json_number_member(b, "key_bytes", log->info.key_bytes);
-    json_number_member(b, "held_bytes", log->info.held_bytes);
-    json_number_member(b, "archived_bytes", log->info.archived_bytes);
-    json_number_member(b, "timers", log->timers.n);
-    json_number_member(b, "timer_bytes", log->timers.bytes);
-    json_number_member(b, "timer_late_ms", log->timers.late_ms);
-    json_number_member(b, "partitions", count_partitions(log));
-    buffer_printf(b, ",\"compacted\":%s}",
-                  log->topic[TOPIC_POLICY] == TOPIC_COMPACTS ? "true" : "false");
+    json_members(
+        b, JSON_NUMBER("lag", log->info.lag), JSON_NUMBER("key_bytes", log->info.key_bytes),
+        JSON_NUMBER("held_bytes", log->info.held_bytes),
+        JSON_NUMBER("archived_bytes", log->info.archived_bytes),
+        JSON_NUMBER("timers", log->timers.n), JSON_NUMBER("timer_bytes", log->timers.bytes),
+        JSON_NUMBER("timer_late_ms", log->timers.late_ms),
+        JSON_NUMBER("partitions", count_partitions(log)),
+        JSON_BOOL("compacted", log->topic[TOPIC_POLICY] == TOPIC_COMPACTS));
+    json_close_object(b);
 }
 
 /* ---- Commands */

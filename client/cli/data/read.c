@@ -165,7 +165,7 @@ static void extend_object(struct buffer *line, const replog_reader *reader) {
     if (replog_reader_offset(reader, &offset)) json_number_member(line, "offset", offset);
     const replog_extras *extras = replog_reader_extras(reader);
     if (extras) extras_json_members(line, extras);
-    buffer_u8(line, '}');
+    json_close_object(line);
 }
 
 static int read_records(struct cli *cli, const replog_read_options *o, bool kept) {
@@ -336,9 +336,7 @@ static int print_values(const struct cli *cli, char **keys, const replog_value *
         else if (n_missing++ == 0)
             first_missing = i;
     }
-    buffer_clear(&line);
-    buffer_printf(&line, "{\"as_of_seq\":%" PRIu64 "}", as_of_seq);
-    if (cli->json) cli_print(&line);
+    if (cli->json) cli_print_object(JSON_NUMBER("as_of_seq", as_of_seq));
     buffer_free(&line);
     if (!n_missing || !cli_flush()) return CLI_DONE; /* cli_finish_output reports a failure */
     return cli_failedf(REPLOG_NOT_FOUND, "the store lacks %zu of %zu keys, first '%.100s'",

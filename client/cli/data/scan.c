@@ -29,15 +29,12 @@ const char help_scan[] =
     "  as_of_seq           the seq of the state. Without it, the scan is incomplete\n";
 
 /* Reports the seq as of which the printed keys are. */
-static void print_end(const struct cli *cli, struct buffer *line, uint64_t as_of_seq) {
-    if (!cli->json) {
+static void print_end(const struct cli *cli, uint64_t as_of_seq) {
+    if (cli->json)
+        cli_print_object(JSON_NUMBER("as_of_seq", as_of_seq));
+    else
         fprintf(stderr, "replog: as of seq %" PRIu64 "; read --from %" PRIu64 " continues\n",
                 as_of_seq, as_of_seq + 1);
-        return;
-    }
-    buffer_clear(line);
-    buffer_printf(line, "{\"as_of_seq\":%" PRIu64 "}", as_of_seq);
-    cli_print(line);
 }
 
 static int scan_store(struct cli *cli, const replog_scan_options *o) {
@@ -60,7 +57,7 @@ static int scan_store(struct cli *cli, const replog_scan_options *o) {
     }
     progress_end(&progress);
     table_end();
-    if (status == REPLOG_NOT_FOUND && cli_flush()) print_end(cli, &line, replog_scan_as_of(scan));
+    if (status == REPLOG_NOT_FOUND && cli_flush()) print_end(cli, replog_scan_as_of(scan));
     replog_scan_close(scan);
     buffer_free(&line);
     return !printed || status == REPLOG_NOT_FOUND ? CLI_DONE : cli_failed(status, err.text);

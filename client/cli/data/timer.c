@@ -48,14 +48,12 @@ static const char *kind_name(replog_timer_kind kind) {
 static void describe(struct buffer *line, const replog_timer *t, bool json) {
     char due[CLI_TIME_BYTES];
     if (json) {
-        buffer_u8(line, '{');
-        json_number_member(line, "seq", t->seq);
-        json_number_member(line, "due_us", t->due_us);
-        json_text_member(line, "kind", kind_name(t->kind));
-        json_number_member(line, "records", t->records);
-        json_number_member(line, "bytes", t->bytes);
+        json_open_object(line, NULL);
+        json_members(line, JSON_NUMBER("seq", t->seq), JSON_NUMBER("due_us", t->due_us),
+                     JSON_TEXT("kind", kind_name(t->kind)), JSON_NUMBER("records", t->records),
+                     JSON_NUMBER("bytes", t->bytes));
         json_bytes_member(line, "key", "key_b64", t->key, t->key_bytes);
-        buffer_u8(line, '}');
+        json_close_object(line);
         return;
     }
     cli_format_time(t->due_us, due);
@@ -87,7 +85,7 @@ static int cancel(const struct cli *cli, uint64_t seq) {
     replog_error err;
     if (replog_cancel_timer(cli->client, seq, 0, &err)) return cli_failed(err.status, err.text);
     if (cli->json)
-        printf("{\"seq\":%" PRIu64 ",\"cancelled\":true}\n", seq);
+        cli_print_object(JSON_NUMBER("seq", seq), JSON_BOOL("cancelled", true));
     else
         printf("cancelled the timer of seq %" PRIu64 "\n", seq);
     return CLI_DONE;

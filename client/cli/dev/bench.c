@@ -188,14 +188,18 @@ static double us(const struct histogram *h, unsigned per_mille) {
 }
 
 /* Prints the count and the percentiles as JSON members whose names begin with `prefix`. */
-static void latency_json(const char *prefix, const struct histogram *h) {
+static void latency_json(struct buffer *line, const char *prefix, const struct histogram *h) {
     static const struct {
         const char *name;
         unsigned per_mille;
     } fields[] = {{"p50", 500}, {"p90", 900}, {"p99", 990}, {"p999", 999}, {"max", 1000}};
-    printf(",\"%scount\":%" PRIu64, prefix, h->count);
-    for (size_t i = 0; h->count && i < sizeof fields / sizeof fields[0]; i++)
-        printf(",\"%s%s_us\":%.1f", prefix, fields[i].name, us(h, fields[i].per_mille));
+    char name[32];
+    (void)snprintf(name, sizeof name, "%scount", prefix);
+    json_number_member(line, name, h->count);
+    for (size_t i = 0; h->count && i < sizeof fields / sizeof fields[0]; i++) {
+        (void)snprintf(name, sizeof name, "%s%s_us", prefix, fields[i].name);
+        json_members(line, JSON_DECIMAL(name, us(h, fields[i].per_mille), 1));
+    }
 }
 
 static void latency_text(const char *before, const struct histogram *h, const char *noun,
@@ -211,25 +215,29 @@ static void latency_text(const char *before, const struct histogram *h, const ch
 static void report_json(const struct bench *b, double rate, double mib_s) {
     const struct bench_figures *f = &b->figures;
     const struct histogram *disk = &b->disk;
-    printf("{\"records_per_s\":%.1f,\"mib_per_s\":%.3f,\"seconds\":%.3f,\"ended_early\":%s,"
-           "\"errors\":%" PRIu64 ",\"late\":%" PRIu64,
-           rate, mib_s, (double)f->counted_ns / 1e9, f->ended_early ? "true" : "false", f->errors,
-           f->late);
-    latency_json("", &f->latency);
-    if (writes_keys(b)) printf(",\"backlog_s\":%.3f", (double)f->backlog_ns / 1e9);
-    if (b->n_clients) printf(",\"slowest_client_count\":%" PRIu64, f->slowest_client);
+    struct buffer line = {0};
+    json_open_object(&line, NULL);
+    json_members(&line, JSON_DECIMAL("records_per_s", rate, 1), JSON_DECIMAL("mib_per_s", mib_s, 3),
+                 JSON_DECIMAL("seconds", (double)f->counted_ns / 1e9, 3),
+                 JSON_BOOL("ended_early", f->ended_early != NULL), JSON_NUMBER("errors", f->errors),
+                 JSON_NUMBER("late", f->late));
+    latency_json(&line, "", &f->latency);
+    if (writes_keys(b))
+        json_members(&line, JSON_DECIMAL("backlog_s", (double)f->backlog_ns / 1e9, 3));
+    if (b->n_clients) json_number_member(&line, "slowest_client_count", f->slowest_client);
     if (has_readers(b)) {
-        printf(",\"readers_failed\":%" PRIu64 ",\"readers_incomplete\":%" PRIu64, b->readers.failed,
-               b->readers.incomplete);
-        latency_json("reader_", &b->readers.latency);
+        json_members(&line, JSON_NUMBER("readers_failed", b->readers.failed),
+                     JSON_NUMBER("readers_incomplete", b->readers.incomplete));
+        latency_json(&line, "reader_", &b->readers.latency);
     }
     if (b->keys.fill_to && b->keys.get_to) {
-        printf(",\"get_errors\":%" PRIu64, b->gets.errors);
-        latency_json("get_", &b->gets.latency);
+        json_number_member(&line, "get_errors", b->gets.errors);
+        latency_json(&line, "get_", &b->gets.latency);
     }
     if (disk->count)
-        printf(",\"disk_p50_us\":%.1f,\"disk_p99_us\":%.1f", us(disk, 500), us(disk, 990));
-    puts("}");
+        json_members(&line, JSON_DECIMAL("disk_p50_us", us(disk, 500), 1),
+                     JSON_DECIMAL("disk_p99_us", us(disk, 990), 1));
+    cli_finish_object(&line);
 }
 
 /* Prints the lines that only some loads have. */

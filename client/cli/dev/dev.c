@@ -553,8 +553,11 @@ static int send_request(const struct cli *cli, const char *dir, int n, char **ar
     if (!cli_number("ID", args[1], 1, MAX_NODES, &id)) return CLI_USAGE;
     if (dev_control_call(dir, (struct dev_request){(uint32_t)action, (uint32_t)id}, &err))
         return cli_failed(err.status, err.text);
-    printf(cli->json ? "{\"id\":%" PRIu64 ",\"state\":\"%s\"}\n" : "node %" PRIu64 " is %s\n", id,
-           action == DEV_START ? "running" : "stopped");
+    const char *state = action == DEV_START ? "running" : "stopped";
+    if (cli->json)
+        cli_print_object(JSON_NUMBER("id", id), JSON_TEXT("state", state));
+    else
+        printf("node %" PRIu64 " is %s\n", id, state);
     return CLI_DONE;
 }
 

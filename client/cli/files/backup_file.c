@@ -12,14 +12,16 @@
 
 static void print_json(const struct backup_summary *s, uint64_t size_bytes, bool verified) {
     uint64_t first_us = 0, first = backup_first_target(s, &first_us);
-    printf("{\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64 ",\"store_seq\":%" PRIu64
-           ",\"last_time_us\":%" PRIu64 ",\"size_bytes\":%" PRIu64,
-           s->base.seq + 1, s->last.seq, s->store.seq, s->last_us, size_bytes);
+    struct buffer b = {0};
+    json_open_object(&b, NULL);
+    json_members(&b, JSON_NUMBER("first_seq", s->base.seq + 1),
+                 JSON_NUMBER("last_seq", s->last.seq), JSON_NUMBER("store_seq", s->store.seq),
+                 JSON_NUMBER("last_time_us", s->last_us), JSON_NUMBER("size_bytes", size_bytes));
     if (verified)
-        printf(",\"first_target_seq\":%" PRIu64 ",\"first_target_time_us\":%" PRIu64
-               ",\"complete\":%s",
-               first == UINT64_MAX ? 0 : first, first_us, s->has_end ? "true" : "false");
-    printf("}\n");
+        json_members(&b, JSON_NUMBER("first_target_seq", first == UINT64_MAX ? 0 : first),
+                     JSON_NUMBER("first_target_time_us", first_us),
+                     JSON_BOOL("complete", s->has_end));
+    cli_finish_object(&b);
 }
 
 static void warn_of_archive(const struct backup_summary *s) {

@@ -45,16 +45,13 @@ int cmd_moved(struct cli *cli, int argc, char **argv) {
     replog_status status = owner_become(argv[optind], &err);
     if (status == REPLOG_OK) status = accept_copy(path, &is_copy, &err);
     if (status) return cli_failed(status, err.text);
-    if (cli->json) {
-        printf("{\"moved\":%s}\n", is_copy ? "true" : "false");
-        return CLI_DONE;
-    }
-    if (!is_copy) {
+    if (cli->json)
+        cli_print_object(JSON_BOOL("moved", is_copy));
+    else if (!is_copy)
         printf("%s has not been moved, and can be used as before.\n", argv[optind]);
-        return CLI_DONE;
-    }
-    printf("%s can be used at this place. Never start a member with the directory at the old "
-           "place again.\n",
-           argv[optind]);
+    else
+        printf("%s can be used at this place. Never start a member with the directory at the old "
+               "place again.\n",
+               argv[optind]);
     return CLI_DONE;
 }

@@ -146,11 +146,11 @@ int cmd_recover(struct cli *cli, int argc, char **argv) {
         supersedes = false;
     }
     if (cli->json)
-        printf("{\"member\":%" PRIu64 ",\"cluster\":\"%016" PRIx64 "\",\"first_seq\":%" PRIu64
-               ",\"last_seq\":%" PRIu64 ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64
-               ",\"supersedes\":%s}\n",
-               a.member_id, cluster_id, a.first_seq, a.last.seq, a.last.term, a.last_us,
-               supersedes ? "true" : "false");
+        cli_print_object(JSON_NUMBER("member", a.member_id), JSON_ID("cluster", cluster_id),
+                         JSON_NUMBER("first_seq", a.first_seq), JSON_NUMBER("last_seq", a.last.seq),
+                         JSON_NUMBER("last_term", a.last.term),
+                         JSON_NUMBER("last_time_us", a.last_us),
+                         JSON_BOOL("supersedes", supersedes));
     else
         print_result(argv[optind], &a, cluster_id, supersedes);
     warn_of_archive(&a, archive, credentials, path);

@@ -156,16 +156,13 @@ static replog_status verify(struct wal *wal, uint64_t at, struct verdict *v, rep
 static void print_verdict(const struct verdict *v, bool ok, const char *error, bool json) {
     struct buffer b = {0};
     if (json) {
-        buffer_printf(&b,
-                      "{\"ok\":%s,\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64
-                      ",\"last_term\":%" PRIu64 ",\"last_time_us\":%" PRIu64 ",\"blocks\":%" PRIu64
-                      ",\"bytes\":%" PRIu64 ",\"chain\":\"%016" PRIx64 "\",\"torn_bytes\":%" PRIu64
-                      ",\"named_blocks\":%" PRIu64 ",\"needs_store\":%s,\"error\":",
-                      ok ? "true" : "false", v->first_seq, v->last_seq, v->last_term, v->last_us,
-                      v->blocks, v->bytes, v->chain, v->torn_bytes, v->named_blocks,
-                      v->needs_store ? "true" : "false");
-        json_quoted(&b, error, json_is_utf8(error, strlen(error)) ? strlen(error) : 0);
-        buffer_u8(&b, '}');
+        json_object_of(&b, NULL, JSON_BOOL("ok", ok), JSON_NUMBER("first_seq", v->first_seq),
+                       JSON_NUMBER("last_seq", v->last_seq), JSON_NUMBER("last_term", v->last_term),
+                       JSON_NUMBER("last_time_us", v->last_us), JSON_NUMBER("blocks", v->blocks),
+                       JSON_NUMBER("bytes", v->bytes), JSON_ID("chain", v->chain),
+                       JSON_NUMBER("torn_bytes", v->torn_bytes),
+                       JSON_NUMBER("named_blocks", v->named_blocks),
+                       JSON_BOOL("needs_store", v->needs_store), JSON_UTF8("error", error));
     } else if (!v->last_seq && !ok) {
         buffer_printf(&b, "DAMAGED");
     } else {
@@ -224,6 +221,17 @@ static void add_number(struct dump *d, const char *name, uint64_t value) {
         buffer_printf(&d->fields, "%s=%" PRIu64 " ", name, value);
 }
 
+/* Begins an array, whose elements are JSON in both formats. */
+static void open_list(struct dump *d, const char *name) {
+    if (!d->cli->json) buffer_printf(&d->fields, "%s=", name);
+    json_open_array(&d->fields, d->cli->json ? name : NULL);
+}
+
+static void close_list(struct dump *d) {
+    json_close_array(&d->fields);
+    if (!d->cli->json) buffer_u8(&d->fields, ' ');
+}
+
 /* ---- The column `dump` of record_types.h */
 
 static void dump_checkpoint(struct dump *d) {
@@ -235,17 +243,12 @@ static void dump_config(struct dump *d) {
     const struct config *config = &d->value.CONFIG;
     struct buffer *b = &d->members;
     buffer_clear(b);
-    buffer_u8(b, '[');
-    for (uint32_t i = 0; i < config->n_members; i++) {
-        const char *address = config->members[i].address;
-        size_t n = strlen(address);
-        buffer_append(b, i ? ",{" : "{", i ? 2 : 1);
-        json_number_member(b, "id", config->members[i].id);
-        json_member(b, "address");
-        json_quoted(b, address, json_is_utf8(address, n) ? n : 0);
-        buffer_u8(b, '}');
-    }
-    buffer_append(b, "]", 2);
+    json_open_array(b, NULL);
+    for (uint32_t i = 0; i < config->n_members; i++)
+        json_object_of(b, NULL, JSON_NUMBER("id", config->members[i].id),
+                       JSON_UTF8("address", config->members[i].address));
+    json_close_array(b);
+    buffer_u8(b, '\0');
     if (!b->failed) d->entry.members = (const char *)b->data;
 }
 
@@ -305,10 +308,10 @@ static void dump_consumer(struct dump *d) {
     if (given & SETTING_ATTEMPTS) add_number(d, "attempts", r.consumer.attempts);
     if (given & SETTING_TIME_LIMIT) add_number(d, "time_limit_ms", p->time_limit_ms);
     if (given & SETTING_BACKOFF) {
-        buffer_printf(&d->fields, d->cli->json ? ",\"backoff_ms\":[" : "backoff_ms=[");
+        open_list(d, "backoff_ms");
         for (unsigned i = 0; i < p->n_backoff; i++)
-            buffer_printf(&d->fields, "%s%" PRIu32, i ? "," : "", p->backoff_ms[i]);
-        buffer_printf(&d->fields, d->cli->json ? "]" : "] ");
+            json_number_member(&d->fields, NULL, p->backoff_ms[i]);
+        close_list(d);
     }
     if (given & SETTING_DEAD_LETTER) add_text(d, "dead_letter", p->dead_letter);
     if (given & SETTING_PAUSED) add_number(d, "paused", p->is_paused);
@@ -319,19 +322,19 @@ static void add_details(struct dump *d, struct slice jobs) {
     struct buffer *b = &d->fields;
     struct cursor at = {.data = jobs.data, .size_bytes = jobs.size_bytes};
     struct job_texts t = {0};
-    const char *start = d->cli->json ? ",\"details\":[" : "details=[";
     size_t n = 0;
     for (struct job_state job; job_state_next(&at, &job, &t);) {
         if (!t.worker.size_bytes && !t.reason.size_bytes && !job.at_us && !job.doubts) continue;
-        buffer_printf(b, "%s{", n++ ? "," : start);
+        if (n++ == 0) open_list(d, "details");
+        json_open_object(b, NULL);
         json_number_member(b, "seq", job.seq);
         json_bytes_member(b, "worker", "worker_b64", t.worker.data, t.worker.size_bytes);
         json_bytes_member(b, "reason", "reason_b64", t.reason.data, t.reason.size_bytes);
         json_number_member(b, "at_us", job.at_us);
         json_number_member(b, "doubts", job.doubts);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    if (n) buffer_printf(b, d->cli->json ? "]" : "] ");
+    if (n) close_list(d);
 }
 
 static void dump_work(struct dump *d) {
@@ -467,8 +470,9 @@ static replog_status add_fields(struct dump *d, const replog_record *record,
     if (d->cli->json && log.size_bytes) add_name(d, "log", log);
     if (b->failed || fields->failed) return error_no_memory(err, "a record");
     if (fields->size_bytes && d->cli->json) {
-        b->data[b->size_bytes - 1] = ','; /* was the closing brace */
-        buffer_u8(fields, '}');
+        b->size_bytes--; /* the closing brace */
+        json_member(b, NULL);
+        json_close_object(fields);
     } else if (fields->size_bytes) {
         fields->size_bytes--; /* the last space */
     }

@@ -193,13 +193,18 @@ static void report(const struct figures *f, bool json) {
     double rate = f->seconds > 0 ? (double)h->count / f->seconds : 0;
     double p50_us = (double)histogram_at(h, 500) / 1e3, p99_us = (double)histogram_at(h, 990) / 1e3;
     double p999_us = (double)histogram_at(h, 999) / 1e3, max_us = (double)h->max / 1e3;
-    printf(json ? "{\"records_per_s\":%.1f,\"p50_us\":%.1f,\"p99_us\":%.1f,\"p999_us\":%.1f,"
-                  "\"max_us\":%.1f,\"records\":%" PRIu64 ",\"seconds\":%.3f,"
-                  "\"log_bytes_per_record\":%.1f}\n"
-                : "%.0f records/s\n"
-                  "latency of an append: p50 %.1f us, p99 %.1f us, p99.9 %.1f us, max %.1f us\n"
-                  "%" PRIu64 " records in %.1f s; each takes %.0f bytes of the log\n",
-           rate, p50_us, p99_us, p999_us, max_us, h->count, f->seconds, f->log_bytes_per_record);
+    if (json)
+        cli_print_object(JSON_DECIMAL("records_per_s", rate, 1), JSON_DECIMAL("p50_us", p50_us, 1),
+                         JSON_DECIMAL("p99_us", p99_us, 1), JSON_DECIMAL("p999_us", p999_us, 1),
+                         JSON_DECIMAL("max_us", max_us, 1), JSON_NUMBER("records", h->count),
+                         JSON_DECIMAL("seconds", f->seconds, 3),
+                         JSON_DECIMAL("log_bytes_per_record", f->log_bytes_per_record, 1));
+    else
+        printf("%.0f records/s\n"
+               "latency of an append: p50 %.1f us, p99 %.1f us, p99.9 %.1f us, max %.1f us\n"
+               "%" PRIu64 " records in %.1f s; each takes %.0f bytes of the log\n",
+               rate, p50_us, p99_us, p999_us, max_us, h->count, f->seconds,
+               f->log_bytes_per_record);
 }
 
 static bool parse_sync(const char *text, replog_sync_mode *mode) {

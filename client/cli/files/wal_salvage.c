@@ -13,16 +13,15 @@ static void show_progress(uint64_t seq, void *progress) {
 
 static void print_json(const struct wal_salvage *s) {
     struct buffer b = {0};
-    buffer_printf(&b,
-                  "{\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64 ",\"records\":%" PRIu64
-                  ",\"lost\":[",
-                  s->first_seq, s->last_seq, s->n_records);
+    json_open_object(&b, NULL);
+    json_members(&b, JSON_NUMBER("first_seq", s->first_seq), JSON_NUMBER("last_seq", s->last_seq),
+                 JSON_NUMBER("records", s->n_records));
+    json_open_array(&b, "lost");
     for (size_t i = 0; i < s->n_lost; i++)
-        buffer_printf(&b, "%s[%" PRIu64 ",%" PRIu64 "]", i ? "," : "", s->lost[i].from,
-                      s->lost[i].to);
-    buffer_printf(&b, "],\"needs_store\":%s}", s->needs_store ? "true" : "false");
-    cli_print(&b);
-    buffer_free(&b);
+        json_numbers_member(&b, NULL, (uint64_t[]){s->lost[i].from, s->lost[i].to}, 2);
+    json_close_array(&b);
+    json_bool_member(&b, "needs_store", s->needs_store);
+    cli_finish_object(&b);
 }
 
 static uint64_t count_lost(const struct wal_salvage *s) {

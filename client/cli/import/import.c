@@ -53,15 +53,17 @@ struct import {
 bool import_print_result(struct buffer *b, const replog_append_result *r, bool json) {
     buffer_clear(b);
     if (json) {
-        buffer_printf(b, "{\"first_seq\":%" PRIu64 ",\"last_seq\":%" PRIu64 ",\"term\":%" PRIu64,
-                      r->first_seq, r->last_seq, r->term);
-        json_member(b, "durable_on");
-        cli_json_ids(b, r->durable_on, r->n_durable_on);
-        buffer_u8(b, '}');
+        json_open_object(b, NULL);
+        json_members(b, JSON_NUMBER("first_seq", r->first_seq),
+                     JSON_NUMBER("last_seq", r->last_seq), JSON_NUMBER("term", r->term));
+        json_numbers_member(b, "durable_on", r->durable_on, r->n_durable_on);
+        json_close_object(b);
     } else {
-        buffer_printf(b, "appended at seq %" PRIu64 ", term %" PRIu64 ", durable on ", r->last_seq,
+        buffer_printf(b, "appended at seq %" PRIu64 ", term %" PRIu64 ", durable on [", r->last_seq,
                       r->term);
-        cli_json_ids(b, r->durable_on, r->n_durable_on);
+        for (uint32_t i = 0; i < r->n_durable_on; i++)
+            json_number_member(b, NULL, r->durable_on[i]);
+        json_close_array(b);
     }
     return cli_print(b) && fflush(stdout) == 0;
 }
@@ -311,10 +313,8 @@ static void print_summary(const struct import *im) {
                       " to %" PRIu64,
                       im->records, im->batches, im->first_seq, im->last_seq);
     } else if (im->cli->json) {
-        buffer_u8(&line, '{');
-        json_number_member(&line, "records", im->records);
-        json_number_member(&line, "lines", im->safe_line);
-        buffer_u8(&line, '}');
+        json_object_of(&line, NULL, JSON_NUMBER("records", im->records),
+                       JSON_NUMBER("lines", im->safe_line));
     } else {
         buffer_printf(&line, "produced %" PRIu64 " records to topic %s", im->records, topic);
     }

@@ -36,10 +36,10 @@ static void write_header_array(struct buffer *b, const replog_extras *extras) {
     size_t begin = b->size_bytes;
     buffer_printf(b, JOB_PREFIX "HEADERS=");
     size_t value_begin = b->size_bytes;
-    extras_json_headers(b, extras, false);
+    extras_json_headers(b, NULL, extras, false);
     if (b->size_bytes - begin >= MAX_VARIABLE_BYTES) {
         b->size_bytes = value_begin;
-        extras_json_headers(b, extras, true);
+        extras_json_headers(b, NULL, extras, true);
     }
     buffer_u8(b, 0);
 }

@@ -22,14 +22,13 @@ static void add_attempts(struct buffer *line, uint32_t n) {
 }
 
 static void describe_as_json(struct buffer *line, const replog_consumer *c, bool is_listed) {
-    buffer_printf(line, ",\"shared\":true,\"ordered\":%s", c->sharing.ordered ? "true" : "false");
-    json_number_member(line, "lease_ms", c->sharing.lease_ms);
-    json_number_member(line, "attempts", c->sharing.attempts);
+    json_members(line, JSON_BOOL("shared", true), JSON_BOOL("ordered", c->sharing.ordered),
+                 JSON_NUMBER("lease_ms", c->sharing.lease_ms),
+                 JSON_NUMBER("attempts", c->sharing.attempts));
     if (!is_listed) return;
-    json_number_member(line, "waiting", c->jobs.waiting);
-    json_number_member(line, "open", c->jobs.open);
-    json_number_member(line, "parked", c->jobs.parked);
-    json_number_member(line, "oldest_ms", c->jobs.oldest_ms);
+    json_members(line, JSON_NUMBER("waiting", c->jobs.waiting), JSON_NUMBER("open", c->jobs.open),
+                 JSON_NUMBER("parked", c->jobs.parked),
+                 JSON_NUMBER("oldest_ms", c->jobs.oldest_ms));
 }
 
 static void describe_as_text(struct buffer *line, const replog_consumer *c, bool is_listed) {
@@ -45,11 +44,11 @@ static void describe_as_text(struct buffer *line, const replog_consumer *c, bool
 
 static void policy_as_json(struct buffer *line, const struct job_policy *p) {
     if (p->time_limit_ms) json_number_member(line, "time_limit_ms", p->time_limit_ms);
-    for (unsigned i = 0; i < p->n_backoff; i++)
-        buffer_printf(line, "%s%" PRIu32, i ? "," : ",\"backoff_ms\":[", p->backoff_ms[i]);
-    if (p->n_backoff) buffer_u8(line, ']');
+    if (p->n_backoff) json_open_array(line, "backoff_ms");
+    for (unsigned i = 0; i < p->n_backoff; i++) json_number_member(line, NULL, p->backoff_ms[i]);
+    if (p->n_backoff) json_close_array(line);
     if (p->dead_letter[0]) json_text_member(line, "dead_letter", p->dead_letter);
-    if (p->is_paused) buffer_printf(line, ",\"paused\":true");
+    if (p->is_paused) json_bool_member(line, "paused", true);
 }
 
 static void policy_as_text(struct buffer *line, const struct job_policy *p) {
@@ -88,16 +87,14 @@ void jobs_add_cells(struct buffer *row, const struct whole_consumer *c) {
 }
 
 static void job_as_json(struct buffer *line, const replog_job_info *job, const replog_jobs *list) {
-    buffer_u8(line, '{');
-    json_number_member(line, "seq", job->seq);
-    json_text_member(line, "state", cli_job_state(job->state));
-    json_number_member(line, "attempts", job->attempts);
-    json_number_member(line, "time_us", job->time_us);
+    json_open_object(line, NULL);
+    json_members(line, JSON_NUMBER("seq", job->seq), JSON_TEXT("state", cli_job_state(job->state)),
+                 JSON_NUMBER("attempts", job->attempts), JSON_NUMBER("time_us", job->time_us));
     if (*replog_jobs_worker(list)) json_text_member(line, "worker", replog_jobs_worker(list));
     if (replog_jobs_leased(list)) json_number_member(line, "leased_us", replog_jobs_leased(list));
     if (replog_jobs_due(list)) json_number_member(line, "due_us", replog_jobs_due(list));
     if (*replog_jobs_reason(list)) json_text_member(line, "reason", replog_jobs_reason(list));
-    buffer_u8(line, '}');
+    json_close_object(line);
 }
 
 /* Escapes the reason also for a pipe, because scripts expect one line for each job. */
@@ -160,7 +157,7 @@ int jobs_retry(struct cli *cli, const char *name, uint64_t seq, struct retry_opt
     if (n == 0 && cli->log && !o.is_dead && !o.is_delayed && !cli->json)
         fprintf(stderr, "replog: no job is parked; see also --dead-letters and --delayed\n");
     if (cli->json)
-        printf("{\"name\":\"%s\",\"retried\":%" PRIu64 "}\n", name, n);
+        cli_print_object(JSON_TEXT("name", name), JSON_NUMBER("retried", n));
     else
         printf("retried %" PRIu64 " job%s\n", n, n == 1 ? "" : "s");
     return CLI_DONE;
@@ -172,7 +169,7 @@ static int skip_parked(struct cli *cli, const char *name) {
     if (replog_skip_parked_jobs(cli->client, name, cli->timeout_ms, &n, &err))
         return cli_failed(err.status, err.text);
     if (cli->json)
-        printf("{\"name\":\"%s\",\"skipped_jobs\":%" PRIu64 "}\n", name, n);
+        cli_print_object(JSON_TEXT("name", name), JSON_NUMBER("skipped_jobs", n));
     else
         printf("skipped %" PRIu64 " job%s\n", n, n == 1 ? "" : "s");
     return CLI_DONE;
@@ -183,6 +180,6 @@ int jobs_skip(struct cli *cli, const char *name, uint64_t seq) {
     if (!seq) return skip_parked(cli, name);
     if (replog_skip_job(cli->client, name, seq, cli->timeout_ms, &err))
         return cli_failed(err.status, err.text);
-    if (cli->json) printf("{\"name\":\"%s\",\"skipped\":%" PRIu64 "}\n", name, seq);
+    if (cli->json) cli_print_object(JSON_TEXT("name", name), JSON_NUMBER("skipped", seq));
     return CLI_DONE;
 }

@@ -166,8 +166,8 @@ static int tls_token(const struct cli *cli, const char *name, const char *role) 
         return cli_failed(REPLOG_INTERNAL, "OpenSSL has no SHA-256");
     for (size_t i = 0; i < HASH_BYTES; i++) snprintf(hex + 2 * i, 3, "%02x", hash[i]);
     if (cli->json)
-        printf("{\"name\":\"%s\",\"role\":\"%s\",\"token\":\"%s\",\"sha256\":\"%s\"}\n", name, role,
-               token, hex);
+        cli_print_object(JSON_TEXT("name", name), JSON_TEXT("role", role),
+                         JSON_TEXT("token", token), JSON_TEXT("sha256", hex));
     else
         /* Not indented: the access file does not permit that, and the line is copied there. */
         printf("The token of %s, which is not stored anywhere:\n"

@@ -44,41 +44,29 @@ static int64_t now_s(void) {
 
 /* ---- JSON */
 
-static void text_member(struct buffer *b, const char *name, const char *text) {
-    json_member(b, name);
-    json_quoted(b, text, strlen(text));
-}
-
 static void describe_json(struct buffer *b, X509 *certificate) {
     struct certificate_subject subject;
     certificate_subject(certificate, &subject);
     struct rpc_identity identity;
     rpc_tls_identify(certificate, &identity);
-    text_member(b, "name", subject.name);
-    text_member(b, "access_name", identity.name);
-    text_member(b, "role", subject.role);
-    json_member(b, "hosts");
-    buffer_u8(b, '[');
-    for (size_t i = 0; i < subject.n_hosts; i++) {
-        if (i) buffer_u8(b, ',');
-        json_quoted(b, subject.hosts[i], strlen(subject.hosts[i]));
-    }
-    buffer_printf(b, "],\"expires_us\":%" PRId64 ",\"expires_soon\":%s",
-                  certificate_expires_s(certificate) * 1000000,
-                  certificate_expires_soon(certificate, now_s()) ? "true" : "false");
+    json_members(b, JSON_TEXT("name", subject.name), JSON_TEXT("access_name", identity.name),
+                 JSON_TEXT("role", subject.role));
+    json_open_array(b, "hosts");
+    for (size_t i = 0; i < subject.n_hosts; i++) json_text_member(b, NULL, subject.hosts[i]);
+    json_close_array(b);
+    json_members(b, JSON_SIGNED("expires_us", certificate_expires_s(certificate) * 1000000),
+                 JSON_BOOL("expires_soon", certificate_expires_soon(certificate, now_s())));
 }
 
 /* Prints one object. `action` and `certificate` may be NULL. */
 static void print_json(const char *path, const char *action, X509 *certificate) {
     struct buffer b = {0};
     size_t n = strlen(path);
-    buffer_u8(&b, '{');
+    json_open_object(&b, NULL);
     json_bytes_member(&b, "file", "file_b64", path, n);
-    if (action) text_member(&b, "action", action);
+    if (action) json_text_member(&b, "action", action);
     if (certificate) describe_json(&b, certificate);
-    buffer_u8(&b, '}');
-    (void)cli_print(&b); /* main checks stdout */
-    buffer_free(&b);
+    cli_finish_object(&b);
 }
 
 /* ---- Text */

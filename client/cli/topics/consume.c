@@ -53,7 +53,7 @@ struct consume {
 static void write_json(struct buffer *b, uint64_t index, uint64_t offset,
                        const struct kafka_record *r) {
     struct extras_draft extras = {.fields = r->extras};
-    buffer_u8(b, '{');
+    json_open_object(b, NULL);
     json_number_member(b, "partition", index);
     json_number_member(b, "offset", offset);
     json_text_member(b, "op", replog_op_name(r->op));
@@ -61,7 +61,7 @@ static void write_json(struct buffer *b, uint64_t index, uint64_t offset,
     if (r->op == REPLOG_OP_PUT)
         json_bytes_member(b, "value", "value_b64", r->value.data, r->value.size_bytes);
     extras_json_members(b, &(replog_extras){.draft = &extras});
-    buffer_u8(b, '}');
+    json_close_object(b);
 }
 
 static bool print_record(void *user, uint64_t offset, const struct kafka_record *r) {

@@ -296,12 +296,12 @@ static replog_status run(struct topic_copy *t, const struct cli *cli) {
 static void print_result(const struct topic_copy *t, bool json) {
     struct buffer line = {0};
     if (json) {
-        buffer_u8(&line, '{');
-        json_text_member(&line, "name", t->all.name);
-        json_number_member(&line, "partitions", t->all.n_partitions);
-        json_number_member(&line, "records", t->n_records);
+        json_open_object(&line, NULL);
+        json_members(&line, JSON_TEXT("name", t->all.name),
+                     JSON_NUMBER("partitions", t->all.n_partitions),
+                     JSON_NUMBER("records", t->n_records));
         if (t->with_groups) json_number_member(&line, "groups", t->positions.n_groups);
-        buffer_u8(&line, '}');
+        json_close_object(&line);
     } else {
         buffer_printf(&line,
                       "topic %s copied and verified: %" PRIu64 " records in %" PRIu64

@@ -129,15 +129,12 @@ static void print_result(struct get *g, bool json, bool is_raw) {
         cli_print_value((struct slice){g->value.data, g->value.size_bytes}, is_raw);
         return;
     }
-    buffer_u8(&line, '{');
+    json_open_object(&line, NULL);
     json_number_member(&line, "partition", g->value_index);
     json_bytes_member(&line, "key", "key_b64", g->key.data, g->key.size_bytes);
     json_bytes_member(&line, "value", "value_b64", g->value.data, g->value.size_bytes);
-    json_member(&line, "other_partitions");
-    cli_json_ids(&line, g->others, n);
-    buffer_u8(&line, '}');
-    cli_print(&line);
-    buffer_free(&line);
+    json_numbers_member(&line, "other_partitions", g->others, n);
+    cli_finish_object(&line);
 }
 
 static void free_get(struct get *g) {

@@ -176,10 +176,10 @@ static void print_place(const struct produce *p, uint64_t seq) {
     replog_reader_close(reader);
     client_use_log(p->cli->client, "");
     if (p->cli->json) {
-        buffer_u8(&line, '{');
+        json_open_object(&line, NULL);
         json_number_member(&line, "partition", p->index);
         json_optional_member(&line, "offset", is_known, offset);
-        buffer_u8(&line, '}');
+        json_close_object(&line);
     } else {
         buffer_printf(&line, "produced to partition %" PRIu64, p->index);
         if (is_known) buffer_printf(&line, " at offset %" PRIu64, offset);

@@ -20,15 +20,14 @@ void rows_details(struct rows *r, const char *name, const char *label, const cha
         rows_list(r, label, titles);
         return;
     }
-    if (r->is_nested) buffer_u8(&r->line, ']');
-    json_member(&r->line, name);
-    buffer_u8(&r->line, '[');
+    if (r->is_nested) json_close_array(&r->line);
+    json_open_array(&r->line, name);
     r->is_nested = true;
     r->is_open = false;
 }
 
 void rows_end(struct rows *r) {
-    if (r->is_json) buffer_u8(&r->line, '}');
+    if (r->is_json) json_close_object(&r->line);
     r->is_open = false;
     if (r->is_nested) return;
     (void)cli_print(&r->line);
@@ -37,8 +36,8 @@ void rows_end(struct rows *r) {
 
 void rows_close(struct rows *r) {
     if (r->is_nested) {
-        buffer_printf(&r->line, "]}");
-        (void)cli_print(&r->line);
+        json_close_array(&r->line);
+        cli_finish_object(&r->line);
     }
     buffer_free(&r->line);
 }
@@ -46,7 +45,7 @@ void rows_close(struct rows *r) {
 static void begin_field(struct rows *r) {
     struct buffer *b = &r->line;
     if (r->is_json && !r->is_open)
-        buffer_printf(b, b->size_bytes && b->data[b->size_bytes - 1] == '}' ? ",{" : "{");
+        json_open_object(b, NULL);
     else if (!r->is_json && r->is_open)
         buffer_u8(b, '\t');
     else if (!r->is_json && *r->label && !table_is_open())
@@ -71,8 +70,10 @@ void rows_text(struct rows *r, const char *name, const char *text) {
 
 void rows_number(struct rows *r, const char *name, int64_t value) {
     begin_field(r);
-    if (r->is_json) json_member(&r->line, name);
-    buffer_printf(&r->line, "%" PRId64, value);
+    if (r->is_json)
+        json_members(&r->line, JSON_SIGNED(name, value));
+    else
+        buffer_printf(&r->line, "%" PRId64, value);
 }
 
 void rows_quantity(struct rows *r, const char *name, int64_t value, enum quantity_unit unit) {

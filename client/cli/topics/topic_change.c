@@ -11,10 +11,10 @@
 static void begin_result(struct topic_cmd *cmd, uint64_t n, const bool *created) {
     struct buffer *b = &cmd->rows.line;
     if (cmd->cli->json) {
-        buffer_u8(b, '{');
+        json_open_object(b, NULL);
         json_text_member(b, "name", cmd->name);
         json_number_member(b, "partition_count", n);
-        if (created) buffer_printf(b, ",\"created\":%s", *created ? "true" : "false");
+        if (created) json_bool_member(b, "created", *created);
     } else {
         const char *state = !created ? "changed" : *created ? "created" : "exists already";
         buffer_printf(b, "topic %s %s; partitions: %" PRIu64, cmd->name,
@@ -23,7 +23,7 @@ static void begin_result(struct topic_cmd *cmd, uint64_t n, const bool *created)
 }
 
 static replog_status end_result(struct topic_cmd *cmd) {
-    if (cmd->cli->json) buffer_u8(&cmd->rows.line, '}');
+    if (cmd->cli->json) json_close_object(&cmd->rows.line);
     (void)cli_print(&cmd->rows.line);
     return REPLOG_OK;
 }

@@ -10,17 +10,18 @@ static const char *members_text(struct buffer *b, struct read_record *record) {
     struct read_member member;
     buffer_clear(b);
     b->failed = false;
+    json_open_array(b, NULL);
     while (read_decode_member(record, &member)) {
         struct slice address = member.address;
-        buffer_append(b, b->size_bytes ? ",{" : "[{", 2);
+        json_open_object(b, NULL);
         json_number_member(b, "id", member.id);
         json_member(b, "address");
         bool text = json_is_utf8(address.data, address.size_bytes);
         json_quoted(b, address.data, text ? address.size_bytes : 0);
-        buffer_u8(b, '}');
+        json_close_object(b);
     }
-    if (b->size_bytes == 0) buffer_u8(b, '[');
-    buffer_append(b, "]", 2); /* including the terminating NUL */
+    json_close_array(b);
+    buffer_u8(b, '\0');
     return b->failed ? NULL : (const char *)b->data;
 }
 
