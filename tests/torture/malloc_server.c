@@ -186,7 +186,8 @@ static void on_open(struct rpc_call *call, const uint8_t *bytes, size_t size_byt
         return;
     }
     pthread_mutex_lock(&mu);
-    open_session_encode_reply(&out, &(struct open_session_reply){.session = ++last_session});
+    open_session_encode_reply(
+        &out, &(struct open_session_reply){.session = ++last_session, .cluster_id = 1});
     pthread_mutex_unlock(&mu);
     send_built(call, &out, true);
 }

@@ -9,9 +9,9 @@ static int before_all(void **state) {
     (void)state;
     fake_start(6);
     for (int i = 0; i < FAKE_NODES; i++) {
-        struct rpc_server *server;
-        if (fake_listen(i, "127.0.0.1:0", true, &server, NULL)) return 1;
-        sprintf(old[i], "127.0.0.1:%u", (unsigned)rpc_server_port(server));
+        static struct rpc_server *servers[FAKE_NODES]; /* they run until the program ends */
+        if (fake_listen(i, "127.0.0.1:0", true, &servers[i], NULL)) return 1;
+        sprintf(old[i], "127.0.0.1:%u", (unsigned)rpc_server_port(servers[i]));
     }
     sprintf(all_old, "%s,%s,%s", old[0], old[1], old[2]);
     return 0;
