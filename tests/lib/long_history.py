@@ -1,7 +1,6 @@
 """A cluster whose named logs have megabytes of history, for tests of repairs and copies."""
 
 import random
-from typing import Any
 
 from damage import run_files
 from harness import Cluster, Node, Test, checkpoint_of, sound, wait
@@ -16,13 +15,11 @@ RECORD_BYTES = 16 << 10
 class History:
     """The members keep little of their WALs, and scrub only if a test asks for it."""
 
-    def __init__(self, t: Test, *options: str, size: int = 3, version: Any = None) -> None:
-        """`version` is a release of tests/releases/versions.py."""
+    def __init__(self, t: Test, *options: str, size: int = 3) -> None:
         self.t = t
         extra = ["--segment-bytes", "1M", "--store-write-buffer-bytes", "2M", "--scrub", "off",
                  *options]
-        self.c: Cluster = (version.cluster(size, extra) if version
-                           else t.cluster(size, extra, http=True))
+        self.c: Cluster = t.cluster(size, extra, http=True)
         self.values: dict[str, list[bytes]] = {}
         self.c.cli("log", "create", "busy", "--no-kv").ok()
 

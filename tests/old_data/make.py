@@ -85,6 +85,8 @@ def add_unapplied(old, c):
         k.write("news", numbered(20, size=900), codec=LZ4)
     if old.has_transactions:
         Producer(k, "recent").init().write("news", "a=1").commit().write("news", "a=2").abort()
+    if old.name == "0_7" and old.has_transactions:  # its limits permit no large value
+        k.create("limit", max_message_bytes=10 << 20)
     if old.has_users:
         add_user(c, "bob", "changed")
     return seq
@@ -116,7 +118,7 @@ def make_cluster(t, old, is_held):
     if old.has_topics:
         expected["kafka"] = old_data.topics_of(c, list(connect(c).topics()), old.level)
         expected["producer"] = content.topics.producer
-    if old.level >= 2:
+    if not old.is_0_1:
         c.cli("backup", f"{t.dir}/backup").ok()
     if content.has_archive:
         archives.await_backup(c)
@@ -139,7 +141,7 @@ def make_logs(t, old):
 def make_frames(t, old):
     """Leaves the members of test_damaged_frames.py, whose libraries disagree about three frames."""
     c = start(t, old, 19, [])
-    frames.restart(c, (zstd.OLD, zstd.NEW, zstd.NEW), old.replogd)
+    frames.restart(c, (zstd.OLD, zstd.NEW, zstd.NEW), old)
     c.ready()
     records = frames.write_frames(c)
     for node in c.nodes:

@@ -257,8 +257,7 @@ class Content:
                 logs = named_logs_of(c, node)
                 equal(list(logs), list(self.logs), "the named logs")
                 equal(missing(self.logs, logs), [], f"the named logs of member {node.id}")
-                if node.program in (None, c.test.replogd):
-                    check_offsets(c, node, logs)
+                check_offsets(c, node, logs)
         if self.has_names:
             equal(missing(self.consumers, consumers_of(c)), [], "consumers")
 

@@ -46,19 +46,21 @@ def damaged(kind):
     return sealed(frame, 4, ZSTD), old
 
 
-def restart(c, libraries, program=None):
+def restart(c, libraries, old=None):
+    """Kills all members, and starts them with a release, or else with this version."""
+    c.replog = old.replog if old else c.test.replog
     for node in c.nodes:
         if node.alive():
             node.kill()
     for node, version in zip(c.nodes, libraries):
-        zstd.give(node, version, program)
+        zstd.give(node, version, old and old.replogd)
         node.start()
 
 
 def mixed_cluster(t, old, libraries):
     healthy_disk(t)
     c = old.cluster(3, SCRUB, kafka=True)
-    restart(c, libraries, old.replogd)
+    restart(c, libraries, old)
     c.ready()
     return c
 

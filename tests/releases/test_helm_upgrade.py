@@ -4,7 +4,7 @@ import shutil
 
 from harness import equal
 from helm import CHART, installed, parent_of, pod_of, render
-from versions import for_releases
+from versions import FLOOR, for_releases
 
 ALL = {"members": 5, "storage": {"size": "1.5Ti", "className": "fast"},
        "kafka": {"enabled": True, "outside": {"address": "k{member}:443"}},
@@ -33,7 +33,7 @@ def lasting(objects):
     return found
 
 
-@for_releases(min_level=15, is_long=True)
+@for_releases(min_level=FLOOR, is_long=True)
 def names_and_selectors_stay_as_in_the_chart_of(t, old):
     charts = (old.source / "deploy/helm/replog", CHART)
     for values, options in (({}, ()), (ALL, ()), ({}, ("-a", "security.openshift.io/v1"))):
@@ -46,7 +46,7 @@ def names_and_selectors_stay_as_in_the_chart_of(t, old):
         equal(lasting(after), lasting(before), f"the dependency of {name} in {release}")
 
 
-@for_releases(min_level=15, is_long=True)
+@for_releases(min_level=FLOOR, is_long=True)
 def an_installed_dependency_keeps_the_name_and_the_class_of(t, old):
     """A new installation would get another name, and the class of its parent."""
     values = {"global": {"storageClass": "fast"}}
@@ -61,7 +61,7 @@ def an_installed_dependency_keeps_the_name_and_the_class_of(t, old):
           lasting(render(t, {}, chart=old_parent, release="shop")), "the objects without a lookup")
 
 
-@for_releases(min_level=15, is_long=True)
+@for_releases(min_level=FLOOR, is_long=True)
 def the_chart_works_with_the_default_values_of(t, old):
     """`helm upgrade --reuse-values` puts them in place of its own."""
     chart = shutil.copytree(CHART, f"{t.dir}/replog")

@@ -12,17 +12,16 @@ from http_port import fetch, scrape
 from kafka_clusters import connect
 from kafka_transactions import Producer
 from topics import use_port
-from versions import current, for_releases, missing, types_of
+from users import LOGINS, add_user, check_login
+from versions import FLOOR, current, for_releases, missing, types_of
 
-PATHS = ["/", "/health", "/metrics", "/absent"]
-PATHS_OF_LEVEL_2 = ["/live", "/ready", "/leader", "/status.json"]
+PATHS = ["/", "/health", "/metrics", "/absent", "/live", "/ready", "/leader", "/status.json"]
 # Members take these figures from time to time, so they appear after a delay.
 SAMPLED = ["replog_consumer_lag_seqs{", "replog_named_log_bytes{", "replog_round_trip_seconds{",
            "replog_disk_size_bytes"]
-SAMPLED_BY_LEADER_OF_LEVEL_10 = ["replog_kafka_group_lag_records{", "replog_named_log_timers{",
-                                 "replog_consumer_jobs_open{"]
-SAMPLED_BY_LEADER_OF_LEVEL_15 = ["replog_transactions_ended_total{", "replog_kafka_errors_total{",
-                                 "replog_transactions_oldest_seconds"]
+SAMPLED_BY_LEADER = ["replog_kafka_group_lag_records{", "replog_named_log_timers{",
+                     "replog_consumer_jobs_open{", "replog_transactions_ended_total{",
+                     "replog_kafka_errors_total{", "replog_transactions_oldest_seconds"]
 
 
 def answer(node, method, path):
@@ -54,53 +53,43 @@ def has_all_figures(node, names):
     return all(name in shown for name in names)
 
 
-def archive_option(t, old):
-    return ["--archive", tempfile.mkdtemp(dir=t.dir)] if old.level >= 7 else []
+def use_features(c):
+    c.cli("log", "create", "named").ok()
+    for log in ([], ["--log", "named"]):
+        c.cli(*log, "consumer", "create", "one").ok()
+        c.cli(*log, "append", "key", "value").ok()
+    c.cli("--log", "named", "append", "--delay", "1d", "key", "later").ok()
+    use_port(c)
+    k = connect(c).create("open")
+    Producer(k).init().write("open", "a=1").commit().write("open", "a=2").abort().write(
+        "open", "a=3")
+    check(k.fetch("absent").error, "a request fails")
+    add_user(c, "ann", "open")
+    check_login(c, "ann", "open", "t")
+    c.cli("--log", "named", "consumer", "create", "jobs", "--shared").ok()
+    c.cli("archive", "enable").ok()
+    await_backup(c)
+    c.wait_equal()
 
 
-@for_releases()
+@for_releases(min_level=FLOOR)
 def routes_and_metrics_of(t, old):
-    clusters = [version.cluster(3, archive_option(t, old), old.has_topics, calm=True)
-                for version in (old, current(t))]
+    clusters = [version.cluster(3, ["--archive", tempfile.mkdtemp(dir=t.dir), *LOGINS], kafka=True,
+                                calm=True) for version in (old, current(t))]
     for c in clusters:
-        if old.level >= 4:
-            c.cli("log", "create", "named").ok()
-            for log in ([], ["--log", "named"]):
-                c.cli(*log, "consumer", "create", "one").ok()
-                c.cli(*log, "append", "key", "value").ok()
-        if old.has_topics:
-            c.cli("--log", "named", "append", "--delay", "1d", "key", "later").ok()
-            use_port(c)
-        if old.has_transactions:
-            k = connect(c).create("open")
-            Producer(k).init().write("open", "a=1").commit().write("open", "a=2").abort().write(
-                "open", "a=3")
-            check(k.fetch("absent").error, "a request fails")
-        if old.level >= 7:
-            c.cli("--log", "named", "consumer", "create", "jobs", "--shared").ok()
-            c.cli("archive", "enable").ok()
-            await_backup(c)
-        c.wait_equal()
+        use_features(c)
     leaders = [c.leader() for c in clusters]
     followers = [c.others(leader)[0] for c, leader in zip(clusters, leaders)]
-    if old.has_topics:
-        wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER_OF_LEVEL_10), 20,
-             "the release shows its groups, timers and jobs")
-    if old.has_transactions:
-        wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER_OF_LEVEL_15), 20,
-             "the release shows its transactions and errors")
+    wait(lambda: has_all_figures(leaders[0], SAMPLED_BY_LEADER), 20,
+         "the release shows its groups, timers, jobs, transactions and errors")
     for before, after in (leaders, followers):
-        if old.level >= 4:
-            wait(lambda: has_all_figures(before, SAMPLED), 20, "the release shows all its figures")
-        for path in PATHS + PATHS_OF_LEVEL_2 * (old.level >= 2):
+        wait(lambda: has_all_figures(before, SAMPLED), 20, "the release shows all its figures")
+        for path in PATHS:
             for method in ("GET", "HEAD", "POST"):
                 wait(lambda: answer(before, method, path) == answer(after, method, path), 5,
                      f"the same answer to {method} {path}")
         equal(*(re.sub(rb"\d", b"", fetch(node, "/health")) for node in (before, after)), "/health")
-        # Since 0.3, only the leader reports on other members, or on those that hold the log.
-        wanted = {name for name in metrics(before) if "held_by" not in name
-                  and not (old.is_0_1 and before in followers and "_peer_" in name)}
+        wanted = {name for name in metrics(before) if "held_by" not in name}  # those come and go
         check(len(wanted) > 20, f"metrics: {wanted}")
         becomes(lambda: wanted - metrics(after), set(), 20, "lost metrics")
-    if old.level >= 2:
-        becomes(lambda: missing(*map(status_types, leaders)), [], 20, "changes of /status.json")
+    becomes(lambda: missing(*map(status_types, leaders)), [], 20, "changes of /status.json")

@@ -3,36 +3,40 @@
 The clocks of the members go on from the time at which a file was made. So no result depends on
 today's date."""
 
+import os
 import re
 import signal
 
 import archives
 import old_data
 from content import SESSIONS, SMALL_SEGMENTS, WRITER, check_offsets, finish_extras, finish_jobs
-from harness import Cluster, Loss, becomes, check, equal, sound, wait
+from damage import run_files
+from harness import Cluster, Loss, becomes, check, checkpoint_of, equal, sound, wait
+from jobs import Jobs
 from kafka_clusters import add_port, connect, retried
 from kafka_wire import batch, numbered
+from named_logs import Logs
 from old_data import LEVEL_NAMES, LEVEL_TOPICS, LEVEL_USERS, as_json, set_time, unpack
 from stock_grpc import messages_of
-from topics import EPOCH
+from topics import EPOCH, KEPT, LARGE, RECENT
 from users import LOGINS, check_login
 from versions import PROGRAMS, RELEASES, current, lines_of, missing
 
-HELD = {"0_4-level3": 3, "0_7-level12": 12, "0_7-level13": 13}
+HELD = {"0_3-level1": 1, "0_4-level3": 3, "0_7-level12": 12, "0_7-level13": 13}
 LEVELS = {**{name: level for name, (_, level) in RELEASES.items()}, **HELD}
 LEVEL_ARCHIVE, LEVEL_EXTRAS = 7, 9
 YEAR_S = 365 * 86400
+TOO_LARGE = 10  # an error of Kafka
 
 
-def for_files(min_level=1, names=LEVELS):
+def for_files(names):
     """Defines a test for each file. The function receives the Test and the name of the file."""
     def define(function):
         for name in names:
             def test(t, name=name):
                 function(t, name)
             test.__module__ = function.__module__
-            if LEVELS[name] >= min_level:
-                globals()[f"test_{function.__name__}_{name.replace('-', '_')}"] = test
+            globals()[f"test_{function.__name__}_{name.replace('-', '_')}"] = test
         return function
     return define
 
@@ -56,6 +60,11 @@ def open_members(t, expected, options):
     for node in c.nodes:
         t.run(t.replog, "moved", node.dir).ok()
     return start(c, expected["time_s"])
+
+
+def open_cluster(t, name):
+    expected = unpack(t, name, "n1", "n2", "n3", *["archive"] * (LEVELS[name] >= LEVEL_ARCHIVE))
+    return open_members(t, expected, options_for(t, LEVELS[name])), expected
 
 
 def open_restored(t, expected, *source):
@@ -97,6 +106,10 @@ def check_goes_on(c, expected):
         finish_jobs(c, log, *(job.FromString(bytes.fromhex(data)) for data in jobs))
     if expected["level"] >= LEVEL_TOPICS:
         finish_extras(c, expected["timer_seq"])
+        equal(c.cli("--log", "q", "consumer", "retry", "w", "--dead-letters").ok().json[0]
+              ["retried"], 3, "the retried dead letters")
+        equal([r["offset"] for r in c.read("--log", "prices", "--kept")],
+              [r.offset for r in KEPT + RECENT], "the kept records")
         for first in (30, 40):  # a repetition, and the next batch
             data = batch([r._replace(partition=1) for r in numbered(10, first, size=200)],
                          producer=(expected["producer"], EPOCH, first))
@@ -113,38 +126,42 @@ def check_timers_fire(c, time_s):
           ["early", "lasting", "later"], "the keys after their timers")
 
 
+def keeps_old_retention(node):
+    return os.path.exists(f"{node.dir}/retain-beyond-both")
+
+
 def check_agreement(c):
     c.cli("verify", call_ms=60000, timeout=90).ok()
     for node in c.nodes:
         sound(" ERROR " not in node.log(), f"member {node.id} logs an error: {node.last_word()}")
 
 
-@for_files()
+@for_files(LEVELS)
 def the_killed_cluster_of(t, name):
-    level = LEVELS[name]
-    expected = unpack(t, name, "n1", "n2", "n3", *["archive"] * (level >= LEVEL_ARCHIVE))
-    c = open_members(t, expected, options_for(t, level))
+    c, expected = open_cluster(t, name)
     check_agreement(c)
     stored = [int(re.search(r"store_opened applied_seq=(\d+)", c[i].log())[1]) for i in (1, 3)]
     check(stored[0] >= expected["unapplied_seq"] > stored[1] > 0,
           f"member 3 has replayed records that the release has applied for member 1: {stored}")
     check_content(c, expected)
     check_goes_on(c, expected)
-    if level >= LEVEL_EXTRAS:
+    equal([keeps_old_retention(node) for node in c.nodes], [name == "0_1"] * 3, "the rule of 0.1")
+    if expected["level"] >= LEVEL_EXTRAS:
         check_timers_fire(c, expected["time_s"] + 10 * YEAR_S)
     check_agreement(c)
 
 
-@for_files(min_level=LEVEL_NAMES)
+@for_files(name for name in LEVELS if name != "0_1")
 def the_backup_of(t, name):
     expected = unpack(t, name, "backup", *["archive"] * (LEVELS[name] >= LEVEL_ARCHIVE))
     t.run(t.replog, "backup", "verify", f"{t.dir}/backup").ok()
     c = open_restored(t, expected, f"{t.dir}/backup")
     check_content(c, expected)
+    equal(keeps_old_retention(c[1]), expected["level"] == 1, "the rule of 0.1")
     c.append("new", "value")
 
 
-@for_files(min_level=LEVEL_ARCHIVE, names=RELEASES)
+@for_files(name for name in RELEASES if LEVELS[name] >= LEVEL_ARCHIVE)
 def the_archive_of(t, name):
     expected = unpack(t, name, "archive")
     c = open_restored(t, expected, *archives.place(t))
@@ -152,6 +169,38 @@ def the_archive_of(t, name):
     c.cli("archive", "enable").ok()
     c.append("new", "value")
     archives.check_is_sound(c)
+
+
+def test_runs_continue_the_blocks_of_level_4(t):
+    c, expected = open_cluster(t, "0_4")
+    check(not any(map(run_files, c.nodes)), "the release has no runs")
+    seqs = Logs(t, c.leader()).fill("plain", 200)
+    checkpoint_of(c, seqs[-1])
+    wait(lambda: all(map(run_files, c.nodes)), 20, "all members have runs")
+    old_seqs = [r["seq"] for r in expected["state"]["logs"]["plain"]["records"] if r["op"] == "PUT"]
+    for node in c.nodes:
+        becomes(lambda: Logs(t, node).seqs("plain", local=True), old_seqs + seqs, 20, "the records")
+    check_agreement(c)
+
+
+def test_a_parked_job_of_0_5_moves_to_a_new_dead_letter_log(t):
+    c, expected = open_cluster(t, "0_5")
+    jobs = Jobs(Logs(t, c.leader()), "plain")
+    parked = jobs.pb.Job.FromString(bytes.fromhex(expected["jobs"]["plain"][2]))
+    jobs.logs.create("dead")
+    jobs.set(dead_letter="dead")
+    becomes(lambda: [int(h.value) for r in jobs.logs.read("dead") for h in r.headers
+                     if h.name in ("replog-dead-seq", "replog-dead-attempts")],
+            [parked.record.seq, 2], 20, "the dead letter")
+    check_agreement(c)
+
+
+def test_a_limit_of_0_7_permits_large_values_only_when_it_is_set_again(t):
+    c, _ = open_cluster(t, "0_7")
+    equal(connect(c).produce("limit", batch(LARGE))[0], TOO_LARGE, "the error")
+    check("set it again" in c.cli("topic", "describe", "limit").ok().text, "the command warns")
+    c.cli("topic", "set", "limit", "--config", "max.message.bytes=10M").ok()
+    connect(c).write("limit", LARGE)
 
 
 def test_the_logs_without_a_cluster(t):

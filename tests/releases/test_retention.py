@@ -8,8 +8,8 @@ import time
 import pytest
 
 from harness import SLOW, check, checkpoint_of, equal, wait
-from http_port import fetch, scrape
-from versions import current, install, release
+from http_port import fetch
+from versions import current, install, release, upgrade_all
 
 pytestmark = pytest.mark.long  # these tests build older releases
 SEGMENTS = ["--segment-bytes", "64K"]
@@ -20,6 +20,11 @@ WARNING = "retention_rule_kept"
 def fill(c):
     """Appends young records, far beyond the size limit."""
     c.append_lines(["v" * 1000] * 600, batch=20)
+
+
+def upgrade_with(c, options):
+    c[1].extra = options
+    upgrade_all(c)
 
 
 def check_kept(c):
@@ -47,11 +52,7 @@ def reload(node, path, settings):
 def test_the_rule_of_0_1_outlasts_upgrade_and_restarts(t):
     c = release(t, "0_1").cluster(3, LIMITS)
     fill(c)
-    for node in c.nodes:
-        install(node, current(t))
-        c.ready()
-    wait(lambda: all(scrape(node)["replog_feature_level"] > 1 for node in c.nodes), 20,
-         "the feature level rises")
+    upgrade_all(c)
     check_kept(c)
     for node in c.nodes:
         node.kill()
@@ -64,7 +65,7 @@ def test_the_rule_of_0_1_outlasts_upgrade_and_restarts(t):
 def test_the_operator_chooses_the_rule(t):
     c, path = release(t, "0_1").cluster(1, LIMITS), pathlib.Path(t.dir, "replogd.conf")
     fill(c)
-    install(c[1], current(t), SEGMENTS)  # the limits may be missing at the first start
+    upgrade_with(c, SEGMENTS)  # the limits may be missing at the first start
     path.write_text("[replogd]\n")
     install(c[1], current(t), [*LIMITS, "--config", str(path)])
     check_kept(c)
@@ -80,7 +81,7 @@ def test_the_operator_chooses_the_rule(t):
 def test_the_rule_of_0_1_drops_records_beyond_both_limits(t):
     c = release(t, "0_1").cluster(1, SEGMENTS)
     fill(c)
-    install(c[1], current(t), [*SEGMENTS, "--retain-bytes", "64K", "--retain-ms", "1000"])
+    upgrade_with(c, [*SEGMENTS, "--retain-bytes", "64K", "--retain-ms", "1000"])
     check_dropped(c)
 
 
@@ -88,8 +89,8 @@ def test_later_directories_drop_beyond_either_limit(t):
     held = [*SEGMENTS, "--feature-level", "1"]  # the level must not decide
     upgraded = release(t, "0_1").cluster(1, SEGMENTS)
     install(upgraded[1], release(t, "0_3"), held)
-    for c in (upgraded, release(t, "0_3").cluster(1, held), current(t).cluster(1, held)):
+    for c in (upgraded, release(t, "0_3").cluster(1, held), current(t).cluster(1, SEGMENTS)):
         fill(c)
-        install(c[1], current(t), LIMITS)
+        upgrade_with(c, LIMITS)
         check_dropped(c)
         check(WARNING not in c[1].log(), f"no warning: {c[1].log()}")

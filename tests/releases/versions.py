@@ -21,6 +21,7 @@ from kafka_clusters import add_port
 RELEASES = {name: (commit, int(level)) for name, commit, level in map(str.split, re.findall(
     r"(?m)^\w.*", pathlib.Path(__file__).with_name("releases.txt").read_text()))}
 NEWEST = list(RELEASES)[-1]
+FLOOR = 16  # the level of the oldest release whose members and clients work with this version
 PROGRAMS = pathlib.Path(__file__).resolve().parent / "programs"
 LIBRARIES = {"replog": "-lnng -lnghttp2 -lprotobuf-c -lssl -lcrypto -lxxhash -lpthread",
              "replog-wal": "-lxxhash -lpthread"}
@@ -49,13 +50,16 @@ class Version:
         return (self.level or 0) >= 16
 
     def cluster(self, size, extra=(), kafka=False, **options):
-        """Starts a cluster of this version. Its `cli` is the command line of this build."""
+        """Starts a cluster of this version. Its `cli` is the command line of this build, unless
+        that refuses such members."""
         name = f"{self.name}-{len(self.t.nodes)}-"
         c = self.t.cluster(size, extra, http=True, start=False, name=name, **options)
         for node in c.nodes:
             node.program = self.replogd
             if kafka:
                 add_port(node)
+        if self.level and self.level < FLOOR:
+            c.replog = self.replog
         c.created = self.is_0_1  # it forms by itself
         c.start().ready()
         return c
@@ -127,9 +131,20 @@ def install(node, version, extra=None):
 
     def answers():
         check(node.alive(), f"member {node.id} has ended: {node.last_word()}")
-        return node.test.run(node.test.replog, "-e", node.address, "status").rc == 0
+        return node.test.run(version.replog, "-e", node.address, "status").rc == 0
 
     wait(answers, 20, f"member {node.id} answers")
+
+
+def upgrade_all(c):
+    """Stops all members, and starts them with this version, whose command line `cli` then is."""
+    for node in c.nodes:
+        if node.alive():
+            equal(node.stop(), 0, f"exit status of member {node.id}")
+    c.replog = c.test.replog
+    for node in c.nodes:
+        node.program = c.test.replogd
+    c.start().ready()
 
 
 def missing(old, new, path=""):

@@ -18,7 +18,8 @@ from steps import Steps
 
 # The sums of the tests' seconds, and of their processor time. Three or four tests run at once.
 BUDGETS = {"cluster": (1300, 480), "crossings": (80, 36), "releases": (430, 220)}
-REQUIRED = {"manual.the_reference_of_commands_is_current"}  # in CI, even if they do not fit
+# In CI, even if they do not fit.
+REQUIRED = re.compile(r"manual\.the_reference_of_commands_is_current|old_data\..*")
 LANGUAGE = re.compile(r"_in_(c|python|aio|node)$")
 HEADER = """\
 # The tests that tests/run.sh leaves to --long because of their time, with their seconds.
@@ -44,7 +45,7 @@ def choose(tests: list[Timed], most_s: float, most_cpu_s: float) -> set[str]:
     originals = [test for test in by_cost if test.name not in repeats]
     firsts = {same[0].name for _, same in grouped(originals, lambda t: t.name.partition(".")[0])
               if same[0].seconds <= most_s / 100}
-    chosen = {test.name for test in tests} & REQUIRED
+    chosen = {test.name for test in tests if REQUIRED.fullmatch(test.name)}
     for test in sorted(by_cost, key=lambda test: (test.name not in firsts, test.name in repeats)):
         if test.seconds <= most_s and test.cpu_s <= most_cpu_s:
             most_s, most_cpu_s = most_s - test.seconds, most_cpu_s - test.cpu_s

@@ -6,6 +6,7 @@
 /* ---- Scenarios */
 
 static void runs_wait_for_their_level_and_continue_plain_blocks(void **state) {
+    OK(wal_save_level(t.plain->w->wal, 4, &t.err));
     fill(60);
     catch_up();
     flush(t.store);

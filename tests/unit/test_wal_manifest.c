@@ -263,6 +263,42 @@ static void trimmed_control_records_are_skipped(void **state) {
     world_free(w);
 }
 
+static void append_term(struct world *w) {
+    struct block_header h = {.first_seq = 51, .term = 2, .prev_chain = 7};
+    struct block_builder b;
+    block_begin(&b);
+    block_add_control(&b, REPLOG_OP_TERM, (struct slice){0});
+    struct blob *block = block_finish(&b, &h.n_records, &h.flags);
+    h.length = (uint32_t)block->size_bytes;
+    block_seal(block->data, &h);
+    world_ok(w, wal_append(w->wal, &(struct slice){block->data, h.length}, 1, NULL, &w->err));
+    world_ok(w, wal_sync(w->wal, &w->err));
+    blob_unref(block);
+}
+
+/* Below level 2, the manifest of a member cannot keep the last data seq through a truncation. */
+static void a_member_trims_with_the_last_data_seq_from_level_2_on(void **state) {
+    (void)state;
+    for (uint32_t level = 1; level <= 2; level++) {
+        struct world *w = world_new();
+        struct manifest m;
+        bool renamed;
+        w->options.member_id = 1;
+        world_ok(w, world_open(w));
+        world_ok(w, manifest_load(w->options.disk, "log", &m, &w->err));
+        wal_close(w->wal);
+        m.base = (struct wal_pos){.seq = 50, .term = 2, .chain = 7};
+        m.data_seq = 44;
+        m.level = level;
+        world_ok(w, manifest_store(w->options.disk, "log", &m, &renamed, &w->err));
+        world_ok(w, world_open(w));
+        append_term(w);
+        world_ok(w, wal_trim_head(w->wal, 51, NULL, &w->err));
+        assert_int_equal(wal_last_data_seq(w->wal, 51), level >= 2 ? 44 : 51);
+        world_free(w);
+    }
+}
+
 /* ---- Votes */
 static void test_votes(void **state) {
     (void)state;
@@ -349,6 +385,7 @@ int main(void) {
         cmocka_unit_test(test_damaged_vote),
         cmocka_unit_test(test_vote_cut_at_every_call),
         cmocka_unit_test(every_version_keeps_the_last_data_seq),
+        cmocka_unit_test(a_member_trims_with_the_last_data_seq_from_level_2_on),
         cmocka_unit_test(a_truncated_log_needs_version_3_for_it),
         cmocka_unit_test(trimmed_control_records_are_skipped),
     };
