@@ -8,16 +8,15 @@ from versions import FLOOR, current, for_releases, install
 @for_releases(max_level=FLOOR - 1)
 def an_upgraded_member_stays_out_and_goes_back_to(t, old):
     c = old.cluster(3)
-    node, others = c[3], f"{c[1].address},{c[2].address}"
-    load = Appender(c, pause_s=0.01, whole_batches=not old.is_0_1)
+    node, load = c[3], Appender(c, pause_s=0.01, whole_batches=not old.is_0_1)
     with load.feeding():
         goes_on(load)
         equal(node.stop(), 0, "the exit status")
         last_seq = t.verify(node).ok().json[-1]["last_seq"]
-        node.program = current(t).replogd
+        node.program, begin = current(t).replogd, len(node.log())
         node.start()
         wait(lambda: "stop all members" in node.log(), 20, "the member logs what to do")
-        wait(lambda: not c.member(node.id, c.status(at=others))["online"], 20, "it is offline")
+        wait(lambda: "leader_missing" in node.log()[begin:], 20, "its campaigns fail")
         goes_on(load)
         equal(node.stop(), 0, "the exit status of this version")
         equal(t.verify(node).ok().json[-1]["last_seq"], last_seq, "the end of its log")
