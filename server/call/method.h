@@ -19,9 +19,7 @@ enum method_flag {
     /* Its handler needs the name and the role of the caller, also after forwarding. Methods with
      * ROLE_ADMIN get them without this flag. */
     METHOD_NAMES_CALLER = 1 << 4,
-    /* Its request is an AppendRequest, or an OpenSessionRequest (forward_check.c). */
-    METHOD_APPENDS = 1 << 5,
-    METHOD_OPENS_SESSION = 1 << 6,
+    METHOD_APPENDS = 1 << 5, /* its request is an AppendRequest */
     /* Its request is a ReadRequest. Its calls may stay open for ever, so they leave some
      * connections to others. */
     METHOD_FOLLOWS = 1 << 7,
@@ -29,7 +27,6 @@ enum method_flag {
     METHOD_ALWAYS = 1 << 8,
     /* It changes nothing. A member that lacks its need forwards it to the leader (needs_admit). */
     METHOD_READS = 1 << 9,
-    METHOD_SCANS = 1 << 10, /* its request is a ScanRequest */
     /* It belongs to the service Logs (scope.h). For a named log, a grant can replace the role. */
     METHOD_OF_LOGS = 1 << 11,
     /* It concerns sessions, which serve all logs. A grant for any log can replace the role. */

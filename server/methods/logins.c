@@ -6,7 +6,6 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "record/levels.h"
 #include "server/call/access_impl.h"
 
 enum {

@@ -419,7 +419,7 @@ void sim_oracle_committed(struct sim *sim, const struct block_header *header,
     struct block_header plain = *header;
     const uint8_t *plain_bytes = bytes;
     replog_op op = header->flags & BLOCK_CONTROL ? block_first_op(bytes) : REPLOG_OP_PUT;
-    if (op != REPLOG_OP_TERM && op != REPLOG_OP_CONFIG && !o->has_floor)
+    if (op != REPLOG_OP_TERM && op != REPLOG_OP_CONFIG && o->lacks_floor)
         sim_fail(sim, "[version] block %" PRIu64 " precedes the rise to the floor",
                  header->first_seq);
     sim_counters(sim)->large += (header->flags & BLOCK_LARGE) != 0;

@@ -202,7 +202,7 @@ struct oracle {
     struct oracle_carry *carries;
     size_t n_carries, carries_capacity;
     uint32_t level;                 /* the feature level */
-    bool has_floor;                 /* the last CONFIG has */
+    bool lacks_floor;               /* the last CONFIG does */
     struct blob *unpacked;          /* the plain form of the packed block that is being committed */
     uint64_t n_counted;             /* records of the default log */
     struct oracle_jobs *jobs;       /* NULL: the run has no shared consumers */

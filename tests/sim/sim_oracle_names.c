@@ -169,10 +169,10 @@ static void note_checkpoint(struct oracle *o, const struct block_header *h,
 static void note_config(struct oracle *o, const replog_record *r) {
     struct config config;
     CHECK(config_decode((struct slice){r->value, r->value_bytes}, &config, NULL) == REPLOG_OK);
-    if (config.level < o->level || (o->has_floor && !config_has_floor(&config)))
+    if (config.level < o->level || (o->level && !o->lacks_floor && !config_has_floor(&config)))
         sim_fail(o->sim, "[version] the CONFIG at %" PRIu64 " lowers the level", r->seq);
     o->level = config.level;
-    o->has_floor = config_has_floor(&config);
+    o->lacks_floor = !config_has_floor(&config);
     if (o->released_seq == UINT64_MAX) o->released_seq = r->seq;
     for (uint32_t i = 0; i < config.n_members; i++)
         if (config.members[i].is_released) o->released_seq = UINT64_MAX;

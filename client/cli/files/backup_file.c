@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/error.h"
-#include "record/levels.h"
 
 static void print_json(const struct backup_summary *s, uint64_t size_bytes, bool verified) {
     uint64_t first_us = 0, first = backup_first_target(s, &first_us);

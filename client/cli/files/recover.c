@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "base/owner.h"
 #include "client/cli/common/cli.h"
-#include "record/levels.h"
 #include "store/store.h"
 #include "wal/lineage.h"
 #include "wal/offline/adopt.h"

@@ -66,14 +66,6 @@ bool holes_add(struct holes *h, uint64_t log_id, uint64_t seq, uint64_t lost_fil
     return is_new;
 }
 
-size_t holes_count(struct holes *h, enum hole_verdict verdict) {
-    size_t n = 0;
-    mutex_lock(&h->lock);
-    for (size_t i = 0; i < h->n; i++) n += h->items[i].range.verdict == verdict;
-    mutex_unlock(&h->lock);
-    return n;
-}
-
 size_t holes_list(struct holes *h, struct run_place *places, size_t capacity) {
     mutex_lock(&h->lock);
     size_t n = min_u64(h->n, capacity);
