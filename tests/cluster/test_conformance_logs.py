@@ -170,8 +170,8 @@ def a_missing_log_or_right_fails_only_its_own_calls(t: Test, connect: Connect) -
     for log, wanted in appended.items():
         equal(records(other, log, prefix=b"n"), wanted, f"records of {log}")
     equal(list(listed(other)), ["red"], "the logs")
-    # Appends that were refused after the first log have used their numbers.
-    equal(connect(c.endpoints, session="writer").value("session")[0], 4 + 7, "the last number")
+    # Appends that were refused have used their numbers.
+    equal(connect(c.endpoints, session="writer").value("session")[0], 2 * 7, "the last number")
 
 
 @for_each_language

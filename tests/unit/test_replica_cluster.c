@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "replica/inside.h"
 #include "replica/peer/inspect.h"
+#include "record/levels.h"
 #include "replica_world.h"
 #include "sim_rpc.h"
 #include "sim_io.h"
@@ -108,7 +109,8 @@ static void a_member_that_agreed_on_other_directories_says_what_to_do(void **sta
                                     .incarnation = sim_member(w->sim, 2)->incarnation,
                                     .cluster_id = 0x1234,
                                     .bootstrap = WAL_BOOTSTRAPPED,
-                                    .version = PEER_VERSION};
+                                    .version = PEER_VERSION,
+                                    .level = LEVEL_LAST};
     assert_true(world_say(w, 2, 1, &msg));
     char refused[240] = "";
     for (int i = 0; i < 20 && !refused[0]; i++) {

@@ -34,8 +34,12 @@ static bool report(struct sim_member *m, replog_cause cause, const char *text) {
     return is_replaced;
 }
 
+/* The WAL has all records, so a damaged state is replaced without a trial. */
 static bool is_replaced_after(replog_cause cause, const char *text) {
-    struct world *w = start_truncated();
+    struct world *w = world_new(3, 1);
+    world_start_all(w);
+    world_fill(w, KEYS, 100);
+    w->sim->unchecked = true;
     bool is_replaced = report(sim_member(w->sim, world_leader(w, 10000)), cause, text);
     world_free(w);
     return is_replaced;

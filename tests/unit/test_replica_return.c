@@ -283,7 +283,7 @@ static void a_released_member_returns_to_an_unready_leader(void **state) {
 /* A removal takes two CONFIG records. A member cannot go back by more than one. */
 static void a_member_with_a_lost_removal_has_diverged(void **state) {
     (void)state;
-    world_run(w, 1050); /* no periodic sync falls into the removal */
+    world_run(w, 1100); /* the next tick ends the removal, before an idle WAL is synced */
     change(MEMBER_REMOVE, second);
     for (int i = 0; i < 200 && world_snapshot(w, first).config.n_members == 3; i++) world_run(w, 1);
     world_run(w, 5); /* written, but not synced */
