@@ -320,8 +320,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
         struct trim_point point;
         trim_point_prepare(&log->state, log->consumers, reply->read_index.ages,
                            reply->read_index.now_ms, &point);
-        struct listed one = {.info.archived_bytes = log_state_archived_bytes(&log->state),
-                             .log = point.log,
+        struct listed one = {.log = point.log,
                              .settings = point.settings,
                              .facts = point.facts,
                              .upto_bytes = point.upto_bytes,
@@ -330,6 +329,7 @@ static void listed(struct replica_request *request, const struct replica_reply *
                              .max_value_bytes = large_limit_bytes(given_list(log->given)),
                              .time_us = reply->read_index.time_us};
         log_describe(log, reply->read_index.now_ms, &one.info);
+        one.info.archived_bytes = log_state_archived_bytes(&log->state);
         one.unmeasured_bytes = held_at_most(&one);
         buffer_append(&u->items, &one, sizeof one);
         n++;
