@@ -17,6 +17,7 @@ def an_upgraded_member_stays_out_and_goes_back_to(t, old):
         node.start()
         wait(lambda: "stop all members" in node.log(), 20, "the member logs what to do")
         wait(lambda: "leader_missing" in node.log()[begin:], 20, "its campaigns fail")
+        wait(lambda: not c.member(3, c.status(at=c[1]))["online"], 20, "it counts as offline")
         goes_on(load)
         equal(node.stop(), 0, "the exit status of this version")
         equal(t.verify(node).ok().json[-1]["last_seq"], last_seq, "the end of its log")
