@@ -111,7 +111,7 @@ def test_a_caller_without_the_header_gets_neither_the_value_nor_a_gap(t):
     last = logs.put("q", b"next")
     got = []
     error = fails(lambda: got.extend(r.seq for m in logs.open("Read", log="q") for r in m.records),
-                  "FAILED_PRECONDITION", "offset 1", "0.8")
+                  "FAILED_PRECONDITION", "offset 1", "replog-large")
     equal((got, trailers_of(error)["replog-cause"]), ([first], "large-value"), "the read")
     equal(logs.seqs("q", from_seq=last), [last], "a read after it")
     equal(logs.seqs("q", key_prefix=b"next"), [last], "a read of other keys")

@@ -93,7 +93,7 @@ def test_a_backup_restores_all_logs(t: Test) -> None:
     c = t.cluster(1, SMALL_WAL)
     wanted, path = content(fill(t, c)), os.path.join(t.dir, "backup")
     result = t.run(t.replog, "-e", c.endpoints, "backup", path).ok()
-    check(b"its store has the earlier records" in result.out, str(result))
+    check(b"its store has the keys, and any earlier records" in result.out, str(result))
     t.run(t.replog, "backup", "verify", path).ok()
     t.run(t.replog, "restore", path, "--dir", t.node(1, "early").dir, "--id", "1", "--to-seq",
           wanted["records of 'plain'"][0][0]).fails("OUT_OF_RANGE")

@@ -15,7 +15,7 @@ from versions import RELEASES
 HERE = Path(__file__).resolve().parent
 ARCHIVE = Path(ROOT, "build-packages/replog-image.tar")
 NEW_IMAGE = "registry.example.com/replog:0.9.0"  # as in the manual
-OLD_IMAGE = "localhost/replog:0.6"
+OLD_IMAGE = "localhost/replog:0.8"
 PROGRAMS = ("coredns", "etcd", "helm", "kube-apiserver", "kube-controller-manager", "kube-proxy",
             "kube-scheduler", "kubectl", "kubelet")
 
@@ -40,11 +40,11 @@ def search_path(t):
 
 
 def write_images(t):
-    """Writes images.tar, and the manifests of 0.6. The images of 0.6 and of the pods' sandbox are
+    """Writes images.tar, and the manifests of 0.8. The images of 0.8 and of the pods' sandbox are
     the new image with one more layer."""
     check(ARCHIVE.exists(), f"{ARCHIVE} is missing: run deploy/package.sh and deploy/image.sh")
-    old, top = built_commit(t, RELEASES["0_6"][0], True), Path(t.dir, "images")
-    shutil.copytree(old / "deploy/kubernetes", Path(t.dir, "manifests-0.6"))
+    old, top = built_commit(t, RELEASES["0_8"][0], True), Path(t.dir, "images")
+    shutil.copytree(old / "deploy/kubernetes", Path(t.dir, "manifests-0.8"))
     programs = shutil.copytree(old / "build/bin", top / "usr/bin")
     t.run("cc", "-xc", "-o", programs / "pause", "-",
           stdin=b"#include <unistd.h>\nint main(void) { return pause(); }").ok()

@@ -173,7 +173,7 @@ def restart_all(k, c):
 
 @pytest.mark.parametrize("tool", ["kubectl", "helm"])
 @isolated
-def test_an_upgrade_from_0_6_keeps_names_and_volumes(t, tool):
+def test_an_upgrade_from_0_8_keeps_names_and_volumes(t, tool):
     def addresses():
         return {pod["status"]["podIP"] for pod in k.get("pods")}
 
@@ -181,9 +181,9 @@ def test_an_upgrade_from_0_6_keeps_names_and_volumes(t, tool):
         return {k.shell(f"kubectl exec replog-{n} -- replogd --version") for n in (1, 2, 3)}
 
     k, kinds = Kubernetes(t, 5 if tool == "helm" else 3), "statefulset,service,configmap,pdb,pvc"
-    c = create(k, apply_command("manifests-0.6", OLD_IMAGE))
+    c = create(k, apply_command("manifests-0.8", OLD_IMAGE))
     objects, old_addresses, claims = k.uids(kinds), addresses(), k.get("pvc")
-    check(all(" 0.6." in text for text in versions()), "the members run 0.6")
+    check(all(" 0.8." in text for text in versions()), "the members run 0.8")
     with load(c, KafkaFlow(t, "shop-inside", INSIDE, "client")):
         k.shell(manual("Without Helm")[1] if tool == "helm"
                 else apply_command("deploy/kubernetes", NEW_IMAGE) + ROLLOUT)
