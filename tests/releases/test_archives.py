@@ -3,6 +3,7 @@
 from archives import await_backup, check_is_sound, place, status
 from content import Content, options_of
 from harness import Cluster, Test, equal
+from kafka_clusters import add_port
 from versions import FLOOR, Version, current, for_releases, install, missing, types_of, upgrade_all
 
 
@@ -10,9 +11,9 @@ def restored_by(version: Version, options: list[str]) -> Cluster:
     """Returns a cluster that the programs of a version have restored from the archive."""
     t = version.t
     node = t.node(1, f"restored-{version.name}")
-    node.members = f"1={node.address}"
+    node.members, node.extra = f"1={node.address}", options
     t.run(version.replog, "restore", *place(t), "--dir", node.dir, "--id", "1").ok()
-    install(node, version, options)
+    install(add_port(node), version)
     c = Cluster(t, [node])
     c.ready()
     return c

@@ -19,7 +19,7 @@ WARNING = "retention_rule_kept"
 
 def fill(c):
     """Appends young records, far beyond the size limit."""
-    c.append_lines(["v" * 1000] * 600, batch=20)
+    c.cli("append", "--file", "-", "--batch", 20, stdin=(b"v" * 1000 + b"\n") * 600).ok()
 
 
 def upgrade_with(c, options):
