@@ -48,17 +48,18 @@ def names_and_selectors_stay_as_in_the_chart_of(t, old):
 
 @for_releases(min_level=FLOOR, is_long=True)
 def an_installed_dependency_keeps_the_name_and_the_class_of(t, old):
-    """A new installation would get another name, and the class of its parent."""
+    """With `chosen`, it has another name and class than a new installation would get."""
     values = {"global": {"storageClass": "fast"}}
     old_parent, parent = (parent_of(t, chart, "shop", is_application=False)
                           for chart in (old.source / "deploy/helm/replog", CHART))
-    for objects in (render(t, values, chart=c, release="shop") for c in (old_parent, parent)):
+    chosen = {**values, "replog": {"fullnameOverride": "shop", "storage": {"inheritClass": False}}}
+    for given in (values, chosen):
+        objects = render(t, given, chart=old_parent, release="shop")
         with installed(t, objects) as options:
             equal(lasting(render(t, values, *options, chart=parent, release="shop")),
                   lasting(objects), "the objects after an upgrade")
-    values["replog"] = {"fullnameOverride": "shop", "storage": {"inheritClass": False}}
-    equal(lasting(render(t, values, chart=parent, release="shop")),
-          lasting(render(t, {}, chart=old_parent, release="shop")), "the objects without a lookup")
+        equal(lasting(render(t, given, chart=parent, release="shop")), lasting(objects),
+              "the objects without a lookup")
 
 
 @for_releases(min_level=FLOOR, is_long=True)
