@@ -71,6 +71,7 @@ def open_restored(t, expected, *source):
     node = t.node(1, "restored")
     node.extra = options_for(t, expected["level"])
     t.run(t.replog, "restore", *source, "--dir", node.dir, "--id", 1).ok()
+    equal(os.path.exists(f"{node.dir}/ages"), expected["level"] > 1, "the restore keeps ages")
     return start(Cluster(t, [node]), expected["time_s"])
 
 
