@@ -64,7 +64,7 @@ FUZZERS = sorted(path.stem.removeprefix("fuzz_")
 TARGETS = {"tsan": ["replogd", "replog", *THREAD_TESTS],
            "fuzz": [f"fuzz_{name}" for name in FUZZERS]}
 # A whole run of --ci builds only these targets. replog-import is none without librdkafka.
-CI_TARGETS = {"release": ["replogd", "replog", "client/import/all", "replog_archive",
+CI_TARGETS = {"release": ["replogd", "replog", "client/kafka_import/all", "replog_archive",
                           "replog-wal_archive", "documentation", "test-tools", *WITHOUT_ASAN],
               "asan": ["unit-tests", "rpc_server"]}
 

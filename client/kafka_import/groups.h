@@ -1,8 +1,8 @@
 /* groups.h: the positions of Kafka's groups in the imported topics. */
-#ifndef CLIENT_IMPORT_GROUPS_H
-#define CLIENT_IMPORT_GROUPS_H
+#ifndef CLIENT_KAFKA_IMPORT_GROUPS_H
+#define CLIENT_KAFKA_IMPORT_GROUPS_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Replaces the positions of all topics that are not finished, and counts the groups that have some.
  * Reports each of these groups that has members; with is_last, as a problem. Fails with

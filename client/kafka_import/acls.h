@@ -2,10 +2,10 @@
  * apply to such a topic, and the ACLs of the same principals for groups, transactional ids and the
  * cluster. Each DENY that limits one of these belongs to them. An ACL that applies to something or
  * somebody else needs ACLS_ALL, and so does an ALLOW that such a DENY limits. */
-#ifndef CLIENT_IMPORT_ACLS_H
-#define CLIENT_IMPORT_ACLS_H
+#ifndef CLIENT_KAFKA_IMPORT_ACLS_H
+#define CLIENT_KAFKA_IMPORT_ACLS_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Begins as zeros. */
 struct chosen_acls {

@@ -4,8 +4,8 @@
  * the other offsets. So its end is the place to continue, and an interruption needs no cleaning up.
  * Only the progress of the comparison is saved. The topic keeps its TOPICS_COPY_MARK, and has no
  * retention, until `finish` has proved it. Everything runs on one thread. */
-#ifndef CLIENT_IMPORT_IMPORT_H
-#define CLIENT_IMPORT_IMPORT_H
+#ifndef CLIENT_KAFKA_IMPORT_IMPORT_H
+#define CLIENT_KAFKA_IMPORT_IMPORT_H
 
 #include <librdkafka/rdkafka.h>
 

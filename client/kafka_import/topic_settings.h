@@ -1,9 +1,9 @@
 /* topic_settings.h: carries the settings of topics from Kafka to replog. The value in effect
  * counts, also if it is a default of Kafka's brokers. Functions fail with im->k.err. */
-#ifndef CLIENT_IMPORT_TOPIC_SETTINGS_H
-#define CLIENT_IMPORT_TOPIC_SETTINGS_H
+#ifndef CLIENT_KAFKA_IMPORT_TOPIC_SETTINGS_H
+#define CLIENT_KAFKA_IMPORT_TOPIC_SETTINGS_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Sets the settings of all topics, or refuses a topic. */
 replog_status topic_settings_fetch(struct import *im);

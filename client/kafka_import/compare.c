@@ -1,14 +1,14 @@
 /* Each side's records in a range of offsets give one digest. Compaction may change such a range at
  * any time, on either side. A compacted partition that differs is therefore compared once more as a
  * whole, by the last record of each key. */
-#include "client/import/compare.h"
+#include "client/kafka_import/compare.h"
 
 #include <inttypes.h>
 
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/cli/copy/copy_table.h"
-#include "client/import/source.h"
+#include "client/kafka_import/source.h"
 
 enum { MOST_KEYS = 1 << 22 }; /* in one pass; they take 128 MiB */
 

@@ -1,4 +1,4 @@
-#include "client/import/source.h"
+#include "client/kafka_import/source.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/hash.h"
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 
 enum {
     SURVEY_LANES = 512, /* in one request: the lists of librdkafka take quadratic time */

@@ -1,8 +1,8 @@
 /* target.h: the logs, marks and saved state in replog. Functions fail with im->k.err. */
-#ifndef CLIENT_IMPORT_TARGET_H
-#define CLIENT_IMPORT_TARGET_H
+#ifndef CLIENT_KAFKA_IMPORT_TARGET_H
+#define CLIENT_KAFKA_IMPORT_TARGET_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Ends the appends of any other import into this cluster. */
 replog_status target_claim(struct import *im);

@@ -1,14 +1,14 @@
 /* A hidden record costs 8 bytes, and the old part of a compacted partition may lack billions of
  * offsets. So that part becomes kept records (LOG_IMPORT), whose gaps cost nothing. replog compacts
  * these at once, so younger records are appended: a group may not have read them yet. */
-#include "client/import/transfer.h"
+#include "client/kafka_import/transfer.h"
 
 #include <inttypes.h>
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "client/import/source.h"
-#include "client/import/target.h"
+#include "client/kafka_import/source.h"
+#include "client/kafka_import/target.h"
 #include "client/lib/calls/batch.h"
 #include "client/lib/calls/record_extras.h"
 

@@ -1,10 +1,10 @@
-#include "client/import/groups.h"
+#include "client/kafka_import/groups.h"
 
 #include <stdlib.h>
 
 #include "base/array.h"
 #include "base/error.h"
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 
 /* The names point into the two results of librdkafka. */
 struct groups {

@@ -1,6 +1,6 @@
 /* The key of a topic in IMPORT_LOG is its name. The value has little-endian numbers of 8 bytes:
  * those of struct head, and those of struct receipt for each partition. */
-#include "client/import/target.h"
+#include "client/kafka_import/target.h"
 
 #include <inttypes.h>
 #include <stdlib.h>

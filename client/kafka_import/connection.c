@@ -1,11 +1,11 @@
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/import/properties.h"
-#include "client/import/trust_store.h"
+#include "client/kafka_import/properties.h"
+#include "client/kafka_import/trust_store.h"
 
 enum { FILE_BYTES = 4 << 20, FIRST_WAIT_MS = 250, REFUSED_WAIT_MS = 2000 };
 

@@ -1,4 +1,4 @@
-#include "client/import/properties.h"
+#include "client/kafka_import/properties.h"
 
 #include <ctype.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
 /* compare.h: reads both sides again, and compares offsets, keys, values, headers and times. */
-#ifndef CLIENT_IMPORT_COMPARE_H
-#define CLIENT_IMPORT_COMPARE_H
+#ifndef CLIENT_KAFKA_IMPORT_COMPARE_H
+#define CLIENT_KAFKA_IMPORT_COMPARE_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Compares what the open lanes have got since their last comparison. Stops a lane that differs.
  * Fails with im->k.err. */

@@ -1,7 +1,7 @@
 #include <stdlib.h>
 
 #include "client/cli/common/verbs.h"
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 
 enum { STILL_MS = 10000, MOST_STILL_MS = 3600000 };
 

@@ -1,8 +1,8 @@
 /* source.h: the topics, offsets and records in Kafka. Functions fail with im->k.err. */
-#ifndef CLIENT_IMPORT_SOURCE_H
-#define CLIENT_IMPORT_SOURCE_H
+#ifndef CLIENT_KAFKA_IMPORT_SOURCE_H
+#define CLIENT_KAFKA_IMPORT_SOURCE_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Creates the topics and lanes of an import that has none. */
 replog_status source_list(struct import *im);

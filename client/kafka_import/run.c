@@ -1,5 +1,5 @@
 /* The commands run and finish. Both repeat a round: copy for some seconds, compare, and save. */
-#include "client/import/run.h"
+#include "client/kafka_import/run.h"
 
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,13 +8,13 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "base/json.h"
-#include "client/import/acls.h"
-#include "client/import/compare.h"
-#include "client/import/groups.h"
-#include "client/import/source.h"
-#include "client/import/target.h"
-#include "client/import/topic_settings.h"
-#include "client/import/transfer.h"
+#include "client/kafka_import/acls.h"
+#include "client/kafka_import/compare.h"
+#include "client/kafka_import/groups.h"
+#include "client/kafka_import/source.h"
+#include "client/kafka_import/target.h"
+#include "client/kafka_import/topic_settings.h"
+#include "client/kafka_import/transfer.h"
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 

@@ -1,8 +1,8 @@
 /* run.h: the step with which all commands begin. */
-#ifndef CLIENT_IMPORT_RUN_H
-#define CLIENT_IMPORT_RUN_H
+#ifndef CLIENT_KAFKA_IMPORT_RUN_H
+#define CLIENT_KAFKA_IMPORT_RUN_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Finds the topics, their settings and their offsets on both sides again, and reports those that
  * cannot be imported. Changes nothing. Fails with im->k.err. */

@@ -1,4 +1,4 @@
-#include "client/import/acls.h"
+#include "client/kafka_import/acls.h"
 
 #include <stdlib.h>
 
@@ -7,7 +7,7 @@
 #include "base/error.h"
 #include "base/hash.h"
 #include "client/cli/copy/copy_table.h"
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 
 enum { ACLS_A_REQUEST = 1000, NAME_BYTES = ACL_MAX_TEXT_BYTES + 1, WHY_BYTES = 2 * NAME_BYTES };
 

@@ -1,8 +1,8 @@
 /* transfer.h: copies records from Kafka to the same offsets in replog. */
-#ifndef CLIENT_IMPORT_TRANSFER_H
-#define CLIENT_IMPORT_TRANSFER_H
+#ifndef CLIENT_KAFKA_IMPORT_TRANSFER_H
+#define CLIENT_KAFKA_IMPORT_TRANSFER_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 /* Raises `next` of the open lanes towards their `end`, for some seconds. All of that is committed
  * when it returns OK. Otherwise it fails with im->k.err, and the lanes must be inspected again. */

@@ -1,9 +1,9 @@
-#include "client/import/topic_settings.h"
+#include "client/kafka_import/topic_settings.h"
 
 #include <inttypes.h>
 
 #include "base/error.h"
-#include "client/import/connection.h"
+#include "client/kafka_import/connection.h"
 #include "client/lib/calls/probe.h"
 
 enum { TOPICS_A_REQUEST = 100 };

@@ -1,4 +1,4 @@
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 #include <stdarg.h>
 #include <stdlib.h>

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "base/error.h"
-#include "client/import/acls.h"
-#include "client/import/groups.h"
-#include "client/import/run.h"
-#include "client/import/source.h"
+#include "client/kafka_import/acls.h"
+#include "client/kafka_import/groups.h"
+#include "client/kafka_import/run.h"
+#include "client/kafka_import/source.h"
 #include "client/lib/calls/batch.h"
 
 /* The largest partition of each topic is sampled at a few places. */

@@ -1,9 +1,9 @@
 /* connection.h: the handles of librdkafka, from the properties file of Kafka's tools. They have no
  * group and never produce, so they cannot write to Kafka. */
-#ifndef CLIENT_IMPORT_CONNECTION_H
-#define CLIENT_IMPORT_CONNECTION_H
+#ifndef CLIENT_KAFKA_IMPORT_CONNECTION_H
+#define CLIENT_KAFKA_IMPORT_CONNECTION_H
 
-#include "client/import/import.h"
+#include "client/kafka_import/import.h"
 
 enum { SOURCE_TIMEOUT_MS = 15000 };
 /* librdkafka 2.6.1 logs in to Kafka 4 with SCRAM, and reads the ACLs of transactional ids. */
