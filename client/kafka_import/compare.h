@@ -4,13 +4,13 @@
 
 #include "client/kafka_import/import.h"
 
-/* Compares what the open lanes have got since their last comparison. Stops a lane that differs.
- * Fails with im->k.err. */
+/* Compares what the open partitions have got since their last comparison. Stops a partition that
+ * differs. Fails with im->k.err. */
 replog_status compare_round(struct import *im);
 
-static inline bool compare_is_proved(const struct lane *l) {
-    return l->next == l->end && !l->receipt.needs_keys &&
-           (l->compared == l->next || l->next == l->low);
+static inline bool compare_is_proved(const struct import_partition *p) {
+    return p->next == p->end && !p->receipt.needs_keys &&
+           (p->compared == p->next || p->next == p->low);
 }
 
 #endif

@@ -80,7 +80,7 @@ static replog_status take_positions(struct import *im, const char *group,
         struct import_topic *t = import_find(im, p->topic);
         if (!t || t->stage > STAGE_BEGUN) continue;
         if (p->err) return connection_fail(im, p->err, group);
-        if (p->offset < 0 || (size_t)p->partition >= t->n_lanes) continue;
+        if (p->offset < 0 || (size_t)p->partition >= t->n_partitions) continue;
         const struct position position = {slice_of_text(group),
                                           {p->metadata, p->metadata_size},
                                           (uint64_t)p->partition,

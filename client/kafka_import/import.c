@@ -34,11 +34,11 @@ void import_forget(struct import *im) {
     }
     if (im->metadata) rd_kafka_metadata_destroy(im->metadata);
     free(im->topics);
-    free(im->lanes);
+    free(im->partitions);
     im->metadata = NULL;
     im->topics = NULL;
-    im->lanes = NULL;
-    im->n_topics = im->n_lanes = im->turn = im->n_problems = 0;
+    im->partitions = NULL;
+    im->n_topics = im->n_partitions = im->turn = im->n_problems = 0;
 }
 
 void import_say(struct import *im, const char *kind, const char *subject, const char *format, ...) {
@@ -62,15 +62,15 @@ void import_say(struct import *im, const char *kind, const char *subject, const 
     buffer_free(&line);
 }
 
-void import_stop(struct import *im, struct lane *l, const char *format, ...) {
+void import_stop(struct import *im, struct import_partition *p, const char *format, ...) {
     char text[TEXT_BYTES];
     va_list args;
     va_start(args, format);
     (void)vsnprintf(text, sizeof text, format, args);
     va_end(args);
-    if (!l->is_stopped)
-        import_say(im, "refused", l->topic->name, "partition %d: %s", l->index, text);
-    l->is_stopped = true;
+    if (!p->is_stopped)
+        import_say(im, "refused", p->topic->name, "partition %d: %s", p->index, text);
+    p->is_stopped = true;
 }
 
 replog_status import_check_signal(struct import *im) {

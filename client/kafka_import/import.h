@@ -30,7 +30,7 @@ struct receipt {
 };
 
 /* One partition on its way. */
-struct lane {
+struct import_partition {
     struct import_topic *topic;
     int32_t index;
     uint64_t low, end, high; /* of the source: first offset, last stable offset, high watermark */
@@ -52,8 +52,8 @@ struct import_topic {
     char *name;
     enum topic_stage stage;
     rd_kafka_topic_t *handle;
-    struct lane *lanes;
-    size_t n_lanes;
+    struct import_partition *partitions;
+    size_t n_partitions;
     struct settings settings; /* the values in effect; `own` has those that the topic overrides */
     uint64_t mark_id;
     uint64_t saved_hash; /* of its state in IMPORT_LOG */
@@ -76,44 +76,46 @@ struct import {
     bool is_source_down;              /* once, no broker was reachable */
     uint64_t source_id;               /* the hash of its cluster id */
     const rd_kafka_metadata_t *metadata;
-    uint64_t surveyed_ms; /* since 1970, before the lanes got their `end` */
+    uint64_t surveyed_ms; /* since 1970, before the partitions got their `end` */
     struct catalog catalog;
     struct kafka_caller k; /* its client is cli.client, and its err that of the import */
     uint64_t session;
     struct window window;
 
     struct import_topic *topics; /* in the order of their names */
-    struct lane *lanes;
-    size_t n_topics, n_lanes, turn; /* turn: the lane with which the next limited read begins */
+    struct import_partition *partitions;
+    size_t n_topics, n_partitions;
+    size_t turn; /* the partition with which the next limited read begins */
     size_t n_problems;
     uint64_t n_copied, n_compared, copied_bytes; /* by this process */
 };
 
-static inline bool lane_is_open(const struct lane *l) {
-    return l->topic->stage == STAGE_BEGUN && !l->is_stopped;
+static inline bool partition_is_open(const struct import_partition *p) {
+    return p->topic->stage == STAGE_BEGUN && !p->is_stopped;
 }
-static inline bool lane_compacts(const struct lane *l) {
-    return strstr(l->topic->settings.texts[SETTING_POLICY].text, "compact");
+static inline bool partition_compacts(const struct import_partition *p) {
+    return strstr(p->topic->settings.texts[SETTING_POLICY].text, "compact");
 }
-static inline struct log_name lane_log(const struct lane *l) {
-    return topics_log_name(slice_of_text(l->topic->name), (uint64_t)l->index);
+static inline struct log_name partition_log(const struct import_partition *p) {
+    return topics_log_name(slice_of_text(p->topic->name), (uint64_t)p->index);
 }
 #define EACH_TOPIC(im, t)                                                                          \
     for (struct import_topic *t = (im)->topics; t < (im)->topics + (im)->n_topics; t++)
-#define EACH_LANE(owner, l)                                                                        \
-    for (struct lane *l = (owner)->lanes; l < (owner)->lanes + (owner)->n_lanes; l++)
+#define EACH_PARTITION(owner, p)                                                                   \
+    for (struct import_partition *p = (owner)->partitions;                                         \
+         p < (owner)->partitions + (owner)->n_partitions; p++)
 
 /* Returns the selected topic with that name, or NULL. */
 struct import_topic *import_find(const struct import *im, const char *name);
 bool import_selects(const struct import *im, const char *name);
-/* Frees the topics and their lanes. */
+/* Frees the topics and their partitions. */
 void import_forget(struct import *im);
 
 /* Prints one finding, as a line or a JSON object. The kind "refused" counts as a problem. */
 void import_say(struct import *im, const char *kind, const char *subject, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Reports a problem of a partition, and leaves that partition alone from then on. */
-void import_stop(struct import *im, struct lane *l, const char *format, ...)
+void import_stop(struct import *im, struct import_partition *p, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 /* Returns CANCELLED after a signal. */
 replog_status import_check_signal(struct import *im);

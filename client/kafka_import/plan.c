@@ -12,46 +12,48 @@
 /* The largest partition of each topic is sampled at a few places. */
 enum { PLACES = 4, SAMPLE_BYTES = 256 << 10, GAP_BYTES = BLOCK_RECORD_HEADER_BYTES };
 
-static replog_status take_sample(void *user, struct lane *l, const struct import_record *r) {
+static replog_status take_sample(void *user, struct import_partition *p,
+                                 const struct import_record *r) {
     replog_error why;
     if (client_check_record(r->op, r->key, r->value, true, &why))
-        import_stop(user, l, "replog cannot take the record at offset %" PRIu64 ": %s", r->offset,
+        import_stop(user, p, "replog cannot take the record at offset %" PRIu64 ": %s", r->offset,
                     why.text);
-    l->tally += r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
-    if (l->tally >= SAMPLE_BYTES) l->to = l->from;
+    p->tally += r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
+    if (p->tally >= SAMPLE_BYTES) p->to = p->from;
     return REPLOG_OK;
 }
 
-static struct lane *find_largest(struct import_topic *t) {
-    struct lane *largest = t->lanes;
-    EACH_LANE (t, l)
-        if (l->end - l->low > largest->end - largest->low) largest = l;
+static struct import_partition *find_largest(struct import_topic *t) {
+    struct import_partition *largest = t->partitions;
+    EACH_PARTITION (t, p)
+        if (p->end - p->low > largest->end - largest->low) largest = p;
     return largest;
 }
 
-static uint64_t place_of(const struct lane *l, unsigned place) {
-    return place == PLACES ? l->end : l->low + (l->end - l->low) / PLACES * place;
+static uint64_t place_of(const struct import_partition *p, unsigned place) {
+    return place == PLACES ? p->end : p->low + (p->end - p->low) / PLACES * place;
 }
 
 /* Sets the estimated size of the largest partition of each topic. */
 static replog_status measure(struct import *im, double *sizes) {
     for (unsigned place = 0; place < PLACES; place++) {
         EACH_TOPIC (im, t) {
-            struct lane *l = find_largest(t);
-            l->from = place_of(l, place);
-            l->to = t->stage <= STAGE_BEGUN ? place_of(l, place + 1) : 0;
-            l->tally = 0;
+            struct import_partition *p = find_largest(t);
+            p->from = place_of(p, place);
+            p->to = t->stage <= STAGE_BEGUN ? place_of(p, place + 1) : 0;
+            p->tally = 0;
         }
-        if (source_read(im, (struct source_reading){im->lanes, im->n_lanes, take_sample, im, 0}))
+        if (source_read(
+                im, (struct source_reading){im->partitions, im->n_partitions, take_sample, im, 0}))
             return im->k.err.status;
         EACH_TOPIC (im, t) {
-            const struct lane *l = find_largest(t);
-            uint64_t span = place_of(l, place + 1) - place_of(l, place),
-                     read = l->from - place_of(l, place);
+            const struct import_partition *p = find_largest(t);
+            uint64_t span = place_of(p, place + 1) - place_of(p, place),
+                     read = p->from - place_of(p, place);
             bool has_free_gaps =
                 settings_record(&t->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
             if (read)
-                sizes[t - im->topics] += (double)span * ((double)l->tally / (double)read +
+                sizes[t - im->topics] += (double)span * ((double)p->tally / (double)read +
                                                          (has_free_gaps ? 0 : GAP_BYTES));
         }
     }
@@ -63,18 +65,18 @@ static replog_status print_space(struct import *im) {
     char text[QUANTITY_BYTES];
     replog_status status = sizes ? measure(im, sizes) : error_no_memory(&im->k.err, "the topics");
     EACH_TOPIC (im, t) {
-        const struct lane *largest = find_largest(t);
+        const struct import_partition *largest = find_largest(t);
         uint64_t n = 0;
         if (t->stage == STAGE_FINISHED)
             import_say(im, "finished", t->name, "it was imported before");
         if (status || !sizes || t->stage > STAGE_BEGUN) continue;
-        EACH_LANE (t, l) n += l->end - l->low;
+        EACH_PARTITION (t, p) n += p->end - p->low;
         double size =
             n ? sizes[t - im->topics] * (double)n / (double)(largest->end - largest->low) : 0;
         import_say(im, "topic", t->name,
                    "%zu partitions, %" PRIu64
                    " offsets, %s, cleanup.policy=%s, %zu positions of groups",
-                   t->n_lanes, n, cli_format_size("~", (uint64_t)size, text),
+                   t->n_partitions, n, cli_format_size("~", (uint64_t)size, text),
                    t->settings.texts[SETTING_POLICY].text, t->positions.n);
         all += size;
     }

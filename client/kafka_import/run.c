@@ -18,8 +18,8 @@
 
 enum { PAUSE_MS = 1000, STEP_MS = 50, REPORT_MS = 10000, LIST_MS = 30000, PATIENCE_MS = 300000 };
 
-static bool has_late_records(const struct lane *l) {
-    return l->topic->stage == STAGE_FINISHED && l->high > l->receipt.end;
+static bool has_late_records(const struct import_partition *p) {
+    return p->topic->stage == STAGE_FINISHED && p->high > p->receipt.end;
 }
 
 replog_status run_load(struct import *im) {
@@ -32,12 +32,12 @@ replog_status run_load(struct import *im) {
             &im->k.err, REPLOG_NOT_FOUND,
             "Kafka shows no such topic: check --topics, which must match a whole name, "
             "and the rights of Kafka's user");
-    EACH_LANE (im, l)
-        if (has_late_records(l))
-            import_say(im, "differs", l->topic->name,
+    EACH_PARTITION (im, p)
+        if (has_late_records(p))
+            import_say(im, "differs", p->topic->name,
                        "partition %d has grown in Kafka since its import, from offset %" PRIu64
                        " to %" PRIu64 ": a producer still writes there",
-                       l->index, l->receipt.end, l->high);
+                       p->index, p->receipt.end, p->high);
     return REPLOG_OK;
 }
 
@@ -50,7 +50,7 @@ static replog_status pause_until(struct import *im, uint64_t until_ms) {
 
 static uint64_t count_lag(const struct import *im) {
     uint64_t lag = 0;
-    EACH_LANE (im, l) lag += lane_is_open(l) ? l->end - l->next : 0;
+    EACH_PARTITION (im, p) lag += partition_is_open(p) ? p->end - p->next : 0;
     return lag;
 }
 
@@ -143,44 +143,45 @@ struct rest {
 /* Needs a survey with the high watermarks. */
 static replog_status observe(struct import *im, struct rest *rests, size_t *n_groups) {
     if (groups_fetch(im, true, n_groups)) return im->k.err.status;
-    EACH_LANE (im, l) {
-        rests[l - im->lanes].high = l->high;
-        if (l->topic->stage <= STAGE_BEGUN && l->high > l->end)
+    EACH_PARTITION (im, p) {
+        rests[p - im->partitions].high = p->high;
+        if (p->topic->stage <= STAGE_BEGUN && p->high > p->end)
             import_stop(
-                im, l,
+                im, p,
                 "it has an open transaction or a running producer in Kafka, from offset %" PRIu64
                 " on: stop the producer, and wait until its transaction has ended",
-                l->end);
+                p->end);
     }
     EACH_TOPIC (im, t)
-        for (const struct position *p = t->positions.items;
-             p && p < t->positions.items + t->positions.n; p++)
-            rests[t->lanes + p->partition - im->lanes].positions +=
-                hash128(p->group.data, p->group.size_bytes, p->offset).low;
+        for (const struct position *item = t->positions.items;
+             item && item < t->positions.items + t->positions.n; item++)
+            rests[t->partitions + item->partition - im->partitions].positions +=
+                hash128(item->group.data, item->group.size_bytes, item->offset).low;
     return REPLOG_OK;
 }
 
 /* Checks the logs themselves, so that the proof does not rest on this program's own counts. */
-static void check_lane(struct import *im, struct lane *l, struct rest before, struct rest after) {
-    const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
+static void check_partition(struct import *im, struct import_partition *p, struct rest before,
+                            struct rest after) {
+    const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
     if (before.high != after.high)
-        import_stop(im, l,
+        import_stop(im, p,
                     "it still changes in Kafka, where its end has moved from %" PRIu64
                     " to %" PRIu64 ": stop its producers",
                     before.high, after.high);
     else if (before.positions != after.positions)
-        import_stop(im, l, "a group still commits offsets for it in Kafka: stop its consumers");
-    else if (!log || log->info.id != l->receipt.log_id || log->info.appended_records != l->high ||
-             catalog_offsets(log).start_offset != l->low || !compare_is_proved(l))
-        import_stop(im, l,
+        import_stop(im, p, "a group still commits offsets for it in Kafka: stop its consumers");
+    else if (!log || log->info.id != p->receipt.log_id || log->info.appended_records != p->high ||
+             catalog_offsets(log).start_offset != p->low || !compare_is_proved(p))
+        import_stop(im, p,
                     "the copy does not have the offsets %" PRIu64 " to %" PRIu64
                     " alone: a program "
                     "changes it. To go on, " IMPORT_AGAIN,
-                    l->low, l->high);
+                    p->low, p->high);
 }
 
 static replog_status prove(struct import *im, struct rest *rests, size_t *n_groups) {
-    struct rest *later = rests + im->n_lanes;
+    struct rest *later = rests + im->n_partitions;
     bool has_changed = false;
     if (observe(im, rests, n_groups)) return im->k.err.status;
     if (im->n_problems) return REPLOG_OK;
@@ -197,8 +198,9 @@ static replog_status prove(struct import *im, struct rest *rests, size_t *n_grou
     if (source_survey(im, true) || target_check_claim(im) || target_align(im) ||
         observe(im, later, n_groups) || target_list(im))
         return im->k.err.status;
-    EACH_LANE (im, l)
-        if (lane_is_open(l)) check_lane(im, l, rests[l - im->lanes], later[l - im->lanes]);
+    EACH_PARTITION (im, p)
+        if (partition_is_open(p))
+            check_partition(im, p, rests[p - im->partitions], later[p - im->partitions]);
     EACH_TOPIC (im, t)
         if (t->stage == STAGE_BEGUN) topic_settings_check_size(im, t);
     return REPLOG_OK;
@@ -228,17 +230,18 @@ static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
     EACH_TOPIC (im, t) {
         uint64_t n = 0;
         n_proved += t->stage != STAGE_FINISHED;
-        EACH_LANE (t, l) n += l->end - l->low;
+        EACH_PARTITION (t, p) n += p->end - p->low;
         if (t->stage == STAGE_FINISHED)
             import_say(im, "finished", t->name, "it was imported before");
         else
-            import_say(
-                im, "proved", t->name,
-                "%zu partitions with %" PRIu64 " offsets have Kafka's first offsets and ends, and "
-                "%s; %zu positions of groups are equal",
-                t->n_lanes, n,
-                lane_compacts(t->lanes) ? "the last record of each key" : "all committed records",
-                t->positions.n);
+            import_say(im, "proved", t->name,
+                       "%zu partitions with %" PRIu64
+                       " offsets have Kafka's first offsets and ends, and "
+                       "%s; %zu positions of groups are equal",
+                       t->n_partitions, n,
+                       partition_compacts(t->partitions) ? "the last record of each key"
+                                                         : "all committed records",
+                       t->positions.n);
     }
     if (n_proved == 0) {
         import_say(im, "finished", "the import",
@@ -255,7 +258,7 @@ static void print_proof(struct import *im, size_t n_groups, size_t n_acls) {
 }
 
 static replog_status finish(struct import *im) {
-    struct rest *rests = calloc(2 * im->n_lanes, sizeof *rests);
+    struct rest *rests = calloc(2 * im->n_partitions, sizeof *rests);
     struct chosen_acls acls = {0};
     size_t n_groups = 0;
     if (!rests) return error_no_memory(&im->k.err, "the partitions");
@@ -268,8 +271,8 @@ static replog_status finish(struct import *im) {
     if (!status) status = hand_over(im, &acls);
     if (!status) groups_explain(im, n_groups);
     if (!status) print_proof(im, n_groups, acls.n);
-    EACH_LANE (im, l)
-        if (!status && has_late_records(l))
+    EACH_PARTITION (im, p)
+        if (!status && has_late_records(p))
             status = error_set(&im->k.err, REPLOG_FAILED_PRECONDITION,
                                "all topics are released, but replog lacks records that reached "
                                "Kafka later: see the lines with 'differs', stop their producers, "

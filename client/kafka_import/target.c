@@ -75,9 +75,9 @@ static replog_status save_topic(struct import *im, struct import_topic *t, replo
     buffer_u64(&value, t->mark_id);
     buffer_u64(&value, is_finished);
     uint64_t hash = is_finished;
-    EACH_LANE (t, l) {
-        struct receipt *r = &l->receipt;
-        r->end = l->next;
+    EACH_PARTITION (t, p) {
+        struct receipt *r = &p->receipt;
+        r->end = p->next;
         const uint64_t numbers[] = {r->log_id, r->anchor, r->needs_keys, r->end, r->reached_ms};
         for (size_t i = 0; i < RECEIPT_BYTES / 8; i++) buffer_u64(&value, numbers[i]);
         hash = hash128(numbers, RECEIPT_BYTES - 8, hash).low; /* the time alone is no change */
@@ -149,8 +149,8 @@ static void take_state(struct import *im, const replog_pair *pair) {
     if (!t || t->stage == STAGE_REFUSED) return;
     t->stage = is_finished ? STAGE_FINISHED : STAGE_BEGUN;
     t->mark_id = mark_id;
-    for (size_t i = 0; i < n && i < t->n_lanes; i++) {
-        struct receipt *r = &t->lanes[i].receipt;
+    for (size_t i = 0; i < n && i < t->n_partitions; i++) {
+        struct receipt *r = &t->partitions[i].receipt;
         uint64_t *const numbers[] = {&r->log_id, &r->anchor, &r->needs_keys, &r->end,
                                      &r->reached_ms};
         for (size_t k = 0; k < RECEIPT_BYTES / 8; k++) *numbers[k] = cursor_u64(&c);
@@ -176,27 +176,28 @@ static replog_status load_states(struct import *im) {
 
 /* ---- Inspection */
 
-static void take_log(struct lane *l, const struct listed_log *log) {
+static void take_log(struct import_partition *p, const struct listed_log *log) {
     const replog_log_info *info = &log->info;
-    l->start = catalog_offsets(log).start_offset;
-    l->next = info->appended_records;
-    l->has_appends = info->appended_bytes > 0;
-    l->max_value_bytes = log->max_value_bytes;
-    if (l->receipt.log_id != info->id) l->receipt = (struct receipt){.log_id = info->id};
+    p->start = catalog_offsets(log).start_offset;
+    p->next = info->appended_records;
+    p->has_appends = info->appended_bytes > 0;
+    p->max_value_bytes = log->max_value_bytes;
+    if (p->receipt.log_id != info->id) p->receipt = (struct receipt){.log_id = info->id};
 }
 
 /* Returns the reason for which the logs of a topic cannot take it, or NULL. */
 static const char *inspect_logs(struct import *im, struct import_topic *t) {
     const struct log_record wanted = settings_record(&t->settings);
     const struct listed_log *first = find_log(im, t->name, 0);
-    if (t->stage == STAGE_BEGUN && first && first->topic[TOPIC_LAST_PARTITION] >= t->n_lanes)
+    if (t->stage == STAGE_BEGUN && first && first->topic[TOPIC_LAST_PARTITION] >= t->n_partitions)
         return "it has fewer partitions in Kafka than before: " IMPORT_AGAIN;
     if (t->stage == STAGE_NEW && !find_mark(im, t->name) &&
         catalog_log(&im->catalog, slice_of_text(lookup_log(t->name, TOPICS_COPY_MARK).text)))
         return "a log has the name of its mark, with " TOPICS_COPY_SUFFIX ": delete that log";
-    EACH_LANE (t, l) {
-        const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
-        if (!log) l->receipt = (struct receipt){0};
+    EACH_PARTITION (t, p) {
+        const struct listed_log *log =
+            catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
+        if (!log) p->receipt = (struct receipt){0};
         if (!log) continue;
         if (t->stage == STAGE_NEW || log->info.id < t->mark_id)
             return "replog has a topic or a log with this name: delete it, or leave it out with --topics";
@@ -204,7 +205,7 @@ static const char *inspect_logs(struct import *im, struct import_topic *t) {
             log->info.settings.no_kv != ((wanted.flags & LOG_NO_KV) != 0))
             return "its import began with another cleanup.policy or " TOPIC_VIEW_SETTING
                    ": give the same --config, or " IMPORT_AGAIN;
-        take_log(l, log);
+        take_log(p, log);
     }
     return NULL;
 }
@@ -225,7 +226,7 @@ replog_status target_inspect(struct import *im) {
         if (why) refuse(im, t, why);
         if (why) continue;
         n_logs += !find_mark(im, t->name);
-        EACH_LANE (t, l) n_logs += !l->receipt.log_id;
+        EACH_PARTITION (t, p) n_logs += !p->receipt.log_id;
     }
     if (n_logs <= REPLOG_MAX_LOGS) return REPLOG_OK;
     return error_set(
@@ -238,76 +239,77 @@ replog_status target_inspect(struct import *im) {
 /* ---- Changes */
 
 /* The log has no retention, so it neither drops nor compacts the appended records. */
-static replog_status create_log(struct import *im, struct lane *l) {
-    struct settings s = l->topic->settings;
+static replog_status create_log(struct import *im, struct import_partition *p) {
+    struct settings s = p->topic->settings;
     struct log_record record = settings_record(&s);
     struct listed_log log;
     record.change = LOG_CREATE;
     record.retain_ms = record.retain_bytes = 0;
-    record.mark.records = record.topic[TOPIC_START_OFFSET] = l->low;
-    record.topic[TOPIC_LAST_PARTITION] = l->index ? (uint64_t)l->index : l->topic->n_lanes - 1;
+    record.mark.records = record.topic[TOPIC_START_OFFSET] = p->low;
+    record.topic[TOPIC_LAST_PARTITION] = p->index ? (uint64_t)p->index : p->topic->n_partitions - 1;
     if (!record.topic[TOPIC_COMPRESSION]) record.topic_mask &= ~(1u << TOPIC_COMPRESSION);
     s.own |= UINT64_C(1) << SETTING_MAX_BYTES;
     record.max_message_bytes = (uint32_t)settings_large_bytes(&s);
-    if (client_change_log(im->k.client, lane_log(l).text, &record, 0, &log, NULL, &im->k.err))
+    if (client_change_log(im->k.client, partition_log(p).text, &record, 0, &log, NULL, &im->k.err))
         return im->k.err.status;
-    *l = (struct lane){l->topic, l->index, .low = l->low, .end = l->end, .high = l->high};
-    take_log(l, &log);
+    *p = (struct import_partition){p->topic, p->index, .low = p->low, .end = p->end,
+                                   .high = p->high};
+    take_log(p, &log);
     return REPLOG_OK;
 }
 
-static replog_status set_bounds(struct import *im, struct lane *l) {
-    replog_log_info log = {.id = l->receipt.log_id};
+static replog_status set_bounds(struct import *im, struct import_partition *p) {
+    replog_log_info log = {.id = p->receipt.log_id};
     const uint64_t topic[TOPIC_SETTINGS] = {
-        [TOPIC_LAST_PARTITION] = l->index ? (uint64_t)l->index : l->topic->n_lanes - 1,
-        [TOPIC_START_OFFSET] = min_u64(l->low, l->next)};
-    memcpy(log.name, lane_log(l).text, sizeof log.name);
+        [TOPIC_LAST_PARTITION] = p->index ? (uint64_t)p->index : p->topic->n_partitions - 1,
+        [TOPIC_START_OFFSET] = min_u64(p->low, p->next)};
+    memcpy(log.name, partition_log(p).text, sizeof log.name);
     return client_set_partition(im->k.client, &log, topic, (struct slice){0}, &im->k.err);
 }
 
 /* Frees the space before the source's first offset. Hidden offsets from there on must stay, so the
  * truncation ends at a record. */
-static replog_status drop_head(struct import *im, struct lane *l) {
+static replog_status drop_head(struct import *im, struct import_partition *p) {
     replog_client *log = NULL;
     replog_entry e;
     uint64_t offset = UINT64_MAX;
-    replog_status status = replog_client_log(im->k.client, lane_log(l).text, &log, &im->k.err);
-    for (uint64_t back = 1; !status && offset >= l->low && back <= l->low - l->start; back *= 2) {
+    replog_status status = replog_client_log(im->k.client, partition_log(p).text, &log, &im->k.err);
+    for (uint64_t back = 1; !status && offset >= p->low && back <= p->low - p->start; back *= 2) {
         replog_reader *reader = NULL;
         status = replog_reader_open(
-            log, &(replog_read_options){.has_from_offset = true, .from_offset = l->low - back},
+            log, &(replog_read_options){.has_from_offset = true, .from_offset = p->low - back},
             &reader, &im->k.err);
         if (!status) status = replog_reader_next(reader, 0, &e, &im->k.err);
         if (!status) (void)replog_reader_offset(reader, &offset);
         if (status == REPLOG_NOT_FOUND) status = REPLOG_OK;
         replog_reader_close(reader);
     }
-    if (!status && offset < l->low)
+    if (!status && offset < p->low)
         status = replog_truncate(log, e.seq + e.ends_batch, 0, NULL, &im->k.err);
     replog_client_close(log);
     return status;
 }
 
-static replog_status align_lane(struct import *im, struct lane *l) {
-    if (!l->receipt.log_id) return create_log(im, l);
-    if (l->low < l->start || l->end < l->next) {
-        import_stop(im, l,
+static replog_status align_partition(struct import *im, struct import_partition *p) {
+    if (!p->receipt.log_id) return create_log(im, p);
+    if (p->low < p->start || p->end < p->next) {
+        import_stop(im, p,
                     "it has changed underneath: Kafka has the offsets %" PRIu64 " to %" PRIu64
                     ", and the copy %" PRIu64 " to %" PRIu64 ". To go on, " IMPORT_AGAIN,
-                    l->low, l->end, l->start, l->next);
-    } else if (l->low > l->next) {
-        import_say(im, "differs", l->topic->name,
+                    p->low, p->end, p->start, p->next);
+    } else if (p->low > p->next) {
+        import_say(im, "differs", p->topic->name,
                    "partition %d: Kafka has dropped the offsets %" PRIu64 " to %" PRIu64
                    " before they were copied, so the copy begins after them, too",
-                   l->index, l->next, l->low - 1);
-        if (client_delete_log(im->k.client, lane_log(l).text, l->receipt.log_id, false, 0,
+                   p->index, p->next, p->low - 1);
+        if (client_delete_log(im->k.client, partition_log(p).text, p->receipt.log_id, false, 0,
                               &im->k.err))
             return im->k.err.status;
-        return create_log(im, l);
-    } else if (l->low > l->start) {
-        bool keeps = settings_record(&l->topic->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
-        if ((!keeps && drop_head(im, l)) || set_bounds(im, l)) return im->k.err.status;
-        l->start = l->low;
+        return create_log(im, p);
+    } else if (p->low > p->start) {
+        bool keeps = settings_record(&p->topic->settings).topic[TOPIC_POLICY] == TOPIC_COMPACTS;
+        if ((!keeps && drop_head(im, p)) || set_bounds(im, p)) return im->k.err.status;
+        p->start = p->low;
     }
     return REPLOG_OK;
 }
@@ -324,13 +326,13 @@ replog_status target_align(struct import *im) {
         has_new = true;
     }
     if (has_new && target_save(im)) return im->k.err.status;
-    EACH_LANE (im, l) {
-        if (!lane_is_open(l)) continue;
+    EACH_PARTITION (im, p) {
+        if (!partition_is_open(p)) continue;
         /* Partition 0 has the number of partitions, which may have risen in Kafka. */
-        const struct listed_log *first = l->receipt.log_id ? NULL : find_log(im, l->topic->name, 0);
-        bool grows = first && first->topic[TOPIC_LAST_PARTITION] + 1 == (uint64_t)l->index;
-        if (import_check_signal(im) || (grows && set_bounds(im, l->topic->lanes)) ||
-            align_lane(im, l))
+        const struct listed_log *first = p->receipt.log_id ? NULL : find_log(im, p->topic->name, 0);
+        bool grows = first && first->topic[TOPIC_LAST_PARTITION] + 1 == (uint64_t)p->index;
+        if (import_check_signal(im) || (grows && set_bounds(im, p->topic->partitions)) ||
+            align_partition(im, p))
             return im->k.err.status;
     }
     return REPLOG_OK;

@@ -13,7 +13,7 @@ replog_status target_await(struct import *im, uint64_t appends);
 
 /* Renews im->catalog. */
 replog_status target_list(struct import *im);
-/* Does that, finds the stage of each topic, and fills its lanes. Changes nothing in replog. */
+/* Does that, finds the stage of each topic, and fills its partitions. Changes nothing in replog. */
 replog_status target_inspect(struct import *im);
 /* Creates the marks and logs that are missing, and lets each log begin where its source begins. */
 replog_status target_align(struct import *im);

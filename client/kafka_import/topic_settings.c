@@ -113,10 +113,11 @@ void topic_settings_check_size(struct import *im, struct import_topic *t) {
     if (record.topic[TOPIC_POLICY] == TOPIC_COMPACTS || !record.retain_bytes ||
         is_overridden(im, SETTING_RETAIN_BYTES))
         return;
-    EACH_LANE (t, l) {
-        const struct listed_log *log = catalog_log(&im->catalog, slice_of_text(lane_log(l).text));
+    EACH_PARTITION (t, p) {
+        const struct listed_log *log =
+            catalog_log(&im->catalog, slice_of_text(partition_log(p).text));
         if (log && log->info.bytes > record.retain_bytes)
-            import_stop(im, l,
+            import_stop(im, p,
                         "it takes %" PRIu64 " bytes here, so retention.bytes=%" PRIu64
                         " would drop "
                         "records at once: give --config retention.bytes=SIZE",
@@ -162,9 +163,9 @@ replog_status topic_settings_apply(struct import *im, struct import_topic *t) {
     im->k.kind = "topic";
     im->k.name = t->name;
     kafka_arena_free(&im->k.arena);
-    EACH_LANE (t, l)
-        if (replog_set_log(im->k.client, lane_log(l).text, &record.retain_ms, &record.retain_bytes,
-                           0, NULL, &im->k.err))
+    EACH_PARTITION (t, p)
+        if (replog_set_log(im->k.client, partition_log(p).text, &record.retain_ms,
+                           &record.retain_bytes, 0, NULL, &im->k.err))
             return im->k.err.status;
     if (find_edits(im, t, edits, &topic.configs.n)) return im->k.err.status;
     if (topic.configs.n == 0) return REPLOG_OK;

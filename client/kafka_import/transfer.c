@@ -20,19 +20,19 @@ enum {
     OLD_MS = 3600000
 };
 
-/* The records of one lane that are not yet sent: a batch, or else a page of kept records. */
+/* The records of one partition that are not yet sent: a batch, or else a page of kept records. */
 struct transfer {
     struct import *im;
-    struct lane *lane;
+    struct import_partition *partition;
     replog_batch *batch;
     struct buffer page;
     uint64_t page_offset, n_pages;
     bool has_sent, has_hidden;
 };
 
-static bool takes_kept(const struct lane *l) {
-    return !l->has_appends && lane_compacts(l) &&
-           !strstr(l->topic->settings.texts[SETTING_POLICY].text, "delete");
+static bool takes_kept(const struct import_partition *p) {
+    return !p->has_appends && partition_compacts(p) &&
+           !strstr(p->topic->settings.texts[SETTING_POLICY].text, "delete");
 }
 
 /* ---- Appends */
@@ -44,23 +44,23 @@ static replog_status send_batch(struct transfer *x, bool is_first_of_kind) {
     if (!replog_batch_count(x->batch)) return REPLOG_OK;
     bool is_alone =
         is_first_of_kind || !x->has_sent || replog_batch_bytes(x->batch) > REPLOG_MAX_VALUE_BYTES;
-    if (replog_client_log(im->k.client, lane_log(x->lane).text, &log, &im->k.err))
+    if (replog_client_log(im->k.client, partition_log(x->partition).text, &log, &im->k.err))
         return im->k.err.status;
     window_send(&im->window, log, x->batch, (replog_append_options){0});
     replog_client_close(log);
-    x->has_sent = x->lane->has_appends = true;
+    x->has_sent = x->partition->has_appends = true;
     return target_await(im, is_alone ? 0 : REPLOG_MAX_INFLIGHT - 1);
 }
 
 static replog_status hide(struct transfer *x, uint64_t upto) {
-    struct lane *l = x->lane;
-    replog_status status = l->next < upto ? send_batch(x, false) : REPLOG_OK;
-    while (!status && l->next < upto) {
-        uint64_t n = min_u64(upto - l->next, WINDOW_GAP_RECORDS);
+    struct import_partition *p = x->partition;
+    replog_status status = p->next < upto ? send_batch(x, false) : REPLOG_OK;
+    while (!status && p->next < upto) {
+        uint64_t n = min_u64(upto - p->next, WINDOW_GAP_RECORDS);
         status = client_batch_hide(x->batch, n, &x->im->k.err);
         if (!status) status = send_batch(x, !x->has_hidden);
         x->has_hidden = true;
-        l->next += n;
+        p->next += n;
     }
     return status;
 }
@@ -69,18 +69,18 @@ static replog_status hide(struct transfer *x, uint64_t upto) {
 
 static replog_status send_page(struct transfer *x) {
     struct import *im = x->im;
-    const struct log_name name = lane_log(x->lane);
+    const struct log_name name = partition_log(x->partition);
     const struct log_record record = {.change = LOG_IMPORT,
-                                      .id = x->lane->receipt.log_id,
+                                      .id = x->partition->receipt.log_id,
                                       .from_offset = x->page_offset,
-                                      .mark.records = x->lane->next,
+                                      .mark.records = x->partition->next,
                                       .kept = {x->page.data, x->page.size_bytes}};
     if (x->page.failed) return error_no_memory(&im->k.err, "kept records");
     if (record.from_offset == record.mark.records) return REPLOG_OK;
     replog_status status = client_import_kept(im->k.client, name.text, &record, &im->k.err);
     if (!status && ++x->n_pages % PACE_PAGES == 0)
         status = client_find_log(im->k.client, name.text, 0, &(struct listed_log){0}, &im->k.err);
-    x->page_offset = x->lane->next;
+    x->page_offset = x->partition->next;
     buffer_clear(&x->page);
     return status;
 }
@@ -105,7 +105,7 @@ static replog_status keep(struct transfer *x, const struct import_record *r, rep
 
 static bool is_old(const struct transfer *x, const struct import_record *r) {
     int64_t time_ms = 0, now_ms = (int64_t)x->im->surveyed_ms;
-    int64_t lag_ms = x->lane->topic->settings.values[SETTING_MIN_LAG_MS];
+    int64_t lag_ms = x->partition->topic->settings.values[SETTING_MIN_LAG_MS];
     (void)replog_extras_event_time(r->extras, &time_ms);
     return time_ms < now_ms - (lag_ms > OLD_MS ? lag_ms : OLD_MS);
 }
@@ -113,47 +113,49 @@ static bool is_old(const struct transfer *x, const struct import_record *r) {
 /* ---- A round */
 
 static replog_status flush(struct transfer *x) {
-    if (!x->lane) return REPLOG_OK;
-    return takes_kept(x->lane) && !replog_batch_count(x->batch) ? send_page(x)
-                                                                : send_batch(x, false);
+    if (!x->partition) return REPLOG_OK;
+    return takes_kept(x->partition) && !replog_batch_count(x->batch) ? send_page(x)
+                                                                     : send_batch(x, false);
 }
 
-static replog_status turn_to(struct transfer *x, struct lane *l) {
-    replog_status status = x->lane == l ? REPLOG_OK : flush(x);
-    if (x->lane != l) x->page_offset = l->next;
-    x->lane = l;
+static replog_status turn_to(struct transfer *x, struct import_partition *p) {
+    replog_status status = x->partition == p ? REPLOG_OK : flush(x);
+    if (x->partition != p) x->page_offset = p->next;
+    x->partition = p;
     return status;
 }
 
-/* Ends the kept records of the lane at that offset, unless they have ended. */
+/* Ends the kept records of the partition at that offset, unless they have ended. */
 static replog_status end_kept(struct transfer *x, uint64_t offset) {
-    if (!takes_kept(x->lane)) return REPLOG_OK;
-    x->lane->next = offset;
+    if (!takes_kept(x->partition)) return REPLOG_OK;
+    x->partition->next = offset;
     replog_status status = send_page(x);
-    x->lane->has_appends = true;
+    x->partition->has_appends = true;
     return status;
 }
 
 /* Kafka may have values above its present limit, or compressed ones. */
-static replog_status permit_value(struct import *im, struct lane *l, size_t size_bytes) {
+static replog_status permit_value(struct import *im, struct import_partition *p,
+                                  size_t size_bytes) {
     uint8_t list[GIVEN_MAX_BYTES];
-    replog_log_info log = {.id = l->receipt.log_id};
-    if (size_bytes <= max_u64(l->max_value_bytes, REPLOG_MAX_VALUE_BYTES) ||
+    replog_log_info log = {.id = p->receipt.log_id};
+    if (size_bytes <= max_u64(p->max_value_bytes, REPLOG_MAX_VALUE_BYTES) ||
         size_bytes > REPLOG_MAX_LARGE_VALUE_BYTES)
         return REPLOG_OK;
-    memcpy(log.name, lane_log(l).text, sizeof log.name);
-    l->max_value_bytes = (uint32_t)max_u64(size_bytes, LARGE_ABOVE_BYTES + 1);
+    memcpy(log.name, partition_log(p).text, sizeof log.name);
+    p->max_value_bytes = (uint32_t)max_u64(size_bytes, LARGE_ABOVE_BYTES + 1);
     return client_set_partition(im->k.client, &log, (const uint64_t[TOPIC_SETTINGS]){0},
-                                large_change(l->max_value_bytes, list), &im->k.err);
+                                large_change(p->max_value_bytes, list), &im->k.err);
 }
 
-static replog_status take_record(void *user, struct lane *l, const struct import_record *r) {
+static replog_status take_record(void *user, struct import_partition *p,
+                                 const struct import_record *r) {
     struct transfer *x = user;
     struct import *im = x->im;
     size_t size_bytes = r->key.size_bytes + r->value.size_bytes + replog_extras_bytes(r->extras);
     replog_error why;
-    if (turn_to(x, l) || permit_value(im, l, r->value.size_bytes)) return im->k.err.status;
-    bool is_kept = takes_kept(l) && is_old(x, r);
+    if (turn_to(x, p) || permit_value(im, p, r->value.size_bytes)) return im->k.err.status;
+    bool is_kept = takes_kept(p) && is_old(x, r);
     bool is_full = is_kept ? x->page.size_bytes + size_bytes > PAGE_BYTES
                            : replog_batch_bytes(x->batch) + size_bytes > BATCH_BYTES;
     if ((!is_kept && (end_kept(x, r->offset) || hide(x, r->offset))) || (is_full && flush(x)))
@@ -161,33 +163,33 @@ static replog_status take_record(void *user, struct lane *l, const struct import
     if (is_kept ? keep(x, r, &why)
                 : client_batch_add(x->batch, r->op, r->key, r->value, r->extras, &why)) {
         if (why.status != REPLOG_INVALID_ARGUMENT) return error_copy(&im->k.err, &why);
-        import_stop(im, l,
+        import_stop(im, p,
                     "replog cannot take the record at offset %" PRIu64
                     ": %s. Delete the records up to "
                     "there in Kafka, or leave the topic out with --topics",
                     r->offset, why.text);
         return REPLOG_OK;
     }
-    l->next = r->offset + 1;
+    p->next = r->offset + 1;
     im->n_copied++;
     im->copied_bytes += size_bytes;
     return REPLOG_OK;
 }
 
 /* Returns for how long Kafka keeps a tombstone, or 0 if --config has replaced that value. */
-static uint64_t tombstone_ms(const struct import *im, const struct lane *l) {
+static uint64_t tombstone_ms(const struct import *im, const struct import_partition *p) {
     for (size_t i = 0; i < im->overrides.n_edits; i++)
         if (settings_find(im->overrides.edits[i].name) == SETTING_TOMBSTONE_MS) return 0;
-    return (uint64_t)l->topic->settings.values[SETTING_TOMBSTONE_MS];
+    return (uint64_t)p->topic->settings.values[SETTING_TOMBSTONE_MS];
 }
 
 /* A copy that was too slow may have missed a tombstone. That concerns all records after the saved
  * end, also those of an interrupted round. */
-static void note_time(const struct import *im, struct lane *l) {
-    if (l->next > l->receipt.end && lane_compacts(l) &&
-        clock_wall_us() / 1000 - l->receipt.reached_ms >= tombstone_ms(im, l))
-        l->receipt.needs_keys = 1;
-    if (l->next == l->end) l->receipt.reached_ms = im->surveyed_ms;
+static void note_time(const struct import *im, struct import_partition *p) {
+    if (p->next > p->receipt.end && partition_compacts(p) &&
+        clock_wall_us() / 1000 - p->receipt.reached_ms >= tombstone_ms(im, p))
+        p->receipt.needs_keys = 1;
+    if (p->next == p->end) p->receipt.reached_ms = im->surveyed_ms;
 }
 
 /* The last offset of a gap is always appended, or Kafka's consumers could not reach the end. */
@@ -195,18 +197,18 @@ replog_status transfer_round(struct import *im) {
     struct transfer x = {im, .batch = replog_batch_new()};
     if (!x.batch) return error_no_memory(&im->k.err, "a batch");
     replog_batch_take_large(x.batch);
-    EACH_LANE (im, l) {
-        l->from = l->next;
-        l->to = lane_is_open(l) ? l->end : 0;
-        if (l->next == l->start) l->receipt.reached_ms = im->surveyed_ms;
+    EACH_PARTITION (im, p) {
+        p->from = p->next;
+        p->to = partition_is_open(p) ? p->end : 0;
+        if (p->next == p->start) p->receipt.reached_ms = im->surveyed_ms;
     }
-    replog_status status =
-        source_read(im, (struct source_reading){im->lanes, im->n_lanes, take_record, &x, ROUND_MS});
-    EACH_LANE (im, l) {
-        if (status || !lane_is_open(l)) continue;
-        if (l->from > l->next && (turn_to(&x, l) || end_kept(&x, l->from - 1) || hide(&x, l->from)))
+    replog_status status = source_read(
+        im, (struct source_reading){im->partitions, im->n_partitions, take_record, &x, ROUND_MS});
+    EACH_PARTITION (im, p) {
+        if (status || !partition_is_open(p)) continue;
+        if (p->from > p->next && (turn_to(&x, p) || end_kept(&x, p->from - 1) || hide(&x, p->from)))
             status = im->k.err.status;
-        note_time(im, l);
+        note_time(im, p);
     }
     if (!status) status = flush(&x);
     if (!status) status = target_await(im, 0);

@@ -4,8 +4,9 @@
 
 #include "client/kafka_import/import.h"
 
-/* Raises `next` of the open lanes towards their `end`, for some seconds. All of that is committed
- * when it returns OK. Otherwise it fails with im->k.err, and the lanes must be inspected again. */
+/* Raises `next` of the open partitions towards their `end`, for some seconds. All of that is
+ * committed when it returns OK. Otherwise it fails with im->k.err, and the partitions must be
+ * inspected again. */
 replog_status transfer_round(struct import *im);
 
 #endif

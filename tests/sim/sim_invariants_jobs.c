@@ -48,13 +48,13 @@ static void check_holder(const struct core *c, const struct holding *h) {
 static unsigned sets_of(const struct job *job) {
     const struct job_state *s = &job->state;
     unsigned sets = job->record ? 1u << SET_RECORD : 0;
-    unsigned lanes = 1u << (job->record ? SET_READY : SET_LACKING);
+    unsigned tiers = 1u << (job->record ? SET_READY : SET_LACKING);
     if (s->stage == JOB_NEW) return sets | 1u << SET_NEW;
     if (s->stage == JOB_PARKED)
-        return sets | 1u << SET_PARKED | (job->is_unmovable ? 0 : lanes << LANE_DEAD);
+        return sets | 1u << SET_PARKED | (job->is_unmovable ? 0 : tiers << TIER_DEAD);
     sets |= 1u << SET_OPEN;
     if (s->stage == JOB_LEASED) return sets | 1u << SET_LEASED;
-    return job->due_ms || job_is_blocked(job) ? sets : sets | lanes << job_lane_of(job);
+    return job->due_ms || job_is_blocked(job) ? sets : sets | tiers << job_tier_of(job);
 }
 
 static void check_job(const struct core *c, const struct job_window *w, const struct job *job) {

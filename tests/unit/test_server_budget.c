@@ -50,7 +50,7 @@ static void run_crowd(unsigned seed) {
     for (unsigned step = 0; step < 200000; step++) {
         size_t i = (size_t)rand_r(&seed) % CLIENTS;
         struct client *c = &all[i];
-        if (!c->share.lane) begin(&b, c, sizes[i % 6], START_MS);
+        if (!c->share.account) begin(&b, c, sizes[i % 6], START_MS);
         bool is_complete = c->share.size_bytes == c->share.whole_bytes;
         if (is_complete || rand_r(&seed) % 5000 == 0) {
             budget_end(&c->share);

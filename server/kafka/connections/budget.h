@@ -2,7 +2,7 @@
  *
  * Only bytes that have arrived count, so an announced size reserves nothing. Partial requests could
  * then fill the budget, and wait for each other. So one request at a time, the *finisher*, may
- * exceed the shared part. Large requests have a lane of their own, and so delay no others.
+ * exceed the shared part. Large requests have an account of their own, and so delay no others.
  *
  * Thread-safe, but only one thread at a time may use a share. */
 #ifndef SERVER_KAFKA_CONNECTIONS_BUDGET_H
@@ -22,22 +22,22 @@ enum {
     BUDGET_LARGEST_BYTES = 100 << 20 /* Kafka's socket.request.max.bytes */
 };
 
-/* The part of one request. Set `resume`, and leave the rest zero. It is called with the lane's lock
- * held, when a paused share may grow again. */
+/* The part of one request. Set `resume`, and leave the rest zero. It is called with the account's
+ * lock held, when a paused share may grow again. */
 struct budget_share {
     void (*resume)(struct budget_share *share);
-    struct budget_lane *lane; /* NULL: the share is unused */
+    struct budget_account *account; /* NULL: the share is unused */
     size_t whole_bytes, size_bytes;
     uint64_t due_us; /* its client is late after this time */
     bool has_waited; /* since due_us was set */
-    /* Changed under the lane's lock. */
+    /* Changed under the account's lock. */
     atomic_bool is_paused;
     bool is_queued;
     TAILQ_ENTRY(budget_share) link;
 };
 
 struct budget {
-    struct budget_lane {
+    struct budget_account {
         size_t shared_bytes;
         atomic_size_t used_bytes;
         struct mutex lock; /* guards changes of the rest */

@@ -6,9 +6,9 @@
  * Only clients can free the rest (held_bytes), so the port closes the connections that hold it too
  * long.
  *
- * The gate `frames` keeps ordinary frames from beginning all at once, which would fill their lane
- * of the budget with parts. An incomplete one counts there with up to CLAIM_TIMES its received
- * bytes, and only for CLAIM_MS. */
+ * The gate `frames` keeps ordinary frames from beginning all at once, which would fill their
+ * account of the budget with parts. An incomplete one counts there with up to CLAIM_TIMES its
+ * received bytes, and only for CLAIM_MS. */
 #include "server/kafka/connections/frames.h"
 
 #include <stdio.h>

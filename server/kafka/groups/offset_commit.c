@@ -157,7 +157,7 @@ static enum step serve_txn_commit(struct request *r, struct tables *all) {
     struct txn_id *x;
     enum kafka_error error =
         txn_find(&all->txns, ((const struct txn_commit *)r->state)->caller, &x);
-    if (!error && !txn_bind(r, x, LANE_OFFSETS)) /* KafkaJS repeats only the second error */
+    if (!error && !txn_bind(r, x, BINDING_OFFSETS)) /* KafkaJS repeats only the second error */
         error =
             r->version >= RETRIES_LOADING_VERSION ? KAFKA_COORDINATOR_LOADING : KAFKA_UNKNOWN_TOPIC;
     if (!error) error = txn_require_open(r, &all->txns, x, r->version >= BEGINS_VERSION);

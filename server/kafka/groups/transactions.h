@@ -25,8 +25,8 @@ enum kafka_error txn_find(const struct txn_table *t, struct txn_caller caller, s
 /* Makes sure that a transaction is open. COORDINATOR_LOADING: none can begin now. */
 enum kafka_error txn_require_open(struct request *r, struct txn_table *t, struct txn_id *x,
                                   bool may_begin);
-/* Binds a lane to the request's connection. Returns false if the client has to repeat the request
- * first, because it may be a delayed one. */
-bool txn_bind(const struct request *r, struct txn_id *x, enum txn_lane lane);
+/* Binds a kind of request to the connection of `r`. Returns false if the client has to repeat
+ * the request first, because it may be a delayed one. */
+bool txn_bind(const struct request *r, struct txn_id *x, enum txn_binding binding);
 
 #endif

@@ -86,7 +86,7 @@ void txn_table_raise_epoch(struct txn_id *x) {
     x->stored.previous_id = x->stored.producer_id;
     x->stored.previous_epoch = x->stored.epoch;
     if (++x->stored.epoch > LAST_EPOCH) renew_producer(x);
-    x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_ANY_CONNECTION;
+    x->connections[BINDING_END] = x->connections[BINDING_OFFSETS] = TXN_ANY_CONNECTION;
     x->batch_connection = 0;
     x->ends = ENDS_NONE;
 }
@@ -258,7 +258,7 @@ static bool load_id(struct txn_table *t, struct slice name, const struct kafka_s
     int64_t time_ms = txn_table_time_ms(t);
     x->stored.used_ms = stored->used_ms < time_ms ? stored->used_ms : time_ms;
     x->ends = stored->outcome == TXN_NO_OUTCOME ? ENDS_NONE : ENDS_COPIED;
-    x->connections[LANE_END] = x->connections[LANE_OFFSETS] = TXN_NO_CONNECTION;
+    x->connections[BINDING_END] = x->connections[BINDING_OFFSETS] = TXN_NO_CONNECTION;
     x->expects_offsets = x->may_seek_old_leader = true;
     x->waiting_ms = stored->txn ? now_ms : 0;
     if (stored->txn) note_open(t, x, now_ms);

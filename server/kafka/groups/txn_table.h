@@ -18,7 +18,7 @@ enum {
 };
 
 /* The requests that are bound to a connection (transactions.c). */
-enum txn_lane { LANE_END, LANE_OFFSETS, TXN_LANES };
+enum txn_binding { BINDING_END, BINDING_OFFSETS, TXN_BINDINGS };
 #define TXN_ANY_CONNECTION 0
 #define TXN_NO_CONNECTION  UINT64_MAX
 
@@ -36,7 +36,7 @@ struct txn_id {
     TAILQ_ENTRY(txn_id) link;
     uint64_t deadline_ms; /* of the open transaction */
     uint64_t begun_bytes; /* the journal_mark after its BEGIN */
-    uint64_t connections[TXN_LANES];
+    uint64_t connections[TXN_BINDINGS];
     uint64_t batch_connection;      /* the newest connection with a batch of this epoch */
     uint64_t announcing_connection; /* of an AddOffsetsToTxn whose offsets are to come; 0: none */
     uint64_t waiting_ms; /* since then, librdkafka may be stuck before its offsets; 0: it is not */

@@ -1,4 +1,4 @@
-/* Chooses the next job for a worker from the lanes of a window. */
+/* Chooses the next job for a worker from the tiers of a window. */
 #include "core/jobs/job_choice.h"
 
 enum { DRAIN_MS = 30000 }; /* longest wait of a lone job for the end of its worker's other jobs */
@@ -13,12 +13,12 @@ bool job_choice_bars(const struct job_window *w, const struct job_worker *worker
 }
 
 bool job_choice_has_suspects(const struct job_window *w) {
-    return job_window_count(w, SET_READY + LANE_SUSPECT) ||
-           job_window_count(w, SET_READY + LANE_LONE);
+    return job_window_count(w, SET_READY + TIER_SUSPECT) ||
+           job_window_count(w, SET_READY + TIER_LONE);
 }
 
 void job_choice_review(struct job_window *w) {
-    if (w->consumer.policy.is_paused || !job_window_count(w, SET_READY + LANE_LONE))
+    if (w->consumer.policy.is_paused || !job_window_count(w, SET_READY + TIER_LONE))
         job_window_end_drain(w);
 }
 
@@ -27,21 +27,21 @@ static bool is_single(const struct job_window *w, const struct job *job,
     return taker->worker && job->state.attempts && job->state.attempts + 1 >= w->consumer.attempts;
 }
 
-static struct job *first_of(struct job_window *w, enum job_lane lane,
+static struct job *first_of(struct job_window *w, enum job_tier tier,
                             const struct job_taker *taker) {
-    unsigned set = SET_READY + (unsigned)lane;
-    struct job *job = lane == LANE_RETRY ? job_window_next_in_round(w, &w->leased_retries, set)
+    unsigned set = SET_READY + (unsigned)tier;
+    struct job *job = tier == TIER_RETRY ? job_window_next_in_round(w, &w->leased_retries, set)
                                          : job_table_first(&w->table, set);
     return job && taker->n_taken && is_single(w, job, taker) ? NULL : job;
 }
 
-/* Returns a job of LANE_LONE if the taker's worker has no other job. A busy worker never becomes
+/* Returns a job of TIER_LONE if the taker's worker has no other job. A busy worker never becomes
  * idle by itself, so one worker is drained: it gets no further jobs until its present jobs have
  * ended. */
 static struct job *choose_lone(struct job_window *w, const struct job_taker *taker,
                                uint64_t now_ms) {
     struct job_worker *worker = taker->worker;
-    struct job *job = first_of(w, LANE_LONE, taker);
+    struct job *job = first_of(w, TIER_LONE, taker);
     if (!job || is_closed(w) || (worker && (worker->n_lone || taker->n_taken))) return NULL;
     if (!worker || worker->n_leased == 0 || (w->drained && now_ms >= w->drain_ms)) {
         job_window_end_drain(w);
@@ -57,11 +57,11 @@ static struct job *choose_lone(struct job_window *w, const struct job_taker *tak
 static struct job *choose(struct job_window *w, const struct job_taker *taker, uint64_t now_ms) {
     struct job *job = choose_lone(w, taker, now_ms);
     if (job || job_choice_bars(w, taker->worker, now_ms)) return job;
-    if (!taker->worker || taker->worker->n_suspects == 0) job = first_of(w, LANE_SUSPECT, taker);
+    if (!taker->worker || taker->worker->n_suspects == 0) job = first_of(w, TIER_SUSPECT, taker);
     if (job) return job;
-    struct job *retry = first_of(w, LANE_RETRY, taker);
+    struct job *retry = first_of(w, TIER_RETRY, taker);
     if (!retry || !w->is_turn_of_retries) {
-        job = first_of(w, LANE_FIRST, taker);
+        job = first_of(w, TIER_FIRST, taker);
         if (!job) job = job_window_open(w);
     }
     w->is_turn_of_retries = job || !retry;

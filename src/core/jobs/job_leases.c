@@ -52,7 +52,7 @@ static uint64_t overdue_ms(const struct job_window *w, const struct job *job) {
 }
 
 static void keep_alone(const struct job *job) {
-    if (job->worker && job_lane_of(job) == LANE_LONE && job->begun_ms > -LONE_MS)
+    if (job->worker && job_tier_of(job) == TIER_LONE && job->begun_ms > -LONE_MS)
         job->worker->lone_ms = (uint64_t)(job->begun_ms + LONE_MS);
 }
 

@@ -2,7 +2,7 @@
  *
  * A lease that passes may not be the fault of its job: another job may have killed the worker, or
  * no program has received the job. Such a lease costs a doubt instead of an attempt. A job with
- * more doubts shares its worker with fewer jobs (enum job_lane), until the job that kills workers
+ * more doubts shares its worker with fewer jobs (enum job_tier), until the job that kills workers
  * is alone. With only one attempt, nothing is excused, because a job must never run twice.
  *
  * The jobs of one reply are a batch. A worker may run them in any order and report them together,

@@ -7,15 +7,15 @@
 
 #include "state/searches/job_fetch.h"
 
-/* The lines in which jobs wait when nothing delays or blocks them. */
-enum job_lane {
-    LANE_FIRST,   /* the job has not failed yet */
-    LANE_RETRY,   /* the job has failed before */
-    LANE_SUSPECT, /* workers have died with it twice: a worker gets one such job at a time */
+/* The tiers in which jobs wait when nothing delays or blocks them. */
+enum job_tier {
+    TIER_FIRST,   /* the job has not failed yet */
+    TIER_RETRY,   /* the job has failed before */
+    TIER_SUSPECT, /* workers have died with it twice: a worker gets one such job at a time */
     /* Workers have died with it three times: its worker gets no other job for some minutes. */
-    LANE_LONE,
-    LANE_DEAD, /* it is parked, and would move to a dead-letter log */
-    JOB_LANES
+    TIER_LONE,
+    TIER_DEAD, /* it is parked, and would move to a dead-letter log */
+    JOB_TIERS
 };
 
 enum job_set {
@@ -24,9 +24,9 @@ enum job_set {
     SET_NEW,
     SET_LEASED,
     SET_RECORD,                          /* its record is in memory */
-    SET_READY,                           /* plus a lane: it is in that lane, with its record */
-    SET_LACKING = SET_READY + JOB_LANES, /* plus a lane: it is in that lane, without its record */
-    JOB_SETS = SET_LACKING + JOB_LANES
+    SET_READY,                           /* plus a tier: it is in that tier, with its record */
+    SET_LACKING = SET_READY + JOB_TIERS, /* plus a tier: it is in that tier, without its record */
+    JOB_SETS = SET_LACKING + JOB_TIERS
 };
 
 struct job {

@@ -11,7 +11,7 @@ struct job_worker {
     size_t n_refs;
     struct session_owner owner;
     /* For job_leases.c and job_choice.c */
-    size_t n_leased, n_suspects, n_lone; /* its leases: all, of LANE_SUSPECT, of LANE_LONE */
+    size_t n_leased, n_suspects, n_lone; /* its leases: all, of TIER_SUSPECT, of TIER_LONE */
     uint64_t passed_ms;                  /* when one of its leases last passed */
     uint64_t drain_ms;                   /* it gets no usual jobs before this time */
     uint64_t lone_ms;                    /* nor before this time, while it has a lone job */
