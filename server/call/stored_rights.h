@@ -5,7 +5,7 @@
 #define SERVER_CALL_STORED_RIGHTS_H
 
 #include "access/credential.h"
-#include "access/holder.h"
+#include "access/caller_acls.h"
 #include "server/call/method.h"
 
 struct stored_rights {

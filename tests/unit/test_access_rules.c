@@ -9,7 +9,7 @@
 #include <openssl/evp.h>
 #include <stdio.h>
 
-#include "access/holder.h"
+#include "access/caller_acls.h"
 #include "access/login_messages.h"
 #include "base/clock.h"
 #include "state/entries/rights_store.h"

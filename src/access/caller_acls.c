@@ -1,4 +1,4 @@
-#include "access/holder.h"
+#include "access/caller_acls.h"
 
 #include <stdio.h>
 

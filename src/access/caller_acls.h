@@ -1,10 +1,10 @@
-/* holder.h: what the ACLs permit to one caller, by the rules of Kafka's StandardAuthorizer. Nothing
+/* caller_acls.h: what the ACLs permit to one caller, by the rules of Kafka's StandardAuthorizer. Nothing
  * is permitted without an ALLOW, and any DENY prevails. An ALLOW for READ, WRITE, DELETE or ALTER
  * implies DESCRIBE, and one for ALTER_CONFIGS implies DESCRIBE_CONFIGS.
  *
  * A decision takes a few binary searches within the caller's own ACLs. Thread-safe. */
-#ifndef ACCESS_HOLDER_H
-#define ACCESS_HOLDER_H
+#ifndef ACCESS_CALLER_ACLS_H
+#define ACCESS_CALLER_ACLS_H
 
 #include "access/acl.h"
 
