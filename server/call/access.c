@@ -321,7 +321,7 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
         return REPLOG_OK;
     const unsigned operations = stored_needs(method, log);
     if (method->flags & METHOD_OF_SESSIONS
-            ? holder_may_write(&ticket->acls)
+            ? caller_acls_may_write(&ticket->acls)
             : stored_permits(&ticket->acls, ACL_TOPIC, log, operations))
         return REPLOG_OK;
     struct access_caller caller;
@@ -430,7 +430,7 @@ void access_find_caller(struct server *s, const struct rpc_call *call, struct sl
         (void)access_identify_locked(a, call, caller, NULL);
         caller->role = role_for_log(caller, log);
         mutex_unlock(&a->lock);
-        caller->acls = (struct holder){0};
+        caller->acls = (struct caller_acls){0};
         caller->similar = NULL;
         caller->grants = NULL;
     }

@@ -47,8 +47,8 @@ void access_log_anonymous(struct server *s, const char *address);
 struct access_ticket {
     uint64_t version; /* of the rules from which the next three fields are; 0: none */
     enum role role;
-    const char *grants; /* points into those rules */
-    struct holder acls; /* likewise */
+    const char *grants;      /* points into those rules */
+    struct caller_acls acls; /* likewise */
     /* Of the sessions that the call may use, also if it was forwarded. The first check sets it for
      * appends and METHOD_OF_SESSIONS, and it never changes. */
     struct session_owner owner;
@@ -70,7 +70,7 @@ struct access_client {
     uint64_t version; /* of the rules from which the rest is; 0: none */
     enum role role;
     char *grants;
-    struct holder acls; /* has a reference to its table */
+    struct caller_acls acls; /* has a reference to its table */
     bool has_only_acls, is_anonymous;
     char name[ACCESS_CALLER_BYTES];
 };

@@ -10,7 +10,7 @@ void access_client_free(struct access_client *client) {
     free(client->grants);
     rights_unref(client->acls.rights);
     client->grants = NULL;
-    client->acls = (struct holder){0};
+    client->acls = (struct caller_acls){0};
 }
 
 /* Call it under the lock, if the caller has pointers. */

@@ -373,15 +373,15 @@ const char *access_own_name(const struct access_caller *caller) {
 
 void access_add_acls(const struct stored_rights *stored, struct principal principal,
                      struct access_caller *caller) {
-    caller->acls = holder_of(stored->rights, stored->needs_trust, principal);
+    caller->acls = caller_acls_of(stored->rights, stored->needs_trust, principal);
     caller->is_doubtful = stored->is_doubtful && (caller->acls.rights || !stored->is_loaded);
-    if (caller->is_doubtful) caller->acls = (struct holder){0};
+    if (caller->is_doubtful) caller->acls = (struct caller_acls){0};
     if (caller->role != ROLE_NONE) return;
-    caller->has_only_acls = holder_is_named(&caller->acls);
+    caller->has_only_acls = caller_acls_are_named(&caller->acls);
     if (caller->has_only_acls)
         caller->role = ROLE_LOGS;
     else
-        caller->acls = (struct holder){0};
+        caller->acls = (struct caller_acls){0};
 }
 
 replog_status access_identify(const struct access_rules *rules, const struct access_request *r,

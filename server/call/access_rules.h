@@ -77,11 +77,11 @@ struct access_request {
 struct access_caller {
     enum role role;
     bool is_anonymous, is_token, is_user;
-    bool is_blocked;    /* by the role `none` in the file */
-    bool has_only_acls; /* the file gives it nothing. Its role is ROLE_LOGS */
-    bool is_doubtful;   /* its ACLs are left out, so that any refusal must be UNAVAILABLE */
-    bool awaits_check;  /* of its password. Only with UNAVAILABLE */
-    struct holder acls; /* points into the stored rights */
+    bool is_blocked;         /* by the role `none` in the file */
+    bool has_only_acls;      /* the file gives it nothing. Its role is ROLE_LOGS */
+    bool is_doubtful;        /* its ACLs are left out, so that any refusal must be UNAVAILABLE */
+    bool awaits_check;       /* of its password. Only with UNAVAILABLE */
+    struct caller_acls acls; /* points into the stored rights */
     char name[ACCESS_CALLER_BYTES]; /* "billing", "token:NAME", "user:NAME" or "anonymous" */
     /* A rule with a similar name that explains the role, or NULL. Points into the rules. */
     const struct access_rule *similar;

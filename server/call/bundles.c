@@ -9,9 +9,9 @@ uint32_t bundles_offer(const struct rpc_call *call) {
     return bytes < BUNDLE_MAX_BYTES ? (uint32_t)bytes : BUNDLE_MAX_BYTES;
 }
 
-void bundles_init(struct bundles *b, struct rpc_call *call, struct bundles_holders *holders) {
+void bundles_init(struct bundles *b, struct rpc_call *call, struct waiting_bundles *waiting) {
     *b = (struct bundles){
-        .call = call, .holders = holders, .offer_bytes = bundles_offer(call), .n_passed = 1};
+        .call = call, .waiting = waiting, .offer_bytes = bundles_offer(call), .n_passed = 1};
     mutex_init(&b->lock);
 }
 
@@ -52,20 +52,20 @@ void bundles_flush(struct bundles *b) {
     mutex_unlock(&b->lock);
 }
 
-static void join_holders_locked(struct bundles *b) {
-    b->is_holder = true;
+static void join_waiting_locked(struct bundles *b) {
+    b->is_waiting = true;
     (void)rpc_call_ref(b->call);
-    struct bundles *first = atomic_load(&b->holders->first);
+    struct bundles *first = atomic_load(&b->waiting->first);
     do {
-        b->next_holder = first;
-    } while (!atomic_compare_exchange_weak(&b->holders->first, &first, b));
+        b->next_waiting = first;
+    } while (!atomic_compare_exchange_weak(&b->waiting->first, &first, b));
 }
 
-void bundles_tick(struct bundles_holders *holders) {
-    for (struct bundles *b = atomic_exchange(&holders->first, NULL), *next; b; b = next) {
+void bundles_tick(struct waiting_bundles *waiting) {
+    for (struct bundles *b = atomic_exchange(&waiting->first, NULL), *next; b; b = next) {
         mutex_lock(&b->lock);
-        next = b->next_holder;
-        b->is_holder = false;
+        next = b->next_waiting;
+        b->is_waiting = false;
         if (rpc_call_is_open(b->call)) (void)flush_locked(b);
         mutex_unlock(&b->lock);
         rpc_call_unref(b->call); /* may free `b` */
@@ -88,8 +88,8 @@ replog_status bundles_reply(struct bundles *b, struct slice reply) {
     b->n_held++;
     if (!waits_locked(b, b->n_answered++))
         status = flush_locked(b);
-    else if (!b->is_holder)
-        join_holders_locked(b);
+    else if (!b->is_waiting)
+        join_waiting_locked(b);
     mutex_unlock(&b->lock);
     return status;
 }

@@ -24,7 +24,7 @@ replog_status forwards_start(struct server *s, replog_error *err) {
 
 void forwards_free(struct server *s) {
     if (!s->forwards) return;
-    bundles_tick(&s->forwards->holders); /* releases their calls */
+    bundles_tick(&s->forwards->waiting_bundles); /* releases their calls */
     mutex_destroy(&s->forwards->lock);
     free(s->forwards);
     s->forwards = NULL;
@@ -112,7 +112,7 @@ static struct call_context *call_context_new(const struct entry *e, struct rpc_c
     if (p->size_bytes > 0) memcpy(p->message, bytes, size_bytes);
     if (has_bundles) {
         p->bundles = (struct bundles *)(void *)((char *)p + end);
-        bundles_init(p->bundles, call, &f->holders);
+        bundles_init(p->bundles, call, &f->waiting_bundles);
     }
     return p;
 }

@@ -82,9 +82,9 @@ struct slice stored_topic_of(struct slice log) {
     return log;
 }
 
-unsigned stored_log_operations(const struct holder *h, struct slice log) {
-    if (!h->rights || log.size_bytes == 0) return 0;
-    return holder_operations(h, ACL_TOPIC, stored_topic_of(log));
+unsigned stored_log_operations(const struct caller_acls *acls, struct slice log) {
+    if (!acls->rights || log.size_bytes == 0) return 0;
+    return caller_acls_operations(acls, ACL_TOPIC, stored_topic_of(log));
 }
 
 unsigned stored_needs(const struct method *method, struct slice log) {
@@ -99,13 +99,14 @@ unsigned stored_needs(const struct method *method, struct slice log) {
     return ACL_BIT(ACL_ALTER_CONFIGS) | (method->flags & METHOD_IMPORTS ? ACL_BIT(ACL_WRITE) : 0);
 }
 
-bool stored_permits(const struct holder *h, enum acl_resource resource, struct slice name,
+bool stored_permits(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
                     unsigned operations) {
-    if (!h->rights || name.size_bytes == 0) return false;
+    if (!acls->rights || name.size_bytes == 0) return false;
     if (resource == ACL_TOPIC) name = stored_topic_of(name);
-    if (!(operations & ~holder_operations(h, resource, name))) return true;
+    if (!(operations & ~caller_acls_operations(acls, resource, name))) return true;
     return resource == ACL_TOPIC && name.size_bytes && operations == ACL_BIT(ACL_CREATE) &&
-           (holder_operations(h, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)) & operations);
+           (caller_acls_operations(acls, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)) &
+            operations);
 }
 
 enum role stored_role_for(enum acl_resource resource, enum acl_operation operation) {

@@ -43,12 +43,12 @@ bool stored_split_header(const char *authorization, struct slice *user, struct s
  * the log of Kafka's groups. */
 struct slice stored_topic_of(struct slice log);
 /* Returns the operations that ACLs permit for a log. */
-unsigned stored_log_operations(const struct holder *h, struct slice log);
+unsigned stored_log_operations(const struct caller_acls *acls, struct slice log);
 /* Returns the operations that a method needs for a log. As in Kafka, a further partition of a topic
  * also needs ALTER. */
 unsigned stored_needs(const struct method *method, struct slice log);
 /* Returns true if ACLs permit all these operations for a log, or for another resource. */
-bool stored_permits(const struct holder *h, enum acl_resource resource, struct slice name,
+bool stored_permits(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
                     unsigned operations);
 /* Returns the lowest role or grant that permits an operation. */
 enum role stored_role_for(enum acl_resource resource, enum acl_operation operation);

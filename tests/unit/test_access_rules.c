@@ -90,17 +90,17 @@ static bool model_permits(const struct rights *t, bool needs_trust, int64_t reso
 /* Returns the number of permitted operations. */
 static size_t compare_decisions(struct rights *t, uint64_t *rng) {
     bool needs_trust = rng_between(rng, 0, 1);
-    const struct holder h =
-        holder_of(t, needs_trust, (struct principal){"ann", "CN=ann", "10.0.0.7:4711"});
+    const struct caller_acls acls =
+        caller_acls_of(t, needs_trust, (struct principal){"ann", "CN=ann", "10.0.0.7:4711"});
     enum acl_resource resource = (enum acl_resource)rng_between(rng, ACL_TOPIC, ACL_GROUP);
     const char *name = PICK(rng, NAMES);
-    unsigned got = holder_operations(&h, resource, slice_of_text(name));
+    unsigned got = caller_acls_operations(&acls, resource, slice_of_text(name));
     for (enum acl_operation op = ACL_READ; op < ACL_OPERATIONS; op++) {
         struct acl reason;
         if (!(acl_operations_of(resource) & ACL_BIT(op))) continue;
         bool wanted = model_permits(t, needs_trust, resource, name, op);
         assert_int_equal(got >> op & 1, wanted);
-        bool has_reason = holder_explain(&h, resource, slice_of_text(name), op, &reason);
+        bool has_reason = caller_acls_explain(&acls, resource, slice_of_text(name), op, &reason);
         assert_int_equal(has_reason && reason.permission == ACL_ALLOW, wanted);
     }
     return (size_t)__builtin_popcount(got);

@@ -28,16 +28,16 @@ static void list_operations(unsigned operations, struct buffer *text) {
     if (!operations) buffer_printf(text, "no right");
 }
 
-static void explain_acls(const struct holder *h, const struct acl *asked, const char *name,
+static void explain_acls(const struct caller_acls *acls, const struct acl *asked, const char *name,
                          bool is_permitted, struct buffer *text) {
     const enum acl_resource resource = (enum acl_resource)asked->resource;
     const enum acl_operation operation = (enum acl_operation)asked->operation;
     const struct slice topic = resource == ACL_TOPIC ? stored_topic_of(asked->name) : asked->name;
     struct acl reason;
-    bool has_reason = holder_explain(h, resource, topic, operation, &reason);
+    bool has_reason = caller_acls_explain(acls, resource, topic, operation, &reason);
     if (is_permitted && !(has_reason && reason.permission == ACL_ALLOW))
-        has_reason =
-            holder_explain(h, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME), operation, &reason);
+        has_reason = caller_acls_explain(acls, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME),
+                                         operation, &reason);
     if (has_reason) {
         buffer_printf(text, "by the ACL ");
         acl_print(&reason, text);
@@ -45,7 +45,7 @@ static void explain_acls(const struct holder *h, const struct acl *asked, const 
     }
     buffer_printf(text, "no ACL permits %s. " ACL_USER_PREFIX "%s has ",
                   acl_operation_name(operation), name);
-    list_operations(holder_operations(h, resource, topic), text);
+    list_operations(caller_acls_operations(acls, resource, topic), text);
 }
 
 static bool is_user(const struct access_work *w, const char *name) {
@@ -65,12 +65,12 @@ static enum step check_access(struct request *r) {
                            r, memchr(in->host.data, ':', in->host.size_bytes) ? "[%s]:0" : "%s:0",
                            text_of(r, in->host))
                            .data;
-    const struct holder h =
-        holder_of(w->rights, access_has_tls(r->s), (struct principal){name, "", peer});
+    const struct caller_acls acls =
+        caller_acls_of(w->rights, access_has_tls(r->s), (struct principal){name, "", peer});
     char grants[GRANTS_BYTES];
     struct buffer text = {0};
     bool is_in_file = access_file_names(r->s, name, grants), has_password = is_user(w, name);
-    bool by_acls = stored_permits(&h, resource, asked.name, ACL_BIT(asked.operation));
+    bool by_acls = stored_permits(&acls, resource, asked.name, ACL_BIT(asked.operation));
     bool by_file =
         is_in_file && access_client_may(&(struct access_client){.grants = grants}, resource,
                                         asked.name, (enum acl_operation)asked.operation);
@@ -80,7 +80,7 @@ static enum step check_access(struct request *r) {
         buffer_printf(&text, "by the line for %s in section [logs] of the leader's access file",
                       name);
     else
-        explain_acls(&h, &asked, name, by_acls, &text);
+        explain_acls(&acls, &asked, name, by_acls, &text);
     out->reason = take_text(r, &text);
     if (by_file && !out->is_permitted)
         request_warn(

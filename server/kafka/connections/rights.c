@@ -11,7 +11,7 @@
 bool rights_over_cluster(const struct request *r, enum acl_operation operation) {
     struct acl reason;
     return r->c->client.role >= ROLE_ADMIN ||
-           (holder_explain(&r->c->client.acls, ACL_CLUSTER, CLUSTER, operation, &reason) &&
+           (caller_acls_explain(&r->c->client.acls, ACL_CLUSTER, CLUSTER, operation, &reason) &&
             reason.permission == ACL_ALLOW);
 }
 
@@ -77,8 +77,8 @@ int64_t rights_operations(const struct request *r, bool is_asked, enum acl_resou
     struct access_client by_file = r->c->client;
     if (!is_asked) return RIGHTS_OMITTED;
     if (resource == ACL_CLUSTER) name = CLUSTER;
-    unsigned operations = holder_operations(&by_file.acls, resource, name);
-    by_file.acls = (struct holder){0};
+    unsigned operations = caller_acls_operations(&by_file.acls, resource, name);
+    by_file.acls = (struct caller_acls){0};
     for (enum acl_operation i = ACL_READ; i < ACL_OPERATIONS; i++)
         if ((acl_operations_of(resource) & ACL_BIT(i)) &&
             access_client_may(&by_file, resource, name, i))
