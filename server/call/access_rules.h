@@ -1,6 +1,6 @@
 /* access_rules.h: decides about calls from the caller's credentials. A caller is known by its
  * certificate, a bearer token or a password. A file gives roles to the first two, and ACLs give
- * rights to all (stored_rights.h):
+ * rights to all (users_and_acls.h):
  *
  *   [certificates]
  *   NAME = ROLE            replaces the roles in the certificate; `none` blocks the name
@@ -24,7 +24,7 @@
 
 #include "record/control_record.h"
 #include "rpc/rpc.h"
-#include "server/call/stored_rights.h"
+#include "server/call/users_and_acls.h"
 
 enum { ACCESS_MAX_RULES = 16384, ACCESS_HASH_BYTES = 32, ACCESS_CALLER_BYTES = RPC_NAME_BYTES + 8 };
 

@@ -1,4 +1,4 @@
-#include "server/call/stored_rights.h"
+#include "server/call/users_and_acls.h"
 
 #include <openssl/crypto.h>
 #include <stdio.h>

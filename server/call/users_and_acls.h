@@ -1,8 +1,8 @@
-/* stored_rights.h: the users and ACLs as one member knows them, and what they permit on both ports.
+/* users_and_acls.h: the users and ACLs as one member knows them, and what they permit on both ports.
  * A request is permitted if the access file permits it, or the ACLs do. So a DENY limits only what
  * other ACLs permit. The functions are thread-safe, except for those that use `proof`. */
-#ifndef SERVER_CALL_STORED_RIGHTS_H
-#define SERVER_CALL_STORED_RIGHTS_H
+#ifndef SERVER_CALL_USERS_AND_ACLS_H
+#define SERVER_CALL_USERS_AND_ACLS_H
 
 #include "access/credential.h"
 #include "access/caller_acls.h"
