@@ -147,7 +147,7 @@ bool access_has_tokens(struct server *s) {
 /* ---- The stored rights in force */
 
 static void judge_doubt_locked(struct access *a) {
-    struct stored_rights *stored = &a->stored;
+    struct users_and_acls *stored = &a->stored;
     bool matters = rights_count(stored->rights) > 0 || !stored->is_loaded;
     bool is_doubtful = matters && clock_mono_ms() >= a->valid_ms;
     a->doubt_ms = matters && !is_doubtful ? a->valid_ms : 0;
@@ -176,7 +176,7 @@ uint64_t access_version(struct server *s) {
 }
 
 void access_adopt(struct access *a, struct rights *rights, uint64_t valid_ms) {
-    struct stored_rights *stored = &a->stored;
+    struct users_and_acls *stored = &a->stored;
     struct rights *old = NULL;
     mutex_lock(&a->lock);
     if (rights && (!stored->rights || rights->seq > stored->rights->seq)) {
@@ -193,7 +193,7 @@ void access_adopt(struct access *a, struct rights *rights, uint64_t valid_ms) {
 
 struct access_figures access_figures(struct server *s) {
     access_lock(s->access);
-    const struct stored_rights *stored = &s->access->stored;
+    const struct users_and_acls *stored = &s->access->stored;
     const struct rights *t = stored->rights;
     const struct access_figures figures = {t ? t->n_users : 0, t ? t->n_acls : 0,
                                            t && stored->needs_trust ? t->n_unconfirmed : 0,
@@ -319,18 +319,17 @@ static replog_status check_locked(const struct access *a, const struct rpc_call 
     if (role >= method->role) return REPLOG_OK;
     if ((method->flags & METHOD_OF_SESSIONS) && grants_highest(ticket->grants) >= method->role)
         return REPLOG_OK;
-    const unsigned operations = stored_needs(method, log);
-    if (method->flags & METHOD_OF_SESSIONS
-            ? caller_acls_may_write(&ticket->acls)
-            : stored_permits(&ticket->acls, ACL_TOPIC, log, operations))
+    const unsigned operations = acls_needed(method, log);
+    if (method->flags & METHOD_OF_SESSIONS ? caller_acls_may_write(&ticket->acls)
+                                           : acls_permit(&ticket->acls, ACL_TOPIC, log, operations))
         return REPLOG_OK;
     struct access_caller caller;
     const char *what = strrchr(method->path, '/') + 1, *needed = role_name(method->role);
-    char lack[STORED_REFUSAL_BYTES];
+    char lack[ACLS_REFUSAL_BYTES];
     (void)access_identify_locked(a, call, &caller, NULL);
-    if (caller.is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+    if (caller.is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, ACLS_DOUBT);
     if (caller.has_only_acls && log.size_bytes) {
-        stored_describe_lack(caller.name, ACL_TOPIC, log, operations, lack);
+        acls_describe_lack(caller.name, ACL_TOPIC, log, operations, lack);
         return error_set(err, REPLOG_PERMISSION_DENIED, "%s: %s", what, lack);
     }
     if (caller.has_only_acls)
@@ -409,7 +408,7 @@ static void make_printable(char *text) {
 
 static enum role role_for_log(const struct access_caller *caller, struct slice log) {
     enum role role = access_role_for(caller->role, caller->grants, log);
-    unsigned operations = stored_log_operations(&caller->acls, log);
+    unsigned operations = acls_log_operations(&caller->acls, log);
     if (role >= ROLE_APPEND || !(operations & ACL_BIT(ACL_READ))) return role;
     return operations & ACL_BIT(ACL_WRITE) ? ROLE_APPEND : ROLE_READ;
 }
@@ -461,7 +460,7 @@ replog_status access_check_worker(struct server *s, const struct rpc_call *call,
     access_find_caller(s, call, log, &caller);
     if (caller.role >= ROLE_READ && is_owner(&caller, consumer)) return REPLOG_OK;
     if (caller.is_doubtful || caller.awaits_check)
-        return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+        return error_set(err, REPLOG_UNAVAILABLE, ACLS_DOUBT);
     (void)error_set(&why, REPLOG_PERMISSION_DENIED,
                     "the jobs of consumer %s need the %s append for its log, or read if the "
                     "consumer has the caller's name; \"%s\" has %s",

@@ -16,7 +16,7 @@ void access_client_free(struct access_client *client) {
 /* Call it under the lock, if the caller has pointers. */
 static replog_status copy_rights(struct access_client *client, const struct access_caller *caller,
                                  replog_error *err) {
-    if (caller->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
+    if (caller->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, ACLS_DOUBT);
     if (!(client->grants = strdup(caller->grants)))
         return error_no_memory(err, "the grants of a client");
     client->role = caller->role;
@@ -64,8 +64,8 @@ bool access_client_may(const struct access_client *client, enum acl_resource res
     enum role role = client->has_only_acls ? ROLE_NONE : client->role;
     if (role < ROLE_ADMIN && resource != ACL_CLUSTER && name.size_bytes)
         role = (resource == ACL_TOPIC ? grants_level : grants_id_level)(grants, name);
-    return role >= stored_role_for(resource, operation) ||
-           stored_permits(&client->acls, resource, name, ACL_BIT(operation));
+    return role >= acls_role_for(resource, operation) ||
+           acls_permit(&client->acls, resource, name, ACL_BIT(operation));
 }
 
 /* ---- Forwarded calls */

@@ -11,7 +11,7 @@ struct access {
     struct mutex lock;          /* guards the next three fields, and is never held for long */
     struct access_rules *rules; /* never NULL */
     bool trusts_anonymous;
-    struct stored_rights stored; /* has a reference to its table */
+    struct users_and_acls stored; /* has a reference to its table */
     /* The next two change under the lock. */
     _Atomic uint64_t version;  /* from 1; rises when one of the three changes */
     _Atomic uint64_t doubt_ms; /* when `stored` becomes doubtful; 0: never, or it is */

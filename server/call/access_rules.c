@@ -310,11 +310,11 @@ const char *access_rules_find(const struct access_rules *rules, const char *name
                : NULL;
 }
 
-static replog_status identify_user(const struct stored_rights *stored,
+static replog_status identify_user(const struct users_and_acls *stored,
                                    const struct login_ticket *ticket, struct access_caller *caller,
                                    replog_error *err) {
-    if (stored->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, STORED_DOUBT);
-    if (!stored_honours(stored, ticket))
+    if (stored->is_doubtful) return error_set(err, REPLOG_UNAVAILABLE, ACLS_DOUBT);
+    if (!users_honour(stored, ticket))
         return error_set(err, REPLOG_UNAUTHENTICATED, "the user was deleted");
     (void)snprintf(caller->name, sizeof caller->name, USER_PREFIX "%s", ticket->user);
     caller->role = ROLE_LOGS;
@@ -333,18 +333,18 @@ static replog_status identify_bearer(const struct access_rules *rules,
                                ? identify_token(rules, r->authorization, caller, err)
                                : error_set(err, REPLOG_UNAUTHENTICATED, "a token needs TLS");
     if (status != REPLOG_UNAUTHENTICATED || !r->stored || r->is_only_token ||
-        !stored_split_header(r->authorization, &user, &password))
+        !users_split_header(r->authorization, &user, &password))
         return status;
     if (r->is_plain && !r->takes_passwords)
         return error_set(err, status, "a password needs TLS, or the setting plaintext_logins");
     if (password.size_bytes > PASSWORD_MAX_BYTES)
         return error_set(err, status, "the token is unknown, or " LOGIN_REFUSAL);
-    const struct right *credential = stored_recognize(r->stored, user, password);
+    const struct right *credential = users_recognize(r->stored, user, password);
     caller->awaits_check = !credential;
     if (!credential)
         return error_set(err, REPLOG_UNAVAILABLE,
                          "this member has not checked the password: retry");
-    const struct login_ticket ticket = stored_ticket(credential);
+    const struct login_ticket ticket = users_ticket(credential);
     return identify_user(r->stored, &ticket, caller, err);
 }
 
@@ -371,7 +371,7 @@ const char *access_own_name(const struct access_caller *caller) {
     return caller->name + min_u64(strlen(prefix), strlen(caller->name));
 }
 
-void access_add_acls(const struct stored_rights *stored, struct principal principal,
+void access_add_acls(const struct users_and_acls *stored, struct principal principal,
                      struct access_caller *caller) {
     caller->acls = caller_acls_of(stored->rights, stored->needs_trust, principal);
     caller->is_doubtful = stored->is_doubtful && (caller->acls.rights || !stored->is_loaded);
@@ -488,7 +488,7 @@ void access_decide(const struct access_rules *rules, const struct access_request
     } else if (caller.is_doubtful && !may_begin(&caller, method) &&
                (takes_grants(method) || method->role == ROLE_LOGS)) {
         permission->status = REPLOG_UNAVAILABLE;
-        (void)snprintf(permission->text, sizeof permission->text, STORED_DOUBT);
+        (void)snprintf(permission->text, sizeof permission->text, ACLS_DOUBT);
     } else if (!may_begin(&caller, method) && !is_denied_later(&caller, method)) {
         (void)snprintf(what, sizeof what, "%s needs the role %s%s", strrchr(method->path, '/') + 1,
                        role_name(method->role),

@@ -66,12 +66,12 @@ struct access_request {
     const char *authorization, *forwarded_by, *forwarded_caller;
     /* Callers without credentials have all roles, for clusters that are moving to TLS. */
     bool trusts_anonymous;
-    bool is_plain;                      /* the connection has no TLS */
-    bool takes_passwords;               /* even then */
-    bool is_only_token;                 /* `authorization` is never USER:PASSWORD */
-    const struct login_ticket *ticket;  /* of a login that has already succeeded; else NULL */
-    const struct stored_rights *stored; /* NULL: only the file counts */
-    const char *peer;                   /* HOST:PORT; needed with `stored` */
+    bool is_plain;                       /* the connection has no TLS */
+    bool takes_passwords;                /* even then */
+    bool is_only_token;                  /* `authorization` is never USER:PASSWORD */
+    const struct login_ticket *ticket;   /* of a login that has already succeeded; else NULL */
+    const struct users_and_acls *stored; /* NULL: only the file counts */
+    const char *peer;                    /* HOST:PORT; needed with `stored` */
 };
 
 struct access_caller {
@@ -95,7 +95,7 @@ replog_status access_identify(const struct access_rules *rules, const struct acc
 /* Returns the name of a caller without "token:" or "user:". */
 const char *access_own_name(const struct access_caller *caller);
 /* Sets the ACLs of a caller whose role is known. */
-void access_add_acls(const struct stored_rights *stored, struct principal principal,
+void access_add_acls(const struct users_and_acls *stored, struct principal principal,
                      struct access_caller *caller);
 /* Returns the grants that the file has for a name; NULL if the file does not name it. */
 const char *access_rules_find(const struct access_rules *rules, const char *name);

@@ -37,7 +37,7 @@ enum method_flag {
     METHOD_WORKS = 1 << 15,            /* its request is a WorkRequest, which may wait for long */
     METHOD_ASKS_MUCH = 1 << 16, /* even for a reader, its request may be as large as an append */
     METHOD_SETS_CONSUMER = 1 << 17, /* its request is a SetConsumerRequest */
-    /* These decide which ACL can replace the grant admin (stored_needs). */
+    /* These decide which ACL can replace the grant admin (acls_needed). */
     METHOD_CREATES_LOG = 1 << 18,
     METHOD_DROPS = 1 << 19,
     METHOD_IMPORTS = 1 << 20

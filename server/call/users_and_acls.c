@@ -10,15 +10,15 @@
 
 /* ---- Users */
 
-struct right *stored_find(const struct stored_rights *s, struct slice user,
-                          enum mechanism mechanism) {
+struct right *users_find(const struct users_and_acls *s, struct slice user,
+                         enum mechanism mechanism) {
     uint8_t key[USER_KEY_BYTES];
     if (user.size_bytes == 0 || user.size_bytes > USER_MAX_NAME_BYTES) return NULL;
     struct right *entry = rights_find(s->rights, user_key(user, mechanism, key));
     return entry && !(s->needs_trust && right_is_unconfirmed(s->rights, entry)) ? entry : NULL;
 }
 
-struct login_ticket stored_ticket(const struct right *credential) {
+struct login_ticket users_ticket(const struct right *credential) {
     const struct slice key = credential->key, user = user_of_key(key);
     struct login_ticket ticket = {.mechanism = (enum mechanism)key.data[key.size_bytes - 1],
                                   .since_seq = credential->since_seq};
@@ -26,12 +26,12 @@ struct login_ticket stored_ticket(const struct right *credential) {
     return ticket;
 }
 
-bool stored_honours(const struct stored_rights *s, const struct login_ticket *ticket) {
-    const struct right *entry = stored_find(s, slice_of_text(ticket->user), ticket->mechanism);
+bool users_honour(const struct users_and_acls *s, const struct login_ticket *ticket) {
+    const struct right *entry = users_find(s, slice_of_text(ticket->user), ticket->mechanism);
     return entry && entry->since_seq == ticket->since_seq;
 }
 
-static bool prove(const struct stored_rights *s, const struct right *credential,
+static bool prove(const struct users_and_acls *s, const struct right *credential,
                   struct slice password, uint8_t proof[RIGHT_PROOF_BYTES]) {
     uint8_t text[sizeof s->secret + 8 + PASSWORD_MAX_BYTES];
     if (password.size_bytes > PASSWORD_MAX_BYTES) return false;
@@ -42,16 +42,16 @@ static bool prove(const struct stored_rights *s, const struct right *credential,
                           (struct slice){text, sizeof s->secret + 8 + password.size_bytes}, proof);
 }
 
-void stored_remember(const struct stored_rights *s, struct right *credential,
-                     struct slice password) {
+void users_remember(const struct users_and_acls *s, struct right *credential,
+                    struct slice password) {
     (void)prove(s, credential, password, credential->proof);
 }
 
-struct right *stored_recognize(const struct stored_rights *s, struct slice user,
-                               struct slice password) {
+struct right *users_recognize(const struct users_and_acls *s, struct slice user,
+                              struct slice password) {
     uint8_t proof[RIGHT_PROOF_BYTES];
     for (enum mechanism m = MECHANISM_SHA_256; m < MECHANISMS; m++) {
-        struct right *entry = stored_find(s, user, m);
+        struct right *entry = users_find(s, user, m);
         if (entry && prove(s, entry, password, proof) &&
             CRYPTO_memcmp(proof, entry->proof, sizeof proof) == 0)
             return entry;
@@ -59,7 +59,7 @@ struct right *stored_recognize(const struct stored_rights *s, struct slice user,
     return NULL;
 }
 
-bool stored_split_header(const char *authorization, struct slice *user, struct slice *password) {
+bool users_split_header(const char *authorization, struct slice *user, struct slice *password) {
     static const char scheme[] = "Bearer ";
     if (!authorization || strncasecmp(authorization, scheme, sizeof scheme - 1) != 0) return false;
     const char *token = authorization + sizeof scheme - 1, *colon = strchr(token, ':');
@@ -71,7 +71,7 @@ bool stored_split_header(const char *authorization, struct slice *user, struct s
 
 /* ---- ACLs */
 
-struct slice stored_topic_of(struct slice log) {
+struct slice acls_topic_of(struct slice log) {
     struct log_name copy = {""};
     struct slice topic;
     if (log.size_bytes >= sizeof copy.text || !memchr(log.data, '#', log.size_bytes)) return log;
@@ -82,34 +82,34 @@ struct slice stored_topic_of(struct slice log) {
     return log;
 }
 
-unsigned stored_log_operations(const struct caller_acls *acls, struct slice log) {
+unsigned acls_log_operations(const struct caller_acls *acls, struct slice log) {
     if (!acls->rights || log.size_bytes == 0) return 0;
-    return caller_acls_operations(acls, ACL_TOPIC, stored_topic_of(log));
+    return caller_acls_operations(acls, ACL_TOPIC, acls_topic_of(log));
 }
 
-unsigned stored_needs(const struct method *method, struct slice log) {
+unsigned acls_needed(const struct method *method, struct slice log) {
     const enum role role = method->role;
     if (role <= ROLE_READ) return ACL_BIT(role == ROLE_READ ? ACL_READ : ACL_DESCRIBE);
     if (role == ROLE_APPEND)
         return ACL_BIT(ACL_WRITE) | (method->flags & METHOD_APPENDS ? 0 : ACL_BIT(ACL_READ));
     if (method->flags & METHOD_CREATES_LOG)
         return ACL_BIT(ACL_CREATE) |
-               (stored_topic_of(log).size_bytes < log.size_bytes ? ACL_BIT(ACL_ALTER) : 0);
+               (acls_topic_of(log).size_bytes < log.size_bytes ? ACL_BIT(ACL_ALTER) : 0);
     if (method->flags & METHOD_DROPS) return ACL_BIT(ACL_DELETE);
     return ACL_BIT(ACL_ALTER_CONFIGS) | (method->flags & METHOD_IMPORTS ? ACL_BIT(ACL_WRITE) : 0);
 }
 
-bool stored_permits(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
-                    unsigned operations) {
+bool acls_permit(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
+                 unsigned operations) {
     if (!acls->rights || name.size_bytes == 0) return false;
-    if (resource == ACL_TOPIC) name = stored_topic_of(name);
+    if (resource == ACL_TOPIC) name = acls_topic_of(name);
     if (!(operations & ~caller_acls_operations(acls, resource, name))) return true;
     return resource == ACL_TOPIC && name.size_bytes && operations == ACL_BIT(ACL_CREATE) &&
            (caller_acls_operations(acls, ACL_CLUSTER, slice_of_text(ACL_CLUSTER_NAME)) &
             operations);
 }
 
-enum role stored_role_for(enum acl_resource resource, enum acl_operation operation) {
+enum role acls_role_for(enum acl_resource resource, enum acl_operation operation) {
     bool only_looks = operation == ACL_DESCRIBE || operation == ACL_DESCRIBE_CONFIGS;
     if (operation == ACL_NOTHING) return ROLE_NONE;
     if (resource == ACL_CLUSTER)
@@ -118,12 +118,12 @@ enum role stored_role_for(enum acl_resource resource, enum acl_operation operati
     return operation == ACL_WRITE ? ROLE_APPEND : ROLE_ADMIN;
 }
 
-void stored_describe_lack(const char *caller, enum acl_resource resource, struct slice name,
-                          unsigned operations, char text[STORED_REFUSAL_BYTES]) {
-    const struct slice topic = resource == ACL_TOPIC ? stored_topic_of(name) : name;
+void acls_describe_lack(const char *caller, enum acl_resource resource, struct slice name,
+                        unsigned operations, char text[ACLS_REFUSAL_BYTES]) {
+    const struct slice topic = resource == ACL_TOPIC ? acls_topic_of(name) : name;
     int first = __builtin_ctz(operations), last = 31 - __builtin_clz(operations);
     if (topic.size_bytes) name = topic;
-    (void)snprintf(text, STORED_REFUSAL_BYTES,
+    (void)snprintf(text, ACLS_REFUSAL_BYTES,
                    "\"%.135s\" needs an ACL for %s%s%s on %s %.*s: see 'replog acl check'", caller,
                    acl_operation_name(first), first < last ? " and " : "",
                    first < last ? acl_operation_name(last) : "", acl_resource_name(resource),

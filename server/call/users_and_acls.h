@@ -1,6 +1,6 @@
-/* users_and_acls.h: the users and ACLs as one member knows them, and what they permit on both ports.
- * A request is permitted if the access file permits it, or the ACLs do. So a DENY limits only what
- * other ACLs permit. The functions are thread-safe, except for those that use `proof`. */
+/* users_and_acls.h: the users and ACLs as one member knows them, and what they permit on both
+ * ports. A request is permitted if the access file permits it, or the ACLs do. So a DENY limits
+ * only what other ACLs permit. The functions are thread-safe, except for those that use `proof`. */
 #ifndef SERVER_CALL_USERS_AND_ACLS_H
 #define SERVER_CALL_USERS_AND_ACLS_H
 
@@ -8,14 +8,14 @@
 #include "access/caller_acls.h"
 #include "server/call/method.h"
 
-struct stored_rights {
+struct users_and_acls {
     struct rights *rights;
     bool is_loaded;     /* a read index has confirmed `rights` at least once */
     bool is_doubtful;   /* no recent read index has, so they permit nothing */
     bool needs_trust;   /* this member has TLS, so unconfirmed entries do not count */
     uint64_t secret[2]; /* of this process, for the proofs of passwords */
 };
-#define STORED_DOUBT                                                                               \
+#define ACLS_DOUBT                                                                                 \
     "this member cannot confirm the users and ACLs with a majority: retry, or ask another member"
 
 /* The credential with which a user has logged in. */
@@ -25,37 +25,37 @@ struct login_ticket {
     uint64_t since_seq;
 };
 /* Returns a credential that counts, or NULL. Accepts any name. */
-struct right *stored_find(const struct stored_rights *s, struct slice user,
-                          enum mechanism mechanism);
-struct login_ticket stored_ticket(const struct right *credential);
+struct right *users_find(const struct users_and_acls *s, struct slice user,
+                         enum mechanism mechanism);
+struct login_ticket users_ticket(const struct right *credential);
 /* Returns false if the credential of a ticket was deleted, also if it exists again. */
-bool stored_honours(const struct stored_rights *s, const struct login_ticket *ticket);
+bool users_honour(const struct users_and_acls *s, const struct login_ticket *ticket);
 /* Notes that a password matches a credential. */
-void stored_remember(const struct stored_rights *s, struct right *credential,
-                     struct slice password);
+void users_remember(const struct users_and_acls *s, struct right *credential,
+                    struct slice password);
 /* Returns the present credential of the user for which that password was noted, or NULL. */
-struct right *stored_recognize(const struct stored_rights *s, struct slice user,
-                               struct slice password);
+struct right *users_recognize(const struct users_and_acls *s, struct slice user,
+                              struct slice password);
 /* Splits "Bearer USER:PASSWORD". Returns false for any other header. */
-bool stored_split_header(const char *authorization, struct slice *user, struct slice *password);
+bool users_split_header(const char *authorization, struct slice *user, struct slice *password);
 
 /* Returns the name by which ACLs cover a log: that of its topic, or else its own. It is empty for
  * the log of Kafka's groups. */
-struct slice stored_topic_of(struct slice log);
+struct slice acls_topic_of(struct slice log);
 /* Returns the operations that ACLs permit for a log. */
-unsigned stored_log_operations(const struct caller_acls *acls, struct slice log);
+unsigned acls_log_operations(const struct caller_acls *acls, struct slice log);
 /* Returns the operations that a method needs for a log. As in Kafka, a further partition of a topic
  * also needs ALTER. */
-unsigned stored_needs(const struct method *method, struct slice log);
+unsigned acls_needed(const struct method *method, struct slice log);
 /* Returns true if ACLs permit all these operations for a log, or for another resource. */
-bool stored_permits(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
-                    unsigned operations);
+bool acls_permit(const struct caller_acls *acls, enum acl_resource resource, struct slice name,
+                 unsigned operations);
 /* Returns the lowest role or grant that permits an operation. */
-enum role stored_role_for(enum acl_resource resource, enum acl_operation operation);
+enum role acls_role_for(enum acl_resource resource, enum acl_operation operation);
 
-enum { STORED_REFUSAL_BYTES = 480 };
+enum { ACLS_REFUSAL_BYTES = 480 };
 /* Writes which ACL a caller lacks. */
-void stored_describe_lack(const char *caller, enum acl_resource resource, struct slice name,
-                          unsigned operations, char text[STORED_REFUSAL_BYTES]);
+void acls_describe_lack(const char *caller, enum acl_resource resource, struct slice name,
+                        unsigned operations, char text[ACLS_REFUSAL_BYTES]);
 
 #endif

@@ -45,9 +45,9 @@ static void wake(struct logins *l) {
 }
 
 /* Returns a copy, with a reference to its table. */
-static struct stored_rights take_stored(struct access *a) {
+static struct users_and_acls take_stored(struct access *a) {
     mutex_lock(&a->lock);
-    const struct stored_rights stored = a->stored;
+    const struct users_and_acls stored = a->stored;
     (void)rights_ref(stored.rights);
     mutex_unlock(&a->lock);
     return stored;
@@ -109,7 +109,7 @@ static void expire(struct logins *l, struct login_queue *queue, uint64_t began_b
 /* ---- Passwords */
 
 /* Returns a number that all members have, and no client: it comes from the last credential. */
-static uint64_t salt_secret(const struct stored_rights *stored) {
+static uint64_t salt_secret(const struct users_and_acls *stored) {
     size_t n = rights_count(stored->rights);
     const struct slice value = n ? stored->rights->items[n - 1]->value : slice_of_text("");
     return hash64(value.data, value.size_bytes);
@@ -117,9 +117,9 @@ static uint64_t salt_secret(const struct stored_rights *stored) {
 
 void logins_find(struct server *s, const char *user, enum mechanism mechanism,
                  struct credential *credential, struct login_ticket *ticket) {
-    const struct stored_rights stored = take_stored(s->access);
-    const struct right *entry = stored_find(&stored, slice_of_text(user), mechanism);
-    *ticket = entry ? stored_ticket(entry) : (struct login_ticket){0};
+    const struct users_and_acls stored = take_stored(s->access);
+    const struct right *entry = users_find(&stored, slice_of_text(user), mechanism);
+    *ticket = entry ? users_ticket(entry) : (struct login_ticket){0};
     if (!entry || !credential_decode(entry, credential))
         *credential = credential_invent(mechanism, slice_of_text(user), salt_secret(&stored));
     rights_unref(stored.rights);
@@ -127,27 +127,27 @@ void logins_find(struct server *s, const char *user, enum mechanism mechanism,
 
 static bool is_recognized(struct access *a, struct login *login) {
     mutex_lock(&a->lock);
-    const struct right *entry = stored_recognize(&a->stored, login->user, login->password);
-    if (entry) login->ticket = stored_ticket(entry);
+    const struct right *entry = users_recognize(&a->stored, login->user, login->password);
+    if (entry) login->ticket = users_ticket(entry);
     mutex_unlock(&a->lock);
     return entry != NULL;
 }
 
 /* A refusal takes the same time for any name. */
 static replog_status check_password(struct server *s, struct login *login) {
-    const struct stored_rights stored = take_stored(s->access);
+    const struct users_and_acls stored = take_stored(s->access);
     replog_status status = REPLOG_UNAUTHENTICATED;
     for (enum mechanism m = MECHANISM_SHA_256; m < MECHANISMS && status == REPLOG_UNAUTHENTICATED;
          m++) {
-        struct right *entry = stored_find(&stored, login->user, m);
+        struct right *entry = users_find(&stored, login->user, m);
         struct credential credential;
-        if (entry) login->ticket = stored_ticket(entry);
+        if (entry) login->ticket = users_ticket(entry);
         if (!entry || !credential_decode(entry, &credential))
             credential = credential_invent(m, login->user, salt_secret(&stored));
         status = credential_check(&credential, login->password);
         if (status || !entry) continue;
         mutex_lock(&s->access->lock);
-        stored_remember(&stored, entry, login->password);
+        users_remember(&stored, entry, login->password);
         mutex_unlock(&s->access->lock);
     }
     rights_unref(stored.rights);
@@ -196,7 +196,7 @@ static void admit_confirmed(struct logins *l) {
 }
 
 /* Takes the last answer, and asks again when that is due. Returns the time until then. */
-static uint64_t confirm(struct logins *l, const struct stored_rights *stored, uint64_t now_ms) {
+static uint64_t confirm(struct logins *l, const struct users_and_acls *stored, uint64_t now_ms) {
     const struct core_event event = {.type = CORE_EV_READ_INDEX, .read_index.needs_names = true};
     mutex_lock(&l->lock);
     bool is_confirmed = l->has_answer && !l->has_failed;
@@ -226,7 +226,7 @@ static uint64_t confirm(struct logins *l, const struct stored_rights *stored, ui
 
 /* ---- The worker */
 
-static void warn_of_unconfirmed(struct logins *l, const struct stored_rights *stored) {
+static void warn_of_unconfirmed(struct logins *l, const struct users_and_acls *stored) {
     size_t n = stored->rights && stored->needs_trust ? stored->rights->n_unconfirmed : 0;
     if (n > l->n_unconfirmed)
         log_problem(&l->s->log, LOG_WARN, "rights_unconfirmed", log_u64("entries", n),
@@ -242,12 +242,12 @@ static uint64_t step(void *user) {
     bool is_stopped = l->is_stopped;
     mutex_unlock(&l->lock);
     if (is_stopped) return WORKER_ENDS;
-    const struct stored_rights stored = take_stored(l->s->access);
+    const struct users_and_acls stored = take_stored(l->s->access);
     if (atomic_exchange(&l->reviewed_version, version) != version) l->review(l->s);
     warn_of_unconfirmed(l, &stored);
     uint64_t wait_ms = confirm(l, &stored, now_ms);
     rights_unref(stored.rights);
-    expire(l, &l->asking, now_ms - min_u64(now_ms, INDEX_WAIT_MS), STORED_DOUBT);
+    expire(l, &l->asking, now_ms - min_u64(now_ms, INDEX_WAIT_MS), ACLS_DOUBT);
     expire(l, &l->checking, now_ms - min_u64(now_ms, CHECK_WAIT_MS), TOO_MANY);
     return min_u64(wait_ms, check_next(l));
 }
@@ -320,7 +320,7 @@ bool logins_begin(struct server *s, struct login *login) {
         conclude(s, login, login->password.data ? REPLOG_UNAUTHENTICATED : REPLOG_OK,
                  LOGIN_REFUSAL);
     else if (replica_lacks(s->replica, NEED_LOG) < AILMENT_NO_LEADER)
-        conclude(s, login, REPLOG_UNAVAILABLE, STORED_DOUBT);
+        conclude(s, login, REPLOG_UNAVAILABLE, ACLS_DOUBT);
     else if (enqueue(s->logins, login))
         return true;
     else
@@ -347,8 +347,8 @@ void logins_defer(struct server *s, const struct rpc_call *call,
     permission->is_deferred = d != NULL;
     if (!d) return;
     d->login = (struct login){.peer = rpc_call_peer(call), .done = decide};
-    (void)stored_split_header(rpc_call_metadata(call, "authorization"), &d->login.user,
-                              &d->login.password);
+    (void)users_split_header(rpc_call_metadata(call, "authorization"), &d->login.user,
+                             &d->login.password);
     d->call = rpc_call_ref((struct rpc_call *)call);
     if (logins_begin(s, &d->login)) return;
     permission->is_deferred = false;

@@ -32,7 +32,7 @@ static void explain_acls(const struct caller_acls *acls, const struct acl *asked
                          bool is_permitted, struct buffer *text) {
     const enum acl_resource resource = (enum acl_resource)asked->resource;
     const enum acl_operation operation = (enum acl_operation)asked->operation;
-    const struct slice topic = resource == ACL_TOPIC ? stored_topic_of(asked->name) : asked->name;
+    const struct slice topic = resource == ACL_TOPIC ? acls_topic_of(asked->name) : asked->name;
     struct acl reason;
     bool has_reason = caller_acls_explain(acls, resource, topic, operation, &reason);
     if (is_permitted && !(has_reason && reason.permission == ACL_ALLOW))
@@ -49,9 +49,9 @@ static void explain_acls(const struct caller_acls *acls, const struct acl *asked
 }
 
 static bool is_user(const struct access_work *w, const char *name) {
-    const struct stored_rights stored = {w->rights, .needs_trust = access_has_tls(w->r->s)};
-    return stored_find(&stored, slice_of_text(name), MECHANISM_SHA_256) ||
-           stored_find(&stored, slice_of_text(name), MECHANISM_SHA_512);
+    const struct users_and_acls stored = {w->rights, .needs_trust = access_has_tls(w->r->s)};
+    return users_find(&stored, slice_of_text(name), MECHANISM_SHA_256) ||
+           users_find(&stored, slice_of_text(name), MECHANISM_SHA_512);
 }
 
 static enum step check_access(struct request *r) {
@@ -70,7 +70,7 @@ static enum step check_access(struct request *r) {
     char grants[GRANTS_BYTES];
     struct buffer text = {0};
     bool is_in_file = access_file_names(r->s, name, grants), has_password = is_user(w, name);
-    bool by_acls = stored_permits(&acls, resource, asked.name, ACL_BIT(asked.operation));
+    bool by_acls = acls_permit(&acls, resource, asked.name, ACL_BIT(asked.operation));
     bool by_file =
         is_in_file && access_client_may(&(struct access_client){.grants = grants}, resource,
                                         asked.name, (enum acl_operation)asked.operation);

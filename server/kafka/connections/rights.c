@@ -25,12 +25,12 @@ static struct log_name log_of(struct slice name) {
 struct lack rights_describe(const struct request *r, enum acl_resource resource, struct slice name,
                             enum acl_operation operation) {
     const struct access_client *client = &r->c->client;
-    const enum role role = stored_role_for(resource, operation);
+    const enum role role = acls_role_for(resource, operation);
     bool may_produce = operation == ACL_DESCRIBE && (resource == ACL_TXN || r->api->key == 3);
     const char *hint = may_produce ? " (producers need append)" : "";
     struct lack lack;
     if (client->has_only_acls)
-        stored_describe_lack(client->name, resource, name, ACL_BIT(operation), lack.text);
+        acls_describe_lack(client->name, resource, name, ACL_BIT(operation), lack.text);
     else if (resource == ACL_CLUSTER)
         (void)snprintf(lack.text, sizeof lack.text,
                        "this request needs the role admin: see the access file. An ACL for %s on "

@@ -15,7 +15,7 @@ static inline bool rights_have(const struct request *r, enum acl_resource resour
 bool rights_over_cluster(const struct request *r, enum acl_operation operation);
 
 struct lack {
-    char text[STORED_REFUSAL_BYTES + 220];
+    char text[ACLS_REFUSAL_BYTES + 220];
 };
 /* Returns the grant or the ACL that the client needs. The name of a topic may be that of a log. */
 struct lack rights_describe(const struct request *r, enum acl_resource resource, struct slice name,

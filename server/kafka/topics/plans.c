@@ -45,7 +45,7 @@ static bool has_right(struct request *r, struct plan *plan, size_t index) {
                            rights_describe(r, ACL_TOPIC, plan->topic, plan->operation).text);
     return plan_refuse(
         r, plan, KAFKA_TOPIC_AUTHORIZATION_FAILED, "this needs the grant \"%s\"",
-        grants_for_partition(stored_role_for(ACL_TOPIC, plan->operation), log.text).text);
+        grants_for_partition(acls_role_for(ACL_TOPIC, plan->operation), log.text).text);
 }
 
 bool plan_name(struct request *r, struct plan *plan, struct slice topic,
