@@ -56,19 +56,15 @@ static uint64_t *facts_of_acl(struct choice *c, const struct acl *acl) {
     return flags;
 }
 
-static bool is_text(struct slice s, const char *text) {
-    return slice_compare(s, slice_of_text(text)) == 0;
-}
-
 static bool applies(const struct acl *acl, struct slice name) {
     if (acl->pattern == ACL_PREFIXED)
         name.size_bytes = min_u64(name.size_bytes, acl->name.size_bytes);
     return slice_compare(name, acl->name) == 0 ||
-           (acl->pattern == ACL_LITERAL && is_text(acl->name, "*"));
+           (acl->pattern == ACL_LITERAL && slice_is(acl->name, "*"));
 }
 
 static bool is_anybody(const struct acl *acl) {
-    return is_text(acl->principal, ACL_USER_PREFIX "*");
+    return slice_is(acl->principal, ACL_USER_PREFIX "*");
 }
 
 /* Returns true if a DENY takes a right from an ALLOW. Other operations imply those that
@@ -242,7 +238,7 @@ static replog_status ask_principal(struct choice *c, const struct acl *acl) {
 static bool applies_to_import(struct choice *c, const struct acl *acl) {
     const struct import *im = c->im;
     size_t i = 0;
-    if (!is_text(acl->name, "*"))
+    if (!slice_is(acl->name, "*"))
         ARRAY_SKIP_WHILE(i, im->n_topics,
                          slice_compare(slice_of_text(im->topics[i].name), acl->name) < 0);
     bool is_found = false;
@@ -271,7 +267,7 @@ static struct slice find_beyond(struct choice *c, const struct acl *acl) {
     struct slice name;
     if (acl->resource == ACL_CLUSTER)
         return slice_of_text(acl->operation == ACL_IDEMPOTENT_WRITE ? "" : "the whole cluster");
-    if (acl->pattern == ACL_LITERAL && is_text(acl->name, "*")) return slice_of_text("every name");
+    if (acl->pattern == ACL_LITERAL && slice_is(acl->name, "*")) return slice_of_text("every name");
     if (acl->resource == ACL_TOPIC && !applies_to_import(c, acl)) return acl->name;
     bool is_of_topics = acl->resource == ACL_TOPIC && acl->pattern == ACL_PREFIXED;
     if (is_of_topics && applies(acl, name = slice_of_text(IMPORT_LOG))) return name;

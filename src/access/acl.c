@@ -67,12 +67,8 @@ struct acl_network acl_parse_network(struct slice text) {
     return net;
 }
 
-static bool is_text(struct slice s, const char *text) {
-    return slice_compare(s, slice_of_text(text)) == 0;
-}
-
 bool acl_covers(struct slice host, const struct acl_network *address) {
-    if (is_text(host, "*")) return true;
+    if (slice_is(host, "*")) return true;
     const struct acl_network net = acl_parse_network(host);
     unsigned n = net.n_bits / 8, rest = net.n_bits % 8;
     return net.n_bits && address->n_bits && memcmp(net.bytes, address->bytes, n) == 0 &&
@@ -104,7 +100,7 @@ static bool fits(struct slice text, size_t limit_bytes) {
 static const char *find_wrong_text(const struct acl *a) {
     if (!fits(a->name, ACL_MAX_TEXT_BYTES))
         return "the name of a resource has 1 to 255 bytes, and no NUL";
-    if (a->resource == ACL_CLUSTER && !is_text(a->name, ACL_CLUSTER_NAME))
+    if (a->resource == ACL_CLUSTER && !slice_is(a->name, ACL_CLUSTER_NAME))
         return "the name of the cluster's resource is " ACL_CLUSTER_NAME;
     if (!fits(a->principal, PREFIX_BYTES + ACL_MAX_TEXT_BYTES) ||
         !memchr(a->principal.data, ':', a->principal.size_bytes))
@@ -181,7 +177,7 @@ static bool matches_name(const struct acl *filter, const struct acl *acl) {
     struct slice name = filter->name;
     if (acl->pattern == ACL_PREFIXED)
         name.size_bytes = min_u64(name.size_bytes, acl->name.size_bytes);
-    return has_text(name, acl->name) || (acl->pattern == ACL_LITERAL && is_text(acl->name, "*"));
+    return has_text(name, acl->name) || (acl->pattern == ACL_LITERAL && slice_is(acl->name, "*"));
 }
 
 bool acl_matches(const struct acl *filter, const struct acl *acl) {
@@ -197,6 +193,6 @@ void acl_print(const struct acl *a, struct buffer *out) {
                   acl_operation_name(a->operation), acl_resource_name(a->resource),
                   (int)a->name.size_bytes, (const char *)a->name.data,
                   a->pattern == ACL_PREFIXED ? "*" : "");
-    if (!is_text(a->host, "*"))
+    if (!slice_is(a->host, "*"))
         buffer_printf(out, " from %.*s", (int)a->host.size_bytes, (const char *)a->host.data);
 }

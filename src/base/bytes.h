@@ -51,6 +51,10 @@ static inline int slice_compare(struct slice a, struct slice b) {
     int order = common ? memcmp(a.data, b.data, common) : 0;
     return order ? order : (a.size_bytes > b.size_bytes) - (a.size_bytes < b.size_bytes);
 }
+/* Returns true if the bytes are those of a string. */
+static inline bool slice_is(struct slice s, const char *text) {
+    return slice_compare(s, slice_of_text(text)) == 0;
+}
 
 /* Immutable bytes with several owners. The creator writes them before it shares the blob. blob_ref
  * and blob_unref are thread-safe; the blob is freed with its last reference. */

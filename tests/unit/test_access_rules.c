@@ -24,10 +24,6 @@ static struct slice slice_of(const struct buffer *b) {
     return (struct slice){b->data, b->size_bytes};
 }
 
-static bool slice_is(struct slice s, const char *text) {
-    return slice_compare(s, slice_of_text(text)) == 0;
-}
-
 static struct acl draw_acl(uint64_t *rng) {
     static const char *const principals[] = {"User:ann", "User:an", "User:CN=ann", "User:*"};
     static const char *const hosts[] = {"*", "*", "10.0.0.7", "10.0.0.8", "10.0.0.0/29"};

@@ -11,7 +11,7 @@ void json_base64(struct buffer *b, const void *data, size_t size_bytes) {
 
 void json_bytes_member(struct buffer *b, const char *name, const char *name_b64, const void *data,
                        size_t size_bytes) {
-    bool is_text = json_is_utf8(data, size_bytes);
-    json_member(b, is_text ? name : name_b64);
-    (is_text ? json_quoted : json_base64)(b, data, size_bytes);
+    bool is_utf8 = json_is_utf8(data, size_bytes);
+    json_member(b, is_utf8 ? name : name_b64);
+    (is_utf8 ? json_quoted : json_base64)(b, data, size_bytes);
 }

@@ -50,7 +50,7 @@ __attribute__((format(printf, 2, 3))) static void warn(struct append_line *line,
     va_end(args);
 }
 
-static bool is_text_in_any_case(const json_t *string, const char *text) {
+static bool equals_in_any_case(const json_t *string, const char *text) {
     return json_string_length(string) == strlen(text) &&
            strcasecmp(json_string_value(string), text) == 0;
 }
@@ -218,7 +218,7 @@ static replog_status take_header(void *user, const struct value *name, const str
     }
     if (name->json) {
         items->n_like_item +=
-            is_text_in_any_case(name->json, "name") || is_text_in_any_case(name->json, "value");
+            equals_in_any_case(name->json, "name") || equals_in_any_case(name->json, "value");
         value_to_bytes(name, &items->line->key);
         return first == '[' ? value_each(v->text, take_header_value, items, &items->cause)
                             : take_header_value(items, name, v);
@@ -449,8 +449,8 @@ static replog_status get_extras(const struct parser *p, const struct append_defa
 /* Returns the operation that a value names, or 0. */
 static int op_of(const json_t *field) {
     const uint8_t *name = (const uint8_t *)json_string_value(field);
-    if (is_text_in_any_case(field, "put")) return REPLOG_OP_PUT;
-    if (is_text_in_any_case(field, "delete")) return REPLOG_OP_DELETE;
+    if (equals_in_any_case(field, "put")) return REPLOG_OP_PUT;
+    if (equals_in_any_case(field, "delete")) return REPLOG_OP_DELETE;
     return name ? append_op_named((struct slice){name, json_string_length(field)}) : 0;
 }
 
@@ -524,14 +524,14 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     line->ends_batch = json_is_true(ends);
     replog_status status = get_kind(p, &line->kind, err);
     if (status) return status;
-    if (is_dumped(p) && is_text_in_any_case(get(p, TIMER), "set")) {
+    if (is_dumped(p) && equals_in_any_case(get(p, TIMER), "set")) {
         line->kind = APPEND_LINE_MARKER;
         warn(line, "records for later are only imported from the lines in which they have fired");
     }
     if (line->kind == APPEND_LINE_MARKER || line->kind == APPEND_LINE_SCAN_END)
         return has(p, IF) ? must_be(p, IF, "in the line of a PUT or DELETE") : REPLOG_OK;
-    if (is_dumped(p) && (is_text_in_any_case(get(p, TXN_STEP), "write") ||
-                         is_text_in_any_case(get(p, TXN_STEP), "hidden")))
+    if (is_dumped(p) && (equals_in_any_case(get(p, TXN_STEP), "write") ||
+                         equals_in_any_case(get(p, TXN_STEP), "hidden")))
         return error_set(err, REPLOG_INVALID_ARGUMENT,
                          "the transaction of this record may have aborted: import only the records "
                          "that count by 'replog wal --help', without their \"txn_step\"");

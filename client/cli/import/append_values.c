@@ -192,15 +192,15 @@ struct node_buffer {
     struct slice data;
 };
 
-static bool is_text(const struct value *v, const char *text) {
-    return slice_compare(value_string(v), slice_of_text(text)) == 0;
+static bool value_is(const struct value *v, const char *text) {
+    return slice_is(value_string(v), text);
 }
 
 static replog_status note_member(void *user, const struct value *name, const struct value *v) {
     struct node_buffer *b = user;
-    if (is_text(name, "type") && is_text(v, "Buffer"))
+    if (value_is(name, "type") && value_is(v, "Buffer"))
         b->has_type = true;
-    else if (is_text(name, "data") && value_first_byte(v->text) == '[')
+    else if (value_is(name, "data") && value_first_byte(v->text) == '[')
         b->data = v->text;
     else
         return REPLOG_INVALID_ARGUMENT;

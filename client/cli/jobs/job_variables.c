@@ -60,7 +60,7 @@ static bool share_variable(const replog_header *a, const replog_header *b) {
 }
 
 /* Returns true for UTF-8 without control characters. */
-static bool is_text(struct slice value) {
+static bool is_printable(struct slice value) {
     char shown[VISIBLE_CHAR_BYTES];
     for (size_t at = 0, n; at < value.size_bytes; at += n) {
         n = visible_char(value.data + at, value.size_bytes - at, shown);
@@ -72,7 +72,8 @@ static bool is_text(struct slice value) {
 /* Writes the variable of a header, unless one from the cursor `later` on has the same. */
 static void write_header(struct buffer *b, const replog_header *h, const replog_extras *extras,
                          size_t later) {
-    if (!share_variable(h, h) || !h->value || !is_text((struct slice){h->value, h->value_bytes}))
+    if (!share_variable(h, h) || !h->value ||
+        !is_printable((struct slice){h->value, h->value_bytes}))
         return;
     for (replog_header other; replog_extras_next_header(extras, &later, &other);)
         if (share_variable(h, &other)) return;

@@ -93,7 +93,7 @@ enum step describe_acls_begin(struct request *r) {
 
 /* ---- CreateAcls */
 
-static bool is_text(struct request *r, struct slice text) {
+static bool is_kafka_string(struct request *r, struct slice text) {
     return slice_compare(kafka_text_copy(&r->arena, text, text.size_bytes), text) == 0;
 }
 
@@ -136,7 +136,8 @@ static enum step create_acls(struct request *r) {
         replog_error err;
         if (acl_check(&acl, &err))
             result->error_code = refuse(r, err.text, &result->error_message);
-        else if (!is_text(r, acl.name) || !is_text(r, acl.principal) || !is_text(r, acl.host))
+        else if (!is_kafka_string(r, acl.name) || !is_kafka_string(r, acl.principal) ||
+                 !is_kafka_string(r, acl.host))
             result->error_code =
                 refuse(r, "the texts of an ACL must be UTF-8", &result->error_message);
         if (result->error_code) continue;

@@ -88,8 +88,4 @@ void request_report_progress(const struct request *r, size_t done, size_t total)
 #define REQUEST_TOO_OLD                                                                            \
     "this version of the request is too old: use a client for Kafka 0.11 or later"
 
-static inline bool slice_is(struct slice s, const char *text) {
-    return slice_compare(s, slice_of_text(text)) == 0;
-}
-
 #endif
