@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "archive/trial.h"
+#include "archive/self_test.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/archive/archiver.h"

@@ -7,7 +7,7 @@
  *                                                that ends after its store
  *   CLUSTER/bases/SEQ-RANDOM-STORE_SEQ-CHAIN-TIME_US-N_PARTS   all its parts were written
  *   CLUSTER/logs/ID-HASH                         old blocks of one log (state/entries/archived.h)
- *   CLUSTER/probes/TIME_US-HASH                  random bytes, for a moment (trial.h)
+ *   CLUSTER/probes/TIME_US-HASH                  random bytes, for a moment (self_test.h)
  *
  * HASH is that of the object's bytes, and CHAIN that of its last block. The SEQ of a base was
  * committed before it began, and orders the bases. No block of a base is later than TIME_US.

@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "archive/trial.h"
+#include "archive/self_test.h"
 #include "base/clock.h"
 #include "base/error.h"
 

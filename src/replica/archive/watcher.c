@@ -3,12 +3,12 @@
  * A look lists what a restore to the end would read: the bases, the parts of the newest one, and
  * now and then the WAL after it. There is one in each interval, which is under a minute.
  *
- * A trial (archive/trial.h) proves that the service works, and that the members share it. It
+ * A trial (archive/self_test.h) proves that the service works, and that the members share it. It
  * follows an election, each new connection of a member, and each interval with uploads. */
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "archive/trial.h"
+#include "archive/self_test.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "replica/archive/duty.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "archive/trial.h"
+#include "archive/self_test.h"
 #include "replica/cold/archive_link.h"
 #include "replica/upkeep.h"
 

@@ -1,10 +1,10 @@
-/* trial.h: proves that an object store answers each kind of request that reads and restores need.
+/* self_test.h: proves that an object store answers each kind of request that reads and restores need.
  * A trial writes a probe: a small object with a new name. No copy of the archive has that, so the
  * other members prove with a sample of it that they use the same place.
  *
  * The functions fail with UNAVAILABLE. */
-#ifndef ARCHIVE_TRIAL_H
-#define ARCHIVE_TRIAL_H
+#ifndef ARCHIVE_SELF_TEST_H
+#define ARCHIVE_SELF_TEST_H
 
 #include "archive/layout.h"
 

@@ -1,4 +1,4 @@
-#include "archive/trial.h"
+#include "archive/self_test.h"
 
 #include "base/clock.h"
 #include "base/error.h"
