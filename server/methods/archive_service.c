@@ -67,7 +67,7 @@ static void finish(struct task *task) {
         read_workers_push_later(workers_of(e->s), task, VIEW_MS);
         return;
     }
-    (void)trial_end(e->s->io.archive, e->record.enable.cluster_id, &e->probe, NULL);
+    (void)self_test_end(e->s->io.archive, e->record.enable.cluster_id, &e->probe, NULL);
     if (e->error.status && e->is_new) (void)archive_remove(e->s->io.archive, &e->marker, NULL);
     if (e->error.status)
         server_refuse(e->s, e->call, &e->error, 0);
@@ -160,7 +160,7 @@ static void write_marker(struct task *task) {
     if (!e->record.enable.keep_ms)
         e->record.enable.keep_ms = v.state.keep_ms ? v.state.keep_ms : ARCHIVE_DEFAULT_KEEP_MS;
     if (e->is_new) status = archive_put(o, &e->marker, (struct slice){0}, &e->error);
-    if (status == REPLOG_OK) status = trial_run(o, v.cluster_id, marker, &e->probe, &e->error);
+    if (status == REPLOG_OK) status = self_test_run(o, v.cluster_id, marker, &e->probe, &e->error);
     /* Another cluster may have chosen the same prefix meanwhile. */
     if (status == REPLOG_OK && !is_known) status = check_location(o, &v, &is_known, &e->error);
     /* Clients would repeat UNAVAILABLE until their deadline, and another member is no better. */

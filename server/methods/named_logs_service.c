@@ -118,9 +118,9 @@ const struct rpc_handlers create_log_handlers = {.message = create_message};
 const struct rpc_handlers set_log_handlers = {.message = set_message};
 const struct rpc_handlers delete_log_handlers = {.message = delete_message};
 
-/* ---- PreviewSetLog. `items` of the call has one struct trial. */
+/* ---- PreviewSetLog. `items` of the call has one struct preview_search. */
 
-struct trial {
+struct preview_search {
     struct listed_log log;
     struct trim_point point;
 };
@@ -135,7 +135,7 @@ static void ask_for_table(struct unary *u) {
 
 static void try_cut(struct task *task) {
     struct unary *u = unary_of_task(task);
-    struct trial *t = (struct trial *)(void *)u->items.data;
+    struct preview_search *t = (struct preview_search *)(void *)u->items.data;
     if (replica_find_trim_point(u->s->replica, &t->point) != REPLOG_OK) {
         unary_fail(u, &t->point.error);
         return;
@@ -154,7 +154,7 @@ static void previewed(struct replica_request *request, const struct replica_repl
     struct unary *u = (struct unary *)(void *)request;
     if (unary_is_refused(u, reply)) return;
     const struct named_log *found = log_table_find(reply->read_index.logs, slice_of_text(u->log));
-    struct trial t = {0};
+    struct preview_search t = {0};
     if (!found) {
         (void)error_caused(&t.point.error, REPLOG_NOT_FOUND, REPLOG_CAUSE_NO_LOG, HISTORY_NO_LOG,
                            (int)strlen(u->log), u->log);

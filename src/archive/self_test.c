@@ -7,7 +7,7 @@
 enum {
     PROBE_BYTES = 32,
     MAX_LEFTOVERS = 16,
-    LEFTOVER_US = 600000000 /* a younger probe may belong to a running trial */
+    LEFTOVER_US = 600000000 /* a younger probe may belong to a running self-test */
 };
 
 static struct archive_name name_of(uint64_t cluster_id, const struct archive_sample *sample) {
@@ -25,14 +25,14 @@ static replog_status unfit(const struct objects *o, const char *fault, replog_er
 
 /* ---- Samples */
 
-struct archive_sample trial_sample(const struct archive_name *name, struct slice content) {
+struct archive_sample self_test_sample(const struct archive_name *name, struct slice content) {
     size_t offset = content.size_bytes / 2;
     return (struct archive_sample){name->folder == IN_PROBES, name->history, offset,
                                    get_u64(content.data + offset)};
 }
 
-replog_status trial_read(struct objects *o, uint64_t cluster_id,
-                         const struct archive_sample *sample, replog_error *err) {
+replog_status self_test_read(struct objects *o, uint64_t cluster_id,
+                             const struct archive_sample *sample, replog_error *err) {
     const struct archive_name name = name_of(cluster_id, sample);
     struct buffer got = {0};
     replog_status status =
@@ -50,7 +50,7 @@ replog_status trial_read(struct objects *o, uint64_t cluster_id,
     return is_equal ? REPLOG_OK : unfit(o, "returns other bytes for a range of an object", err);
 }
 
-/* ---- Trials */
+/* ---- Self-tests */
 
 /* Uses another name than the probe: a cache may remember the answer. */
 static replog_status try_missing(struct objects *o, struct archive_name name, replog_error *err) {
@@ -78,8 +78,8 @@ static replog_status try_list(struct objects *o, const struct archive_name *prob
     return REPLOG_OK;
 }
 
-replog_status trial_run(struct objects *o, uint64_t cluster_id, uint64_t marker,
-                        struct archive_sample *probe, replog_error *err) {
+replog_status self_test_run(struct objects *o, uint64_t cluster_id, uint64_t marker,
+                            struct archive_sample *probe, replog_error *err) {
     uint8_t bytes[PROBE_BYTES];
     const struct slice content = {bytes, sizeof bytes};
     for (size_t at = 0; at < sizeof bytes; at += 8) put_u64(bytes + at, random_u64());
@@ -91,15 +91,15 @@ replog_status trial_run(struct objects *o, uint64_t cluster_id, uint64_t marker,
     replog_status status = archive_check_marker(o, cluster_id, marker, err);
     if (status == REPLOG_OK) status = try_missing(o, name, err);
     if (status != REPLOG_OK) return status;
-    *probe = trial_sample(&name, content);
+    *probe = self_test_sample(&name, content);
     status = archive_put(o, &name, content, err);
-    if (status == REPLOG_OK) status = trial_read(o, cluster_id, probe, err);
+    if (status == REPLOG_OK) status = self_test_read(o, cluster_id, probe, err);
     if (status == REPLOG_OK) status = try_list(o, &name, true, err);
     return status ? status : try_list(o, &name, false, err);
 }
 
-replog_status trial_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe,
-                        replog_error *err) {
+replog_status self_test_end(struct objects *o, uint64_t cluster_id, struct archive_sample *probe,
+                            replog_error *err) {
     const struct archive_name own = name_of(cluster_id, probe);
     struct archive_walk w = {.objects = o, .last = {.folder = IN_PROBES, .cluster_id = cluster_id}};
     replog_error ignored;

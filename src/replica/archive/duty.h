@@ -32,8 +32,8 @@ struct duty_signals {
     atomic_bool wants_base;   /* the uploader has found no backup that it could continue */
     atomic_bool has_swept;    /* it is worth looking again */
     atomic_bool lacks_backup; /* the watcher has found that a restore would fail */
-    atomic_uint wanted_trial, ended_trial;    /* a check waits until these numbers are equal */
-    atomic_bool is_stopping, has_last_upload; /* the second one: it has ended, or failed */
+    atomic_uint wanted_self_test, ended_self_test; /* a check waits until these numbers are equal */
+    atomic_bool is_stopping, has_last_upload;      /* the second one: it has ended, or failed */
 };
 
 struct duty {
@@ -74,7 +74,7 @@ replog_status duty_take_answers(struct duty *d, replog_error *err);
 uint64_t duty_day_ms(const struct duty *d);
 /* Returns a copy of the progress. */
 struct archive_progress duty_progress(struct duty *d);
-/* Sets is_proven in the progress. While that is false, the watcher repeats its trial. */
+/* Sets is_proven in the progress. While that is false, the watcher repeats its self-test. */
 void duty_set_proven(struct duty *d, bool is_proven);
 /* Ends the reported problem. A step that has nothing to do calls that, too. */
 void duty_succeeded(struct duty *d);

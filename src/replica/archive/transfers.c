@@ -64,9 +64,9 @@ static uint64_t write_wal(struct transfer *t, struct slice content) {
 
 static uint64_t write_old_blocks(struct transfer *t, struct slice content) {
     struct duty *d = &t->duty;
-    t->sample = trial_sample(&t->name, content);
+    t->sample = self_test_sample(&t->name, content);
     replog_status status = duty_put_checked(d, &t->name, content, &t->scratch, &t->result);
-    if (!status) status = trial_read(d->objects, t->name.cluster_id, &t->sample, &t->result);
+    if (!status) status = self_test_read(d->objects, t->name.cluster_id, &t->sample, &t->result);
     t->phase = ASKS;
     return status ? finish(t, status) : 0;
 }

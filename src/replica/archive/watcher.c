@@ -3,8 +3,8 @@
  * A look lists what a restore to the end would read: the bases, the parts of the newest one, and
  * now and then the WAL after it. There is one in each interval, which is under a minute.
  *
- * A trial (archive/self_test.h) proves that the service works, and that the members share it. It
- * follows an election, each new connection of a member, and each interval with uploads. */
+ * A self-test (archive/self_test.h) proves that the service works, and that the members share it.
+ * It follows an election, each new connection of a member, and each interval with uploads. */
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -17,7 +17,7 @@ enum {
     IDLE_LOOKS = 60,   /* an unchanged WAL is listed so many times less often */
     SILENT_MS = 10000, /* a member that is online, and does not answer for so long, is a problem */
     ASK_AGAIN_MS = 200,
-    IDLE_TRIAL_MS = 24 * 3600 * 1000 /* its deletion also removes what crashes have left */
+    IDLE_SELF_TEST_MS = 24 * 3600 * 1000 /* its deletion also removes what crashes have left */
 };
 
 struct watcher {
@@ -28,9 +28,9 @@ struct watcher {
 
     enum { RESTS, ASKS, HAS_ASKED } phase;
     struct archive_sample probe;
-    uint64_t tried_ms, tried_seq; /* the last trial, and the commit seq at that time */
+    uint64_t tried_ms, tried_seq; /* the last self-test, and the commit seq at that time */
     uint64_t links;               /* witnesses_links at that time */
-    unsigned number;              /* wanted_trial at that time */
+    unsigned number;              /* wanted_self_test at that time */
 };
 
 /* ---- Looks */
@@ -96,22 +96,22 @@ static void look(struct watcher *w, uint64_t end_seq) {
                         : began_ms + archive_view_look_ms(&d->view);
 }
 
-/* ---- Trials */
+/* ---- Self-tests */
 
-static bool is_trial_due(struct watcher *w, const struct archive_progress *p) {
+static bool is_self_test_due(struct watcher *w, const struct archive_progress *p) {
     const struct duty *d = &w->duty;
     uint64_t now_ms = clock_mono_ms();
-    return !p->is_proven || now_ms - w->tried_ms >= IDLE_TRIAL_MS ||
+    return !p->is_proven || now_ms - w->tried_ms >= IDLE_SELF_TEST_MS ||
            w->links != witnesses_links(d->replica) ||
-           w->number != atomic_load(&d->signals->wanted_trial) ||
+           w->number != atomic_load(&d->signals->wanted_self_test) ||
            (p->last_seq > w->tried_seq && now_ms - w->tried_ms >= archive_view_look_ms(&d->view));
 }
 
-static replog_status end_trial(struct watcher *w, replog_status status) {
+static replog_status end_self_test(struct watcher *w, replog_status status) {
     struct duty *d = &w->duty;
     replog_error why;
     /* No restore needs a deletion. The expiry fails without it, but only after keep_ms. */
-    if (trial_end(d->objects, d->view.cluster_id, &w->probe, &why) && status == REPLOG_OK &&
+    if (self_test_end(d->objects, d->view.cluster_id, &w->probe, &why) && status == REPLOG_OK &&
         !atomic_load(&d->must_stop))
         log_problem(d->io->log, LOG_WARN, "archive_keeps_dropped_records",
                     log_text("error", why.text));
@@ -121,22 +121,22 @@ static replog_status end_trial(struct watcher *w, replog_status status) {
     return status ? REPLOG_UNAVAILABLE : REPLOG_OK;
 }
 
-static replog_status begin_trial(struct watcher *w, replog_error *err) {
+static replog_status begin_self_test(struct watcher *w, replog_error *err) {
     struct duty *d = &w->duty;
-    w->number = atomic_load(&d->signals->wanted_trial);
+    w->number = atomic_load(&d->signals->wanted_self_test);
     w->links = witnesses_links(d->replica);
     w->tried_ms = clock_mono_ms();
     w->tried_seq = d->view.commit_seq;
     w->phase = ASKS;
-    replog_status status = trial_run(d->objects, d->view.cluster_id, d->marker, &w->probe, err);
-    return status ? end_trial(w, status) : REPLOG_OK;
+    replog_status status = self_test_run(d->objects, d->view.cluster_id, d->marker, &w->probe, err);
+    return status ? end_self_test(w, status) : REPLOG_OK;
 }
 
 static replog_status take_answers(struct watcher *w, replog_error *err) {
     struct duty *d = &w->duty;
     replog_status status = duty_take_answers(d, err);
     if (status != REPLOG_DEADLINE_EXCEEDED || clock_mono_ms() - d->silent_ms >= SILENT_MS)
-        return end_trial(w, status);
+        return end_self_test(w, status);
     w->phase = ASKS;
     d->retry_ms = clock_mono_ms() + ASK_AGAIN_MS;
     return REPLOG_OK;
@@ -153,9 +153,9 @@ static replog_status step(struct duty *d, replog_error *err) {
         duty_ask_members(d, WITNESS_ONLINE, w->probe);
         return REPLOG_OK;
     }
-    atomic_store(&d->signals->ended_trial, w->number); /* its problem is reported by now */
+    atomic_store(&d->signals->ended_self_test, w->number); /* its problem is reported by now */
     if (p.last_seq && clock_mono_ms() >= w->look_ms) look(w, p.last_seq);
-    if (is_trial_due(w, &p)) return begin_trial(w, err);
+    if (is_self_test_due(w, &p)) return begin_self_test(w, err);
     d->wait_ms = DUTY_IDLE_MS;
     return REPLOG_OK;
 }
@@ -164,4 +164,5 @@ static void end(struct duty *d) {
     archive_link_report(d->link, WORK_OF_LOOKS, NULL);
 }
 
-const struct duty_kind watcher_kind = {WORK_OF_TRIALS, sizeof(struct watcher), step, end, NULL, 0};
+const struct duty_kind watcher_kind = {
+    WORK_OF_SELF_TESTS, sizeof(struct watcher), step, end, NULL, 0};

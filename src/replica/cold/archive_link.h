@@ -46,7 +46,7 @@ enum archive_work {
     WORK_OF_MOVES,
     WORK_OF_BASES, /* with the expiry */
     WORK_OF_CHECKS,
-    WORK_OF_TRIALS,
+    WORK_OF_SELF_TESTS,
     WORK_OF_LOOKS, /* at the backup */
     WORK_OF_INVENTORY,
     ARCHIVE_WORKS
@@ -65,9 +65,9 @@ struct archive_progress {
     bool needs_base;                   /* no backup can be continued */
     uint64_t first_seq, first_time_us; /* of the first base from which it has no gap */
     uint64_t base_time_us, base_bytes; /* of the last base; written of a running one */
-    bool is_proven;                    /* the service and the members have passed the last trial */
-    bool is_looked_at;                 /* the objects of the backup were listed */
-    bool has_inventory;                /* and those with old blocks */
+    bool is_proven;     /* the service and the members have passed the last self-test */
+    bool is_looked_at;  /* the objects of the backup were listed */
+    bool has_inventory; /* and those with old blocks */
     struct archive_check check;
 };
 /* Locks the progress, and returns it. It has no effect after `term`. Not within a turn. */

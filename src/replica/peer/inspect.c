@@ -151,7 +151,7 @@ static void inspect_archive(struct replica *r, const struct inspect_request *req
     bool has_read = objects && !archive_check_marker(objects, report->cluster_id,
                                                      request->archive_marker, &err);
     if (has_read && request->sample.object.id)
-        has_read = !trial_read(objects, report->cluster_id, &request->sample, &err);
+        has_read = !self_test_read(objects, report->cluster_id, &request->sample, &err);
     if (has_read)
         report->archive_marker = request->archive_marker;
     else
