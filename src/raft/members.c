@@ -1,6 +1,6 @@
 /* The members in force, and quorums. The core keeps two configurations: the one in force, and the
  * one before it. A leader appends a CONFIG only after the previous one is committed, so a
- * truncation can drop only the newest. */
+ * tail truncation can drop only the newest. */
 #include "raft/raft_impl.h"
 
 #include <string.h>
@@ -67,7 +67,7 @@ void raft_start_members(struct raft *r, const struct raft_start *start) {
     }
 }
 
-void raft_truncate_members(struct raft *r, uint64_t seq) {
+void raft_members_truncate_tail(struct raft *r, uint64_t seq) {
     if (seq < r->current.seq) use_members(r, &r->previous);
 }
 

@@ -127,7 +127,7 @@ void raft_start_members(struct raft *r, const struct raft_start *start);
 /* Puts the members of a new CONFIG in force. Returns false if they are in force already. */
 bool raft_add_members(struct raft *r, uint64_t seq, const struct raft_members *members);
 /* Restores the previous members if the log above seq, which is truncated, has the CONFIG. */
-void raft_truncate_members(struct raft *r, uint64_t seq);
+void raft_members_truncate_tail(struct raft *r, uint64_t seq);
 static inline int raft_member_index(const struct raft *r, uint64_t id) {
     return raft_members_find(&r->current.members, id);
 }

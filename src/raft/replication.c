@@ -339,7 +339,7 @@ static bool entries_are_sound(const struct raft_msg *m) {
 static void truncate_tail(struct raft *r, uint64_t seq, struct raft_effects *fx) {
     CHECK(r->role == RAFT_FOLLOWER && seq >= r->commit); /* rule 1: committed records stay */
     raft_log_truncate_tail(&r->log, seq);
-    raft_truncate_members(r, seq);
+    raft_members_truncate_tail(r, seq);
     r->persisted = min_u64(r->persisted, seq);
     r->epoch++;
     struct raft_effect *effect = raft_fx_push(fx, RAFT_FX_TRUNCATE_TAIL);

@@ -40,8 +40,8 @@ replog_status wal_save_end(struct wal *wal, uint64_t commit_seq, uint64_t *pause
     mutex_lock(&wal->mutex);
     struct wal_end end = {wal->manifest.epoch, wal->durable.seq, commit_seq, has_diverged};
     bool is_void = saved->epoch < wal->manifest.truncation.epoch;
-    /* A truncation changes the manifest first, and the durable end afterwards. */
-    bool is_unsure = wal->broken || wal->is_truncating;
+    /* A tail truncation changes the manifest first, and the durable end afterwards. */
+    bool is_unsure = wal->broken || wal->is_truncating_tail;
     mutex_unlock(&wal->mutex);
     if (end.commit_seq < saved->commit_seq) end.commit_seq = saved->commit_seq;
     if (end.commit_seq > end.durable_seq) end.commit_seq = end.durable_seq;

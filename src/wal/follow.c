@@ -99,8 +99,8 @@ static void adopt(struct wal *wal, struct wal *fresh) {
         fresh->tail.seq < wal->tail.seq) {
         /* Readers below the last truncation survive one, but not two (check_changes in reader.c).
          * Several may have happened here, so all readers must end. */
-        wal->truncations += 2;
-        wal->last_truncation_seq = 0;
+        wal->tail_truncations += 2;
+        wal->last_kept_seq = 0;
     }
     wal_remove_segments_locked(wal, 0, wal->n_segments);
     free(wal->segments);

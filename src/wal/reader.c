@@ -18,13 +18,13 @@ struct wal_reader {
     struct wal *wal;
     struct wal_segment *segment; /* NULL: the next read looks it up by `pos` */
     struct scan scan;
-    struct wal_pos pos;            /* end of the last block that was returned */
-    bool chain_known;              /* false until the first block was read */
-    struct wal_pos segment_last;   /* end of the segment at the last call of
+    struct wal_pos pos;                 /* end of the last block that was returned */
+    bool chain_known;                   /* false until the first block was read */
+    struct wal_pos segment_last;        /* end of the segment at the last call of
                                       read_limits_locked */
-    uint64_t changes, truncations; /* counters of the log, when last compared */
-    bool held;                     /* `block` and `bytes` were read, but not returned yet */
-    bool reads_disk;               /* see wal_reader_skip_caches */
+    uint64_t changes, tail_truncations; /* counters of the log, when last compared */
+    bool held;                          /* `block` and `bytes` were read, but not returned yet */
+    bool reads_disk;                    /* see wal_reader_skip_caches */
     struct block_header block;
     const uint8_t *bytes;
 };
@@ -163,10 +163,10 @@ static replog_status enter_segment(struct wal_reader *reader, uint64_t seq, repl
 static replog_status check_changes(struct wal_reader *reader, replog_error *err) {
     struct wal *wal = reader->wal;
     mutex_lock(&wal->mutex);
-    uint64_t n = wal->truncations - reader->truncations;
-    bool truncated = n > 1 || (n == 1 && reader->pos.seq > wal->last_truncation_seq);
+    uint64_t n = wal->tail_truncations - reader->tail_truncations;
+    bool truncated = n > 1 || (n == 1 && reader->pos.seq > wal->last_kept_seq);
     bool trimmed = reader->pos.seq < wal->manifest.base.seq;
-    reader->truncations = wal->truncations;
+    reader->tail_truncations = wal->tail_truncations;
     reader->changes = atomic_load(&wal->changes);
     mutex_unlock(&wal->mutex);
     if (truncated || trimmed)
@@ -258,7 +258,7 @@ replog_status wal_reader_open(struct wal *wal, uint64_t seq, struct wal_reader *
     mutex_lock(&wal->mutex);
     struct wal_pos base = wal->manifest.base, tail = wal->tail;
     made->changes = atomic_load(&wal->changes);
-    made->truncations = wal->truncations;
+    made->tail_truncations = wal->tail_truncations;
     mutex_unlock(&wal->mutex);
     if (seq <= base.seq)
         status = error_set(err, REPLOG_OUT_OF_RANGE,

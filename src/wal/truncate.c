@@ -161,7 +161,7 @@ replog_status wal_trim_head(struct wal *wal, uint64_t upto, const struct config 
 }
 
 /* ---- Tail */
-struct truncation {
+struct tail_truncation {
     struct wal_pos keep;
     size_t at;               /* index of the segment to be shortened */
     struct wal_segment copy; /* state of that segment after the truncation */
@@ -172,16 +172,16 @@ struct truncation {
 };
 
 /* Returns the index of the segment that will end with keep_seq. */
-static size_t find_truncated(const struct wal *wal, uint64_t keep_seq) {
+static size_t find_tail_segment(const struct wal *wal, uint64_t keep_seq) {
     size_t at = wal->n_segments - 1;
     while (at > 0 && wal->segments[at]->header.prev.seq >= keep_seq) at--;
     return at;
 }
 
 /* Reads the segment up to keep_seq, without changing anything. */
-static replog_status prepare_truncation(struct wal *wal, uint64_t keep_seq, struct truncation *t,
-                                        replog_error *err) {
-    t->at = find_truncated(wal, keep_seq);
+static replog_status prepare_tail_truncation(struct wal *wal, uint64_t keep_seq,
+                                             struct tail_truncation *t, replog_error *err) {
+    t->at = find_tail_segment(wal, keep_seq);
     t->copy.header = wal->segments[t->at]->header;
     t->copy.file_bytes = wal->segments[t->at]->file_bytes;
     t->numbers = calloc(wal->n_segments, sizeof *t->numbers);
@@ -201,8 +201,8 @@ static replog_status prepare_truncation(struct wal *wal, uint64_t keep_seq, stru
     return wal_rescan(wal, &rescan, err);
 }
 
-/* Changes the log's state in memory. The files follow in finish_truncation. */
-static void apply_truncation(struct wal *wal, struct truncation *t) {
+/* Changes the log's state in memory. The files follow in finish_tail_truncation. */
+static void apply_tail_truncation(struct wal *wal, struct tail_truncation *t) {
     struct wal_segment *segment = wal->segments[t->at], *active = wal->active;
     struct disk_file *unused = NULL;
     mutex_lock(&wal->mutex);
@@ -220,19 +220,20 @@ static void apply_truncation(struct wal *wal, struct truncation *t) {
     wal->tail = wal->durable = t->keep;
     term_runs_truncate_tail(&wal->runs, t->keep.seq);
     term_runs_trim_head(&wal->runs, wal->manifest.base.seq + 1, t->keep.seq);
-    wal->is_truncating = false;
-    wal->truncations++;
-    wal->last_truncation_seq = t->keep.seq;
+    wal->is_truncating_tail = false;
+    wal->tail_truncations++;
+    wal->last_kept_seq = t->keep.seq;
     atomic_store(&wal->tail_seq, t->keep.seq);
     atomic_fetch_add(&wal->changes, 1);
     mutex_unlock(&wal->mutex);
     if (unused) wal->disk->close(unused);
     wal->marked = t->keep;
-    wal->unsynced = false; /* finish_truncation syncs the segment */
+    wal->unsynced = false; /* finish_tail_truncation syncs the segment */
     wal->growing.length = 0;
 }
 
-static replog_status finish_truncation(struct wal *wal, struct truncation *t, replog_error *err) {
+static replog_status finish_tail_truncation(struct wal *wal, struct tail_truncation *t,
+                                            replog_error *err) {
     replog_status status = REPLOG_OK;
     for (size_t i = t->n_numbers; i-- > 0 && !status;)
         status = wal_drop_file(wal, t->numbers[i], false, err);
@@ -262,9 +263,9 @@ replog_status wal_truncate_tail(struct wal *wal, uint64_t keep_seq, replog_error
                          "%" PRIu64,
                          keep_seq, wal->manifest.base.seq + 1, wal->tail.seq);
     if (keep_seq == wal->tail.seq) return raise_epoch(wal, err);
-    struct truncation *t = calloc(1, sizeof *t);
+    struct tail_truncation *t = calloc(1, sizeof *t);
     if (!t) return error_no_memory(err, "truncating the tail");
-    status = prepare_truncation(wal, keep_seq, t, err);
+    status = prepare_tail_truncation(wal, keep_seq, t, err);
     if (status == REPLOG_DATA_LOSS) wal_set_beyond_repair(wal);
     if (!status && wal->durable.seq < keep_seq) status = wal_sync(wal, err);
     if (!status) {
@@ -276,8 +277,8 @@ replog_status wal_truncate_tail(struct wal *wal, uint64_t keep_seq, replog_error
         status = wal_store_manifest(wal, &manifest, err);
     }
     if (!status) {
-        apply_truncation(wal, t);
-        status = finish_truncation(wal, t, err);
+        apply_tail_truncation(wal, t);
+        status = finish_tail_truncation(wal, t, err);
     }
     if (t->file) wal->disk->close(t->file);
     free(t->numbers);

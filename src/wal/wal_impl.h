@@ -66,11 +66,11 @@ struct wal {
     struct segment_index index; /* of the active segment */
     struct vote_file vote;
     uint64_t torn_bytes;
-    uint64_t truncations;         /* number of truncations of the tail since the log was opened */
-    uint64_t last_truncation_seq; /* last seq that the last truncation kept */
+    uint64_t tail_truncations;    /* number of truncations of the tail since the log was opened */
+    uint64_t last_kept_seq;       /* last seq that the last truncation kept */
     atomic_bool must_reopen;      /* see wal_must_reopen */
     atomic_bool is_beyond_repair; /* see wal_is_beyond_repair */
-    bool is_truncating;           /* `durable` may be that before the manifest's last truncation */
+    bool is_truncating_tail;      /* `durable` may be that before the manifest's last truncation */
     bool broken;
     replog_error cause;           /* the first error, if broken */
     _Atomic uint64_t changes;     /* number of truncations and trims */

@@ -73,7 +73,7 @@ void members_added(struct core *c, uint64_t seq, const struct config *config) {
             members_set_address(c, c->peers[i].incarnation, c->peers[i].address);
 }
 
-void members_truncated(struct core *c, uint64_t keep_seq) {
+void members_truncate_tail(struct core *c, uint64_t keep_seq) {
     struct members *m = &c->members;
     if (m->current.seq <= keep_seq) return;
     m->current = m->previous;
@@ -121,8 +121,8 @@ bool members_counts(const struct config_member *member) {
     return member->needed_seq == 0 && !member->is_released;
 }
 
-/* Until the newest CONFIG is committed, a truncation may restore the previous CONFIG. So the limits
- * of both apply. */
+/* Until the newest CONFIG is committed, a tail truncation may restore the previous CONFIG. So the
+ * limits of both apply. */
 uint64_t members_needed_limit(const struct core *c) {
     if (!c->members.is_filling) return UINT64_MAX;
     const struct config_at *committed = members_committed(c);

@@ -9,7 +9,7 @@
 void members_to_raft(const struct config *config, struct raft_members *out);
 /* Notes the CONFIG in a block that was added to the end of the log, and ends at seq. */
 void members_added(struct core *c, uint64_t seq, const struct config *config);
-void members_truncated(struct core *c, uint64_t keep_seq);
+void members_truncate_tail(struct core *c, uint64_t keep_seq);
 /* Replaces the address in the current CONFIG with the address that the member has announced. The
  * leader then writes a new CONFIG, so that members which start later find the address. */
 void members_set_address(struct core *c, uint64_t incarnation, const char *address);

@@ -14,7 +14,7 @@ void recent_ends_note(struct recent_ends *e, uint64_t now_ms, uint64_t end_seq, 
     e->samples[e->n++].seq = end_seq;
 }
 
-void recent_ends_truncate(struct recent_ends *e, uint64_t keep_seq) {
+void recent_ends_truncate_tail(struct recent_ends *e, uint64_t keep_seq) {
     if (e->old_seq > keep_seq) e->old_seq = keep_seq;
     for (unsigned i = 0; i < e->n; i++)
         if (e->samples[i].seq > keep_seq) e->samples[i].seq = keep_seq;

@@ -20,6 +20,6 @@ struct recent_ends {
  * age_ms. */
 void recent_ends_note(struct recent_ends *e, uint64_t now_ms, uint64_t end_seq, uint64_t age_ms);
 /* Counts the blocks that will replace those after keep_seq as recent. */
-void recent_ends_truncate(struct recent_ends *e, uint64_t keep_seq);
+void recent_ends_truncate_tail(struct recent_ends *e, uint64_t keep_seq);
 
 #endif

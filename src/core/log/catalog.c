@@ -20,14 +20,14 @@ void catalog_load(struct core *c, struct log_table *table) {
     struct catalog *k = &c->catalog;
     log_table_free(k->table);
     k->table = table;
-    catalog_truncate(c, 0);
+    catalog_truncate_tail(c, 0);
     k->first = k->n = 0;
     k->version++;
 }
 
 void catalog_free(struct core *c) {
     log_table_free(c->catalog.table);
-    catalog_truncate(c, 0);
+    catalog_truncate_tail(c, 0);
     free(c->catalog.blocks);
 }
 
@@ -72,7 +72,7 @@ bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header
     return true;
 }
 
-void catalog_truncate(struct core *c, uint64_t keep_seq) {
+void catalog_truncate_tail(struct core *c, uint64_t keep_seq) {
     struct catalog *k = &c->catalog;
     while (k->n > k->first && k->blocks[k->n - 1].last_seq > keep_seq)
         free_begun(&k->blocks[--k->n]);

@@ -11,7 +11,7 @@ void catalog_free(struct core *c);
 /* Notes a block with records of a named log at the end of the log. Returns false if out of
  * memory. */
 bool catalog_add(struct core *c, const uint8_t *bytes, const struct block_header *h);
-void catalog_truncate(struct core *c, uint64_t keep_seq);
+void catalog_truncate_tail(struct core *c, uint64_t keep_seq);
 /* Adds the blocks from catalog_add up to seq to the states of their logs. */
 void catalog_commit_blocks(struct core *c, uint64_t seq);
 /* Commits a LOG, CARRY or ARCHIVE record. The blocks before it must be committed. */
