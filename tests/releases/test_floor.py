@@ -1,7 +1,7 @@
 """Tests the mistake of upgrading one member of a cluster that needs all of them stopped."""
 
 from content import goes_on
-from harness import Appender, check_once, equal, wait
+from harness import Appender, check, check_once, equal, wait
 from versions import FLOOR, current, for_releases, install
 
 
@@ -17,7 +17,10 @@ def an_upgraded_member_stays_out_and_goes_back_to(t, old):
         node.start()
         wait(lambda: "stop all members" in node.log(), 20, "the member logs what to do")
         wait(lambda: "leader_missing" in node.log()[begin:], 20, "its campaigns fail")
-        wait(lambda: not c.member(3, c.status(at=c[1]))["online"], 20, "it counts as offline")
+        if not old.is_0_1:  # its status has no health
+            status = c.status(at=c[1])
+            check(status["health"]["state"] != "healthy", "the old cluster counts the member")
+            check("stop all members" in c.member(3, status)["problem"], f"the problem: {status}")
         goes_on(load)
         equal(node.stop(), 0, "the exit status of this version")
         equal(t.verify(node).ok().json[-1]["last_seq"], last_seq, "the end of its log")
