@@ -32,3 +32,5 @@ def an_upgraded_member_stays_out_and_goes_back_to(t, old):
         check_once(c, load, acks, at=member, local=True)
     if not old.is_0_1:  # it lacks the command; wait_equal has compared its logs
         c.cli("verify").ok()
+        t.run(t.replog, "-e", c.endpoints, "backup", path := f"{t.dir}/backup").ok()
+        t.run(t.replog, "backup", "verify", path).ok()

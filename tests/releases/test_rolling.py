@@ -4,11 +4,12 @@ import contextlib
 import copy
 import json
 import os
+import re
 
 import clients
 from content import Content, goes_on, options_of
 from flows import Flow
-from harness import Appender, Loss, check_once, equal, spawn, wait
+from harness import Appender, Loss, check, check_once, equal, spawn, wait
 from kafka_load import kafka_clients, kafka_python, kcat
 from operations import LEVEL, change, takes_part
 from topics import LOAD
@@ -102,6 +103,9 @@ def roll_there_and_back(t, old, level):
         takes_part(c, c[1])
         await_progress()
         equal((c.leader().id, level_of(c)), (3, level), "the leader of the release and its level")
+        c.cli("upgrade").fails("FAILED_PRECONDITION", "the leader runs version 0.8")
+        shown = t.run(t.replog, "-e", c.endpoints, "status").out
+        check(re.search(rb"versions: member 1 0.9.*, member 3 0.8", shown), f"the status: {shown}")
         lead(1)
         equal(level_of(c), FLOOR, "the level of a new leader")
         if level < FLOOR:

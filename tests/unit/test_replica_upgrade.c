@@ -119,7 +119,7 @@ static void a_directory_stores_the_floor_only_with_a_majority(void **state) {
     world_run(w, 10000);
     assert_int_equal(stored_level(w, 1), 9);
     assert_int_equal(world_snapshot(w, 1).term, 0);
-    assert_non_null(strstr(world_snapshot(w, 2).refused, "install replog 0.8.0 or later"));
+    assert_non_null(strstr(world_snapshot(w, 2).refused, "stop all members"));
     install(w, 2, LEVEL_FLOOR);
     install(w, 3, LEVEL_FLOOR);
     world_start(w, 2);

@@ -145,6 +145,23 @@ static void clocks_text(struct buffer *b, const struct status_reply *reply) {
     if (reply->time.is_slow) buffer_printf(b, "the cluster's time runs at half speed\n");
 }
 
+/* Lists the versions of the members that are online, if they differ. */
+static void versions_text(struct buffer *b, const replog_cluster_status *s) {
+    size_t start = b->size_bytes;
+    const char *first = NULL;
+    bool differ = false;
+    for (uint32_t i = 0; i < s->n_members; i++) {
+        const char *version = s->members[i].figures.version;
+        if (!version[0]) continue;
+        buffer_printf(b, "%s member %" PRIu64 " ", first ? "," : "versions:", s->members[i].id);
+        buffer_printf(b, "%s", version);
+        if (!first) first = version;
+        differ |= strcmp(first, version) != 0;
+    }
+    buffer_u8(b, '\n');
+    if (!differ) b->size_bytes = start;
+}
+
 static void sites_text(struct buffer *b, const struct status_reply *reply) {
     for (uint32_t i = 0; i < reply->cluster.n_members; i++) {
         const struct site *site = &reply->places[i].site;
@@ -268,6 +285,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
     buffer_u8(b, '\n');
     members_text(b, s);
     if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
+    versions_text(b, s);
     places_text(b, reply);
     sites_text(b, reply);
     clocks_text(b, reply);

@@ -21,7 +21,7 @@ void upgrade_encode_reply(struct buffer *out, const struct upgrade_reply *reply)
     MESSAGE_PACK(out, upgrade_reply, .previous_level = reply->previous_level, .level = reply->level,
                  .member_version = (char *)reply->member_version,
                  .backup_version = (char *)reply->backup_version, .features = features,
-                 .n_features = reply->n_features, .begins_packing = reply->begins_packing);
+                 .n_features = reply->n_features);
 }
 
 bool upgrade_decode_reply(const uint8_t *bytes, size_t size_bytes, struct upgrade_reply *reply) {
@@ -29,7 +29,6 @@ bool upgrade_decode_reply(const uint8_t *bytes, size_t size_bytes, struct upgrad
     const Replog__V1__UpgradeReply *m = MESSAGE_UNPACK(&u, upgrade_reply, bytes, size_bytes);
     reply->previous_level = m->previous_level;
     reply->level = m->level;
-    reply->begins_packing = m->begins_packing;
     MESSAGE_TEXT(reply->member_version, m->member_version);
     MESSAGE_TEXT(reply->backup_version, m->backup_version);
     reply->n_features = MESSAGE_FIT(reply->features, m->n_features);

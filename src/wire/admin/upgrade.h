@@ -17,7 +17,6 @@ bool upgrade_decode_request(const uint8_t *bytes, size_t size_bytes,
 enum { UPGRADE_MAX_FEATURES = 64 };
 struct upgrade_reply {
     uint32_t previous_level, level, n_features;
-    bool begins_packing;
     char member_version[24], backup_version[24];
     char features[UPGRADE_MAX_FEATURES][128];
 };
