@@ -23,7 +23,7 @@ enum { FIRST_LOG_SPACE_TIMES = 3 };
 replog_status logs_check_space(struct server *s, const char *what, replog_error *err) {
     const struct wal *wal = replica_log(s->replica);
     const struct replica_stats *stats = replica_stats(s->replica);
-    uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_size_bytes(wal),
+    uint64_t needed_bytes = FIRST_LOG_SPACE_TIMES * wal_shares(wal, 0, UINT64_MAX).own_bytes,
              free_bytes = stats_get(&stats->disk_free_bytes);
     if (replica_topics(s->replica).has_logs || !stats_get(&stats->disk_total_bytes) ||
         free_bytes >= needed_bytes)

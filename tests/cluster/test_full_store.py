@@ -119,6 +119,19 @@ def test_the_first_named_log_needs_space_to_carry_the_default_log(t):
     logs.create("a")
 
 
+def test_an_existing_shared_consumer_needs_no_space_to_carry_the_default_log(t):
+    c = t.cluster(3, extra=OPTIONS[2:], start=False, calm=True)
+    for node in c.nodes:
+        small_disk(node.dir, 120)
+    c.start().ready()
+    c.cli("consumer", "create", "w", "--shared").ok()
+    (logs := Logs(t, c.leader())).fill("", 300, size=100000)
+    wait(lambda: all(m.figures.disk_free_bytes < 80 << 20 for m in logs.status().members), 10,
+         "they have measured")
+    for node in c.nodes:
+        c.cli("consumer", "create", "w", "--shared", at=node).ok()
+
+
 def test_a_disk_that_is_too_small_for_the_settings_is_refused(t):
     c = t.cluster(1, start=False)
     small_disk(c[1].dir, 100)

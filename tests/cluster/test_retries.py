@@ -122,3 +122,10 @@ def test_a_dump_shows_sessions_and_rejections_like_a_read(t):
     equal([(session, bool(actual)) for _, session, actual in read],
           [(s.id, False), (None, True), (s.id, False)], "the records")
     equal(shown(t.run(t.replog, "--json", "wal", "dump", c[1].dir).ok().json), read, "the dump")
+
+
+def test_a_limit_on_the_size_hides_no_session_while_the_default_log_is_alone(t):
+    c = t.cluster(1, ["--retain-bytes", "1G"])
+    session = Session(t, c).id
+    equal([r["op"] for r in c.read("--markers", "--from", session, "--to", session)], ["SESSION"],
+          "the record")
