@@ -1,7 +1,6 @@
 #include "server/methods/read_outlet.h"
 
 #include "base/clock.h"
-#include "wire/short_batch.h"
 
 enum { LEAST_SHARE_BYTES = 4096 };
 
@@ -31,25 +30,6 @@ static struct slice unsent(const struct blob *shared, const struct buffer *own, 
     return (struct slice){end - left_bytes, left_bytes};
 }
 
-/* Sends the first batch of `records` with only one offset, if a portion of portion_bytes would
- * divide it, and it then fits a reply. A program then gets that batch whole. Returns
- * the bytes that it has taken from `records`, and sets *status unless that is 0. */
-static size_t send_shortened(struct read_outlet *o, struct slice records, size_t portion_bytes,
-                             size_t reply_bytes, replog_status *status) {
-    struct buffer reply = {0};
-    struct read_portion batch = read_shorten_batch(&reply, records, reply_bytes);
-    encode_position(o, &reply, batch.next_seq ? batch.next_seq : o->next_seq);
-    bool helps =
-        !reply.failed && batch.size_bytes > portion_bytes && reply.size_bytes <= reply_bytes;
-    if (helps) {
-        stats_add(&o->s->stats.read_replies, 1);
-        stats_add(&o->s->stats.read_bytes, reply.size_bytes);
-        *status = rpc_send(o->call, &(struct rpc_piece){reply.data, reply.size_bytes, NULL}, 1);
-    }
-    buffer_free(&reply);
-    return helps ? batch.size_bytes : 0;
-}
-
 /* Sends one reply with unsent records, and reduces *left_bytes. Returns a status of rpc_send. */
 static replog_status send_portion(struct read_outlet *o, struct blob *shared, struct buffer *own,
                                   size_t *left_bytes) {
@@ -61,12 +41,6 @@ static replog_status send_portion(struct read_outlet *o, struct blob *shared, st
         reply_bytes -= READ_KEPT_NOTE_BYTES;
     struct slice records = unsent(shared, own, *left_bytes);
     struct read_portion portion = read_first_portion(records, reply_bytes);
-    if (portion.next_seq && !own->failed) {
-        replog_status status = REPLOG_OK;
-        size_t sent_bytes = send_shortened(o, records, portion.size_bytes, reply_bytes, &status);
-        *left_bytes -= sent_bytes;
-        if (sent_bytes) return status;
-    }
     encode_position(o, own, portion.next_seq ? portion.next_seq : o->next_seq);
     if (own->failed) {
         buffer_free(own);

@@ -8,7 +8,6 @@
 #include "wire/consumer.h"
 #include "wire/header.h"
 #include "wire/request.h"
-#include "wire/short_batch.h"
 
 /* ---- ReadRequest */
 
@@ -540,27 +539,4 @@ struct read_portion read_first_portion(struct slice records, size_t reply_bytes)
         has_batch |= ends_batch;
     }
     return portion;
-}
-
-/* Appends the record whose fields `r` reads, except for its offset. */
-static void copy_without_offset(struct buffer *out, struct pb_reader r) {
-    size_t record = pb_begin(out, PB_READ_REPLY_RECORDS);
-    struct pb_field f;
-    for (const uint8_t *at = r.data; pb_next(&r, &f); at = r.data)
-        if (f.number != PB_RECORD_OFFSET) buffer_append(out, at, (size_t)(r.data - at));
-    pb_end(out, record);
-}
-
-struct read_portion read_shorten_batch(struct buffer *out, struct slice records, size_t max_bytes) {
-    struct read_reply reply = {.at = pb_read(records.data, records.size_bytes)};
-    struct read_record record;
-    if (!read_decode_record(&reply, &record) || !record.details.has_offset)
-        return (struct read_portion){0};
-    buffer_append(out, records.data, (size_t)(reply.at.data - records.data));
-    while (!record.entry.ends_batch && read_decode_record(&reply, &record)) {
-        copy_without_offset(out, record.members);
-        if (out->size_bytes > max_bytes) return (struct read_portion){0};
-    }
-    size_t end = (size_t)(reply.at.data - records.data);
-    return (struct read_portion){end, read_decode_record(&reply, &record) ? record.entry.seq : 0};
 }

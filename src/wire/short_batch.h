@@ -1,13 +1,9 @@
-/* short_batch.h: a batch in a ReadReply with an offset only in its first record (Record.offset in
- * proto/replog.proto). */
+/* short_batch.h: a batch in a ReadReply with an offset only in its first record, as a member of
+ * 0.8 may send it (Record.offset in proto/replog.proto). */
 #ifndef WIRE_SHORT_BATCH_H
 #define WIRE_SHORT_BATCH_H
 
 #include "wire/read.h"
-
-/* Appends the first batch of `records` to `out` in that form. Returns the portion that it has
- * taken, which is empty if the first record has no offset, or if `out` would exceed max_bytes. */
-struct read_portion read_shorten_batch(struct buffer *out, struct slice records, size_t max_bytes);
 
 /* The last record of a reply that had the field `offset`. Zero at the beginning of each reply. */
 struct offset_base {

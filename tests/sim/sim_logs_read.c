@@ -14,7 +14,6 @@
 #include "wire/consumer.h"
 #include "wire/get_many.h"
 #include "wire/read.h"
-#include "wire/short_batch.h"
 #include "wire/scan.h"
 
 enum { MOST_REPLIES = 12, MOST_PAIRS = 64, MOST_ENTRIES = 100, NEAR_SEQS = 100 };
@@ -101,13 +100,11 @@ static void finish_read(struct sim_tenant *t, struct sim_log_read *read) {
         const struct blob *bytes = t->caller.replies[i];
         struct read_reply reply = {.at = pb_read(bytes->data, bytes->size_bytes)};
         bool has_extras = false;
-        struct offset_base base = {0};
         for (struct read_record r; read_decode_record(&reply, &r);) {
             if (t->caller.is_released && r.entry.value_bytes > REPLOG_MAX_VALUE_BYTES)
                 sim_fail(t->sim, "[large] a released reader gets the value at seq %" PRIu64,
                          r.entry.seq);
             CHECK(ARRAY_GROW(details, read->n, details_capacity));
-            read_complete_offset(&base, &r);
             details[read->n] = sim_details_of_reply(&r.details);
             has_extras |= r.details.flags != 0;
             CHECK(ARRAY_GROW(entries, read->n, capacity));
@@ -364,7 +361,7 @@ static void create_consumer(struct sim_tenant *t, unsigned log, const char *name
         wanted.hold_limit_bytes = sim_tenant_pick(t, 1000, 50000);
     if (sim_tenant_one_in(t, 3)) wanted.next_seq = draw_position(t, log);
     snprintf(wanted.name, sizeof wanted.name, "%s", name);
-    create_consumer_encode_request(&request, &wanted);
+    create_consumer_encode_request(&request, &wanted, &(struct job_policy){0});
     (void)sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, log);
 }
 
