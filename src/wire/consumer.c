@@ -130,15 +130,11 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer) {
 
 /* ---- Requests */
 
-void create_consumer_encode_with(struct buffer *out, const replog_consumer *consumer,
-                                 const struct job_policy *policy) {
+void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer,
+                                    const struct job_policy *policy) {
     replog_consumer wanted = *consumer;
     wanted.lag = 0;
     encode_whole(out, PB_CREATE_CONSUMER_REQUEST_CONSUMER, &wanted, policy, NULL);
-}
-
-void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer) {
-    create_consumer_encode_with(out, consumer, &no_policy);
 }
 
 static replog_status take_name(struct consumer *c, const char *name, replog_error *err) {
@@ -316,12 +312,8 @@ void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer,
     encode_whole(out, PB_CREATE_CONSUMER_REPLY_CONSUMER, consumer, policy, NULL);
 }
 
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer) {
-    return consumer_decode_reply_with(bytes, size_bytes, consumer, &(struct job_policy){0});
-}
-
-bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
-                                struct job_policy *policy) {
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
+                           struct job_policy *policy) {
     struct unpacked u = {0};
     const Replog__V1__CreateConsumerReply *m =
         MESSAGE_UNPACK(&u, create_consumer_reply, bytes, size_bytes);
@@ -377,12 +369,8 @@ void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
                  consumer->sharing.shared ? &n_letters : NULL);
 }
 
-bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer) {
-    return list_consumers_decode_with(at, consumer, &(struct job_policy){0}, &(uint64_t){0});
-}
-
-bool list_consumers_decode_with(struct pb_reader *at, replog_consumer *consumer,
-                                struct job_policy *policy, uint64_t *n_letters) {
+bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer,
+                           struct job_policy *policy, uint64_t *n_letters) {
     struct pb_field f;
     if (!next_element(at, PB_LIST_CONSUMERS_REPLY_CONSUMERS, &f)) return false;
     at->failed = !decode_whole(&f, consumer, policy, n_letters);

@@ -29,10 +29,8 @@ bool consumer_decode(const struct pb_field *field, replog_consumer *consumer);
 /* ---- CreateConsumer, SetConsumer, CommitPosition, DeleteConsumer: the requests become CONSUMER
  * records. Each decoder also returns false if the name is not valid. */
 
-void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer);
-/* Does the same with a policy, like the other functions that end in _with. */
-void create_consumer_encode_with(struct buffer *out, const replog_consumer *consumer,
-                                 const struct job_policy *policy);
+void create_consumer_encode_request(struct buffer *out, const replog_consumer *consumer,
+                                    const struct job_policy *policy);
 bool create_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
                                     struct consumer_record *record);
 /* Checks the settings of a decoded request. INVALID_ARGUMENT: they contradict each other, or are
@@ -59,9 +57,8 @@ bool delete_consumer_decode_request(const uint8_t *bytes, size_t size_bytes,
 /* Encodes the reply to CreateConsumer, SetConsumer or CommitPosition. */
 void consumer_encode_reply(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy);
-bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer);
-bool consumer_decode_reply_with(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
-                                struct job_policy *policy);
+bool consumer_decode_reply(const uint8_t *bytes, size_t size_bytes, replog_consumer *consumer,
+                           struct job_policy *policy);
 
 /* ---- The fields for a seek or a deletion in two calls. The encoders add to a message. */
 
@@ -78,9 +75,8 @@ void list_consumers_encode(struct buffer *out, const replog_consumer *consumer,
                            const struct job_policy *policy, uint64_t n_letters);
 /* Finds the next consumer of a reply, from `at` on, which begins with pb_read. Returns false at the
  * end, or if the reply is malformed; at->failed is then set. */
-bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer);
-bool list_consumers_decode_with(struct pb_reader *at, replog_consumer *consumer,
-                                struct job_policy *policy, uint64_t *n_letters);
+bool list_consumers_decode(struct pb_reader *at, replog_consumer *consumer,
+                           struct job_policy *policy, uint64_t *n_letters);
 
 /* ---- Sessions with a name */
 

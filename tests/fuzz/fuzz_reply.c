@@ -245,9 +245,8 @@ static void jobs(const uint8_t *bytes, size_t n) {
     struct job_policy policy;
     struct job_details d;
     struct pb_reader at = pb_read(bytes, n);
-    if (consumer_decode_reply_with(bytes, n, &consumer, &policy)) check_policy(&policy);
-    while (list_consumers_decode_with(&at, &consumer, &policy, &(uint64_t){0}))
-        check_policy(&policy);
+    if (consumer_decode_reply(bytes, n, &consumer, &policy)) check_policy(&policy);
+    while (list_consumers_decode(&at, &consumer, &policy, &(uint64_t){0})) check_policy(&policy);
     at = pb_read(bytes, n);
     while (list_jobs_decode(&at, &(replog_job_info){0}, &d, &(uint64_t){0}))
         CHECK(memchr(d.worker, 0, sizeof d.worker) && memchr(d.reason, 0, sizeof d.reason));
@@ -259,9 +258,12 @@ static void names(struct fuzz *f) {
     replog_consumer consumer;
     replog_session session;
     struct open_session_reply opened;
-    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer)) print_consumer(&consumer);
+    if (consumer_decode_reply(exact, bytes.size_bytes, &consumer, &(struct job_policy){0}))
+        print_consumer(&consumer);
     struct pb_reader at = pb_read(exact, bytes.size_bytes);
-    for (replog_consumer listed; list_consumers_decode(&at, &listed);) print_consumer(&listed);
+    for (replog_consumer listed;
+         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(uint64_t){0});)
+        print_consumer(&listed);
     at = pb_read(exact, bytes.size_bytes);
     while (list_sessions_decode(&at, &session))
         CHECK(strlen(session.name) <= REPLOG_MAX_NAME_BYTES);

@@ -84,7 +84,7 @@ static void create_consumer(struct sim_tenant *t, const struct sim_queue *q) {
         wanted.sharing.attempts = c.attempts;
         sim_oracle_create_asked(t->sim);
     }
-    create_consumer_encode_with(&request, &wanted, &c.policy);
+    create_consumer_encode_request(&request, &wanted, &c.policy);
     replog_status status = sim_tenant_call(t, SIM_LOGS("CreateConsumer"), &request, q->log);
     if (status == REPLOG_ALREADY_EXISTS && strstr(t->caller.text, "is not shared") &&
         sim_client_goes_on(t->client))
@@ -166,7 +166,7 @@ static void list_consumers(struct sim_tenant *t, const struct sim_queue *q) {
     bool is_found = false;
     if (sim_tenant_call(t, SIM_LOGS("ListConsumers"), &(struct buffer){0}, q->log)) return;
     struct pb_reader at = pb_read(t->caller.replies[0]->data, t->caller.replies[0]->size_bytes);
-    while (!is_found && list_consumers_decode_with(&at, &consumer, &policy, &(uint64_t){0}))
+    while (!is_found && list_consumers_decode(&at, &consumer, &policy, &(uint64_t){0}))
         is_found = strcmp(consumer.name, SIM_SHARED_NAME) == 0;
     sim_oracle_jobs_counted(t->sim, q, is_found ? &consumer : NULL, &policy);
 }

@@ -42,7 +42,7 @@ static void create_consumer(void **state) {
     (void)state;
     struct buffer b = {0};
     struct consumer_record record;
-    create_consumer_encode_request(&b, &audit);
+    create_consumer_encode_request(&b, &audit, &(struct job_policy){0});
     Replog__V1__CreateConsumerRequest *q =
         reference_unpack(&replog__v1__create_consumer_request__descriptor, &b);
     assert_audit(q->consumer);
@@ -178,10 +178,10 @@ static void replies_with_one_consumer(void **state) {
         reference_unpack(&replog__v1__commit_position_reply__descriptor, &b);
     assert_audit(moved->consumer);
     replog__v1__commit_position_reply__free_unpacked(moved, NULL);
-    assert_true(consumer_decode_reply(b.data, b.size_bytes, &got));
+    assert_true(consumer_decode_reply(b.data, b.size_bytes, &got, &(struct job_policy){0}));
     assert_same(&got, &audit);
-    assert_false(consumer_decode_reply(b.data, b.size_bytes - 1, &got));
-    assert_false(consumer_decode_reply(b.data, 0, &got));
+    assert_false(consumer_decode_reply(b.data, b.size_bytes - 1, &got, &(struct job_policy){0}));
+    assert_false(consumer_decode_reply(b.data, 0, &got, &(struct job_policy){0}));
     buffer_free(&b);
 }
 
@@ -211,15 +211,17 @@ static void lists_of_consumers(void **state) {
     assert_audit(p->consumers[0]);
     replog__v1__list_consumers_reply__free_unpacked(p, NULL);
     struct pb_reader at = pb_read(b.data, b.size_bytes);
-    assert_true(list_consumers_decode(&at, &got));
+    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
     assert_same(&got, &audit);
     assert_int_equal(got.lag, 12);
-    assert_true(list_consumers_decode(&at, &got));
+    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
     assert_same(&got, &other);
-    assert_false(list_consumers_decode(&at, &got) || at.failed);
+    assert_false(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}) ||
+                 at.failed);
     at = pb_read(b.data, b.size_bytes - 1);
-    assert_true(list_consumers_decode(&at, &got));
-    assert_false(list_consumers_decode(&at, &got) || !at.failed);
+    assert_true(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}));
+    assert_false(list_consumers_decode(&at, &got, &(struct job_policy){0}, &(uint64_t){0}) ||
+                 !at.failed);
     buffer_free(&b);
 }
 
@@ -312,9 +314,10 @@ static void decode_all(const uint8_t *bytes, size_t size_bytes) {
         assert_true(name.size_bytes <= size_bytes);
     if (close_session_decode_request(bytes, size_bytes, &close))
         assert_true(close.name.size_bytes <= size_bytes);
-    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer){0});
+    (void)consumer_decode_reply(bytes, size_bytes, &(replog_consumer){0}, &(struct job_policy){0});
     struct pb_reader at = pb_read(bytes, size_bytes);
-    for (replog_consumer listed; list_consumers_decode(&at, &listed);)
+    for (replog_consumer listed;
+         list_consumers_decode(&at, &listed, &(struct job_policy){0}, &(uint64_t){0});)
         assert_true(strlen(listed.name) <= REPLOG_MAX_NAME_BYTES);
     at = pb_read(bytes, size_bytes);
     while (list_sessions_decode(&at, &session))

@@ -94,7 +94,7 @@ static void the_largest_request_needs_no_heap(void **state) {
     struct unpacked u = {0};
     replog_consumer consumer = {.next_seq = 1, .hold = true, .hold_limit_bytes = 1};
     memset(consumer.name, 'n', REPLOG_MAX_NAME_BYTES);
-    create_consumer_encode_request(&b, &consumer);
+    create_consumer_encode_request(&b, &consumer, &(struct job_policy){0});
     (void)MESSAGE_UNPACK(&u, create_consumer_request, b.data, b.size_bytes);
     assert_int_equal(u.budget.left_bytes, b.size_bytes + MESSAGE_BUDGET_BYTES);
     assert_true(message_finish(&u));
