@@ -62,7 +62,7 @@ export class Version {
       return (this.hasPassed = error?.code !== NOT_FOUND);
     } catch (caught) {
       const error = expected(caught), { status, message } = error;
-      if (isOutage(error) || status === "RESOURCE_EXHAUSTED")
+      if (isOutage(error) || status === "RESOURCE_EXHAUSTED" || status === "UNKNOWN")
         return new ReplogError(status, message);
       // The probe itself was refused, as by a proxy. The call then gets its own result.
       this.hasPassed ||= status !== "PERMISSION_DENIED" && status !== "UNAUTHENTICATED";

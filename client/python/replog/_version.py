@@ -16,7 +16,8 @@ SYMBOL = b"replog.v1.Admin.AlignTime"  # exists since version 0.8
 PROBE = bytes([4 << 3 | 2, len(SYMBOL)]) + SYMBOL  # the field file_containing_symbol
 ERROR_RESPONSE, ERROR_CODE, NOT_FOUND = 7, 1, 5
 # Any other status refuses the probe itself, as a proxy may. The call then gets its own result.
-OUTAGES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "RESOURCE_EXHAUSTED")
+OUTAGES = ("UNAVAILABLE", "DEADLINE_EXCEEDED", "CANCELLED", "INTERNAL", "RESOURCE_EXHAUSTED",
+           "UNKNOWN")
 DENIALS = ("PERMISSION_DENIED", "UNAUTHENTICATED")
 SHARED_S = 1.0  # limit of the wait for the probe of another call
 
