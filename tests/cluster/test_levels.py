@@ -4,7 +4,7 @@ import os
 import pty
 import subprocess
 
-from harness import Result, becomes, check, equal, spawn, wait
+from harness import Result, becomes, check, equal, paused, spawn, wait
 from http_port import metric
 from named_logs import SMALL_WAL, Logs
 from operations import LEVEL, join
@@ -113,6 +113,16 @@ def test_the_command_says_what_becomes_final(t):
     equal(c.cli("upgrade").ok().json[0],
           {**plan, "previous_level": LEVEL + 1, "features": [], "dry_run": False}, "a repetition")
     check("feature_level_raised" in c[1].log(), "the logged event")
+
+
+def test_an_interrupted_upgrade_says_so_and_ends_by_itself(t):
+    c = install_next(t, t.cluster(3, calm=True))
+    leader = c.leader()
+    c.wait_equal()
+    with paused(c.others(leader)[:1]):
+        c.cli("upgrade", at=leader, call_ms=30000).fails("has begun, and cannot be undone")
+        equal(level(c), LEVEL, "the level")
+    becomes(lambda: level(c), LEVEL + 1, 30, "the level when the member is back")
 
 
 def test_the_command_names_the_member_that_prevents_it(t):

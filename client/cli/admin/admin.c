@@ -6,6 +6,7 @@
 #include "client/cli/common/screen.h"
 #include "client/cli/common/table.h"
 #include "wire/admin/status_json.h"
+#include "record/levels.h"
 
 const char help_checkpoint[] =
     "usage: replog checkpoint\n"
@@ -145,8 +146,10 @@ static void clocks_text(struct buffer *b, const struct status_reply *reply) {
     if (reply->time.is_slow) buffer_printf(b, "the cluster's time runs at half speed\n");
 }
 
-/* Lists the versions of the members that are online, if they differ. */
-static void versions_text(struct buffer *b, const replog_cluster_status *s) {
+/* Writes the feature level, and the versions of the members that are online, if these differ. */
+static void versions_text(struct buffer *b, const struct status_reply *reply) {
+    const replog_cluster_status *s = &reply->cluster;
+    bool is_unfinished = false;
     size_t start = b->size_bytes;
     const char *first = NULL;
     bool differ = false;
@@ -156,10 +159,14 @@ static void versions_text(struct buffer *b, const replog_cluster_status *s) {
         buffer_printf(b, "%s member %" PRIu64 " ", first ? "," : "versions:", s->members[i].id);
         buffer_printf(b, "%s", version);
         if (!first) first = version;
+        is_unfinished |= !strcmp(version, REPLOG_VERSION) && reply->feature_level < level_newest();
         differ |= strcmp(first, version) != 0;
     }
     buffer_u8(b, '\n');
     if (!differ) b->size_bytes = start;
+    if (reply->feature_level)
+        buffer_printf(b, "feature level %" PRIu32 "%s\n", reply->feature_level,
+                      is_unfinished ? "; the upgrade is unfinished" : "");
 }
 
 static void sites_text(struct buffer *b, const struct status_reply *reply) {
@@ -284,8 +291,7 @@ static void status_text(struct buffer *b, const struct status_reply *reply) {
     if (s->cluster_id) buffer_printf(b, "; cluster %016" PRIx64, s->cluster_id);
     buffer_u8(b, '\n');
     members_text(b, s);
-    if (reply->feature_level) buffer_printf(b, "feature level %" PRIu32 "\n", reply->feature_level);
-    versions_text(b, s);
+    versions_text(b, reply);
     places_text(b, reply);
     sites_text(b, reply);
     clocks_text(b, reply);

@@ -82,7 +82,10 @@ static bool disagrees(const struct question *q, const replog_cluster_status *bes
                       size_t size) {
     const replog_cluster_status *s = &q->answer.cluster;
     if (q->outcome)
-        snprintf(text, size, "does not answer: %.200s", q->err.text);
+        snprintf(text, size, "%s: %.200s",
+                 replog_error_cause(&q->err) == REPLOG_CAUSE_OLD_MEMBERS ? "is too old"
+                                                                         : "does not answer",
+                 q->err.text);
     else if (!s->cluster_id && best->cluster_id)
         snprintf(text, size, "belongs to no cluster yet");
     else if (s->cluster_id != best->cluster_id)
