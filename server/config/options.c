@@ -121,7 +121,7 @@ static const struct spec specs[] = {
      "drop records of the default log beyond this age; 0: only on request"},
     {"retain_beyond", KIND_RETAIN, AT(retain_beyond), 0, 0, 0, "either|both", NULL,
      "the limits that a record must exceed if both are set; default: either, but\n"
-     "                              both in a directory of version 0.1 or 0.2"},
+     "                              both in a directory with the file retain-beyond-both"},
     {"absent_limit", KIND_SIZE, AT(absent_limit), 0, 0, UINT64_MAX, "SIZE", "0",
      "release an absent or full member that holds back more log; 0: never"},
     {"archive", KIND_PATH, TEXT(archive), 0, 0, "LOCATION", NULL,

@@ -73,7 +73,8 @@ def test_recover_and_enable_warn_only_of_lacking_records(t: Test) -> None:
     await_backup(c)
     c[1].kill()
     old = listed(t, *where)[0]["cluster"]
-    equal(t.run(t.replog, "recover", whole, *where).ok().text, "", "warnings")
+    (warning,) = t.run(t.replog, "recover", whole, *where).ok().text.splitlines()
+    check("any users" in warning, f"the only warning: {warning}")
     warns(t.run(t.replog, "recover", blind), "replog archive list", old)
     for wrong in (f"{t.dir}/none", t.dir, "s3://"):
         t.run(t.replog, "recover", astray, "--archive", wrong).fails("the directory is unchanged")
