@@ -27,7 +27,7 @@ struct exchange {
     struct s3_keys keys;
     struct s3_http http;
     struct buffer url;
-    bool has_md5, has_default_region;
+    bool has_md5;
     struct s3_error error; /* of the last try */
     char why[300];
 };
@@ -55,13 +55,9 @@ void s3_request_close(struct s3 *s3) {
     while (s3->n_idle) curl_easy_cleanup(s3->idle[--s3->n_idle]);
 }
 
-static const char *region_of(const struct exchange *x) {
-    return x->has_default_region ? S3_DEFAULT_REGION : x->settings.region;
-}
-
 static void make_url(struct exchange *x) {
     buffer_clear(&x->url);
-    s3_place_url(&x->settings.place, region_of(x), x->request->name, &x->url);
+    s3_place_url(&x->settings.place, x->settings.region, x->request->name, &x->url);
     if (x->request->query) buffer_printf(&x->url, "?%s", x->request->query);
     buffer_u8(&x->url, 0);
 }
@@ -79,7 +75,7 @@ static void add_md5(struct buffer *headers, struct slice content) {
 static void prepare(struct exchange *x) {
     const struct s3_request *r = x->request;
     struct buffer *headers = &x->http.headers;
-    struct s3_signer signer = {&x->keys, region_of(x), "s3", time(NULL)};
+    struct s3_signer signer = {&x->keys, x->settings.region, "s3", time(NULL)};
     x->http.url = x->url.failed ? "" : (const char *)x->url.data;
     if (x->has_md5) add_md5(headers, r->content);
     if (r->content.data) buffer_printf(headers, "content-type:application/octet-stream%c", 0);
@@ -90,7 +86,8 @@ static void prepare(struct exchange *x) {
 /* ---- Errors */
 
 static bool has_wrong_region(const struct exchange *x) {
-    return x->error.region[0] && strcmp(x->error.region, region_of(x)) != 0 && x->http.status < 403;
+    return x->error.region[0] && strcmp(x->error.region, x->settings.region) != 0 &&
+           x->http.status < 403;
 }
 
 static void explain(struct exchange *x) {
@@ -167,12 +164,6 @@ static bool follow(struct exchange *x) {
 /* Returns true if it has changed the request so that it may succeed. */
 static bool correct(struct exchange *x) {
     if (x->http.status == 307) return follow(x);
-    if (x->settings.has_region_of_config && has_wrong_region(x) &&
-        strcmp(x->error.region, S3_DEFAULT_REGION) == 0) {
-        x->has_default_region = true;
-        make_url(x);
-        return true;
-    }
     if (x->has_md5 || !x->request->content.data || x->http.status != 400 ||
         x->error.fault != S3_UNKNOWN)
         return false;
@@ -208,13 +199,10 @@ static replog_status exchange(struct exchange *x, replog_error *err) {
                                .max_bytes = OBJECTS_MAX_BYTES,
                                .reply = r->reply};
     x->has_md5 = r->content.data && atomic_load(&s3->needs_md5);
-    x->has_default_region =
-        x->settings.has_region_of_config && atomic_load(&s3->needs_default_region);
     bool is_done = run(x);
     return_handle(s3, x->http.curl);
     r->http_status = x->http.status;
     r->fault = x->error.fault;
-    atomic_store(&s3->needs_default_region, is_done && x->has_default_region);
     if (is_done && x->has_md5) atomic_store(&s3->needs_md5, true);
     if (is_done) return REPLOG_OK;
     if (r->fault == S3_BAD_KEYS || (r->fault == S3_DENIED && !r->name))

@@ -14,9 +14,9 @@ struct s3 {
     struct s3_place place;
     const char *file; /* of credentials; empty: none */
     struct s3_credentials credentials;
-    atomic_bool needs_md5, needs_default_region, needs_sorting; /* as earlier replies have shown */
-    struct mutex lock;                                          /* guards the rest */
-    void *idle[S3_MAX_IDLE]; /* handles of libcurl, with their connections */
+    atomic_bool needs_md5, needs_sorting; /* as earlier replies have shown */
+    struct mutex lock;                    /* guards the rest */
+    void *idle[S3_MAX_IDLE];              /* handles of libcurl, with their connections */
     unsigned n_idle;
 };
 

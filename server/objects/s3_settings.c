@@ -249,7 +249,6 @@ static replog_status find_endpoint(struct s3_settings *s, replog_error *err) {
 static replog_status find_service(struct s3_settings *s, replog_error *err) {
     char *const *v = s->profiles->values;
     const char *region = either(s3_variable("AWS_REGION"), s3_variable("AWS_DEFAULT_REGION"));
-    s->has_region_of_config &= !region && v[S3_REGION];
     s->region = either(region, either(v[S3_REGION], S3_DEFAULT_REGION));
     s->authorities = either(s3_variable("AWS_CA_BUNDLE"), v[S3_CA_BUNDLE]);
     size_t n =
@@ -293,7 +292,6 @@ static replog_status search(struct search *f) {
     replog_status status = read_file(f, p, S3_IN_CREDENTIALS);
     if (status != REPLOG_OK && !uses_variables) return status;
     bool uses_keys = has_keys(p);
-    s->has_region_of_config = uses_variables || !p->values[S3_REGION];
     status = read_config(f, p);
     if (status == REPLOG_OK) status = read_file(f, p, S3_IN_SERVICES);
     if ((uses_variables || uses_keys) &&

@@ -27,8 +27,7 @@ struct s3_role {
 struct s3_settings {
     struct s3_place place;
     const char *region;
-    const char *authorities;   /* a file; NULL: those of the system */
-    bool has_region_of_config; /* if the store refuses it, the default is tried */
+    const char *authorities; /* a file; NULL: those of the system */
     char sts_url[S3_ENDPOINT_BYTES];
 
     enum s3_source source;

@@ -191,10 +191,12 @@ def test_a_configuration_for_other_programs_does_not_disturb_fixed_keys(t: Test)
     del os.environ["AWS_REGION"]
     c.s3.region = "us-east-1"
     c.write("credentials", f"[default]\n{KEYS}")
-    for line in ("malformed", "region = eu-north-1", "sso_session = s",
+    for line in ("malformed", "sso_session = s",
                  f"endpoint_url = {c.issuer.endpoint}"):
         c.write("config", f"[default]\n{line}\n")
         c.uses(None)
+    c.write("config", "[default]\nregion = eu-north-1\n")
+    c.store().fails("set AWS_REGION=us-east-1", "list f")
 
 
 def test_a_renewal_precedes_the_expiry_and_delays_only_one_call(t: Test) -> None:
