@@ -355,8 +355,8 @@ static replog_status ask(struct append *a, const uint8_t *bytes, size_t size_byt
     if (st != REPLOG_OK) return st;
     bool may_be_large =
         size_bytes > REPLOG_MAX_BATCH_RECORDS && log.size_bytes && server_takes_large(call);
-    st = (may_be_large ? append_decode_large : append_decode_named)(
-        bytes, size_bytes, is_named ? &log : NULL, a->block, &q, &block, err);
+    st = append_decode_request(bytes, size_bytes, is_named ? &log : NULL, may_be_large, a->block,
+                               &q, &block, err);
     a->block = block.blob;
     if (st != REPLOG_OK) return st;
     a->bytes = block.blob->size_bytes;

@@ -227,16 +227,10 @@ static replog_status refuse_bundle(struct slice request, replog_error *err) {
                         REPLOG_MAX_INFLIGHT);
 }
 
-replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, struct blob *spare,
+replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
+                                    const struct slice *log, bool may_be_large, struct blob *spare,
                                     struct append_request *request, struct append_block *block,
                                     replog_error *err) {
-    return append_decode_named(bytes, size_bytes, NULL, spare, request, block, err);
-}
-
-static inline replog_status decode(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                   bool may_be_large, struct blob *spare,
-                                   struct append_request *request, struct append_block *block,
-                                   replog_error *err) {
     struct pb_reader r = pb_read(bytes, size_bytes);
     struct record_sink sink = {.log = log ? *log : (struct slice){0}};
     *request = (struct append_request){0};
@@ -268,18 +262,6 @@ static inline replog_status decode(const uint8_t *bytes, size_t size_bytes, cons
             record_sink_finish(&sink, request->batch, request->has_job ? &job : NULL, block, err);
     record_sink_free(&sink);
     return status;
-}
-
-replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                  struct blob *spare, struct append_request *request,
-                                  struct append_block *block, replog_error *err) {
-    return decode(bytes, size_bytes, log, false, spare, request, block, err);
-}
-
-replog_status append_decode_large(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                  struct blob *spare, struct append_request *request,
-                                  struct append_block *block, replog_error *err) {
-    return decode(bytes, size_bytes, log, true, spare, request, block, err);
 }
 
 /* ---- AppendReply */

@@ -56,23 +56,16 @@ void append_encode_job(struct buffer *out, const struct block_job *job);
  * text. INVALID_ARGUMENT: it is malformed or incomplete. */
 replog_status append_find_job(struct slice request, struct block_job *job, replog_error *err);
 
-/* Decodes an untrusted message. Takes over the caller's reference to `spare` (may be NULL), and
- * builds the block in its memory if that is large enough and has no other references.
+/* Decodes an untrusted message. `log` is the name that request_check has found in a request of the
+ * service Logs. If it is NULL, a name, a job or a later field (frozen.h) is an error. may_be_large
+ * permits BLOCK_LARGE. Takes over the caller's reference to `spare` (may be NULL), and builds the
+ * block in its memory if that is large enough and has no other references.
  * INVALID_ARGUMENT: malformed, empty, or beyond a limit of replog/limits.h. RESOURCE_EXHAUSTED: out
  * of memory. After an error block->blob is NULL. */
-replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes, struct blob *spare,
+replog_status append_decode_request(const uint8_t *bytes, size_t size_bytes,
+                                    const struct slice *log, bool may_be_large, struct blob *spare,
                                     struct append_request *request, struct append_block *block,
                                     replog_error *err);
-
-/* Does the same for a request of the service Logs, in which request_check has found the name `log`.
- * If that is NULL, a name, a job or a later field (frozen.h) is an error. */
-replog_status append_decode_named(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                  struct blob *spare, struct append_request *request,
-                                  struct append_block *block, replog_error *err);
-/* Does the same for a named log, and permits BLOCK_LARGE. */
-replog_status append_decode_large(const uint8_t *bytes, size_t size_bytes, const struct slice *log,
-                                  struct blob *spare, struct append_request *request,
-                                  struct append_block *block, replog_error *err);
 /* Returns true if the request may be sent again after an unknown outcome, because its session and
  * sequence prevent a second append. */
 bool append_is_repeatable(const uint8_t *bytes, size_t size_bytes);

@@ -53,8 +53,8 @@ static bool on_batch(void *user, const replog_batch *batch, bool single, uint64_
     struct blob *bytes = client_batch_encode(batch, "", NULL, NULL);
     struct append_request request;
     struct append_block block;
-    CHECK(bytes && append_decode_request(bytes->data, bytes->size_bytes, NULL, &request, &block,
-                                         NULL) == REPLOG_OK);
+    CHECK(bytes && append_decode_request(bytes->data, bytes->size_bytes, NULL, false, NULL,
+                                         &request, &block, NULL) == REPLOG_OK);
     struct block_header header = {
         .length = (uint32_t)block.blob->size_bytes, .n_records = block.n_records, .first_seq = 1};
     struct block_walk at = {0};

@@ -39,8 +39,8 @@ static bool cut_all(uint8_t *bytes, struct block_header h, const struct slice *r
 
 static void append(struct slice request, size_t place, uint8_t change) {
     struct append_block b;
-    replog_status status = append_decode_named(request.data, request.size_bytes, &own, NULL,
-                                               &(struct append_request){0}, &b, NULL);
+    replog_status status = append_decode_request(request.data, request.size_bytes, &own, false,
+                                                 NULL, &(struct append_request){0}, &b, NULL);
     CHECK(status == (b.blob ? REPLOG_OK : REPLOG_INVALID_ARGUMENT));
     if (!b.blob) return;
     const struct block_header h = {.length = (uint32_t)b.blob->size_bytes,

@@ -53,7 +53,7 @@ static void append_request_bytes(const uint8_t *bytes, size_t n) {
     struct append_request a;
     struct append_block block;
     replog_error err;
-    replog_status status = append_decode_request(bytes, n, spare, &a, &block, &err);
+    replog_status status = append_decode_request(bytes, n, NULL, false, spare, &a, &block, &err);
     spare = block.blob;
     CHECK(status == REPLOG_OK || (status == REPLOG_INVALID_ARGUMENT && err.text[0]));
     CHECK((status == REPLOG_OK) == (block.blob != NULL));

@@ -109,7 +109,8 @@ static bool decode(const uint8_t *bytes, size_t size_bytes, struct append *a) {
     struct block_walk at = {0};
     replog_record r;
     *a = (struct append){0};
-    if (append_decode_request(bytes, size_bytes, NULL, &request, &block, NULL)) return false;
+    if (append_decode_request(bytes, size_bytes, NULL, false, NULL, &request, &block, NULL))
+        return false;
     struct block_header header = {.length = (uint32_t)block.blob->size_bytes,
                                   .n_records = block.n_records};
     a->session = request.session;

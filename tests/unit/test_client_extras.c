@@ -118,8 +118,8 @@ static void fill(const char *log, uint64_t n_delays, size_t value_bytes, const c
     const struct slice name = slice_of_text(log);
     struct append_block block;
     assert_true(request->size_bytes < 4000000);
-    OK(append_decode_named(request->data, request->size_bytes, &name, NULL,
-                           &(struct append_request){0}, &block, &err));
+    OK(append_decode_request(request->data, request->size_bytes, &name, false, NULL,
+                             &(struct append_request){0}, &block, &err));
     blob_unref(block.blob);
     blob_unref(request);
 }

@@ -44,8 +44,8 @@ static replog_status append(uint64_t delay_ms) {
     write_record_encode_more(&more, &(struct extras){0}, &(struct route){.delay_ms = delay_ms});
     write_record_encode(&request, REPLOG_OP_PUT, log, log,
                         (struct slice){more.data, more.size_bytes});
-    assert_int_equal(append_decode_named(request.data, request.size_bytes, &log, NULL,
-                                         &(struct append_request){0}, &b, NULL),
+    assert_int_equal(append_decode_request(request.data, request.size_bytes, &log, false, NULL,
+                                           &(struct append_request){0}, &b, NULL),
                      REPLOG_OK);
     replog_status status = ask((struct core_event){
         .type = CORE_EV_APPEND,

@@ -61,8 +61,9 @@ static void a_request_becomes_a_block(void **state) {
     struct buffer b = example();
     struct append_request got;
     struct append_block block;
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, NULL, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, NULL, &got, &block, &err),
+        REPLOG_OK);
     assert_true(got.session == 300 && got.sequence == UINT64_MAX && got.acked_below == 5);
     assert_true(got.ack == REPLOG_ACK_ALL && got.batch);
     assert_int_equal(block.n_records, 4);
@@ -97,8 +98,9 @@ static void a_request_can_name_its_cluster(void **state) {
     struct append_block block;
     b = example();
     pb_put_varint(&b, 14, 7);
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, NULL, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, NULL, &got, &block, &err),
+        REPLOG_OK);
     assert_true(got.session == 300 && got.cluster_id == 7);
     blob_unref(block.blob);
     buffer_free(&b);
@@ -121,8 +123,9 @@ static void conditions_make_the_round_trip(void **state) {
     struct append_request got;
     struct append_block block;
     struct append_condition conditions[3];
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, NULL, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, NULL, &got, &block, &err),
+        REPLOG_OK);
     assert_true(got.n_conditions == 3 && block.n_records == 4);
     append_decode_conditions(b.data, b.size_bytes, conditions);
     assert_int_equal(slice_compare(conditions[0].key, text("key")), 0);
@@ -136,8 +139,9 @@ static void conditions_make_the_round_trip(void **state) {
 static void assert_refused(struct buffer *b, const char *words) {
     struct append_request got;
     struct append_block block;
-    assert_int_equal(append_decode_request(b->data, b->size_bytes, NULL, &got, &block, &err),
-                     REPLOG_INVALID_ARGUMENT);
+    assert_int_equal(
+        append_decode_request(b->data, b->size_bytes, NULL, false, NULL, &got, &block, &err),
+        REPLOG_INVALID_ARGUMENT);
     assert_null(block.blob);
     assert_non_null(strstr(err.text, words));
     buffer_free(b);
@@ -179,8 +183,9 @@ static void requests_of_protobuf_c_are_read(void **state) {
     struct buffer b = reference_pack(&request);
     struct append_request got;
     struct append_block block;
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, NULL, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, NULL, &got, &block, &err),
+        REPLOG_OK);
     assert_true(got.session == 0 && got.ack == REPLOG_ACK_LEADER && !got.batch);
     assert_true(block.n_records == 1 && block.flags == 0); /* a single record has no COMMIT */
     blob_unref(block.blob);
@@ -193,12 +198,14 @@ static void a_spare_blob_is_used_again(void **state) {
     struct append_request got;
     struct append_block block;
     struct blob *spare = blob_new(1000);
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, spare, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, spare, &got, &block, &err),
+        REPLOG_OK);
     assert_ptr_equal(block.blob, spare);
     blob_ref(spare); /* another user of the block */
-    assert_int_equal(append_decode_request(b.data, b.size_bytes, spare, &got, &block, &err),
-                     REPLOG_OK);
+    assert_int_equal(
+        append_decode_request(b.data, b.size_bytes, NULL, false, spare, &got, &block, &err),
+        REPLOG_OK);
     assert_ptr_not_equal(block.blob, spare);
     blob_unref(spare);
     blob_unref(block.blob);
@@ -228,8 +235,9 @@ static void invalid_requests_are_refused(void **state) {
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
         struct append_request got;
         struct append_block block;
-        replog_status status = append_decode_request((const uint8_t *)cases[i].bytes,
-                                                     cases[i].size_bytes, NULL, &got, &block, &err);
+        replog_status status =
+            append_decode_request((const uint8_t *)cases[i].bytes, cases[i].size_bytes, NULL, false,
+                                  NULL, &got, &block, &err);
         if (status != REPLOG_INVALID_ARGUMENT || block.blob || !strstr(err.text, cases[i].text))
             fail_msg("case %zu: %d, %s", i, (int)status, err.text);
     }
@@ -238,7 +246,8 @@ static void invalid_requests_are_refused(void **state) {
 static void decode_request(const uint8_t *bytes, size_t size_bytes) {
     struct append_request got;
     struct append_block block;
-    replog_status status = append_decode_request(bytes, size_bytes, NULL, &got, &block, &err);
+    replog_status status =
+        append_decode_request(bytes, size_bytes, NULL, false, NULL, &got, &block, &err);
     assert_int_equal(status == REPLOG_OK, block.blob != NULL);
     struct append_condition conditions[REPLOG_MAX_CONDITIONS];
     if (status == REPLOG_OK) append_decode_conditions(bytes, size_bytes, conditions);

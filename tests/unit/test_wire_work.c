@@ -152,10 +152,12 @@ static void the_largest_append_carries_its_job(void **state) {
             append_encode_record(&b, REPLOG_OP_PUT, none,
                                  (struct slice){value, is_large ? sizeof value : 1});
         append_encode_job(&b, &sent);
-        assert_int_equal(append_decode_request(b.data, b.size_bytes, NULL, &request, &block, NULL),
-                         REPLOG_INVALID_ARGUMENT);
         assert_int_equal(
-            append_decode_named(b.data, b.size_bytes, &name, NULL, &request, &block, NULL), 0);
+            append_decode_request(b.data, b.size_bytes, NULL, false, NULL, &request, &block, NULL),
+            REPLOG_INVALID_ARGUMENT);
+        assert_int_equal(
+            append_decode_request(b.data, b.size_bytes, &name, false, NULL, &request, &block, NULL),
+            0);
         struct block_header h = {.length = (uint32_t)block.blob->size_bytes,
                                  .n_records = block.n_records,
                                  .flags = block.flags,

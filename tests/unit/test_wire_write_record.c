@@ -66,8 +66,8 @@ static void build(uint64_t seed, struct sample *s) {
         if (!w->route.log.size_bytes) w->route.log = own;
     }
     if (seed % 2) append_encode_job(&request, &(struct block_job){1, 2, own, own});
-    assert_int_equal(append_decode_named(request.data, request.size_bytes, &own, NULL,
-                                         &(struct append_request){0}, &s->block, NULL),
+    assert_int_equal(append_decode_request(request.data, request.size_bytes, &own, false, NULL,
+                                           &(struct append_request){0}, &s->block, NULL),
                      REPLOG_OK);
     s->header = (struct block_header){.length = (uint32_t)s->block.blob->size_bytes,
                                       .n_records = s->block.n_records,
