@@ -46,7 +46,8 @@ def versions() -> str:
 def replog(source: pathlib.Path = ROOT, *targets: str) -> pathlib.Path:
     step("cmake", "--preset", "release", cwd=source)
     step("cmake", "--build", "build", "-j", len(os.sched_getaffinity(0)), "--target",
-         *(targets or ("replog", "replogd", "bench-workers", "client/kafka_import/all")), cwd=source)
+         *(targets or ("replog", "replogd", "bench-workers", "client/kafka_import/all")),
+         cwd=source)
     return source / "build/bin"
 
 
