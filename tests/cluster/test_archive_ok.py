@@ -63,7 +63,8 @@ def test_a_running_cluster_moves_its_archive_while_logs_are_dropped(t):
     def work():
         logs = Logs(t, c.leader())
         logs.fill("old", 1500)
-        logs("Truncate", log="old", upto=logs.seqs("old")[300])
+        logs("Truncate", log="old", upto=(upto := logs.seqs("old")[300]))
+        return upto
 
     copy(old, new)
     logs("DeleteLog", log="gone")
@@ -75,7 +76,7 @@ def test_a_running_cluster_moves_its_archive_while_logs_are_dropped(t):
     for node in c.nodes[:-1]:
         restart(c, node, new)
         archived_bytes = await_problem(c, "failing", "need the same archive")["archived_bytes"]
-        work()
+        upto = work()
         sound(status(c)["archived_bytes"] <= archived_bytes, "no record moves")
         check("need the same archive" in str(c.cli("archive", "check").fails().json), "a finding")
         check_content(t, node, content(Logs(t, c.leader())))
@@ -85,6 +86,7 @@ def test_a_running_cluster_moves_its_archive_while_logs_are_dropped(t):
     await_moves(c, logs := Logs(t, c.leader()))
     wait(lambda: not has_deleted(new), 60, "the deleted log leaves the new place", 0.5)
     wait(lambda: c.cli("archive", "check").rc == 0, 30, "a clean check", 0.5)
+    wait(lambda: logs.seqs("old")[0] > upto, 60, "the last truncation is exact", 0.5)
     wanted = content(logs)
     c.stop()
     check_content(t, restored(t, new, "restored")[1], wanted)

@@ -18,7 +18,7 @@ def test_usage_errors_have_one_form(t):
         prefix = "--tls-" if command == "dev" else "--tls"  # dev has the option --tls
         for args, text in (("--nothing=1", "unknown option '--nothing'"),
                            ("--json -Zh", "unknown option '-Z'"),
-                           (prefix, f"ambiguous option '{prefix}'"),
+                           (prefix, f"ambiguous option '{prefix}': write --tls-ca or .*"),
                            ("--timeout", "option '--timeout' needs a value"),
                            ("--json=1", "option '--json' takes no value"),
                            ("--timeout x", "--timeout needs .*"), ("a b c d e", ".*")):
