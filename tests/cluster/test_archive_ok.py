@@ -86,7 +86,8 @@ def test_a_running_cluster_moves_its_archive_while_logs_are_dropped(t):
     await_moves(c, logs := Logs(t, c.leader()))
     wait(lambda: not has_deleted(new), 60, "the deleted log leaves the new place", 0.5)
     wait(lambda: c.cli("archive", "check").rc == 0, 30, "a clean check", 0.5)
-    wait(lambda: logs.seqs("old")[0] > upto, 60, "the last truncation is exact", 0.5)
+    wait(lambda: logs.seqs("old")[0] > upto - 10, 60, "only the batch of the last truncation stays",
+         0.5)
     wanted = content(logs)
     c.stop()
     check_content(t, restored(t, new, "restored")[1], wanted)

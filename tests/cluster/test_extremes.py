@@ -22,6 +22,7 @@ from jobs import Jobs
 from named_logs import SMALL_WAL, Logs
 from operations import change, join
 from stock_grpc import T
+from versions import current, install, release
 
 pytestmark = pytest.mark.timeout(600)
 LOG, CONSUMER = longest_name("log"), longest_name("consumer")
@@ -87,19 +88,23 @@ def test_a_batch_that_fits_a_reply_is_not_divided(t):
 
 @for_each_language
 def omitted_offsets_are_restored(t, connect):
-    c, logs = begin(t, 2)
+    """A member of 0.8 omits them if the batch then fits one reply. This version divides it."""
+    c = release(t, "0_8").cluster(1)
+    (logs := Logs(t, c[1])).create(LOG)
     live = follow(logs, LOG)
     batch = [(b"k" + key[1:], value) for key, value in fullest_batch()]
     batch[5:7] = [(b"other", b""), (b"k", None)]
     records = append_all(logs, LOG, [lead_in(), batch, [(b"k", b"last")]])
     same(first_records(live, len(records)), records, "followed records")
-    client = connect(c.endpoints)
-    client.call("use", LOG)
-    client.call("extras")
-    for prefix in (b"", b"k"):
-        replies = logs.open("Read", log=LOG, key_prefix=prefix, markers=True)
+    for omits, prefix in itertools.product((True, False), (b"", b"k")):
+        if not omits and c[1].program != t.replogd:
+            install(c[1], current(t))
+        replies = Logs(t, c.leader()).open("Read", log=LOG, key_prefix=prefix, markers=True)
         largest = max((reply.records for reply in replies), key=len)
-        equal([r.offset for r in largest if r.HasField("offset")], [1], "offsets that are sent")
+        equal([r.offset for r in largest if r.HasField("offset")] == [1], omits, "omitted offsets")
+        client = connect(c.endpoints)
+        client.call("use", LOG)
+        client.call("extras")
         client.call("open", prefix=prefix)
         same([(row[0], row[5]) for row in client.rows("next", len(records))],
              [(r[0], i) for i, r in enumerate(records) if r[1].startswith(prefix)], "offsets")
