@@ -249,7 +249,7 @@ def test_wrong_requests_get_clear_errors(t):
     _, logs, jobs = start(t, "", 3)
     pb = logs.pb
     lease = pb.JobLease(seq=1, token=1, consumer="w")
-    fails(lambda: logs.put("", b"k", job=lease), "NOT_FOUND", "no shared consumer")
+    fails(lambda: logs.put("", b"k", job=lease), "ABORTED", "the lease of the job has ended")
     fails(jobs.take, "NOT_FOUND", "there is no consumer w in the default log")
     for settings, word in (({"lease_ms": 99}, "100 to"), ({"attempts": 10 ** 7}, "limit"),
                            ({"hold_limit_bytes": 1}, "hold limit")):
