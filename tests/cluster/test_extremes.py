@@ -78,11 +78,12 @@ def in_parallel(logs, path, requests):
             reply.result()
 
 
-def test_a_batch_that_fits_a_reply_is_not_divided(t):
+def test_only_a_batch_that_exceeds_a_reply_is_divided(t):
     _, logs = begin(t, 2)
     records = append_all(logs, LOG, [lead_in(), fullest_batch()])
     replies = [reply for reply in logs.open("Read", log=LOG) if reply.records]
-    equal([len(reply.records) for reply in replies], [1, 65535], "records in each reply")
+    equal([reply.records[-1].ends_batch for reply in replies], [True, False, True], "the ends")
+    check(4 * 2**20 - 1024 < replies[1].ByteSize() <= 4 * 2**20, "the first part fills its reply")
     same(first_records(replies, None), records, "records")
 
 
