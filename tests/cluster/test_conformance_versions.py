@@ -65,6 +65,16 @@ def a_refused_probe_leaves_the_result_to_the_call(t: Test, connect: Connect) -> 
 
 
 @for_each_language
+def a_denied_probe_proves_nothing_while_calls_are_denied(t: Test, connect: Connect) -> None:
+    proxy = FaultyProxy(t.cluster(1)[1])
+    proxy.plan(*({"method": name, "always": True, "grpc": 7} for name in (PROBE, "CreateLog")))
+    client = connect(proxy.address, fixed=1)
+    equal(client.status("create-log", "a"), "PERMISSION_DENIED", "the denied call")
+    proxy.plan(OLD)
+    equal(client.status("create-log", "a"), "FAILED_PRECONDITION", "the next call")
+
+
+@for_each_language
 def a_failed_probe_is_repeated_and_changes_nothing(t: Test, connect: Connect) -> None:
     proxy = FaultyProxy(t.cluster(1)[1])
     proxy.plan({"method": PROBE, "always": True, "grpc": 14})
