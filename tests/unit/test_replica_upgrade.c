@@ -91,20 +91,25 @@ static void a_new_cluster_has_the_highest_level_of_all_its_members(void **state)
     }
 }
 
-/* The append arrives as soon as a member leads. The oracle rejects it before the rise. */
+/* Appends arrive from the moment that a member leads. It refuses them until the rise commits. */
 static void a_leader_serves_only_after_the_rise_to_the_floor(void **state) {
     (void)state;
     struct world *w = old_cluster(1);
     world_start(w, 1);
     world_start(w, 2);
     replog_status status = REPLOG_UNAVAILABLE;
+    unsigned n_refused = 0;
     for (int i = 0; i < 10000 && status != REPLOG_OK; i++, world_run(w, 1))
         for (uint64_t id = 1; id <= 2 && status != REPLOG_OK; id++) {
             const struct replica_view view = world_snapshot(w, id);
-            if (view.role != RAFT_LEADER || !view.is_current) continue;
+            if (view.role != RAFT_LEADER) continue;
             status = world_wait(w, world_append(w, id, "k", "v", 1, ACK_QUORUM, 0, 0, 0), 5000);
+            if (view.ready) continue;
+            assert_int_equal(status, REPLOG_UNAVAILABLE);
+            n_refused++;
         }
     assert_int_equal(status, REPLOG_OK);
+    assert_true(n_refused > 0);
     world_start(w, 3); /* it was absent during the rise */
     check_all(w, LEVEL_FLOOR);
     world_free(w);
