@@ -48,7 +48,7 @@ class Replog(systems.Peer):
 class Released(Replog):
     """The last release. It runs only if --systems names it."""
 
-    name, title, release = f"{GROUP} replog-0.7", "replog 0.7", "0_7"
+    name, title, release = f"{GROUP} replog-0.8", "replog 0.8", "0_8"
 
     def new_members(self, directory: str) -> Members:
         members = Brokers(directory, self.o.bin)

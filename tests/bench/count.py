@@ -58,6 +58,10 @@ def counted(o: argparse.Namespace, build: str, directory: object, log: str, row:
                              "--instr-atstart=no", f"--callgrind-out-file=counts-{i}"]
 
     with cluster_of(o, NODES, *FLAGS, prepare=prepare) as c:
+        if build == "release":  # it begins at a low level, without time index and record count
+            c.wait_whole()
+            c.group.output("upgrade", [f"{directory}/replog", "--endpoints", c.endpoints,
+                                       "--timeout", "60000", "upgrade", "--yes"], 120)
         if log:
             c.run("--timeout", 60000, "log", "create", log)
         leader, kind = c.wait_whole(), log or "default"

@@ -52,19 +52,19 @@ def replog(source: pathlib.Path = ROOT, *targets: str) -> pathlib.Path:
 
 
 def release(name: str = r"\w+") -> pathlib.Path:
-    """Returns a directory with the replogd and bench-workers of a release, by default the last."""
+    """Returns a directory with the programs and bench-workers of a release, by default the last."""
     commit = re.findall(rf"(?m)^{name} (\w+)",
                         (ROOT / "tests/releases/releases.txt").read_text())[-1]
 
     def fill(directory: pathlib.Path) -> None:
         step("git", "clone", "-q", "--no-checkout", ROOT, source := directory / "source")
         step("git", "checkout", "-q", commit, cwd=source)
-        build = replog(source, "replogd", "bench-workers").parent
-        for program in ("bin/replogd", "tests/bench-workers"):
+        build = replog(source, "replog", "replogd", "bench-workers").parent
+        for program in ("bin/replog", "bin/replogd", "tests/bench-workers"):
             shutil.copy(build / program, directory)
         shutil.rmtree(source)
 
-    return cached(CACHE, [], fill, f"bench-programs-{commit[:7]}")
+    return cached(CACHE, [], fill, f"bench-release-{commit[:7]}")
 
 
 @functools.cache
