@@ -141,8 +141,14 @@ def test_text_from_other_systems(t):
     for data in ("名\t1\n".encode("utf-16-le"), "\na\t1\n".encode("utf-16-le"),
                  "a\t1\n".encode("utf-32-be"), b"a\t\0\n"):
         load(c, data).fails("NUL byte", "iconv", "--format bytes")
-    for data, advice in ((b"a\t1\rb\t2\r\n", "a CR inside"), (b'"a"\t"1"\n', "quotes")):
-        check(advice in load(c, data).ok().text, f"a warning for {data!r}")
+    check("quotes" in load(c, b'"a"\t"1"\n').ok().text, "a warning for quotes")
+    mixed = b"a\t1\rb\t2\r\n"
+    for n_before in (0, 2000):
+        before = c.lines()
+        load(c, b"k\tv\n" * n_before + mixed).fails("a CR inside", "--format tsv")
+        equal(c.lines(), before + ["k\tv"] * n_before, "records after the refusal")
+    load(c, mixed, "--format", "tsv").ok()
+    equal(c.cli("get", "a").ok().json[0]["value"], "1\rb\t2", "the confirmed value")
 
 
 def test_csv_and_gzip_cause_a_warning_with_the_right_command(t: Test) -> None:

@@ -292,12 +292,6 @@ static bool contains(struct slice text, const char *bytes, size_t size_bytes) {
     return text.size_bytes && memmem(text.data, text.size_bytes, bytes, size_bytes);
 }
 
-static void warn_of_cr(struct append_file *f, struct slice text) {
-    if (contains(text, "\r", 1))
-        advise(f, "a CR inside a line does not end its record: convert line ends with "
-                  "tr -s '\\r' '\\n', or confirm with --format tsv");
-}
-
 static bool is_number(struct slice text) {
     for (size_t i = 0; i < text.size_bytes; i++)
         if (text.data[i] < '0' || text.data[i] > '9') return false;
@@ -313,7 +307,6 @@ static bool is_from_consume(struct slice partition, struct slice rest) {
 
 static void warn_of_format(struct append_file *f, struct slice text) {
     struct slice seq, op, key;
-    warn_of_cr(f, text);
     if (begins_with(text, "{\"seq\":") || begins_with(text, "{\"key") ||
         begins_with(text, "{\"partition\":") || append_is_from_kcat(text))
         advise(f, "input looks like an export, but each line becomes a value without a key: "
@@ -362,6 +355,10 @@ static void warn_of_blank(struct append_file *f) {
 static replog_status take_tsv(struct append_file *f, struct slice text, replog_error *err) {
     struct slice key = {0};
     bool is_empty = is_blank(f, text);
+    if (!f->has_format && contains(text, "\r", 1))
+        return error_set(err, REPLOG_INVALID_ARGUMENT,
+                         "a CR inside a line does not end its record: convert line ends with "
+                         "tr -s '\\r' '\\n', or confirm with --format tsv");
     if (!f->has_format && f->lines - f->skip_lines <= EXAMINED_LINES) warn_of_format(f, text);
     f->has_title |= !split(&text, '\t', &key) && !is_empty;
     const struct line_record record = {key, &text, .extras = f->defaults.all};
