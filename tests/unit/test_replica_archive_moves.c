@@ -19,7 +19,7 @@ enum { KEEP_MS = 4000, RECORDS = 480, VALUE_BYTES = 1000, LOCAL_BYTES = 64000 };
     for (unsigned ms = 0; !(condition); ms += 50, world_run(w, 50)) assert_true(ms < 8 * KEEP_MS)
 
 static struct world *w;
-static uint64_t cluster_id, leader, absent, first_seq, filled_seq; /* of the first PUT */
+static uint64_t cluster_id, leader, absent, filled_seq, first_seq; /* of the first PUT */
 
 static struct archive_view view(void) {
     struct archive_view v;
