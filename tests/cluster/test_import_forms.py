@@ -2,9 +2,10 @@
 
 import json
 import os
+import subprocess
 from datetime import UTC, datetime, timedelta
 
-from harness import Cluster, Result, Test, check, equal, wait
+from harness import Cluster, Result, Test, check, equal, sound, wait
 
 DUE = datetime(2100, 7, 1, 10, tzinfo=UTC)
 DUE_S = int(DUE.timestamp())
@@ -140,8 +141,43 @@ def test_an_export_keeps_the_expiry_of_its_keys(t: Test) -> None:
         result = load(c, data).ok()
         ttls = [ttl for ttl in stored(c, result, "ttl_ms") if ttl]
         check(86400000 - 60000 < ttls[0] < 86400000 - 900 and ttls[1] == 1, f"the TTLs: {ttls}")
-    c.cli("--log", "source", "append", "later", "v", "--delay", "2d").ok()
-    check("has records for later" in c.cli("--log", "source", "read").ok().text, "the omission")
+
+
+def test_an_export_has_the_records_for_later_or_is_refused(t: Test) -> None:
+    c = start(t)
+    source = ("--log", "source")
+    at_ms = DUE_S * 1000
+    c.cli("log", "create", "source").ok()
+    c.cli(*source, "append", "now", "v", "--ttl", "1h").ok()
+    later = [{"key": "a", "value_b64": "/w==", "ttl_ms": 60000, "event_time_ms": 7, "at_ms": at_ms,
+              "headers": [{"name": "h", "value": None}], "op": "PUT", "ends_batch": False},
+             {"key": "now", "at_ms": at_ms, "op": "DELETE", "ends_batch": True},
+             {"key": "b", "value": "v", "at_ms": at_ms + 1, "op": "PUT", "ends_batch": True}]
+    c.cli(*source, "append", "--file", "-", "--format", "json",
+          stdin=json.dumps(later).encode()).ok()
+    c.cli("log", "create", "copy").ok()
+    importing = ("--log", "copy", "append", "--file", "-", "--format", "json")
+    c.cli(*importing, stdin=c.cli(*source, "read").ok().out).fails("line 1", "--timers")
+    equal(c.read("--log", "copy"), [], "the records after the refusal")
+    c.cli(*importing, stdin=c.cli(*source, "read", "--timers").ok().out).ok()
+    for log in ("source", "copy"):
+        now, *rest = c.cli("--log", log, "read", "--timers").ok().json
+        equal(now["key"], "now", f"the record of {log}")
+        equal([{k: v for k, v in r.items() if k != "seq"} for r in rest], later, log)
+    equal(c.cli(*source, "read", "--timers", "--count", 1).rc, 2, "the status for a part of a log")
+
+
+def test_an_export_fails_if_a_record_for_later_fires_meanwhile(t: Test) -> None:
+    c = start(t)
+    c.cli("log", "create", "source").ok()
+    c.cli("--log", "source", "append", "--file", "-", stdin=(b"x" * 100000 + b"\n") * 20).ok()
+    c.cli("--log", "source", "append", "later", "v", "--delay", "2s").ok()
+    with subprocess.Popen([t.replog, "-e", c.endpoints, "--json", "--log", "source", "read",
+                           "--timers"], stdout=subprocess.PIPE, stderr=subprocess.PIPE) as export:
+        export.stdout.readline()  # the full pipe now stops it
+        wait(lambda: c.cli("--log", "source", "get", "later").rc == 0, 20, "the timer")
+        out, text = export.communicate(timeout=30)
+    sound(b'"later"' in out or export.returncode == 1 and b"export again" in text, f"{text}")
 
 
 def test_each_layout_is_imported_and_can_be_continued(t: Test) -> None:

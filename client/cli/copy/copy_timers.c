@@ -62,29 +62,6 @@ static bool take_found(struct copy *c, const struct later *l) {
 
 /* ---- Records in the form of the store */
 
-/* Returns a record as an entry, with its extras in c->extras. */
-static replog_status unpack(struct copy *c, const replog_record *r, replog_entry *e) {
-    const struct extras fields = block_extras_of(r);
-    struct record_header h;
-    replog_status status = REPLOG_OK;
-    *e = (replog_entry){.op = r->op,
-                        .key = r->key,
-                        .key_bytes = r->key_bytes,
-                        .value = r->value,
-                        .value_bytes = r->value_bytes};
-    replog_extras_clear(c->extras);
-    for (struct slice rest = fields.headers; !status && extras_next_header(&rest, &h);) {
-        const void *value = h.value.data ? (const void *)h.value.data : "";
-        status = replog_extras_add_header(c->extras, (const char *)h.name.data, h.name.size_bytes,
-                                          h.is_null ? NULL : value, h.value.size_bytes, &c->err);
-    }
-    if (fields.flags & EXTRA_TIME) replog_extras_set_event_time(c->extras, fields.time_ms);
-    replog_extras_set_empty_key(c->extras, fields.flags & EXTRA_EMPTY_KEY);
-    replog_extras_set_null_value(c->extras, fields.flags & EXTRA_NULL_VALUE);
-    return status || !fields.ttl_ms ? status
-                                    : replog_extras_set_ttl(c->extras, fields.ttl_ms, &c->err);
-}
-
 /* A timer of a list. */
 struct listed {
     const struct listed_timer *timer;
@@ -109,7 +86,7 @@ static replog_status identify(struct copy *c, struct listed *l) {
                          t->seq);
     for (struct block_walk at = {0};
          batch.count < t->n_records && part_next_record(&l->part, &at, &r);) {
-        if (unpack(c, &r, &e)) return c->err.status;
+        if (client_unpack_record(&r, &e, c->extras, &c->err)) return c->err.status;
         e.ends_batch = batch.count + 1 == t->n_records;
         digest_record(&batch, &e, c->extras);
         content = hash64((uint64_t[]){content, batch.hash, replog_extras_ttl(c->extras)}, 24);
@@ -343,7 +320,8 @@ replog_status copy_timers_renew(struct copy *c, const struct kept_record *kept) 
     const struct timed_key *key = find_key(c, r.key, r.key_bytes);
     if (!key || !key->seq || key->seq != kept->seq || key->found_due_us || !key->found_pair_hash)
         return REPLOG_OK;
-    if (permit_renewal(c) || unpack(c, &r, &e) || copy_add_record(c, &e, c->extras, key->due_us))
+    if (permit_renewal(c) || client_unpack_record(&r, &e, c->extras, &c->err) ||
+        copy_add_record(c, &e, c->extras, key->due_us))
         return c->err.status;
     c->timers.n_renewed++;
     return copy_send_batch(c, true);
@@ -410,7 +388,7 @@ static replog_status append_later(struct copy *c, const struct listed *l) {
     replog_entry e;
     for (struct block_walk at = {0};
          at.index < l->timer->n_records && part_next_record(&l->part, &at, &r);)
-        if (unpack(c, &r, &e) ||
+        if (client_unpack_record(&r, &e, c->extras, &c->err) ||
             replog_extras_set_due(c->extras, (int64_t)due_ms_of(l->later.due_us), &c->err) ||
             client_batch_add(c->batch, e.op, (struct slice){e.key, e.key_bytes},
                              (struct slice){e.value, e.value_bytes}, c->extras, &c->err))

@@ -9,14 +9,14 @@
 #include "client/cli/common/cli.h"
 #include "client/cli/common/extras_json.h"
 #include "client/cli/common/table.h"
+#include "client/cli/data/read_timers.h"
 #include "client/lib/calls/probe.h"
 #include "replog/get_many.h"
-#include "replog/timers.h"
 
 const char help_read[] =
     "usage: replog read [--from SEQ | --from-offset N | --since TIME | --new | --consumer NAME]\n"
     "                   [--to SEQ] [--prefix P] [--count N] [--follow] [--markers] [--node]\n"
-    "                   [--kept]\n"
+    "                   [--kept] [--timers]\n"
     "\n"
     "Prints committed records in the order of the log, as SEQ<TAB>OP<TAB>KEY<TAB>VALUE\n"
     "or with --json as objects (key_b64 and value_b64 for bytes that are not UTF-8).\n"
@@ -39,6 +39,8 @@ const char help_read[] =
     "      --kept        begins with the older records that a compacted partition keeps.\n"
     "                    They have the seq 0. Of the other beginnings and ends, it permits\n"
     "                    only --from-offset and --count\n"
+    "      --timers      ends with the records for later, which have not entered the log.\n"
+    "                    For the export of a whole named log, with --json\n"
     "      --node        reads from the one endpoint that is given, whatever it knows to\n"
     "                    be committed, without asking the leader\n"
     "      --timeout MS  how long to wait for a member; --follow waits for ever\n"
@@ -60,6 +62,8 @@ const char help_read[] =
     "  expires_us           its end, in microseconds since 1970\n"
     "  empty_key            true if the key is empty instead of missing, as Kafka permits\n"
     "  null_value           true if the value is missing instead of empty, likewise\n"
+    "  at_ms                the due time of a record for later. It has no term, time_us or offset\n"
+    "  omits_timers         true in the first object of a whole log, if --timers would add records\n"
     "  safe_seq, drop_upto  CHECKPOINT: the possible and the requested truncation\n"
     "  members[].id         CONFIG: the number of a member\n"
     "  members[].address    CONFIG: its address\n"
@@ -160,7 +164,8 @@ static void report(struct cli *cli, const replog_reader *reader, struct notes *n
 }
 
 /* Adds the offset and the extras of the reader's last record to its JSON object. */
-static void extend_object(struct buffer *line, const replog_reader *reader, uint64_t time_us) {
+static void extend_object(struct buffer *line, const replog_reader *reader, uint64_t time_us,
+                          bool omits_timers) {
     uint64_t offset;
     if (line->failed) return;
     line->size_bytes--; /* the closing brace */
@@ -169,28 +174,12 @@ static void extend_object(struct buffer *line, const replog_reader *reader, uint
     if (extras) extras_json_members(line, extras);
     if (extras && replog_extras_ttl(extras))
         json_number_member(line, "expires_us", time_us + 1000 * replog_extras_ttl(extras));
+    if (omits_timers) json_bool_member(line, "omits_timers", true);
     json_close_object(line);
 }
 
-/* Reports records for later, which an export lacks. The list may begin with many expiries. */
-static void report_waiting(const struct cli *cli) {
-    enum { MAX_TIMERS = 10000 };
-    replog_timers *timers = NULL;
-    replog_timer timer = {0};
-    replog_status status = replog_timers_open(cli->client, &timers, NULL);
-    for (unsigned n = 0; !status && n < MAX_TIMERS; n++) {
-        status = replog_timers_next(timers, 0, &timer, NULL);
-        if (!status && timer.kind == REPLOG_TIMER_RECORDS) break;
-    }
-    if (!status)
-        fprintf(stderr,
-                "replog: warning: log %s %s records for later, which no read has yet: "
-                "'replog log copy' includes them\n",
-                cli->log, timer.kind == REPLOG_TIMER_RECORDS ? "has" : "may have");
-    replog_timers_close(timers);
-}
-
-static int read_records(struct cli *cli, const replog_read_options *o, bool kept) {
+static int read_records(struct cli *cli, const replog_read_options *o, bool kept,
+                        bool omits_timers) {
     struct notes notes = {0};
     replog_reader *reader;
     replog_entry entry;
@@ -225,7 +214,8 @@ static int read_records(struct cli *cli, const replog_read_options *o, bool kept
         if (status) break;
         buffer_clear(&line);
         cli_entry(&line, &entry, cli->json);
-        if (cli->json && cli->log) extend_object(&line, reader, entry.time_us);
+        if (cli->json && cli->log)
+            extend_object(&line, reader, entry.time_us, omits_timers && !records);
         printed = cli_print(&line);
         if (o->key_prefix && !o->follow) table_flush(); /* the next match may be far away */
         unflushed = true;
@@ -258,6 +248,18 @@ static int read_records(struct cli *cli, const replog_read_options *o, bool kept
     return result;
 }
 
+/* Reads a whole named log as JSON. An import refuses the output if it omits records for later. */
+static int export_log(struct cli *cli, const replog_read_options *o, bool kept, bool timers) {
+    uint64_t due_us;
+    int result = read_timers_find_first(cli, &due_us);
+    bool omits_timers = !timers && due_us != UINT64_MAX;
+    if (omits_timers)
+        fprintf(stderr, "replog: log %s also has records for later: for an export, add --timers\n",
+                cli->log);
+    if (!result) result = read_records(cli, o, kept, omits_timers);
+    return result || !timers || !cli_flush() ? result : read_timers_print(cli, due_us);
+}
+
 /* Reads SEQ or CLUSTER:SEQ. Returns false after a message. */
 static bool parse_from(const char *text, replog_read_options *o) {
     replog_position at;
@@ -286,9 +288,10 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
                                         {"count", required_argument, NULL, 'C'},
                                         {"from-offset", required_argument, NULL, 'o'},
                                         {"kept", no_argument, NULL, 'k'},
+                                        {"timers", no_argument, NULL, 'T'},
                                         {0}};
     replog_read_options o = {0};
-    bool node = false, kept = false;
+    bool node = false, kept = false, timers = false;
     for (int option; (option = cli_option(cli, argc, argv, own)) != -1;) {
         if (option == '?') return CLI_USAGE;
         if (option == 'f' && !parse_from(optarg, &o)) return CLI_USAGE;
@@ -311,6 +314,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
         if (option == 'm') o.markers = true;
         if (option == 'n') node = true;
         if (option == 'k') kept = true;
+        if (option == 'T') timers = true;
     }
     if (cli->help) return CLI_DONE;
     if (optind < argc) return cli_usage("read", "unexpected argument '%s'", argv[optind]);
@@ -325,6 +329,10 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     if (kept && (o.from_seq || o.since_us || o.from_end || o.consumer || o.to_seq || o.markers))
         return cli_usage("read",
                          "--kept excludes --from, --since, --new, --consumer, --to and --markers");
+    bool is_export = cli->json && cli->log && !node && !o.follow && !o.consumer && !o.count &&
+                     !o.to_seq && o.from_seq <= 1 && !o.from_offset && !o.since_us && !o.key_prefix;
+    if (timers && !is_export)
+        return cli_usage("read", "--timers needs --log and --json, and a read of the whole log");
     if (!o.follow && o.since_us > clock_wall_us())
         fprintf(stderr, "replog: warning: the time of --since lies in the future\n");
     if (node && o.consumer) return cli_usage("read", "--node and --consumer exclude each other");
@@ -340,10 +348,7 @@ int cmd_read(struct cli *cli, int argc, char **argv) {
     int status = cli_connect(cli, NULL);
     if (status) return status;
     cli_catch_signals();
-    /* Before the read, so that no record fires unnoticed in between. */
-    if (cli->json && cli->log && !node && !o.follow && !o.consumer && !o.count && !o.to_seq)
-        report_waiting(cli);
-    return read_records(cli, &o, kept);
+    return is_export ? export_log(cli, &o, kept, timers) : read_records(cli, &o, kept, false);
 }
 
 static int print_values(const struct cli *cli, char **keys, const replog_value *values, size_t n,

@@ -543,6 +543,10 @@ static replog_status get_line(const struct parser *p, const struct append_defaul
     line->ends_batch = json_is_true(ends);
     replog_status status = get_kind(p, &line->kind, err);
     if (status) return status;
+    if (json_is_true(get(p, OMITS_TIMERS)))
+        return REFUSE(
+            p,
+            "this export lacks the records for later of its log: export with 'read --json --timers', or remove \"omits_timers\"");
     if (is_dumped(p) && equals_in_any_case(get(p, TIMER), "set"))
         return REFUSE(
             p,

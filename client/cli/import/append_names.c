@@ -5,11 +5,12 @@
 #include "client/cli/common/typo.h"
 
 const char *const field_names[N_FIELDS] = {
-    "op",       "key",        "key_b64", "value",     "value_b64",  "ends_batch",
-    "seq",      "as_of_seq",  "log",     "if",        "headers",    "event_time_ms",
-    "ttl_ms",   "delay_ms",   "at_ms",   "empty_key", "null_value", "timer",
-    "txn_step", "expires_us", "time_us", "name",      "name_b64",   "partition",
-    "offset",   "payload",    "ts",      "timestamp", "key_error",  "payload_error"};
+    "op",           "key",        "key_b64", "value",        "value_b64",  "ends_batch",
+    "seq",          "as_of_seq",  "log",     "if",           "headers",    "event_time_ms",
+    "ttl_ms",       "delay_ms",   "at_ms",   "empty_key",    "null_value", "timer",
+    "txn_step",     "expires_us", "time_us", "omits_timers", "name",       "name_b64",
+    "partition",    "offset",     "payload", "ts",           "timestamp",  "key_error",
+    "payload_error"};
 
 enum { WORD_BYTES = 32 };
 

@@ -26,6 +26,7 @@ enum field {
     TXN_STEP,
     EXPIRES_US,
     TIME_US,
+    OMITS_TIMERS,
     NAME, /* this and the next one are only in a header */
     NAME_B64,
     PARTITION,
