@@ -253,10 +253,10 @@ def a_cut_connection_repeats_no_append_and_no_record(t, connect):
     for first in (1, 11, 21):
         proxy.lose_replies(until_cut=True)
         for n in range(first, first + 10):  # a second execution would fail the condition
+            if n == first + 8:  # once a caller waits for space, the last few may wait for a reply
+                wait(lambda: len(logged(c)) >= n, 10, "a whole window is sent without replies")
             client.send("submit", numbered(n), ("if", b"n%d" % n, 0))
-        wait(lambda: len(logged(c)) >= first + 8, 10, "a whole window is sent without replies")
-        if first == 1:
-            equal(len(logged(c)), 9, "no more than the window")
+        equal(len(logged(c)), first + 8, "no more than the window")
         proxy.cut()
         equal([client.receive()[1] for _ in range(10)], [("ok",)] * 10, "submissions")
         results += client.results()
