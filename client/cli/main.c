@@ -25,6 +25,7 @@ static const char usage[] =
     "  scan        prints the keys and values of the store, or a part of them\n"
     "  log         creates, changes, lists, copies and deletes named logs\n"
     "  truncate    drops the head of the log, once the stores of all members hold it\n"
+    "  erase       erases the bytes of dropped data on all members now\n"
     "\n"
     "Topics and their groups:\n"
     "  topic       creates, changes, describes and deletes topics with all partitions\n"
@@ -120,6 +121,7 @@ static const struct command commands[] = {
     {"session", cmd_session, help_session, WHOLE_CLUSTER},
     {"checkpoint", cmd_checkpoint, help_checkpoint, WHOLE_CLUSTER},
     {"truncate", cmd_truncate, help_truncate, ONE_LOG},
+    {"erase", cmd_erase, help_erase, WHOLE_CLUSTER},
     {"top", cmd_top, help_top, WHOLE_CLUSTER},
     {"status", cmd_status, help_status, WHOLE_CLUSTER},
     {"health", cmd_health, help_health, WHOLE_CLUSTER},

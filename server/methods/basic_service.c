@@ -254,3 +254,23 @@ static void align_time_message(struct rpc_call *call, const uint8_t *bytes, size
 }
 
 const struct rpc_handlers align_time_handlers = {.message = align_time_message};
+
+static void erase_done(struct replica_request *request, const struct replica_reply *reply) {
+    struct unary *u = (struct unary *)(void *)request;
+    if (unary_is_refused(u, reply)) return;
+    struct buffer out = {0};
+    erase_encode_reply(&out, &reply->erase);
+    unary_answer(u, &out);
+}
+
+static void erase_message(struct rpc_call *call, const uint8_t *bytes, size_t size_bytes) {
+    struct core_event event = {.type = CORE_EV_ERASE};
+    if (!erase_decode_request(bytes, size_bytes, &event.erase_seq)) {
+        server_refuse_request(call, "malformed request");
+        return;
+    }
+    struct unary *u = unary_new(call, (struct slice){0}, erase_done);
+    if (u) unary_ask(u, &event);
+}
+
+const struct rpc_handlers erase_handlers = {.message = erase_message};

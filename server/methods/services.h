@@ -60,6 +60,7 @@ extern const struct rpc_handlers upgrade_handlers;
 /* ---- gap_service.c */
 
 extern const struct rpc_handlers accept_gap_handlers;
+extern const struct rpc_handlers erase_handlers;
 
 /* ---- kafka_service.c */
 

@@ -113,6 +113,7 @@ static const struct method table[] = {
     {ADMIN "Upgrade", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &upgrade_handlers, always},
     {ADMIN "AlignTime", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &align_time_handlers,
      always},
+    {ADMIN "Erase", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &erase_handlers, always},
     {ADMIN "AcceptGap", ROLE_ADMIN, METHOD_LEADER | METHOD_PRIVILEGED, &accept_gap_handlers,
      always},
     /* The handlers of the Kafka port check the rights to topics and groups. */

@@ -33,6 +33,7 @@ struct floor_work {
     struct floor floor; /* a copy, in which from_seq and split_ms advance */
     bool is_buffered;   /* a buffer has blocks below the goal, which may still become runs */
     bool is_split;
+    uint64_t clean_seq; /* no run has a block below it once the step is done; 0: unknown */
 };
 
 /* One call of runs_clean. `dead` lists the runs that it frees, and `files` their files. */
@@ -76,11 +77,11 @@ static bool is_buffered(const struct runs *r, struct run_place end) {
 static bool choose(struct runs *r, uint64_t now_ms, struct floor_work *work) {
     for (size_t i = ARRAY_COUNT_BELOW(r->floors, r->n_floors, r->next_id); i < r->n_floors; i++) {
         struct floor *f = &r->floors[i];
-        if (f->from_seq >= f->now.seq && now_ms < f->split_ms) continue;
+        if (f->from_seq >= f->now.seq && now_ms < f->split_ms && !f->erase_seq) continue;
         if (f->from_seq >= f->goal.seq || is_ripe(r, f->id, f->now.version)) f->goal = f->now;
         if (!is_ripe(r, f->id, f->goal.version)) continue;
-        *work =
-            (struct floor_work){*f, is_buffered(r, (struct run_place){f->id, f->goal.seq}), false};
+        *work = (struct floor_work){
+            .floor = *f, .is_buffered = is_buffered(r, (struct run_place){f->id, f->goal.seq})};
         return true;
     }
     return false;
@@ -136,8 +137,11 @@ static replog_status walk(struct step *s, struct floor_work *work, struct store_
         }
         if (work->is_buffered) break;
         f->from_seq = f->goal.seq;
+        work->clean_seq = min_u64(run.first_seq, f->goal.seq);
         if (run.first_seq >= f->goal.seq)
             f->split_ms = 0;
+        else if (run.first_seq < f->erase_seq)
+            return split(s, work, last, &run, err);
         else if (f->split_ms == 0)
             f->split_ms = s->now_ms + SPLIT_AFTER_MS;
         else if (f->split_ms <= s->now_ms)
@@ -192,6 +196,7 @@ static void update_floors(struct runs *r, const struct step *s) {
         if (is_done(r, &work->floor)) f->now.seq = 0;
         f->from_seq = work->floor.from_seq;
         f->split_ms = work->floor.split_ms;
+        if (work->clean_seq >= f->erase_seq) f->erase_seq = 0;
         if (work->is_split) f->now.version = f->goal.version = r->floor_version = r->version;
     }
     for (size_t i = 0; i < r->n_floors; i++)
@@ -267,4 +272,18 @@ replog_status runs_clean(struct store *store, bool *has_more, replog_error *err)
     blob_unref(s->memory);
     free(s);
     return flushed ? flushed : status;
+}
+
+/* The index follows the floors, because they delete its entries. */
+bool runs_erase(struct store *store, uint64_t round) {
+    struct runs *r = runs_of(store);
+    bool has_floors = false;
+    mutex_lock(&r->lock);
+    for (struct floor *f = r->floors; round && f < r->floors + r->n_floors; f++) {
+        if (round > r->erase_round) f->erase_seq = f->now.seq;
+        has_floors |= f->erase_seq != 0;
+    }
+    r->erase_round = max_u64(r->erase_round, round);
+    mutex_unlock(&r->lock);
+    return !has_floors && (!r->index->ops->erase || r->index->ops->erase(r->index, round));
 }

@@ -135,6 +135,7 @@ static struct store_ops ops_over(const struct store_ops *index) {
                               .memory_bytes = memory_bytes,
                               .room_bytes = index->room_bytes ? room_bytes : NULL,
                               .reclaim = index->reclaim ? reclaim : NULL,
+                              .erase = runs_erase,
                               .check = index->check ? check : NULL,
                               .suspect = suspect,
                               .pass_hole = runs_pass_hole,

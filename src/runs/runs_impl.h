@@ -22,6 +22,8 @@ struct floor {
     } now, goal;
     uint64_t from_seq; /* no run of the log ends below this seq any more */
     uint64_t split_ms; /* when to split the run in which the floor lies; 0: no run needs that */
+    uint64_t
+        erase_seq; /* runs_erase waits until no run has a block below this seq; 0: it does not */
 };
 
 /* Keeps clean.c from freeing the runs that an open scan may return: those of the logs from first_id
@@ -96,6 +98,7 @@ struct runs {
     struct pin *pins;
     struct run_buffer *spare;
     uint64_t floor_version; /* the highest now.version of any floor */
+    uint64_t erase_round;   /* of the last runs_erase */
     /* A flush up to wanted_seq was requested. The last flush of the index began at flushed_ms. The
      * store is durable up to durable_seq, and so are the floors up to durable_version. */
     uint64_t wanted_seq, durable_seq, durable_version, flushed_ms;
@@ -178,6 +181,10 @@ replog_status runs_write(struct store *s, const struct store_op *ops, size_t n,
                          uint64_t applied_seq, replog_error *err);
 /* Deletes everything but the runs, their floors and plain blocks of named logs. */
 replog_status runs_clear_state(struct runs *r, replog_error *err);
+
+/* ---- clean.c */
+
+bool runs_erase(struct store *store, uint64_t round);
 
 /* ---- mend.c */
 

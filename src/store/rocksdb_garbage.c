@@ -15,6 +15,8 @@ enum {
     REWRITE_TIMES = 4       /* a range is left out if it would rewrite this multiple of its size */
 };
 
+enum { BOTTOMMOST_FORCE_OPTIMIZED = 3 }; /* of RocksDB's BottommostLevelCompaction */
+
 static struct range_key key_of(char prefix, struct slice key) {
     struct range_key made = {.bytes = {(uint8_t)prefix},
                              .size_bytes = (uint8_t)(1 + key.size_bytes)};
@@ -206,6 +208,9 @@ static void *sink(void *arg) {
     const struct garbage *g = &r->sinking;
     rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
     rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0); /* writes would stop */
+    /* The last level may have old values, too, if a snapshot has needed them. */
+    if (r->purge.is_running)
+        rocksdb_compactoptions_set_bottommost_level_compaction(options, BOTTOMMOST_FORCE_OPTIMIZED);
     unsigned n = !r->purge.is_running || rocks_purge_check(r) ? g->n : 0;
     for (const struct garbage_range *range = g->ranges; range < g->ranges + n; range++)
         rocksdb_compact_range_opt(r->db, options, (const char *)range->from.bytes,
@@ -217,7 +222,7 @@ static void *sink(void *arg) {
 }
 
 static void choose_purge(struct store_rocksdb *r, uint64_t total_bytes) {
-    const struct garbage_range all = {.from = {{PREFIX_LOG}, 1}, .to = {{PREFIX_LOG + 1}, 1}};
+    const struct garbage_range all = {.from = {{PREFIX_USER}, 1}, .to = {{PREFIX_LOG + 1}, 1}};
     if (!rocks_purge_begin(r, total_bytes)) return;
     r->sinking.ranges[r->sinking.n++] = all;
 }

@@ -54,6 +54,12 @@ struct store_rocksdb {
     struct purge {
         uint64_t since_s, stored_s; /* the time of the first deletion that waits for one, or 0 */
         uint64_t errors;            /* of RocksDB, when it began */
+        uint64_t failed_s;          /* the time of the last failure */
+        /* One is due, and waits for the snapshots below this sequence number of RocksDB; or 0. */
+        uint64_t sequence;
+        uint64_t round; /* of `erase`, which the due or running one completes */
+        _Atomic uint64_t wanted_round, done_round;
+        atomic_bool is_requested; /* by `erase` without a round */
         bool is_running;
         bool is_readable; /* set by the sinker */
         atomic_bool is_cancelled;
@@ -149,11 +155,13 @@ void rocks_end_sinking(struct store_rocksdb *r);
 
 replog_status rocks_purge_load(struct store_rocksdb *r, replog_error *err);
 replog_status rocks_purge_before_deletion(struct store_rocksdb *r, replog_error *err);
-/* Returns true if the caller has to compact the entries of named logs. All tables have `bytes`. */
+/* Implements the function of store_ops. */
+bool rocks_erase(struct store *s, uint64_t round);
+/* Returns true if the caller has to compact all keys and named logs. All tables have `bytes`. */
 bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes);
 /* Reads the whole store. Returns false if the purge has to be left out. For the sinker. */
 bool rocks_purge_check(struct store_rocksdb *r);
-/* Notes the end of a compaction. Does nothing if it was no purge. */
+/* Notes the end of a purge if one has run, and otherwise a request for the next one. */
 replog_status rocks_purge_end(struct store_rocksdb *r, replog_error *err);
 
 #endif

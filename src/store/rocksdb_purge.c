@@ -1,11 +1,11 @@
-/* Bounds the time for which the bytes of deleted entries of named logs stay in the tables. A purge
- * compacts all entries of that kind. The larger the store is, the longer it waits.
+/* Bounds the time for which the bytes of deleted entries stay in the tables. A purge compacts all
+ * keys, and all entries of named logs. The larger the store is, the longer it waits.
  *
  * The entry 'b' has the wall-clock time of the first deletion that no purge has covered. */
 #include "base/clock.h"
 #include "store/rocksdb_impl.h"
 
-enum { LEAST_WAIT_S = 10, MOST_WAIT_S = 24 * 3600, BYTES_PER_S = 128 << 10 };
+enum { LEAST_WAIT_S = 10, MOST_WAIT_S = 16 * 3600, BYTES_PER_S = 128 << 10 };
 
 static const char key[1] = {'b'};
 
@@ -44,8 +44,16 @@ bool rocks_purge_begin(struct store_rocksdb *r, uint64_t bytes) {
     struct purge *p = &r->purge;
     uint64_t wait_s = min_u64(LEAST_WAIT_S + bytes / BYTES_PER_S, MOST_WAIT_S), now = now_s();
     p->since_s = min_u64(p->since_s, now); /* the clock was set back */
-    if (!p->since_s || now - p->since_s < wait_s) return false;
-    p->since_s = 0;
+    bool is_urgent = p->wanted_round > p->done_round && now - p->failed_s >= LEAST_WAIT_S;
+    if (!p->sequence && (is_urgent || (p->since_s && now - p->since_s >= wait_s))) {
+        p->round = p->wanted_round;
+        p->sequence = rocksdb_get_latest_sequence_number(r->db) + 1;
+        p->since_s = 0;
+    }
+    /* A compaction keeps the entries that a snapshot can read. */
+    uint64_t oldest = rocks_property(r, "rocksdb.oldest-snapshot-sequence");
+    if (!p->sequence || (oldest && oldest + 1 < p->sequence)) return false;
+    p->sequence = 0;
     p->is_running = true;
     p->is_readable = false;
     p->errors = rocks_property(r, "rocksdb.background-errors");
@@ -70,10 +78,23 @@ bool rocks_purge_check(struct store_rocksdb *r) {
 
 replog_status rocks_purge_end(struct store_rocksdb *r, replog_error *err) {
     struct purge *p = &r->purge;
-    if (!p->is_running) return REPLOG_OK;
+    if (!p->is_running)
+        return atomic_exchange(&p->is_requested, false) ? rocks_purge_before_deletion(r, err)
+                                                        : REPLOG_OK;
     p->is_running = false;
-    if (p->is_readable && p->errors == rocks_property(r, "rocksdb.background-errors"))
+    if (p->is_readable && p->errors == rocks_property(r, "rocksdb.background-errors")) {
+        p->done_round = p->round;
         return store(r, err);
-    p->since_s = now_s();
+    }
+    p->since_s = p->failed_s = now_s();
     return REPLOG_OK;
+}
+
+/* A scan keeps the tables that it has begun with. */
+bool rocks_erase(struct store *s, uint64_t round) {
+    struct store_rocksdb *r = rocks_of(s);
+    if (!round) return r->purge.is_requested = true;
+    r->purge.wanted_round = round;
+    return r->purge.done_round >= round && rocks_property(r, "rocksdb.total-sst-files-size") ==
+                                               rocks_property(r, "rocksdb.live-sst-files-size");
 }

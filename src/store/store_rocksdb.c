@@ -674,6 +674,7 @@ replog_status store_rocksdb_open(const struct store_rocksdb_options *options, st
         .memory_bytes = rocks_memory_bytes,
         .room_bytes = rocks_room_bytes,
         .reclaim = rocks_reclaim,
+        .erase = rocks_erase,
         .check = rocks_check,
         .open_intact = rocks_open_intact,
         .close = rocks_close,

@@ -159,6 +159,12 @@ static replog_status refresh_once(struct wal *wal, replog_error *err) {
     return extend(wal, err);
 }
 
+void wal_reload(struct wal *wal) {
+    mutex_lock(&wal->refresh);
+    (void)reload(wal, &(replog_error){0});
+    mutex_unlock(&wal->refresh);
+}
+
 replog_status wal_refresh(struct wal *wal, replog_error *err) {
     replog_error now, last = {.status = REPLOG_OK};
     mutex_lock(&wal->refresh);

@@ -25,6 +25,7 @@ struct wal_reader {
     uint64_t changes, tail_truncations; /* counters of the log, when last compared */
     bool held;                          /* `block` and `bytes` were read, but not returned yet */
     bool reads_disk;                    /* see wal_reader_skip_caches */
+    uint64_t reloaded_seq;              /* the log was reloaded after a failure at this seq */
     struct block_header block;
     const uint8_t *bytes;
 };
@@ -195,9 +196,12 @@ static replog_status damage_error(const struct wal_reader *reader, const char *w
 }
 
 /* Returns true if the log was trimmed or truncated after the reader had last compared its state, so
- * that apparent damage may be a file that was reused. */
-static bool has_changed(const struct wal_reader *reader) {
+ * that apparent damage may be a file that was reused. Another process may also have rebuilt the
+ * segment, which only its seal shows. */
+static bool has_changed(struct wal_reader *reader) {
     if (reader->wal->read_only) wal_refresh(reader->wal, NULL);
+    if (reader->wal->read_only && reader->reloaded_seq <= reader->pos.seq) wal_reload(reader->wal);
+    reader->reloaded_seq = reader->pos.seq + 1;
     return atomic_load(&reader->wal->changes) != reader->changes;
 }
 

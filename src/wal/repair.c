@@ -89,7 +89,6 @@ replog_status wal_repair_begin(struct wal *wal, uint64_t seq, struct wal_repair 
     if (is_sealed) {
         r->segment.header = damaged->header;
         r->segment.last_us = damaged->last_us;
-        r->segment.mix = damaged->mix;
         r->from = damaged->header.prev.seq < base.seq ? base : damaged->header.prev;
         r->to = damaged->last;
     }
@@ -158,6 +157,7 @@ static replog_status add_block(struct wal_repair *r, const uint8_t *bytes,
                          h->first_seq, r->from.seq, r->to.seq);
     if (!r->n_blocks) r->group_seq = h->first_seq;
     buffer_append(&r->blocks, bytes, h->length);
+    segment_mix_add(&r->segment.mix, h, bytes);
     r->n_blocks++;
     r->pos = end;
     if (r->blocks.failed) return error_no_memory(err, "a repair");
@@ -232,6 +232,7 @@ replog_status wal_repair_install(struct wal *wal, struct wal_repair *r, replog_e
         return error_set(err, REPLOG_ABORTED, "the damaged segment was dropped, or out of memory");
     file_path(wal, &from);
     wal_segment_path(wal, r->segment.header.number, &to);
+    write_cache_forget(&wal->cache, r->segment.header.number); /* the groups have other offsets */
     atomic_store(&wal->is_replacing, true);
     status = disk->rename(disk->ctx, from.text, to.text, err);
     if (!status) swap(r, index, new);

@@ -48,6 +48,26 @@ struct wal_shares wal_shares(const struct wal *wal, uint64_t after_seq, uint64_t
     return sum;
 }
 
+bool wal_may_have_named(const struct wal *wal, uint64_t after_seq, uint64_t upto_seq,
+                        bool counts_carry) {
+    bool has = false;
+    mutex_lock(mutex_of(wal));
+    for (size_t i = 0; i < wal->n_segments && !has; i++) {
+        const struct wal_segment *s = wal->segments[i];
+        has = max_u64(after_seq, s->header.prev.seq) < min_u64(upto_seq, s->last.seq) &&
+              (s->mix.named_bytes || (counts_carry && s->mix.carried_bytes));
+    }
+    mutex_unlock(mutex_of(wal));
+    return has;
+}
+
+uint64_t wal_oldest_file_seq(const struct wal *wal) {
+    mutex_lock(mutex_of(wal));
+    uint64_t seq = wal->n_segments ? wal->segments[0]->header.first_seq : wal->tail.seq + 1;
+    mutex_unlock(mutex_of(wal));
+    return seq;
+}
+
 uint64_t wal_skip_named(const struct wal *wal, uint64_t seq) {
     uint64_t next_seq = seq;
     mutex_lock(mutex_of(wal));

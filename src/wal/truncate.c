@@ -122,6 +122,17 @@ static size_t remove_head(struct wal *wal, struct removed_segment *removed) {
     return n;
 }
 
+/* Drops the segments below the base with their files. `removed` has room for all segments. */
+static replog_status drop_head(struct wal *wal, struct removed_segment *removed,
+                               replog_error *err) {
+    replog_status status = REPLOG_OK;
+    size_t n = remove_head(wal, removed);
+    for (size_t i = 0; i < n && !status; i++)
+        status = wal_drop_file(wal, removed[i].number, removed[i].recycle, err);
+    if (!status && n) status = wal->disk->sync_dir(wal->disk->ctx, wal->dir, err);
+    return status ? wal_break(wal, err) : REPLOG_OK;
+}
+
 /* Writes a durable mark if the log will be empty. It proves that no blocks follow the base, even if
  * the last group is damaged later. */
 static replog_status mark_empty(struct wal *wal, const struct wal_pos *base, replog_error *err) {
@@ -149,14 +160,49 @@ replog_status wal_trim_head(struct wal *wal, uint64_t upto, const struct config 
     if (wal->n_segments) manifest.last_segment = wal->segments[wal->n_segments - 1]->header.number;
     status = mark_empty(wal, &manifest.base, err);
     if (!status) status = wal_store_manifest(wal, &manifest, err);
-    if (!status) {
-        size_t n = remove_head(wal, removed);
-        for (size_t i = 0; i < n && !status; i++)
-            status = wal_drop_file(wal, removed[i].number, removed[i].recycle, err);
-        if (!status && n) status = wal->disk->sync_dir(wal->disk->ctx, wal->dir, err);
-        if (status) status = wal_break(wal, err);
-    }
+    if (!status) status = drop_head(wal, removed, err);
     free(removed);
+    return status;
+}
+
+/* ---- Unused parts of files. The size of a file shows that it was cut, also after a restart. */
+static replog_status cut_file(struct wal *wal, struct wal_segment *segment, replog_error *err) {
+    struct wal_path path;
+    struct disk_file *file = NULL;
+    wal_segment_path(wal, segment->header.number, &path);
+    replog_status status = wal->disk->open(wal->disk->ctx, path.text, DISK_WRITE, &file, err);
+    if (status) return status;
+    if (!(status = wal->disk->resize(file, segment->write_end, err))) {
+        mutex_lock(&wal->mutex);
+        segment->file_bytes = segment->write_end;
+        mutex_unlock(&wal->mutex);
+        if (segment == wal->active) wal->zero_to = 0;
+        if (wal->disk->sync(file, err)) status = wal_break(wal, err);
+    }
+    wal->disk->close(file);
+    return status;
+}
+
+replog_status wal_erase_unused(struct wal *wal, replog_error *err) {
+    enum { MAX_FILES = 4 }; /* appends wait meanwhile */
+    replog_status status = wal_check_writable(wal, err);
+    /* A trim keeps the last segment, even if it drops all its blocks. */
+    if (!status && wal->n_segments > 1 && wal->segments[0]->last.seq <= wal->manifest.base.seq) {
+        struct removed_segment *removed = calloc(wal->n_segments, sizeof *removed);
+        status = removed ? drop_head(wal, removed, err) : error_no_memory(err, "erasing");
+        free(removed);
+    }
+    for (size_t i = 0, n = 0; !status && i < wal->n_segments; i++) {
+        if (wal->segments[i]->file_bytes <= wal->segments[i]->write_end) continue;
+        status = n++ < MAX_FILES ? cut_file(wal, wal->segments[i], err)
+                                 : error_set(err, REPLOG_UNAVAILABLE, "further files are left");
+    }
+    while (!status && wal->n_spares) {
+        struct wal_path path;
+        wal_spare_path(wal, wal->spares[wal->n_spares - 1], &path);
+        if (!(status = wal->disk->unlink(wal->disk->ctx, path.text, err))) wal->n_spares--;
+    }
+    if (!status && wal->disk->sync_dir(wal->disk->ctx, wal->dir, err)) return wal_break(wal, err);
     return status;
 }
 

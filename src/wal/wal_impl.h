@@ -159,6 +159,8 @@ enum { WAL_MAX_READS = 100 }; /* attempts to read a log that another process cha
  * process changes the log, a reader may find states that do not fit together. Only an error that
  * repeats is real. */
 bool wal_error_repeats(replog_error *last, const replog_error *now);
+/* Reads the state of a read-only log again, also if nothing seems to have changed. */
+void wal_reload(struct wal *wal);
 
 /* ---- truncate.c */
 /* Removes the segments with indexes `from` to `to` - 1 from the table, and frees those without a

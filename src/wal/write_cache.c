@@ -74,6 +74,12 @@ void write_cache_end(struct write_cache *r) {
     mutex_unlock(&r->mutex);
 }
 
+void write_cache_forget(struct write_cache *r, uint64_t segment) {
+    mutex_lock(&r->mutex);
+    if (r->segment == segment) r->from = r->to;
+    mutex_unlock(&r->mutex);
+}
+
 static bool is_cached(struct write_cache *r, uint64_t segment, uint64_t offset, size_t size_bytes) {
     mutex_lock(&r->mutex);
     bool here = r->segment == segment && offset >= r->from && offset + size_bytes <= r->to;

@@ -52,6 +52,9 @@ size_t write_cache_pieces(const struct write_cache *r, uint64_t offset,
 /* Ends a write that has succeeded, so that readers can find its bytes. */
 void write_cache_end(struct write_cache *r);
 
+/* Empties the ring if it has bytes of this segment, whose file is about to be replaced. */
+void write_cache_forget(struct write_cache *r, uint64_t segment);
+
 /* Copies bytes of the file to *out. Returns false if the ring does not contain all of them; *out is
  * then undefined. */
 bool write_cache_read(struct write_cache *r, uint64_t segment, uint64_t offset, void *out,

@@ -67,7 +67,8 @@ def records(c, run):
     stub = Stub(c.test, c[1])
     stub.OpenSession(stub.pb.OpenSessionRequest(name="s"), timeout=T)
     for line in ("get k", "get \udcff", "scan", "session list", "session delete s",
-                 "consumer create c --hold", "consumer seek c 1", "consumer list", "checkpoint",
+                 "erase", "consumer create c --hold",
+                 "consumer seek c 1", "consumer list", "checkpoint",
                  "read --markers", "init", "health", "verify", "top --count 1 --interval 100"):
         run(*line.split())
     checkpoint_of(c, 2)

@@ -113,6 +113,7 @@ def administer(t, c, call, seq):
     wait(lambda: call("Status").clocks_agree, T, "the leader has compared the clocks")
     check(not call("AlignTime", dry_run=True).is_slow, "the time has its full speed")
     check(not call("AcceptGap", log="whole", end_offset=1).has_gap, "no log has a gap")
+    check(call("Erase").seq, "a round of erasure has begun")
     equal(call("Archive").condition, 0, "the archive is off")
     equal(call("Kafka", api_key=16).body, bytes(6), "ListGroups has no error, and no group")
     call("MoveLeader", id=call("Status").leader)

@@ -36,7 +36,7 @@ REQUESTS = {
     "ListTimers": {}, "CancelTimer": {"seq": 1}, "SetConsumer": {"name": "mailer", "paused": True},
     "InitCluster": {}, "ChangeMember": {"change": "REMOVE", "id": 3}, "MoveLeader": {"id": 3},
     "Verify": {}, "Backup": {}, "SetLogLevel": {"level": "debug"}, "Archive": {}, "Upgrade": {},
-    "AlignTime": {}, "AcceptGap": {"end_offset": 1},
+    "AlignTime": {}, "Erase": {}, "AcceptGap": {"end_offset": 1},
 }
 # Tenants may call these. Other tests of this file check their replies.
 SHARED = {"Status", "ListLogs", "OpenSession", "CloseSession", "ListSessions",

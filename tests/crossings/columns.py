@@ -298,6 +298,16 @@ def align_time(x):
     x.cross()
 
 
+def erase(x):
+    """The members rewrite their files, and need them after a restart."""
+    x.begin()
+    with x.traffic():
+        x.stage.cli("erase").ok()
+    x.each("check")
+    _restart_in_turn(x)
+    x.cross()
+
+
 def read_at_followers(x):
     """Spreads the consumers. Then each member stops once, and leads once."""
     def followers_serve():

@@ -154,6 +154,10 @@ TABLE = {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,
     },
+    columns.erase: {
+        "default keyed user compressed keyless topic packed compacted large queue timers groups "
+        "viewless committed aborted open": cells.all_clients_go_on,
+    },
     columns.read_at_followers: {
         "default keyed user compressed keyless topic packed compacted large queue timers groups "
         "viewless committed aborted open": cells.all_clients_go_on,

@@ -51,6 +51,10 @@ static void same(const struct peer_msg *a, const struct peer_msg *b) {
     CHECK(a->read_offer == b->read_offer);
     CHECK(a->hold_seq == b->hold_seq && a->scan_seq == b->scan_seq);
     CHECK(!a->wall_ms || a->revoked_seq == b->revoked_seq);
+    CHECK(!a->wall_ms ||
+          (a->erasure.seq == b->erasure.seq && a->erased.seq == b->erased.seq &&
+           a->erasure.base_seq == b->erasure.base_seq &&
+           a->erasure.is_urgent == b->erasure.is_urgent && a->erased.delay == b->erased.delay));
     CHECK(a->incarnation == b->incarnation && a->context == b->context);
     CHECK(a->read_index.ok == b->read_index.ok && a->read_index.seq == b->read_index.seq);
     CHECK(a->blocks.size_bytes == b->blocks.size_bytes);

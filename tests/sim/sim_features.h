@@ -22,6 +22,7 @@ enum sim_feature {
     SIM_TXNS,
     SIM_USERS,
     SIM_STORE_ROT,
+    SIM_ERASURE,
     SIM_N_FEATURES
 };
 
@@ -42,6 +43,7 @@ static inline void sim_features_of(uint64_t seed, bool has[SIM_N_FEATURES]) {
     has[SIM_NEW_POLICY] = has[SIM_COMPACTION] && seed % 31 % 3 > 0;
     has[SIM_LARGE] = has[SIM_LOGS] && seed % 37 < 7;
     has[SIM_USERS] = has[SIM_KAFKA] && seed % 41 % 3 < 2;
+    has[SIM_ERASURE] = seed % 43 % 6 == 2;
 }
 
 #endif

@@ -196,9 +196,19 @@ static void begin_settings(struct sim *sim) {
               sim_drops_records(sim) ? sim : NULL, rng_next(&rng));
 }
 
+/* ---- Erasure */
+
+static void erase(struct sim *sim, void *arg, uint64_t rng) {
+    for (uint64_t id = 1; id <= sim->n_nodes; id++)
+        sim_node_post(sim, id, &(struct core_event){.type = CORE_EV_ERASE});
+    if (sim->now_us < sim->quiet_us)
+        sim_after(sim, rng_between(&rng, 500000, 4000000), erase, arg, rng_next(&rng));
+}
+
 void sim_operator_start(struct sim *sim) {
     uint64_t rng = sim_fork_rng(sim, "operator");
     begin_settings(sim);
+    if (sim->has_erasure) sim_after(sim, LOOK_HIGH_US, erase, NULL, sim_fork_rng(sim, "erasure"));
     bool moves = rng_between(&rng, 1, 100) <= 30;
     if (rng_between(&rng, 1, 100) <= 15)
         sim_after(sim, rng_between(&rng, 0, sim->quiet_us - sim->now_us), change_addresses, NULL,

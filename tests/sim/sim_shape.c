@@ -105,6 +105,7 @@ static void choose_features(struct sim *sim, const bool has[SIM_N_FEATURES]) {
     sim->has_users = has[SIM_USERS];
     sim->has_txns = has[SIM_TXNS];
     sim->has_store_rot = has[SIM_STORE_ROT];
+    sim->has_erasure = has[SIM_ERASURE];
 }
 
 /* Gives few open jobs to most runs with shared consumers. */
@@ -168,4 +169,5 @@ void sim_shape_draw(struct sim *sim, uint64_t *rng) {
     if (has[SIM_ARCHIVE]) draw_archive(sim);
     draw_extras(sim);
     draw_kafka(sim);
+    if (sim->has_erasure) sim->core_options.erase_ms = 1000 + (uint32_t)(sim->options.seed % 5000);
 }

@@ -113,6 +113,48 @@ static void repairs_a_segment_that_is_partly_trimmed(void **state) {
     }
 }
 
+/* The write cache and the log of another process know the old offsets of the groups. */
+static void all_readers_find_the_blocks_of_a_rebuilt_segment(void **state) {
+    (void)state;
+    struct world *w = filled();
+    struct wal *other = NULL;
+    struct wal_options options = w->options;
+    options.read_only = true;
+    options.create = false;
+    world_fill(w, 2, 8, 10);
+    world_ok(w, wal_open(&options, &other, &w->err));
+    world_ok(w, repair(w, wal_tail(w->wal).seq));
+    assert_int_equal(find_damage(w), 0);
+    for (size_t i = w->n; i-- > 0;)
+        world_ok(w, wal_read_from(other, w->blocks[i].h.first_seq, &w->err));
+    wal_close(other);
+    world_free(w);
+}
+
+/* Cuts the power in disk call `call` of an erasure. Returns false if the power stayed on. */
+static bool cut_erasure(uint64_t call, uint64_t seed) {
+    struct world *w = filled();
+    world_ok(w, wal_trim_head(w->wal, world_pos(w, N_BLOCKS / 2).seq, NULL, &w->err));
+    world_fill(w, 2, N_BLOCKS / 2, 4000); /* in reused files */
+    disk_mem_cut_at(w->mem, disk_mem_calls(w->mem) + call);
+    while (wal_erase_unused(w->wal, &w->err) && !disk_mem_is_off(w->mem)) continue;
+    bool is_off = disk_mem_is_off(w->mem);
+    wal_close(w->wal);
+    disk_mem_crash(w->mem, DISK_LOSE_RANDOM, seed);
+    world_ok(w, world_open(w));
+    world_check(w);
+    world_fill(w, 3, 5, 4000);
+    world_reopen(w);
+    world_check(w);
+    world_free(w);
+    return is_off;
+}
+
+static void an_erasure_survives_a_power_cut_in_every_call(void **state) {
+    (void)state;
+    world_cut_every_call(cut_erasure, 3);
+}
+
 static void refuses_other_blocks(void **state) {
     (void)state;
     struct world *w = filled();
@@ -160,9 +202,12 @@ static void survives_a_power_cut_in_every_call(void **state) {
 }
 
 int main(void) {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(repairs_each_block),
-                                       cmocka_unit_test(repairs_a_segment_that_is_partly_trimmed),
-                                       cmocka_unit_test(refuses_other_blocks),
-                                       cmocka_unit_test(survives_a_power_cut_in_every_call)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(repairs_each_block),
+        cmocka_unit_test(repairs_a_segment_that_is_partly_trimmed),
+        cmocka_unit_test(all_readers_find_the_blocks_of_a_rebuilt_segment),
+        cmocka_unit_test(an_erasure_survives_a_power_cut_in_every_call),
+        cmocka_unit_test(refuses_other_blocks),
+        cmocka_unit_test(survives_a_power_cut_in_every_call)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

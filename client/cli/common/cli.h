@@ -80,6 +80,7 @@ int cmd_log(struct cli *cli, int argc, char **argv);
 int cmd_session(struct cli *cli, int argc, char **argv);
 int cmd_log_level(struct cli *cli, int argc, char **argv);
 int cmd_accept_gap(struct cli *cli, int argc, char **argv);
+int cmd_erase(struct cli *cli, int argc, char **argv);
 int cmd_align_time(struct cli *cli, int argc, char **argv);
 int cmd_upgrade(struct cli *cli, int argc, char **argv);
 int cmd_tls(struct cli *cli, int argc, char **argv);
@@ -93,7 +94,8 @@ extern const char help_append[], help_get[], help_scan[], help_read[], help_chec
     help_backup[], help_restore[], help_recover[], help_verify[], help_wal[], help_dev[],
     help_consumer[], help_session[], help_tls[], help_health[], help_top[], help_log_level[],
     help_log[], help_work[], help_archive[], help_timer[], help_group[], help_transaction[],
-    help_upgrade[], help_align_time[], help_accept_gap[], help_topic[], help_user[], help_acl[];
+    help_upgrade[], help_align_time[], help_accept_gap[], help_erase[], help_topic[], help_user[],
+    help_acl[];
 
 /* Parses options like getopt_long. `own` lists the options of the command. The options of all
  * commands (-e, --json, --timeout, --help) are processed here. Returns the `val` of an own option,

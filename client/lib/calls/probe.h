@@ -4,6 +4,7 @@
 
 #include "replog/worker.h"
 #include "wire/logs.h"
+#include "wire/admin/erase.h"
 #include "wire/admin/gap.h"
 #include "wire/admin/status.h"
 #include "wire/admin/upgrade.h"
@@ -38,6 +39,9 @@ replog_status client_align_time(replog_client *client, struct align_time_request
 /* Calls Admin.AcceptGap. */
 replog_status client_accept_gap(replog_client *client, const struct gap_request *request,
                                 uint32_t timeout_ms, bool *has_gap, replog_error *err);
+/* Calls Admin.Erase. */
+replog_status client_erase(replog_client *client, uint64_t seq, uint32_t timeout_ms,
+                           struct erase_reply *result, replog_error *err);
 /* Calls Admin.Archive. */
 replog_status client_archive(replog_client *client, const struct archive_request *request,
                              uint32_t timeout_ms, struct archive_status *result, replog_error *err);

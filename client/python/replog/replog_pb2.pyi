@@ -456,6 +456,24 @@ class DeleteLogRequest(_message.Message):
     log: str
     def __init__(self, id: _Optional[int] = ..., force: bool = ..., log: _Optional[str] = ...) -> None: ...
 
+class EraseReply(_message.Message):
+    __slots__ = ["delays", "is_blocked", "seq", "truncation"]
+    DELAYS_FIELD_NUMBER: _ClassVar[int]
+    IS_BLOCKED_FIELD_NUMBER: _ClassVar[int]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    TRUNCATION_FIELD_NUMBER: _ClassVar[int]
+    delays: str
+    is_blocked: bool
+    seq: int
+    truncation: str
+    def __init__(self, seq: _Optional[int] = ..., delays: _Optional[str] = ..., is_blocked: bool = ..., truncation: _Optional[str] = ...) -> None: ...
+
+class EraseRequest(_message.Message):
+    __slots__ = ["seq"]
+    SEQ_FIELD_NUMBER: _ClassVar[int]
+    seq: int
+    def __init__(self, seq: _Optional[int] = ...) -> None: ...
+
 class ExportKeptReply(_message.Message):
     __slots__ = ["end_offset", "records"]
     END_OFFSET_FIELD_NUMBER: _ClassVar[int]

@@ -108,4 +108,14 @@ struct carry {
     uint64_t due_ms;     /* of the next look */
 };
 
+/* ---- erasure.c */
+
+struct erasure {
+    struct erase_round round;   /* the last one of a leader */
+    struct erase_round ready;   /* the last one for which this member has trimmed its WAL */
+    struct erase_report report; /* of this member's eraser */
+    uint64_t looks_ms;          /* when a leader next checks whether a round is due */
+    uint64_t dropped_seq;       /* of the default log, when this member last began a round */
+};
+
 #endif

@@ -45,6 +45,9 @@ struct core_options {
     /* The cluster's time steps to clocks that have been ahead this long, if that shortens nothing.
      * Default: 600000. */
     uint32_t time_step_ms;
+    /* A round of erasure follows a record within this time. Default: 6 hours, which leaves the
+     * store its own delay within a day. */
+    uint32_t erase_ms;
     uint64_t seed;
     /* Limit of unacknowledged blocks sent to a follower. Default: 8 MiB. */
     uint64_t peer_window_bytes;

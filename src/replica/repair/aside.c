@@ -35,6 +35,12 @@ bool aside_exists(const struct replica_io *io, const char *path, unsigned n) {
     return aside_has_files(io->disk, aside.text) || runs_have_dir(io->disk, aside.text);
 }
 
+bool aside_has_any(const struct replica_io *io, const char *path) {
+    for (unsigned n = 1; n <= ASIDE_MAX; n++)
+        if (aside_exists(io, path, n)) return true;
+    return false;
+}
+
 bool aside_is_kept(const struct replica_io *io, const char *path) {
     for (unsigned n = 1; n <= ASIDE_MAX; n++)
         if (disk_has_mark(io->disk, aside_path(path, n).text, ASIDE_KEPT, NULL)) return true;

@@ -15,6 +15,7 @@ enum { ASIDE_MAX = 3 };
 struct wal_path aside_path(const char *path, unsigned n);
 /* Returns true if that exists. */
 bool aside_exists(const struct replica_io *io, const char *path, unsigned n);
+bool aside_has_any(const struct replica_io *io, const char *path);
 bool aside_has_files(const struct disk *disk, const char *dir);
 
 /* Marks in the directory of a store or a WAL. */

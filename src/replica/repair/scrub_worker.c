@@ -6,6 +6,7 @@
 #include "base/clock.h"
 #include "replica/saved/age_file.h"
 #include "replica/saved/time_file.h"
+#include "replica/repair/eraser.h"
 #include "replica/repair/history_mender.h"
 #include "replica/repair/leftovers.h"
 #include "replica/repair/remedy.h"
@@ -24,6 +25,7 @@ struct scrub_worker {
     struct scrub_round round;
     struct leftovers leftovers;
     struct room_maker room;
+    struct eraser eraser;
     struct wal_mender *repair;
     struct history_mender *mender;
     struct remedy *remedy;
@@ -72,6 +74,7 @@ static uint64_t step(void *user) {
     wait_ms = min_u64(wait_ms, scrub_round_step(&s->round));
     wait_ms = min_u64(wait_ms, history_mender_step(s->mender));
     wait_ms = min_u64(wait_ms, leftovers_step(&s->leftovers));
+    wait_ms = min_u64(wait_ms, eraser_step(&s->eraser));
     wait_ms = min_u64(wait_ms, wal_mender_step(s->repair));
     bool is_repaired = wal_mender_is_done(s->repair, &seq);
     if (!damage_save(&r->damage, r->io->disk, r->wal, r->store_space.dir.text, false))
@@ -89,6 +92,8 @@ struct scrub_worker *scrub_worker_new(const struct scrub_worker_options *options
     s->leftovers.replica = s->room.replica = options->replica;
     scrub_round_init(&s->round, &s->options);
     s->repair = wal_mender_new(options->replica, options->writer, damage_wake, options->replica);
+    s->eraser = (struct eraser){
+        .replica = options->replica, .writer = options->writer, .mender = s->repair};
     s->mender = history_mender_new(options->replica, damage_wake, options->replica);
     s->remedy = remedy_new(options->replica);
     if (s->repair && s->mender && s->remedy) return s;

@@ -22,8 +22,10 @@ struct wal_mender {
     struct write_worker *writer;
     struct intake *intake;
     enum state state;
-    uint64_t seq;               /* of the damage */
-    struct wal_repair *segment; /* NULL: none is being rebuilt */
+    uint64_t seq;  /* of the damage */
+    bool rewrites; /* there is no damage: the first segment loses its trimmed blocks */
+    uint64_t erase_seq, erased_seq; /* no file should have the blocks up to here; none has */
+    struct wal_repair *segment;     /* NULL: none is being rebuilt */
     struct wal_repair_outcome outcome;
     unsigned next_peer; /* index in the list of members */
     uint64_t round_seq; /* end of the new segment when the first member was asked last */
@@ -57,6 +59,12 @@ bool wal_mender_is_done(struct wal_mender *r, uint64_t *seq) {
     return *seq > 0;
 }
 
+bool wal_mender_erase_trimmed(struct wal_mender *r, uint64_t base_seq) {
+    r->erase_seq = base_seq;
+    r->erased_seq = max_u64(r->erased_seq, wal_oldest_file_seq(replica_log(r->replica)) - 1);
+    return r->erased_seq >= base_seq;
+}
+
 static uint64_t pause_repairs(struct wal_mender *r) {
     r->backoff_ms = min_u64(max_u64(2 * r->backoff_ms, RETRY_FIRST_MS), RETRY_MAX_MS);
     r->retry_ms = clock_mono_ms() + r->backoff_ms;
@@ -64,8 +72,9 @@ static uint64_t pause_repairs(struct wal_mender *r) {
 }
 
 static uint64_t give_up(struct wal_mender *r) {
-    log_problem(replica_logger(r->replica), LOG_WARN, "repair_failed",
-                log_object(log_u64("seq", r->seq)), log_text("error", r->err.text));
+    if (!r->rewrites)
+        log_problem(replica_logger(r->replica), LOG_WARN, "repair_failed",
+                    log_object(log_u64("seq", r->seq)), log_text("error", r->err.text));
     wal_repair_free(r->segment);
     r->segment = NULL;
     r->state = WATCHES;
@@ -105,12 +114,15 @@ static bool ask_next(struct wal_mender *r) {
 static uint64_t begin(struct wal_mender *r) {
     struct wal *wal = replica_log(r->replica);
     r->seq = wal_damaged_seq(wal);
+    if (r->seq && r->rewrites) r->retry_ms = r->backoff_ms = 0;
+    r->rewrites = !r->seq && r->erased_seq < r->erase_seq;
+    if (r->rewrites) r->seq = wal_first_seq(wal);
     uint64_t now_ms = clock_mono_ms();
     if (r->seq == 0) return WORKER_SLEEPS;
     if (now_ms < r->retry_ms) return r->retry_ms - now_ms;
     replog_status status = wal_repair_begin(wal, r->seq, &r->segment, &r->err);
     if (status == REPLOG_FAILED_PRECONDITION) return order(r, SEALS);
-    if (status == REPLOG_OUT_OF_RANGE) {
+    if (status == REPLOG_OUT_OF_RANGE && !r->rewrites) {
         wal_forget_damage(wal, r->seq, r->seq); /* it was trimmed or truncated */
         r->repaired_seq = wal_first_seq(wal);
         return 0;
@@ -146,6 +158,7 @@ static bool copy_own(struct wal_mender *r) {
 static uint64_t next_source(struct wal_mender *r) {
     uint64_t seq = wal_repair_pos(r->segment).seq;
     if (seq == wal_repair_to(r->segment).seq) return order(r, INSTALLS);
+    if (r->rewrites) return copy_own(r) ? 0 : give_up(r);
     if (ask_next(r)) return LOOK_MS;
     if (!copy_own(r) && seq == r->round_seq) return give_up(r);
     r->round_seq = wal_repair_pos(r->segment).seq;
@@ -183,12 +196,16 @@ static uint64_t installed(struct wal_mender *r) {
         r->err = r->outcome.error;
         return give_up(r);
     }
-    log_event(replica_logger(r->replica), LOG_INFO, "segment_repaired", log_u64("first_seq", from),
-              log_u64("last_seq", to));
     wal_repair_free(r->segment);
-    wal_forget_damage(replica_log(r->replica), from, to);
     r->segment = NULL;
     r->state = WATCHES;
+    if (r->rewrites) {
+        r->erased_seq = max_u64(r->erased_seq, from - 1);
+        return r->backoff_ms = 0;
+    }
+    log_event(replica_logger(r->replica), LOG_INFO, "segment_repaired", log_u64("first_seq", from),
+              log_u64("last_seq", to));
+    wal_forget_damage(replica_log(r->replica), from, to);
     if (from == r->installed_seq) /* the disk has not returned the last copy either */
         (void)pause_repairs(r);
     else

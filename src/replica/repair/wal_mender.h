@@ -16,6 +16,9 @@ struct wal_mender *wal_mender_new(struct replica *r, struct write_worker *writer
 uint64_t wal_mender_step(struct wal_mender *r);
 /* Returns true after a repair, once: the log should be read again from *seq on. */
 bool wal_mender_is_done(struct wal_mender *r, uint64_t *seq);
+/* Has the first segment rebuilt from its own blocks, without the trimmed ones up to base_seq.
+ * Returns true once that is done. */
+bool wal_mender_erase_trimmed(struct wal_mender *r, uint64_t base_seq);
 /* Frees the repair. No callback of rpc.h may run, and the writer must have ended. */
 void wal_mender_free(struct wal_mender *r);
 

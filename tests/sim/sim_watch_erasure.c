@@ -1,0 +1,62 @@
+/* Checks that a member which reports an erasure has no dropped block in the files of its WAL. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/check.h"
+#include "sim_watch_impl.h"
+
+enum { MAGIC_AT = 8 }; /* in the header of a block */
+
+struct search {
+    struct sim_member *m;
+    uint64_t seq, trimmed_seq;
+};
+
+/* The store has the blocks of named logs, so the WAL needs none of them, dropped or not. */
+static bool must_be_gone(const struct search *s, const uint8_t *bytes, size_t size_bytes,
+                         struct block_header *h) {
+    if (block_check(bytes, size_bytes, h, NULL)) return false;
+    const struct sim_watch *w = s->m->sim->watch;
+    size_t i = watch_truth_find(w, block_last_seq(h));
+    if (i == w->n_truth || w->truth[i].end.chain != h->hash) return false;
+    bool is_named = h->flags & BLOCK_LOG && block_first_op(bytes) != REPLOG_OP_CARRY;
+    return block_last_seq(h) <= (is_named ? s->seq : s->trimmed_seq);
+}
+
+static void search_file(const char *name, void *user) {
+    const struct search *s = user;
+    const struct disk *disk = disk_mem_table(s->m->disk.mem);
+    struct disk_file *file;
+    struct block_header h;
+    char path[200];
+    uint64_t size_bytes = 0;
+    size_t got = 0;
+    (void)snprintf(path, sizeof path, SIM_LOG_DIR "/%s", name);
+    if (disk->open(disk->ctx, path, DISK_READ, &file, NULL)) return;
+    CHECK(!disk->size(file, &size_bytes, NULL));
+    uint8_t *bytes = malloc(size_bytes + 1);
+    CHECK_MEMORY(bytes);
+    (void)disk->read(file, bytes, size_bytes, 0, &got, NULL);
+    disk->close(file);
+    for (const uint8_t *at = bytes; (at = memmem(at, got - (size_t)(at - bytes), "RLB1", 4)); at++)
+        if (at - bytes >= MAGIC_AT &&
+            must_be_gone(s, at - MAGIC_AT, got - (size_t)(at - MAGIC_AT - bytes), &h))
+            sim_fail(s->m->sim,
+                     "[erasure] member %" PRIu64 " reports the erasure up to seq %" PRIu64
+                     ", but %s has the block of seq %" PRIu64,
+                     s->m->id, s->seq, name, h.first_seq);
+    free(bytes);
+}
+
+void watch_check_erasure(struct sim_member *m, uint64_t seq) {
+    const struct disk *disk = disk_mem_table(m->disk.mem);
+    const struct sim_watch *w = m->sim->watch;
+    size_t i = watch_truth_find(w, seq);
+    if (!seq || i == w->n_truth || m->damage) return;
+    struct search s = {m, seq, w->truth[i].trimmed_seq};
+    disk_mem_observe(m->disk.mem, true);
+    CHECK(!disk->list(disk->ctx, SIM_LOG_DIR, search_file, &s, NULL));
+    disk_mem_observe(m->disk.mem, false);
+}
