@@ -4,6 +4,7 @@ import base64
 import os
 import pathlib
 import random
+import shutil
 
 from damage import flip
 from harness import check, equal, wait
@@ -92,6 +93,7 @@ def test_a_damaged_store_makes_room_for_its_successor(t):
     c[3].stop()
     store = pathlib.Path(c[3].dir, "store")
     flip(store / "CURRENT", 0)
+    shutil.rmtree(store / "runs")  # the successor would take these, and need no room
     (store / "KEEP").touch()  # as in a store with a gap
     with open(store / "large", "wb") as f:
         os.posix_fallocate(f.fileno(), 0, (free_mib(store) - 50) << 20)
