@@ -244,7 +244,7 @@ class Rounds:
         may_lose_all = has_all_members(lambda h: h.loses_file and h.kind.endswith(("sst", "seg")))
 
         def may_lack(value):
-            return may_lose_all or has_all_members(lambda h: h.hits(value))
+            return may_lose_all or has_all_members(lambda h: h.hits(value, harms))
 
         outcome, text = "healthy", self.settle()
         for _ in range(20):

@@ -25,6 +25,7 @@ class Harm:
     path: pathlib.Path
     offset: int
     region: bytes  # what may have become unreadable
+    table: bytes = b""  # the same if the store does not open
 
     def __str__(self) -> str:
         name = self.path.relative_to(self.node.dir)
@@ -35,8 +36,15 @@ class Harm:
         return self.how in ("cut", "delete") or (self.path.suffix == ".sst"
                                                  and len(self.region) > 2 * NEAR_BYTES)
 
-    def hits(self, value: bytes) -> bool:
-        return value[:TAG_BYTES] in self.region or value[-TAG_BYTES:] in self.region
+    @property
+    def shuts_store(self) -> bool:
+        return (self.kind in ("store/MANIFEST-*", "store/CURRENT")
+                or self.loses_file and self.path.suffix == ".sst")
+
+    def hits(self, value: bytes, harms: list["Harm"]) -> bool:
+        is_shut = self.table and any(h.shuts_store for h in harms if h.node == self.node)
+        region = self.table if is_shut else self.region
+        return value[:TAG_BYTES] in region or value[-TAG_BYTES:] in region
 
 
 def draw(rng: random.Random, weights: dict[str, float]) -> str:
@@ -70,7 +78,7 @@ def harm(rng: random.Random, node: Node, system: FaultySystem, kind: str) -> Har
             path.unlink()
         else:
             system.break_sector(path, offset)
-        return Harm(node, kind, how, path, offset, region)
+        return Harm(node, kind, how, path, offset, region, data if path.suffix == ".sst" else b"")
     return None
 
 
