@@ -103,6 +103,7 @@ function damage(m) {
   if (m.unrepaired_count > ranges.length) notes.push(`Lacks ${m.unrepaired_count} ranges in all`);
   if (m.has_damaged_table) notes.push("A table is damaged");
   if (m.has_lost_state) notes.push("No member can give the entries of that table");
+  if (m.has_lost_blocks) notes.push("No member can repair its WAL");
   if (m.has_wal_aside) notes.push("Its earlier WAL does not open, and was set aside");
   return notes.map((text) => el("p", { class: "note" }, text));
 }

@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "replica/replica_impl.h"
+#include "wal/repair.h"
 
 /* The rate of a copy is that of the last one to two periods. */
 enum { PERIOD_MS = 15000, LEAST_MEASURED_MS = 1000 };
@@ -66,6 +67,7 @@ void upkeep_collect(struct replica *r, struct upkeep *out) {
                            .scrub_total_bytes = stats_get(&stats->scrub_total_bytes),
                            .has_damaged_table = r->damage.tables != CONDITION_WHOLE,
                            .has_lost_state = atomic_load(&stats->has_lost_state),
+                           .has_lost_blocks = wal_has_lost_blocks(r->wal),
                            .has_wal_aside = atomic_load(&stats->has_wal_aside)};
     /* Never 0, because an empty message stands for an absent member. */
     out->scrub_age_ms = max_u64(clock_mono_ms() - scrubbed_ms, 1);

@@ -45,7 +45,7 @@ bool group_decode(const uint8_t in[GROUP_HEADER_BYTES], struct group_header *h) 
 void scan_seek(struct scan *scan, uint64_t offset) {
     scan->offset = offset;
     scan->blocks_left = 0;
-    scan->window_bytes = 0;
+    scan->window_bytes = scan->bad_end = 0;
     scan->group = (struct group_header){0};
 }
 
@@ -83,10 +83,18 @@ static void read_pages(const struct scan *scan, uint8_t *out, size_t size_bytes,
     }
 }
 
-static replog_status read_window(struct scan *scan, uint8_t *out, size_t size_bytes,
-                                 uint64_t offset, size_t *got, replog_error *err) {
+/* Reads up to size_bytes, of which the caller needs least_bytes. A bad sector among the others must
+ * neither fail the call, nor be read again for each block before it. */
+static replog_status read_window(struct scan *scan, uint8_t *out, size_t least_bytes,
+                                 size_t size_bytes, uint64_t offset, size_t *got,
+                                 replog_error *err) {
     replog_error why;
+    if (offset < scan->bad_end) size_bytes = least_bytes;
     replog_status status = scan->disk->read(scan->file, out, size_bytes, offset, got, &why);
+    if (status == REPLOG_DATA_LOSS && size_bytes > least_bytes && scan->may_end_early) {
+        scan->bad_end = offset + size_bytes;
+        status = scan->disk->read(scan->file, out, least_bytes, offset, got, &why);
+    }
     if (!status) return REPLOG_OK;
     if ((status != REPLOG_UNAVAILABLE && status != REPLOG_DATA_LOSS) || !scan->unreadable) {
         scan->has_read_error = true;
@@ -114,7 +122,8 @@ replog_status scan_bytes(struct scan *scan, uint64_t offset, size_t n, const uin
         size_t got = (size_t)want - kept;
         if (!scan->cache ||
             !write_cache_read(scan->cache, scan->segment, offset + kept, scan->window + kept, got))
-            status = read_window(scan, scan->window + kept, got, offset + kept, &got, err);
+            status =
+                read_window(scan, scan->window + kept, n - kept, got, offset + kept, &got, err);
         if (status) return status;
         scan->window_bytes += got;
         if (scan->window_bytes < n) return REPLOG_NOT_FOUND;

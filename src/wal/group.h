@@ -88,6 +88,9 @@ struct scan {
     uint8_t *window; /* bytes window_offset .. + window_bytes of the file */
     size_t window_capacity, window_bytes;
     uint64_t window_offset;
+    bool may_end_early; /* the caller may not need the bytes up to `limit` */
+    /* A read up to here has failed, so no read before it takes more than it needs. */
+    uint64_t bad_end;
     /* Not NULL: pages that the disk cannot read are read as zeros, and the first error is stored
      * here. */
     replog_error *unreadable;

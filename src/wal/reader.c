@@ -256,6 +256,7 @@ replog_status wal_reader_open(struct wal *wal, uint64_t seq, struct wal_reader *
     if (!made) return error_no_memory(err, "a reader");
     made->wal = wal;
     made->scan.disk = wal->disk;
+    made->scan.may_end_early = true;
     if (!wal->buffered) made->scan.cache = &wal->cache;
     made->scan.grows = wal->buffered || wal->read_only;
     replog_status status = REPLOG_OK;

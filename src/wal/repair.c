@@ -36,8 +36,17 @@ void wal_note_damage(struct wal *wal, uint64_t seq) {
 
 void wal_forget_damage(struct wal *wal, uint64_t from_seq, uint64_t to_seq) {
     uint64_t seq = atomic_load(&wal->damaged_seq);
-    if (seq >= from_seq && seq <= to_seq)
-        (void)atomic_compare_exchange_strong(&wal->damaged_seq, &seq, 0);
+    if (seq < from_seq || seq > to_seq) return;
+    atomic_store(&wal->has_lost_blocks, false);
+    (void)atomic_compare_exchange_strong(&wal->damaged_seq, &seq, 0);
+}
+
+void wal_note_lost_blocks(struct wal *wal) {
+    atomic_store(&wal->has_lost_blocks, true);
+}
+
+bool wal_has_lost_blocks(const struct wal *wal) {
+    return atomic_load(&wal->has_lost_blocks) && wal_damaged_seq(wal);
 }
 
 void wal_set_beyond_repair(struct wal *wal, const replog_error *why) {

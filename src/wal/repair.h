@@ -14,6 +14,10 @@ uint64_t wal_damaged_seq(const struct wal *wal);
 void wal_note_damage(struct wal *wal, uint64_t seq);
 /* Forgets it if it lies within these seqs. Thread-safe. */
 void wal_forget_damage(struct wal *wal, uint64_t from_seq, uint64_t to_seq);
+/* Notes that no other member has supplied the damaged blocks for some time. wal_forget_damage ends
+ * that. Both are thread-safe. */
+void wal_note_lost_blocks(struct wal *wal);
+bool wal_has_lost_blocks(const struct wal *wal);
 
 /* Notes that damage prevents a truncation of the tail. No other member has the end of that segment,
  * so none can repair it. Thread-safe, like the next one. */

@@ -77,6 +77,7 @@ struct wal {
     _Atomic uint64_t changes;     /* number of truncations and trims */
     _Atomic uint64_t tail_seq;    /* equals tail.seq; read without the mutex */
     _Atomic uint64_t damaged_seq; /* see wal_damaged_seq */
+    atomic_bool has_lost_blocks;  /* see wal_has_lost_blocks */
     atomic_bool is_replacing;     /* a segment's file is being replaced (repair.c) */
 
     struct end_file end;      /* used by the thread that calls wal_save_end only */

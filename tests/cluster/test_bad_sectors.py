@@ -5,7 +5,11 @@ import os
 import pathlib
 import random
 import shutil
+import time
 
+import pytest
+
+from damage import flip, flip_a_record
 from faulty_system import FaultySystem
 from harness import Loss, check, checkpoint_of, equal, wait
 from http_port import metric
@@ -55,6 +59,47 @@ def test_the_scrub_repairs_an_unreadable_sector_of_the_log(t):
     check("Input/output error" in node.log(), "the log has the cause")
     equal(metric(node, "scrub_errors_total"), 1, "errors of the scrub")
     check_whole(c, node)
+
+
+def test_two_members_repair_nearby_sectors_from_each_other(t):
+    """A reader must not fail for a sector that it only reads ahead."""
+    c, _ = filled(t, 2)
+    c[1].stop()
+    for node, key in zip(c.nodes, (1225, 1325)):
+        break_sector(node, "wal/*.seg", key)
+        node.extra += SCRUB
+        node.start()
+    for node in c.nodes:
+        wait(lambda: "segment_repaired" in node.log(), 30, f"member {node.id} is repaired")
+        check_whole(c, node)
+
+
+@pytest.mark.long
+def test_a_block_that_no_wal_has_stops_no_leader_and_names_the_recovery(t):
+    c, new = filled(t, 3)
+    c.stop()
+    flip(os.path.join(new.dir, "wal", "MANIFEST"), 40)  # its successor needs the whole WAL
+    for node in c.nodes[:2]:
+        flip_a_record(node, sorted(f for f in t.files(node) if f.endswith(".seg")),
+                      LINES[1200].split("\t")[1].encode())
+        node.extra += SCRUB
+    c.start()
+
+    def advises_recovery():
+        status = c.status()
+        return status and status["leader"] and "replog recover" in status["health"]["advice"]
+
+    wait(lambda: advises_recovery() and not time.sleep(3) and advises_recovery(), 90, "the advice", 1)
+    term = c.status()["term"]
+    for _ in range(20):
+        c.append("other", "value")
+        time.sleep(0.2)
+    check(c.status()["term"] <= term + 1, "the leader stays")
+    c.stop()
+    t.run(t.replog, "recover", *(node.dir for node in c.nodes), timeout=120).ok()
+    c[1].members = f"1={c[1].address}"
+    c.nodes = [c[1].start()]
+    check_whole(c, c[1])
 
 
 def test_an_unreadable_end_of_the_log_is_no_torn_write(t):

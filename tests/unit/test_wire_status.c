@@ -17,6 +17,7 @@ static struct upkeep example_upkeep(void) {
                            .seeding_left_ms = 4,
                            .has_damaged_table = true,
                            .has_lost_state = true,
+                           .has_lost_blocks = true,
                            .has_wal_aside = true,
                            .n_unrepaired = 9,
                            .n_lost = 5,
@@ -27,7 +28,7 @@ static struct upkeep example_upkeep(void) {
 static void assert_is_example(const struct upkeep *u) {
     const struct upkeep_range *r = u->ranges;
     assert_true(u->is_known && u->scrubs && u->has_scrubbed && u->has_damaged_table);
-    assert_true(u->has_lost_state && u->has_wal_aside);
+    assert_true(u->has_lost_state && u->has_wal_aside && u->has_lost_blocks);
     assert_true(u->scrub_age_ms == 1 && u->scrub_done_bytes == 2 && u->scrub_total_bytes == 3);
     assert_true(u->seeding_left_ms == 4 && u->n_unrepaired == 9 && u->n_lost == 5);
     assert_true(u->n_ranges == 2 && r[0].is_lost && !r[0].is_hidden && r[1].is_hidden);

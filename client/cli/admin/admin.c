@@ -66,6 +66,7 @@ __extension__ const char help_status[] =
     "  members[].scrub_total_bytes          its size, or null\n"
     "  members[].has_damaged_table          true while it awaits a new state; null: unknown\n"
     "  members[].has_lost_state             true if no member can give that; null: unknown\n"
+    "  members[].has_lost_blocks            true if no member can repair its WAL; null: unknown\n"
     "  members[].has_wal_aside              true while its earlier WAL does not open; null: unknown\n"
     "  members[].unrepaired_count           the ranges that it has failed to repair, or null\n"
     "  members[].unrepaired[].log           up to 8 of them. Empty: the default log; null: hidden\n"
@@ -239,6 +240,9 @@ static void repairs_text(struct buffer *b, const struct status_reply *reply) {
         if (u->has_damaged_table)
             buffer_printf(b, "member %" PRIu64 " has a damaged table%s\n", m->id,
                           u->has_lost_state ? ": no member can give its entries" : "");
+        if (u->has_lost_blocks)
+            buffer_printf(b, "member %" PRIu64 " has a damaged WAL that no member can repair\n",
+                          m->id);
         for (uint32_t k = 0; k < u->n_ranges; k++) range_text(b, m->id, &u->ranges[k]);
         if (u->n_unrepaired > u->n_ranges)
             buffer_printf(

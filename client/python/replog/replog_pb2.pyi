@@ -951,8 +951,9 @@ class MemberStatus(_message.Message):
     def __init__(self, id: _Optional[int] = ..., address: _Optional[str] = ..., role: _Optional[str] = ..., state: _Optional[str] = ..., online: bool = ..., match_seq: _Optional[int] = ..., commit_seq: _Optional[int] = ..., applied_seq: _Optional[int] = ..., checkpoint_seq: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., chain_seq: _Optional[int] = ..., chain: _Optional[int] = ..., incarnation: _Optional[int] = ..., first_seq: _Optional[int] = ..., seeded_bytes: _Optional[int] = ..., seeding_bytes: _Optional[int] = ..., problem: _Optional[str] = ..., member_address: _Optional[str] = ..., figures: _Optional[_Union[MemberFigures, _Mapping]] = ..., round_trip_us: _Optional[int] = ..., priority: _Optional[int] = ..., rack: _Optional[str] = ..., spreads_reads: bool = ..., has_clock: bool = ..., clock_offset_ms: _Optional[int] = ..., upkeep: _Optional[_Union[MemberUpkeep, _Mapping]] = ...) -> None: ...
 
 class MemberUpkeep(_message.Message):
-    __slots__ = ["has_damaged_table", "has_lost_state", "has_scrubbed", "has_wal_aside", "lost_count", "ranges", "scrub_age_ms", "scrub_done_bytes", "scrub_total_bytes", "scrubs", "seeding_left_ms", "unrepaired_count"]
+    __slots__ = ["has_damaged_table", "has_lost_blocks", "has_lost_state", "has_scrubbed", "has_wal_aside", "lost_count", "ranges", "scrub_age_ms", "scrub_done_bytes", "scrub_total_bytes", "scrubs", "seeding_left_ms", "unrepaired_count"]
     HAS_DAMAGED_TABLE_FIELD_NUMBER: _ClassVar[int]
+    HAS_LOST_BLOCKS_FIELD_NUMBER: _ClassVar[int]
     HAS_LOST_STATE_FIELD_NUMBER: _ClassVar[int]
     HAS_SCRUBBED_FIELD_NUMBER: _ClassVar[int]
     HAS_WAL_ASIDE_FIELD_NUMBER: _ClassVar[int]
@@ -965,6 +966,7 @@ class MemberUpkeep(_message.Message):
     SEEDING_LEFT_MS_FIELD_NUMBER: _ClassVar[int]
     UNREPAIRED_COUNT_FIELD_NUMBER: _ClassVar[int]
     has_damaged_table: bool
+    has_lost_blocks: bool
     has_lost_state: bool
     has_scrubbed: bool
     has_wal_aside: bool
@@ -976,7 +978,7 @@ class MemberUpkeep(_message.Message):
     scrubs: bool
     seeding_left_ms: int
     unrepaired_count: int
-    def __init__(self, scrubs: bool = ..., has_scrubbed: bool = ..., scrub_age_ms: _Optional[int] = ..., scrub_done_bytes: _Optional[int] = ..., scrub_total_bytes: _Optional[int] = ..., seeding_left_ms: _Optional[int] = ..., has_damaged_table: bool = ..., unrepaired_count: _Optional[int] = ..., lost_count: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[UnrepairedRange, _Mapping]]] = ..., has_wal_aside: bool = ..., has_lost_state: bool = ...) -> None: ...
+    def __init__(self, scrubs: bool = ..., has_scrubbed: bool = ..., scrub_age_ms: _Optional[int] = ..., scrub_done_bytes: _Optional[int] = ..., scrub_total_bytes: _Optional[int] = ..., seeding_left_ms: _Optional[int] = ..., has_damaged_table: bool = ..., unrepaired_count: _Optional[int] = ..., lost_count: _Optional[int] = ..., ranges: _Optional[_Iterable[_Union[UnrepairedRange, _Mapping]]] = ..., has_wal_aside: bool = ..., has_lost_state: bool = ..., has_lost_blocks: bool = ...) -> None: ...
 
 class MoveLeaderReply(_message.Message):
     __slots__ = []

@@ -13,6 +13,7 @@
 #include "core/common/upcalls.h"
 #include "core/log/leadership.h"
 #include "core/log/local_log.h"
+#include "wal/repair.h"
 
 enum {
     GATHER_MESSAGES = 2,     /* blocks are gathered while at least this number of messages is
@@ -282,7 +283,9 @@ static void send_next(struct core *c, struct core_peer *p, struct core_effects *
             restart(c, p, fx);
             break;
         }
-        if (must_rest(c, r)) break;
+        if (must_rest(c, r) ||
+            (wal_has_lost_blocks(c->wal) && wal_damaged_seq(c->wal) == r->next_seq))
+            break;
         request_read(c, p, fx);
     }
 }
@@ -323,7 +326,8 @@ void replication_fed(struct core *c, const struct core_event *event, struct core
     if (!p || !p->replication.read_pending || event->fed.ticket != p->replication.ticket) return;
     p->replication.read_pending = false;
     if (!core_is_leader(c) || !p->replication.streaming) return;
-    if (event->fed.is_damaged) { /* another member may have the blocks */
+    /* Another member may have the blocks. If none has, each leader would step down in turn. */
+    if (event->fed.is_damaged && !wal_has_lost_blocks(c->wal)) {
         log_event(c->options.log, LOG_ERROR, "stepping_down", log_text("reason", "log_damaged"),
                   log_text("error", event->fed.error));
         consensus_step(c, (struct raft_event){.type = RAFT_EV_STEP_DOWN}, fx);

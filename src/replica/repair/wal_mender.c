@@ -12,7 +12,8 @@
 enum {
     LOOK_MS = 20,         /* interval between two looks at work that does not wake this one */
     RETRY_FIRST_MS = 250, /* delay after all members were asked in vain; it doubles */
-    RETRY_MAX_MS = 16000
+    RETRY_MAX_MS = 16000,
+    LOST_BACKOFF_MS = 8000 /* the attempts up to this delay outlast DAMAGE_PATIENCE_MS */
 };
 
 enum state { WATCHES, SEALS, FETCHES, INSTALLS };
@@ -160,7 +161,10 @@ static uint64_t next_source(struct wal_mender *r) {
     if (seq == wal_repair_to(r->segment).seq) return order(r, INSTALLS);
     if (r->rewrites) return copy_own(r) ? 0 : give_up(r);
     if (ask_next(r)) return LOOK_MS;
-    if (!copy_own(r) && seq == r->round_seq) return give_up(r);
+    if (!copy_own(r) && seq == r->round_seq) {
+        if (r->backoff_ms >= LOST_BACKOFF_MS) wal_note_lost_blocks(replica_log(r->replica));
+        return give_up(r);
+    }
     r->round_seq = wal_repair_pos(r->segment).seq;
     r->next_peer = 0;
     return 0;

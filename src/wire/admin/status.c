@@ -26,7 +26,7 @@
     T(archive_error) N(adopted_seq) N(cannot_open_kafka)
 #define UPKEEP(N, T) N(scrubs) N(has_scrubbed) N(scrub_age_ms) N(scrub_done_bytes) \
     N(scrub_total_bytes) N(seeding_left_ms) N(has_damaged_table) N(has_lost_state) \
-    N(has_wal_aside)
+    N(has_wal_aside) N(has_lost_blocks)
 #define RANGE(N, T) T(log) N(is_hidden) N(is_lost) N(first_seq) N(last_seq) N(first_offset) \
     N(end_offset)
 #define ARCHIVE(X) X(condition) X(lag_ms) X(first_time_us) X(archived_bytes) X(local_bytes)

@@ -81,6 +81,7 @@ static void put_upkeep(struct buffer *b, const struct upkeep *u) {
     json_optional_member(b, "scrub_total_bytes", u->scrub_total_bytes, u->scrub_total_bytes);
     put_optional(b, u->is_known, JSON_BOOL("has_damaged_table", u->has_damaged_table));
     put_optional(b, u->is_known, JSON_BOOL("has_lost_state", u->has_lost_state));
+    put_optional(b, u->is_known, JSON_BOOL("has_lost_blocks", u->has_lost_blocks));
     put_optional(b, u->is_known, JSON_BOOL("has_wal_aside", u->has_wal_aside));
     json_optional_member(b, "unrepaired_count", u->is_known, u->n_unrepaired);
     json_open_array(b, "unrepaired");

@@ -30,8 +30,9 @@ struct upkeep {
     uint64_t scrub_done_bytes, scrub_total_bytes; /* both are 0 between two rounds */
     uint64_t seeding_left_ms;                     /* 0: unknown, or no copy runs */
     bool has_damaged_table;
-    bool has_lost_state; /* no member can give the entries of that table */
-    bool has_wal_aside;  /* it waits for a cluster, because its earlier WAL does not open */
+    bool has_lost_state;  /* no member can give the entries of that table */
+    bool has_lost_blocks; /* nor the damaged part of its WAL */
+    bool has_wal_aside;   /* it waits for a cluster, because its earlier WAL does not open */
     uint32_t n_unrepaired, n_lost; /* ranges; the first number includes the second */
     uint32_t n_ranges;
     struct upkeep_range ranges[UPKEEP_MAX_RANGES]; /* the lost ones first */
