@@ -77,6 +77,7 @@ struct wal {
     _Atomic uint64_t changes;     /* number of truncations and trims */
     _Atomic uint64_t tail_seq;    /* equals tail.seq; read without the mutex */
     _Atomic uint64_t damaged_seq; /* see wal_damaged_seq */
+    atomic_bool has_lost_blocks;  /* see wal_has_lost_blocks */
     atomic_bool is_replacing;     /* a segment's file is being replaced (repair.c) */
 
     struct end_file end;      /* used by the thread that calls wal_save_end only */
@@ -159,6 +160,8 @@ enum { WAL_MAX_READS = 100 }; /* attempts to read a log that another process cha
  * process changes the log, a reader may find states that do not fit together. Only an error that
  * repeats is real. */
 bool wal_error_repeats(replog_error *last, const replog_error *now);
+/* Reads the state of a read-only log again, also if nothing seems to have changed. */
+void wal_reload(struct wal *wal);
 
 /* ---- truncate.c */
 /* Removes the segments with indexes `from` to `to` - 1 from the table, and frees those without a
