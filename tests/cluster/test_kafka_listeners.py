@@ -12,6 +12,7 @@ from kafka_sessions import await_offer, preferred
 from kafka_wire import DENIED, Connection, batch, numbered
 from small_disks import healthy_disk
 from test_kafka_access import Shop, is_closed
+from test_kafka_tools import listeners
 
 NAMES = "outside", "vpn", "x" * 15
 
@@ -95,6 +96,9 @@ def test_each_listener_has_tls_and_rights(t):
     add_listeners(node := shop.c[1])
     shop.c.start().ready()
     equal(shop.connect("ann").metadata()[0], {1: ("127.0.0.1", node.kafka_port)}, "the main one")
+    every = [f"SSL://127.0.0.1:{node.kafka_port}", *(f"{x}://{node.hosts[x]}:1" for x in NAMES)]
+    equal([sorted(listeners(shop.connect(name), 1)[0].split(",")) for name in ("ann", "client")],
+          [every[:1], sorted(every)], "advertised.listeners")
     for listener, node.kafka_port in node.ports.items():
         equal(shop.connect("ann").metadata()[0], {1: (node.hosts[listener], 1)}, listener)
         check(is_closed(lambda: brokers(node.kafka_port)), "a client without TLS is refused")

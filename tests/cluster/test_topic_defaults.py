@@ -15,7 +15,8 @@ INHERITED = {"retention.ms": str(30 * DAY_MS), "compression.type": "gzip", "segm
 
 def with_source(k, name, source, **options):
     (result,) = describe(k, name, **options)
-    return {c.name: c.value for c in result.configs if c.config_source == source}
+    return {c.name: c.value for c in result.configs if c.config_source == source
+            and c.name != "advertised.listeners"}
 
 
 def restart(c, node, defaults):

@@ -17,6 +17,8 @@
 #include "tests/unit/kafka_stage.h"
 #include "kafka/groups/txn_record.h"
 
+enum { N_FIRST_TYPES = 240 }; /* one byte cannot name all types, and batches too */
+
 static void try_message(const struct kafka_type *type, int version, struct slice bytes) {
     struct kafka_arena arena = {.limit_bytes = 1 << 16};
     struct buffer once = {0}, twice = {0};
@@ -209,12 +211,14 @@ static void try_settings(struct slice bytes) {
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     struct fuzz f = {data, size_bytes};
-    const struct kafka_type *type = kafka_type_at(fuzz_u8(&f));
-    if (!type) {
+    size_t first = fuzz_u8(&f);
+    if (first >= N_FIRST_TYPES) {
         try_batch(&f);
         return 0;
     }
-    int version = fuzz_u8(&f) % 13;
+    int second = fuzz_u8(&f), version = second % 13;
+    const struct kafka_type *type = second >= 128 ? kafka_type_at(N_FIRST_TYPES + first) : NULL;
+    if (!type) type = kafka_type_at(first);
     uint8_t *exact = fuzz_exact(f.data, f.left);
     try_message(type, version, (struct slice){exact, f.left});
     try_stored((struct slice){exact, f.left});

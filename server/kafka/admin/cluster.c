@@ -58,19 +58,35 @@ static void reported(struct inspect_call *call, const struct member_report *repo
 static struct kafka_replica_state state_of(const struct member_report *leader,
                                            const struct member_view *view) {
     int64_t now_ms = (int64_t)(clock_wall_us() / 1000);
+    const struct kafka_uuid directory = {(int64_t)view->id, (int64_t)view->incarnation};
     if (view->incarnation == leader->incarnation)
-        return (struct kafka_replica_state){(int64_t)view->id, (int64_t)leader->last_seq + 1,
-                                            now_ms, now_ms};
+        return (struct kafka_replica_state){(int64_t)view->id, directory,
+                                            (int64_t)leader->last_seq + 1, now_ms, now_ms};
     int64_t heard_ms =
         view->is_offline && !view->silence_ms ? -1 : now_ms - (int64_t)view->silence_ms;
     return (struct kafka_replica_state){
-        (int64_t)view->id, view->match_seq ? (int64_t)view->match_seq + 1 : -1, heard_ms,
+        (int64_t)view->id, directory, view->match_seq ? (int64_t)view->match_seq + 1 : -1, heard_ms,
         view->match_seq >= leader->commit_seq ? heard_ms : -1};
+}
+
+/* Adds a voter, with its address for this client if it has one. */
+static void add_node(struct request *r, const struct member_view *view) {
+    struct kafka_describe_quorum_reply *out = r->out;
+    struct kafka_quorum_node *node = &out->nodes.items[out->nodes.n++];
+    char host[OPTIONS_ADDRESS_BYTES];
+    uint16_t port;
+    node->node_id = (int64_t)view->id;
+    if (brokers_find_address(r, view->incarnation, host, &port) &&
+        KAFKA_FILL(&r->arena, node->listeners, 1))
+        *node->listeners.items =
+            (struct kafka_quorum_listener){slice_of_text(brokers_listener_name(r, r->c->listener)),
+                                           request_text(r, "%s", host), port};
 }
 
 static enum step describe_quorum(struct request *r) {
     const struct inquiry *x = r->state;
     const struct member_report *leader = &x->call.report;
+    struct kafka_describe_quorum_reply *reply = r->out;
     struct kafka_quorum_partition_result *out = x->out;
     *out = (struct kafka_quorum_partition_result){
         .error_code = leader->n_views ? KAFKA_OK : KAFKA_NOT_LEADER,
@@ -78,15 +94,18 @@ static enum step describe_quorum(struct request *r) {
         .leader_epoch = (int64_t)leader->term,
         .high_watermark = (int64_t)leader->commit_seq + 1};
     if (!KAFKA_FILL(&r->arena, out->current_voters, leader->n_views) ||
-        !KAFKA_FILL(&r->arena, out->observers, leader->n_views))
+        !KAFKA_FILL(&r->arena, out->observers, leader->n_views) ||
+        !KAFKA_FILL(&r->arena, reply->nodes, leader->n_views))
         return STEP_DONE;
-    out->current_voters.n = out->observers.n = 0;
+    out->current_voters.n = out->observers.n = reply->nodes.n = 0;
     for (const struct member_view *v = leader->views; v < leader->views + leader->n_views; v++) {
         const struct config_member *member = config_find_directory(&x->config, v->incarnation);
-        if (member && config_votes(member))
+        if (member && config_votes(member)) {
             out->current_voters.items[out->current_voters.n++] = state_of(leader, v);
-        else
+            add_node(r, v);
+        } else {
             out->observers.items[out->observers.n++] = state_of(leader, v);
+        }
     }
     return STEP_DONE;
 }

@@ -1,5 +1,6 @@
 /* DescribeConfigs and ListConfigResources. Clients cannot change brokers and groups. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "server/kafka/admin/configs.h"
 #include "server/kafka/admin/handlers.h"
@@ -72,7 +73,7 @@ static void describe_topic(struct describing *x, struct plan *plan) {
     }
 }
 
-/* `is_set` means that the value is from topic_defaults. */
+/* `is_set` means that the value is from the member's settings. */
 static void add_value(struct describing *x, const char *name, enum setting_type type,
                       const char *value, bool is_set) {
     struct kafka_synonym *only =
@@ -91,7 +92,26 @@ static void add_number(struct describing *x, const char *name, int64_t value) {
     add_value(x, name, AS_INT, text_of(x, value), false);
 }
 
-/* All members have the same settings. The empty name asks for changed defaults: there are none. */
+/* Returns the listeners of the named member, or NULL. A tenant gets only the one that it uses. */
+static const char *list_listeners(struct describing *x) {
+    struct request *r = x->r;
+    struct replica_view view;
+    struct listeners all = {0};
+    char list[2 * LISTENERS_TEXT_BYTES];
+    size_t n = 0;
+    replica_view(r->s->replica, &view);
+    for (unsigned i = 0; i < view.n_peers && !all.n; i++)
+        if (slice_equals(x->in->resource_name, request_text(r, "%" PRIu64, view.peers[i].id)))
+            (void)replica_kafka_listeners(r->s->replica, view.peers[i].incarnation, &all);
+    for (const struct named_address *a = all.items; a < all.items + all.n; a++)
+        if (r->c->client.role > ROLE_LOGS || strcmp(a->name, r->c->listener) == 0)
+            n += (size_t)snprintf(list + n, sizeof list - n, "%s%s://%s", n ? "," : "",
+                                  brokers_listener_name(r, a->name), a->address);
+    return n ? (const char *)request_copy(r, (struct slice){(uint8_t *)list, n + 1}).data : NULL;
+}
+
+/* All members have the same settings, except for their addresses. The empty name asks for changed
+ * defaults: there are none. */
 static void describe_broker(struct describing *x, struct plan *plan) {
     plan->error = rights_need_cluster(x->r, ACL_DESCRIBE_CONFIGS);
     if (plan->error || x->in->resource_name.size_bytes == 0) return;
@@ -102,6 +122,7 @@ static void describe_broker(struct describing *x, struct plan *plan) {
     const struct topic_defaults *d = &x->r->s->topic_defaults;
     const int64_t retain_ms = x->usual->values[SETTING_RETAIN_MS];
     add_value(x, DEFAULTS_CREATES, AS_BOOLEAN, d->creates ? "true" : "false", !d->creates);
+    add_value(x, "advertised.listeners", AS_LIST, list_listeners(x), true);
     add_value(x, "delete.topic.enable", AS_BOOLEAN, "true", false);
     add_value(x, "inter.broker.protocol.version", AS_STRING, "3.3-IV3", false); /* see apis.c */
     add_number(x, "default.replication.factor", (int64_t)x->n_voters);

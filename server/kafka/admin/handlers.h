@@ -4,7 +4,7 @@
 
 #include "server/kafka/connections/state.h"
 
-step_fn metadata_begin, find_coordinator_begin;
+step_fn metadata_begin, describe_topic_partitions_begin, find_coordinator_begin;
 step_fn describe_cluster_begin, describe_quorum_begin, describe_log_dirs_begin, elect_leaders_begin;
 step_fn describe_client_quotas_begin, alter_client_quotas_begin, alter_replica_log_dirs_begin;
 step_fn create_delegation_token_begin, renew_delegation_token_begin, expire_delegation_token_begin;

@@ -20,21 +20,11 @@ static void describe(struct request *r, struct brokers *m, const struct topic_lo
     out->topic_authorized_operations =
         rights_operations(r, in->include_topic_authorized_operations, ACL_TOPIC, out->name);
     if (!KAFKA_FILL(&r->arena, out->partitions, topics_count_partitions(first))) return;
-    bool is_copying = topics_is_copying(r->topics, out->name);
-    const struct kafka_metadata_partition replicas = brokers_replicas(m, topics_factor(first));
+    const struct kafka_metadata_partition shared = brokers_topic(r, m, first);
     for (size_t i = 0; i < out->partitions.n; i++) {
-        const struct topic_log *log = i ? topics_partition(r->topics, first, i) : first;
-        int64_t leader = log && !is_copying ? m->leader : -1;
-        out->partitions.items[i] = (struct kafka_metadata_partition){
-            .error_code = leader < 0 ? KAFKA_LEADER_NOT_AVAILABLE : KAFKA_OK,
-            .partition_index = (int64_t)i,
-            .leader_id = leader,
-            .leader_epoch = log ? epochs_at(&log->epochs, r->epoch_term) : -1,
-            .replica_nodes = replicas.replica_nodes,
-            .isr_nodes = replicas.isr_nodes,
-            .offline_replicas = replicas.offline_replicas};
+        out->partitions.items[i] = shared;
+        brokers_partition(r, first, i, &out->partitions.items[i]);
     }
-    r->c->work_bytes += 256 * out->partitions.n;
 }
 
 static void describe_all(struct request *r, struct brokers *m) {

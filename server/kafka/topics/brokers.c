@@ -83,6 +83,29 @@ struct kafka_metadata_partition brokers_replicas(const struct brokers *m, size_t
                                              .offline_replicas = {ids + n_in_sync, n - n_in_sync}};
 }
 
+struct kafka_metadata_partition brokers_topic(const struct request *r, const struct brokers *m,
+                                              const struct topic_log *first) {
+    struct kafka_metadata_partition p = brokers_replicas(m, topics_factor(first));
+    p.leader_id = topics_is_copying(r->topics, slice_of_text(first->name)) ? -1 : m->leader;
+    return p;
+}
+
+void brokers_partition(struct request *r, const struct topic_log *first, size_t index,
+                       struct kafka_metadata_partition *p) {
+    const struct topic_log *log = index ? topics_partition(r->topics, first, index) : first;
+    p->partition_index = (int64_t)index;
+    if (!log) p->leader_id = -1;
+    p->error_code = p->leader_id < 0 ? KAFKA_LEADER_NOT_AVAILABLE : KAFKA_OK;
+    p->leader_epoch = log ? epochs_at(&log->epochs, r->epoch_term) : -1;
+    r->c->work_bytes += 256;
+}
+
+const char *brokers_listener_name(const struct request *r, const char *listener) {
+    if (*listener) return listener;
+    if (options_take_passwords(&r->s->options, listener)) return "SASL_PLAINTEXT";
+    return r->s->tls ? "SSL" : "PLAINTEXT";
+}
+
 /* The copy of the logs may be old. Then the epoch is too low, and the client asks for Metadata. */
 struct kafka_current_leader *brokers_hint(struct request *r, const struct partition *p,
                                           struct brokers **brokers) {

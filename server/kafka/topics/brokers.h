@@ -24,6 +24,14 @@ struct brokers *brokers_list(struct request *r);
 /* Returns a partition with only its three lists of replicas, which point into `m`. With the factor
  * 0, all voters are replicas. */
 struct kafka_metadata_partition brokers_replicas(const struct brokers *m, size_t factor);
+/* Returns the replicas and the leader that the partitions of a topic share. */
+struct kafka_metadata_partition brokers_topic(const struct request *r, const struct brokers *m,
+                                              const struct topic_log *first);
+/* Completes a copy of that result for one partition. */
+void brokers_partition(struct request *r, const struct topic_log *first, size_t index,
+                       struct kafka_metadata_partition *p);
+/* Returns the name of a listener for Kafka's tools. The main one has that of its protocol. */
+const char *brokers_listener_name(const struct request *r, const char *listener);
 bool brokers_has(const struct kafka_int32 *ids, size_t n, int64_t id);
 
 /* Returns the leader of a partition and its epoch, for NOT_LEADER or FENCED_LEADER_EPOCH (KIP-951);

@@ -50,11 +50,11 @@ def replicas(*brokers, first=0):
 
 
 class Topics(Sequence):
-    n_steps, odd_share = 30, 0.5
+    n_steps, odd_share = 34, 0.5
 
     def steps(self):
         return [self.create, self.create, self.delete, self.grow, self.reassign, self.describe,
-                self.describe]
+                self.describe, self.page]
 
     def create(self):
         case, odd = self.case("CreateTopics", ODD_NAMES | {
@@ -111,6 +111,21 @@ class Topics(Sequence):
         self.ask("Metadata", case, version=version, topics=topics,
                  allow_auto_topic_creation=creates,
                  include_topic_authorized_operations=one_of(0, 1))
+
+    def page(self):
+        names = some_of(NAMES)
+        case, odd = self.case("DescribeTopicPartitions", {
+            "invalid name": {"topics": [{"name": "a b"}]},
+            "topic twice": {"topics": [{"name": "a"}] * 2},
+            "no room": {"response_partition_limit": 0},
+            "all": {"topics": [], "cursor": {"name": "a"}},  # after Kafka's own topics
+            "other cursor": {"cursor": {"name": "x"}},
+            "late cursor": {"cursor": {"name": names[0], "partition_index": 99}},
+            "negative cursor": {"cursor": {"name": names[0], "partition_index": -1}}})
+        request = {"topics": [{"name": name} for name in names],
+                   "response_partition_limit": one_of(1, 2, 3, 2000)} | odd
+        while cursor := self.ask("DescribeTopicPartitions", case, **request).next_cursor:
+            request["cursor"] = cursor
 
 
 class Settings(Sequence):

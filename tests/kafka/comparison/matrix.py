@@ -291,6 +291,8 @@ class Matrix(Sequence):
         self.probe("Metadata", **operations)
         self.probe("Metadata", version=self.version("Metadata", 8), topics=named, **operations)
         self.probe("Metadata", "a user, by id", version=12, topics=by_id, **operations)
+        self.probe("DescribeTopicPartitions", topics=named)
+        self.probe("DescribeTopicPartitions", cursor={"name": "a"}, response_partition_limit=1)
         self.probe("CreatePartitions", validate_only=1, timeout_ms=TIMEOUT_MS,
                    topics=[topic | {"count": 3} for topic in named])
         self.probe("DeleteTopics", version=self.version("DeleteTopics"), timeout_ms=TIMEOUT_MS,

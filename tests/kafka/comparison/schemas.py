@@ -9,7 +9,7 @@ import zipfile
 import clients
 from kafka_messages import UP, Api, Field, Layout
 
-KINDS = {"bool": "INT8", "records": "BYTES", "float64": "INT64"}
+KINDS = {"bool": "INT8", "records": "BYTES", "float64": "INT64", "uint16": "INT16"}
 # Kafka has several names for each of these fields.
 SYNONYMS = {"name": ("topic", "topic_name"),
             "partition_index": ("index", "partition", "partition_id"),
