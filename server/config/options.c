@@ -82,8 +82,9 @@ static const struct spec specs[] = {
     {"kafka_spread_reads", KIND_SWITCH, AT(site.spreads_reads), 0, 0, 0, "on|off", "off",
      "spread Kafka's consumers evenly over the members; set it on all of them"},
     {"topic_defaults", KIND_TEXT, TEXT(topic_defaults), 0, 0, "NAME=VALUE,...", NULL,
-     "settings of new topics, num.partitions and auto.create.topics.enable, as in\n"
-     "                              num.partitions=6,retention.ms=30d; the same for all members"},
+     "settings of new topics, num.partitions, auto.create.topics.enable and\n"
+     "                              offsets.retention.minutes, as in retention.ms=30d; the same\n"
+     "                              for all members"},
     {"transactional_id_ms", KIND_DURATION, AT(transactional_id_ms), 0, 1000, REPLOG_MAX_DELAY_MS,
      "DURATION", "604800000",
      "time after which an unused transactional id of a Kafka producer is forgotten"},

@@ -10,11 +10,13 @@
 #define REFUSE(...) error_set(err, REPLOG_INVALID_ARGUMENT, __VA_ARGS__)
 
 /* The numbers of these follow those of the settings. */
-enum { ITEM_PARTITIONS = SETTINGS, ITEM_CREATES, ITEMS };
+enum { ITEM_PARTITIONS = SETTINGS, ITEM_CREATES, ITEM_OFFSETS, ITEMS };
+enum { MINUTE_MS = 60000 };
 
 static unsigned find_item(const char *name) {
     if (strcmp(name, DEFAULTS_PARTITIONS) == 0) return ITEM_PARTITIONS;
     if (strcmp(name, DEFAULTS_CREATES) == 0) return ITEM_CREATES;
+    if (strcmp(name, DEFAULTS_OFFSETS) == 0) return ITEM_OFFSETS;
     for (enum setting i = 0; i < SETTINGS; i++) {
         const struct setting_row *row = &setting_rows[i];
         if (!strcmp(name, row->name) || (row->broker_name && !strcmp(name, row->broker_name)))
@@ -56,6 +58,23 @@ static replog_status take_setting(struct topic_defaults *d, enum setting i, cons
     return settings_edit(&d->settings, slice_of_text(name), EDIT_SET, slice_of_text(text), err);
 }
 
+static replog_status take_minutes(const char *text, uint64_t *minutes, replog_error *err) {
+    uint64_t ms = 0;
+    if (!quantity_parse(text, UNIT_NONE, 1, INT32_MAX, minutes, NULL))
+        return *minutes * MINUTE_MS >= PLAUSIBLE_RETAIN_MS
+                   ? REPLOG_OK
+                   : REFUSE(DEFAULTS_OFFSETS "=%s is less than an hour: add a unit, as in %sm",
+                            text, text);
+    if (!strpbrk(text, "smhdwSMHDW") ||
+        quantity_parse(text, UNIT_MS, MINUTE_MS, (uint64_t)INT32_MAX * MINUTE_MS, &ms, NULL) ||
+        ms % MINUTE_MS)
+        return REFUSE(DEFAULTS_OFFSETS " cannot be \"%s\": it takes 1 to 2147483647 whole minutes, "
+                                       "as in 43200 or 30d",
+                      text);
+    *minutes = ms / MINUTE_MS;
+    return REPLOG_OK;
+}
+
 static replog_status take_item(struct topic_defaults *d, struct slice item, uint64_t *seen,
                                replog_error *err) {
     const uint8_t *sign = memchr(item.data, '=', item.size_bytes);
@@ -68,11 +87,13 @@ static replog_status take_item(struct topic_defaults *d, struct slice item, uint
     replog_error why;
     if (i == ITEMS)
         return REFUSE("\"%s\" is no setting of a topic, nor " DEFAULTS_PARTITIONS
-                      " or " DEFAULTS_CREATES ": use names such as retention.ms=168h",
+                      ", " DEFAULTS_CREATES " or " DEFAULTS_OFFSETS
+                      ": use names such as retention.ms=168h",
                       name.text);
     if (*seen >> i & 1) return REFUSE("%s is given twice", name.text);
     *seen |= UINT64_C(1) << i;
     if (i < SETTINGS) return take_setting(d, i, value.text, err);
+    if (i == ITEM_OFFSETS) return take_minutes(value.text, &d->offsets_minutes, err);
     if (i == ITEM_PARTITIONS)
         return quantity_parse(value.text, UNIT_NONE, 1, REPLOG_MAX_LOGS, &d->n_partitions, &why)
                    ? REFUSE("%s: %s", name.text, why.text)
@@ -97,12 +118,15 @@ static uint64_t identify(const struct topic_defaults *d) {
     uint8_t list[GIVEN_MAX_BYTES];
     const struct slice given = settings_given(&d->settings, LOG_CREATE, list);
     uint64_t id = (d->n_partitions - 1) * 2 + !d->creates;
+    id += (d->offsets_minutes - DEFAULTS_OFFSETS_MINUTES) << 32;
     return given.size_bytes ? id + hash64(given.data, given.size_bytes) : id;
 }
 
 replog_status topic_defaults_parse(const char *text, struct topic_defaults *d, replog_error *err) {
-    *d = (struct topic_defaults){
-        .settings = settings_default(1), .n_partitions = 1, .creates = true};
+    *d = (struct topic_defaults){.settings = settings_default(1),
+                                 .n_partitions = 1,
+                                 .offsets_minutes = DEFAULTS_OFFSETS_MINUTES,
+                                 .creates = true};
     uint64_t seen = 0;
     for (size_t n; text[strspn(text, " \t")]; text += n + (text[n] != '\0')) {
         n = measure_item(text);

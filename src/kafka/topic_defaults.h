@@ -1,6 +1,6 @@
 /* topic_defaults.h: the setting topic_defaults, which a member applies to the topics that it
- * creates. Its text is a list of NAME=VALUE with commas. A setting has the name of a topic's or of
- * a broker's setting in Kafka. Times and sizes may have a unit. */
+ * creates, and to idle groups. Its text is a list of NAME=VALUE with commas. A setting has the name
+ * of a topic's or of a broker's setting in Kafka. Times and sizes may have a unit. */
 #ifndef KAFKA_TOPIC_DEFAULTS_H
 #define KAFKA_TOPIC_DEFAULTS_H
 
@@ -8,14 +8,16 @@
 
 #define DEFAULTS_PARTITIONS "num.partitions"
 #define DEFAULTS_CREATES    "auto.create.topics.enable"
+#define DEFAULTS_OFFSETS    "offsets.retention.minutes"
 
-enum { DEFAULTS_TEXT_BYTES = 2048 };
+enum { DEFAULTS_TEXT_BYTES = 2048, DEFAULTS_OFFSETS_MINUTES = 7 * 24 * 60 };
 
 struct topic_defaults {
     struct settings settings; /* `own` has those that the text names */
     uint64_t n_partitions;
-    bool creates; /* the first use creates a topic */
-    uint64_t id;  /* equal for texts with the same meaning; 0: nothing is changed */
+    uint64_t offsets_minutes; /* the life of a group without members and commits */
+    bool creates;             /* the first use creates a topic */
+    uint64_t id;              /* equal for texts with the same meaning; 0: nothing is changed */
 };
 
 /* Returns INVALID_ARGUMENT for a wrong text, also if a value promises more than replog does. An

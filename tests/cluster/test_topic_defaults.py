@@ -1,8 +1,13 @@
 """Tests the setting topic_defaults."""
 
+import time
+
+import pytest
+
 import kafka_wire as wire
 from harness import becomes, check, equal
 from kafka_clusters import connect, kafka_cluster
+from kafka_groups import Group
 from test_kafka_settings import BROKER, RESET, alter, describe, resource
 
 OWN, MEMBER, BUILT_IN = 1, 4, 5
@@ -73,6 +78,21 @@ def test_the_first_use_creates_no_topic_if_that_is_turned_off(t):
           "the broker")
 
 
+def test_the_retention_of_offsets_is_a_setting_of_the_broker(t):
+    c = kafka_cluster(t, 1, ["--topic-defaults", "offsets.retention.minutes=30d"])
+    equal(with_source(connect(c), "1", MEMBER, kind=BROKER), {"offsets.retention.minutes": "43200"},
+          "the broker")
+
+
+@pytest.mark.long
+def test_an_idle_group_ends_with_the_retention_of_offsets(t):
+    k = connect(kafka_cluster(t, 1, ["--topic-defaults", "offsets.retention.minutes=1m"]))
+    began, groups = time.monotonic(), [Group(k.create("a"), "idle"), Group(k, "used").enter()]
+    equal([g.commit("a", {0: 1}) for g in groups], [[0], [0]], "the commits")
+    becomes(lambda: [g.offsets() for g in groups], [{}, {"a": 1}], 90, "the offsets")
+    check(time.monotonic() - began >= 60, "the offsets have expired early")
+
+
 def test_the_status_warns_while_members_disagree(t):
     def states():
         return [c.status(at=node)["health"]["state"] for node in c.nodes]
@@ -80,6 +100,8 @@ def test_the_status_warns_while_members_disagree(t):
     c = kafka_cluster(t, 3, ["--topic-defaults", "num.partitions=2,retention.ms=1d"], calm=True)
     restart(c, c[2], "num.partitions=2")
     becomes(states, ["topic_defaults_differ"] * 3, 20, "the warning")
+    restart(c, c[2], "num.partitions=2,retention.ms=1d,offsets.retention.minutes=60")
+    becomes(states, ["topic_defaults_differ"] * 3, 20, "the warning for the offsets")
     restart(c, c[2], "log.retention.ms=86400000, num.partitions=2")
     becomes(states, ["healthy"] * 3, 20, "the health with another spelling")
 
@@ -91,6 +113,10 @@ def test_wrong_defaults_prevent_the_start(t):
                         "compression.type=rar": "gzip", "auto.create.topics.enable=1": "false",
                         "retention.ms=30": "add a unit", "log.retention.bytes=+10": "add a unit",
                         "retention.ms=0": "at once", "min.insync.replicas=3": "not enforced",
+                        "offsets.retention.minutes=0": "whole minutes",
+                        "offsets.retention.minutes=90s": "whole minutes",
+                        "offsets.retention.minutes=30": "add a unit",
+                        "offsets.retention.minutes=6000000000": "whole minutes",
                         "unclean.leader.election.enable=true": "not enforced",
                         "min.compaction.lag.ms=2,max.compaction.lag.ms=1": "below"}.items():
         result = t.run(t.replogd, "--id", 1, "--cluster", "1=127.0.0.1:1", "--dir", t.dir,

@@ -180,15 +180,33 @@ static void offsets_expire_after_seven_idle_days_of_running(void **state) {
     struct group_table *t = &all->groups;
     uint64_t now_ms = 1;
     (void)state;
+    t->retention_ms = 7 * 24 * (uint64_t)HOUR_MS;
     for (int round = 0; round < 2; round++) {
         assert_true(group_table_commit(t, group_table_add(t, name, now_ms), log, &offset, now_ms));
-        for (int i = 1; i < GROUPS_MAX_IDLE_HOURS; i++)
+        for (int i = 1; i < 7 * 24; i++)
             tables_tick(all, now_ms += i == 9 ? 1000 * (uint64_t)HOUR_MS : HOUR_MS);
         assert_non_null(group_table_offset(group_table_find(t, name), log));
     }
     tables_tick(all, now_ms + HOUR_MS);
     assert_int_equal(t->n + t->size_bytes, 0);
     tables_free(all);
+}
+
+static void offsets_expire_in_the_minute_of_their_retention(void **state) {
+    const struct slice name = slice_of_text("g");
+    const uint64_t minutes[] = {1, 59, 60, 61, 150, 40000 * 60 + 1}, minute_ms = 60000;
+    (void)state;
+    for (size_t i = 0; i < sizeof minutes / sizeof *minutes; i++) {
+        struct tables *all = tables_new(0);
+        struct group_table *t = &all->groups;
+        uint64_t now_ms = 0;
+        t->retention_ms = minutes[i] * minute_ms;
+        assert_true(group_table_commit(t, group_table_add(t, name, 0), name,
+                                       &(struct kafka_stored_offset){5, 7, {0}, 0}, 0));
+        while (t->n > 0 && now_ms <= t->retention_ms) tables_tick(all, now_ms += minute_ms);
+        assert_int_equal(now_ms, t->retention_ms);
+        tables_free(all);
+    }
 }
 
 static void the_table_has_limits(void **state) {
@@ -258,6 +276,7 @@ int main(void) {
         cmocka_unit_test(offsets_expire_after_seven_idle_days_of_running),
         cmocka_unit_test(a_read_waits_only_for_the_records_of_its_group),
         cmocka_unit_test(a_pending_offset_does_not_replace_a_later_one),
+        cmocka_unit_test(offsets_expire_in_the_minute_of_their_retention),
         cmocka_unit_test(the_table_has_limits)};
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

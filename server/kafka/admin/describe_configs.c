@@ -131,7 +131,8 @@ static void describe_broker(struct describing *x, struct plan *plan) {
               d->n_partitions > 1);
     add_number(x, "log.retention.hours",
                retain_ms < 0 ? -1 : (int64_t)min_u64((uint64_t)retain_ms / 3600000, INT32_MAX));
-    add_number(x, "offsets.retention.minutes", INT64_C(60) * GROUPS_MAX_IDLE_HOURS);
+    add_value(x, DEFAULTS_OFFSETS, AS_INT, text_of(x, (int64_t)d->offsets_minutes),
+              d->offsets_minutes != DEFAULTS_OFFSETS_MINUTES);
     add_number(x, "group.min.session.timeout.ms", GROUP_LEAST_SESSION_MS);
     add_number(x, "group.max.session.timeout.ms", GROUP_MOST_SESSION_MS);
     add_number(x, "group.consumer.session.timeout.ms", CONSUMER_SESSION_MS);

@@ -227,6 +227,7 @@ static void run(struct chore *chore) {
         drop_locked(k);
     if (k->tables && k->term == term && now_ms >= k->ticked_ms + TICK_MS / 2) {
         k->tables->txns.expiry_ms = k->port->s->options.transactional_id_ms;
+        k->tables->groups.retention_ms = k->port->s->topic_defaults.offsets_minutes * 60000;
         k->needs_review = tables_tick(k->tables, now_ms);
         k->ticked_ms = now_ms;
     }

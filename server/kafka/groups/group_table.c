@@ -302,7 +302,7 @@ void group_table_release(struct group_table *t, const struct kafka_pending_offse
 /* ---- The table's type */
 
 static void init(void *table, struct journal *journal, uint64_t cluster_id) {
-    *(struct group_table *)table = (struct group_table){journal, .cluster_id = cluster_id};
+    *(struct group_table *)table = (struct group_table){journal, cluster_id, .retention_ms = UINT64_MAX};
 }
 
 static void free_groups(void *table) {
@@ -312,7 +312,8 @@ static void free_groups(void *table) {
 }
 
 /* Idle hours are counted and stored one by one. So neither a wrong clock nor a time in which the
- * cluster was down deletes offsets. */
+ * cluster was down deletes offsets. The count ends after seven years: a longer retention never
+ * ends. */
 static bool tick(void *table, uint64_t now_ms) {
     struct group_table *t = table;
     for (size_t i = t->n; i-- > 0 && !journal_is_behind(t->journal);) {
@@ -320,12 +321,15 @@ static bool tick(void *table, uint64_t now_ms) {
         if (!group_is_empty(g) || g->n_holds) g->used_ms = now_ms;
         kafka_group_tick(&g->group, now_ms);
         consumer_group_tick(&g->consumers, now_ms);
-        bool has_idled = now_ms >= g->used_ms + (g->n_offsets ? HOUR_MS : BARE_MS);
-        if (has_idled && (g->n_offsets == 0 || ++g->group.idle_hours >= GROUPS_MAX_IDLE_HOURS)) {
+        uint64_t idle_ms = now_ms - min_u64(g->used_ms, now_ms);
+        uint64_t total_ms = g->group.idle_hours * (uint64_t)HOUR_MS + min_u64(idle_ms, HOUR_MS);
+        if (idle_ms > 0 && (g->n_offsets ? total_ms >= t->retention_ms : idle_ms >= BARE_MS)) {
             group_table_delete(t, g);
             continue;
         }
+        bool has_idled = idle_ms >= HOUR_MS && g->group.idle_hours < UINT16_MAX;
         if (has_idled) g->used_ms = now_ms;
+        g->group.idle_hours += has_idled;
         g->group.is_dirty |= has_idled;
         group_table_note(t, g);
     }

@@ -11,7 +11,6 @@ enum {
     GROUPS_MAX_BYTES = 64 << 20,
     GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, offsets cannot grow, but members can join */
     GROUPS_MAX_METADATA_LENGTH = 4096, /* of an offset, in characters */
-    GROUPS_MAX_IDLE_HOURS = 7 * 24,
     GROUPS_GUARD_MS = 45000 /* the usual session of a member */
 };
 #define GROUPS_ARE_FULL                                                                            \
@@ -60,6 +59,7 @@ static inline enum group_state group_state_of(const struct named_group *g) {
 struct group_table {
     struct journal *journal;
     uint64_t cluster_id;
+    uint64_t retention_ms; /* of an idle group with offsets; set by the owner */
     struct named_group **groups; /* sorted by their names */
     size_t n, capacity, size_bytes;
     struct group_marks deleted; /* the highest marks of all deleted groups */
