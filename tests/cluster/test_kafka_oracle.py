@@ -15,10 +15,10 @@ from kafka_messages import served_apis
 
 SEQUENCES = {records.Records: 12, records.Batches: 20, records.Producers: 6, admin.Tools: 2,
              admin.Topics: 16, admin.Settings: 24, groups.Offsets: 6, groups.Classic: 20,
-             groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Patterns: 1,
-             transactions.Transactions: 16, transactions.Timeouts: 1, transactions.OfClassic: 4,
-             transactions.OfConsumers: 4, transactions.Overtaken: 1, transactions.Inspected: 3,
-             rights.Acls: 8, rights.Users: 8}
+             groups.Silent: 1, groups.Consumers: 12, groups.Moves: 4, groups.Mixed: 4,
+             groups.Patterns: 1, transactions.Transactions: 16, transactions.Timeouts: 1,
+             transactions.OfClassic: 4, transactions.OfConsumers: 4, transactions.Overtaken: 1,
+             transactions.Inspected: 3, rights.Acls: 8, rights.Users: 8}
 
 
 def expect_none(differences):

@@ -4,7 +4,7 @@
 #include "fuzz.h"
 #include "base/json.h"
 #include "kafka/batches/batch.h"
-#include "kafka/groups/consumer_group.h"
+#include "kafka/groups/mixed_group.h"
 #include "kafka/batches/fetched.h"
 #include "kafka/groups/group.h"
 #include "kafka/groups/group_lag.h"
@@ -92,13 +92,41 @@ static size_t count_partitions(const void *user, struct slice topic) {
     return topic.size_bytes;
 }
 
-/* The bytes are the subscription and the assignment of a static consumer. */
-static void try_consumer(struct slice bytes) {
-    const struct slice name = slice_of_text("a");
+static size_t find_topic(const void *user, struct slice name, uint64_t *log_id) {
+    *log_id = 1;
+    return topics_is_name(name) ? count_partitions(user, name) : 0;
+}
+
+/* The group is upgraded, its member joins again, and the group is downgraded. */
+static void try_both_protocols(struct kafka_group *g) {
+    const struct topic_catalog catalog = {.find = find_topic};
+    struct kafka_arena arena = {.limit_bytes = 1 << 20};
+    struct mixed_join j = {{g->members->stored, .type = slice_of_text("consumer")},
+                           .cluster_id = 0};
+    struct consumer_group c = {0};
+    struct kafka_group back = {0};
+    struct group_consumer *m;
+    if (!mixed_group_upgrade(g, &c, 0, &catalog, 1) &&
+        classic_decode(&kafka_classic_subscription_type, kafka_group_metadata(g, g->members),
+                       &arena, &j.subscription)) {
+        j.names = subscription_names(j.subscription.topics.items, j.subscription.topics.n, &arena);
+        CHECK(!mixed_group_join(&c, &j, &catalog, 1, &m));
+        CHECK(mixed_group_downgrade(&c, &back, 1) && back.n == 1);
+    }
+    kafka_group_free(&back);
+    consumer_group_free(&c);
+    kafka_arena_free(&arena);
+}
+
+/* Tries the subscription and the assignment of a static consumer. */
+static void try_consumer(struct slice subscription, struct slice bytes) {
+    const struct slice name = slice_of_text("range");
     struct buffer protocols = {0};
-    kafka_encode(&kafka_named_bytes_type, 0, &(struct kafka_named_bytes){name, bytes}, &protocols);
-    struct kafka_stored_member m = {
-        .instance = name, .protocols = kafka_stage_slice(&protocols), .assignment = bytes};
+    kafka_encode(&kafka_named_bytes_type, 0, &(struct kafka_named_bytes){name, subscription},
+                 &protocols);
+    struct kafka_stored_member m = {name, name, .session_ms = GROUP_LEAST_SESSION_MS,
+                                    .protocols = kafka_stage_slice(&protocols),
+                                    .assignment = bytes};
     const struct group_record r = {
         .name = name, .group = {GROUP_STABLE, 1, 0, slice_of_text("consumer"), name, {&m, 1}}};
     struct lag_walk walk = {.find_log = find_log, .on_group = check_lag, .user = &bytes};
@@ -106,13 +134,9 @@ static void try_consumer(struct slice bytes) {
     CHECK(!lag_walk_take(&walk, &r, NULL) && !lag_walk_finish(&walk, NULL));
     CHECK(kafka_group_load(&g, &r.group, 1));
     kafka_group_review(&g, count_partitions, NULL, 1);
+    try_both_protocols(&g);
     kafka_group_free(&g);
     buffer_free(&protocols);
-}
-
-static size_t find_topic(const void *user, struct slice name, uint64_t *log_id) {
-    *log_id = 1;
-    return topics_is_name(name) ? count_partitions(user, name) : 0;
 }
 
 /* A stored member of KIP-848 sends a heartbeat. Its next record must be valid, too. */
@@ -124,7 +148,7 @@ static void try_stored_consumer(struct slice value) {
     struct group_consumer *m = NULL;
     struct group_record r;
     if (group_record_decode(key, value, &arena, &r) && consumer_group_load(&g, &r, 0, 1)) {
-        assignment_encode(&r.consumer, &out);
+        assignment_encode(&r.consumer, PARTITION_OWNED, &out);
         subscription_encode(&r.consumer, &out);
         (void)consumer_group_heartbeat(&g, &(struct consumer_heartbeat){.member = r.consumer},
                                        &(struct topic_catalog){.find = find_topic}, 1, &m);
@@ -225,7 +249,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size_bytes) {
     try_settings((struct slice){exact, f.left});
     try_stored_txn((struct slice){exact, f.left});
     try_stored_consumer((struct slice){exact, f.left});
-    try_consumer((struct slice){exact, f.left});
+    try_consumer((struct slice){exact, f.left}, (struct slice){0});
+    try_consumer((struct slice){exact, f.left}, (struct slice){exact, f.left});
+    try_consumer((struct slice){(const uint8_t[10]){0}, 10}, (struct slice){exact, f.left});
     try_text((struct slice){exact, f.left}, (size_t)version);
     free(exact);
     return 0;

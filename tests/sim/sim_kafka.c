@@ -286,6 +286,7 @@ static void start_others(struct sim_client *c) {
     sim_tenant_start(c, sim_kafka_consume_alone, 300000);
     for (int i = 0; i < 3; i++) sim_tenant_start(c, sim_kafka_beat, 400000);
     sim_tenant_start(c, sim_kafka_beat_alone, 600000);
+    for (int i = 0; i < 2; i++) sim_tenant_start(c, sim_kafka_mix, 200000);
 }
 
 void sim_kafka_main(void *arg) {

@@ -13,7 +13,8 @@ void sim_kafka_main(void *arg);
 
 /* The logs whose names are valid for topics. The first one is never deleted. */
 enum { SIM_LASTING_TOPIC = 1, SIM_OTHER_TOPIC = 3 };
-#define SIM_ADMIN "admin\n"
+#define SIM_ADMIN       "admin\n"
+#define SIM_MIXED_GROUP "mixed"
 
 unsigned sim_kafka_draw_topic(struct sim_tenant *t);
 /* Returns an offset. Most are at or near the end, where the store lags. */
@@ -56,6 +57,9 @@ void sim_kafka_consume_alone(struct sim_tenant *t);
 /* Runs those two with the protocol of KIP-848 (sim_kafka_consumers.c). */
 void sim_kafka_beat(struct sim_tenant *t);
 void sim_kafka_beat_alone(struct sim_tenant *t);
+/* Runs one member of SIM_MIXED_GROUP, with either protocol. The second has that of KIP-848. */
+void sim_kafka_mix(struct sim_tenant *t);
+void sim_kafka_beat_mixed(struct sim_tenant *t);
 /* Checks that a new member gets an assignment, and can commit. */
 void sim_kafka_verify_group(struct sim_tenant *t);
 

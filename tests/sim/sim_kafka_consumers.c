@@ -61,14 +61,15 @@ static bool beat(struct beater *b) {
     return true;
 }
 
-void sim_kafka_beat(struct sim_tenant *t) {
+static void beat_in(struct sim_tenant *t, const char *group, uint64_t most_beats) {
     struct beater b;
-    begin(&b, t, "new");
+    begin(&b, t, group);
     bool is_static = t->number % 2;
     if (is_static) b.request.instance_id = b.request.member_id;
     if (sim_tenant_one_in(t, 3)) b.request.server_assignor = slice_of_text("range");
     if (sim_tenant_one_in(t, 4)) b.request.subscribed_topic_regex = b.names[1].name;
-    for (uint64_t left = sim_tenant_pick(t, 2, 30); left && sim_client_goes_on(t->client); left--) {
+    for (uint64_t left = sim_tenant_pick(t, 2, most_beats); left && sim_client_goes_on(t->client);
+         left--) {
         if (sim_tenant_one_in(t, 3))
             b.request.subscribed_topic_names.n = sim_tenant_pick(t, 0, TOPICS);
         (void)beat(&b);
@@ -76,6 +77,14 @@ void sim_kafka_beat(struct sim_tenant *t) {
     b.request.member_epoch = is_static && sim_tenant_one_in(t, 2) ? EPOCH_PAUSES : EPOCH_LEAVES;
     (void)beat(&b);
     sim_kafka_free(&b.k);
+}
+
+void sim_kafka_beat(struct sim_tenant *t) {
+    beat_in(t, "new", 30);
+}
+
+void sim_kafka_beat_mixed(struct sim_tenant *t) {
+    beat_in(t, SIM_MIXED_GROUP, 6);
 }
 
 void sim_kafka_beat_alone(struct sim_tenant *t) {

@@ -1,7 +1,10 @@
-/* sim_kafka_groups.c: members of groups. Each assignment and each offset is a new random number. */
+/* sim_kafka_groups.c: members of groups. Each offset is a new random number, and so is each
+ * assignment, except in SIM_MIXED_GROUP. */
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/clock.h"
+#include "kafka/groups/assignment.h"
 #include "kafka/groups/group.h"
 #include "sim_impl.h"
 #include "sim_kafka.h"
@@ -15,6 +18,7 @@ struct consumer_of_group {
     int64_t session_ms, generation;
     struct buffer id;
     bool is_assigned;
+    struct buffer subscription, assignment; /* only in SIM_MIXED_GROUP; of the lasting topic */
 };
 
 static struct slice id_of(const struct consumer_of_group *c) {
@@ -37,6 +41,9 @@ static enum kafka_error sync_group(struct consumer_of_group *c,
         numbers[i] = rng_next(&c->k.t->rng);
         assignments[i] = (struct kafka_named_bytes){joined->members.items[i].member_id,
                                                     {(const uint8_t *)&numbers[i], 8}};
+        if (c->assignment.data)
+            assignments[i].bytes = (struct slice){
+                c->assignment.data, i == numbers[0] % n ? c->assignment.size_bytes : 0};
     }
     const struct kafka_sync_group_request request = {c->group, c->generation, id_of(c), c->instance,
                                                      .assignments = {assignments, n}};
@@ -44,16 +51,19 @@ static enum kafka_error sync_group(struct consumer_of_group *c,
     const struct kafka_sync_group_reply *reply = call_and_wait(c, "SyncGroup", &request);
     if (!reply || reply->error_code)
         return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
-    sim_oracle_assigned(c->k.t->sim, c->group, c->generation, id_of(c), reply->assignment);
+    (c->assignment.data ? sim_oracle_reads : sim_oracle_assigned)(
+        c->k.t->sim, c->group, c->generation, id_of(c), reply->assignment);
     c->is_assigned = true;
     return KAFKA_OK;
 }
 
 static enum kafka_error join_group(struct consumer_of_group *c) {
     struct kafka_named_bytes protocol = {slice_of_text("range"), slice_of_text("a")};
+    if (c->subscription.data)
+        protocol.bytes = (struct slice){c->subscription.data, c->subscription.size_bytes};
+    const struct slice type = slice_of_text(c->subscription.data ? "consumer" : "sim");
     const struct kafka_join_group_request request = {
-        c->group,    c->session_ms,        REBALANCE_MS,   id_of(c),
-        c->instance, slice_of_text("sim"), {&protocol, 1}, {0}};
+        c->group, c->session_ms, REBALANCE_MS, id_of(c), c->instance, type, {&protocol, 1}, {0}};
     const struct kafka_join_group_reply *reply = call_and_wait(c, "JoinGroup", &request);
     if (!reply || reply->error_code)
         return reply ? (enum kafka_error)reply->error_code : KAFKA_TIMED_OUT;
@@ -141,21 +151,49 @@ static void begin(struct consumer_of_group *c, struct sim_tenant *t, const char 
 static void end(struct consumer_of_group *c) {
     sim_kafka_free(&c->k);
     buffer_free(&c->id);
+    buffer_free(&c->subscription);
+    buffer_free(&c->assignment);
+}
+
+static void consume(struct consumer_of_group *c, uint64_t most_steps) {
+    struct sim_tenant *t = c->k.t;
+    for (uint64_t left = sim_tenant_pick(t, 2, most_steps); left && sim_client_goes_on(t->client);
+         left--) {
+        (void)step(c, do_anything);
+        sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
+    }
+    struct kafka_leaving_member member = {id_of(c), c->instance, {0}};
+    if (sim_tenant_one_in(t, 2))
+        (void)sim_kafka_call(&c->k, "LeaveGroup",
+                             &(struct kafka_leave_group_request){c->group, {0}, {&member, 1}});
+    end(c);
 }
 
 void sim_kafka_consume(struct sim_tenant *t) {
     struct consumer_of_group c;
     begin(&c, t, "g", SESSION_MS);
     if (sim_tenant_one_in(t, 3)) c.instance = slice_of_text("static");
-    for (uint64_t left = sim_tenant_pick(t, 2, 80); left && sim_client_goes_on(t->client); left--) {
-        (void)step(&c, do_anything);
-        sim_thread_sleep(sim_tenant_pick(t, 0, t->pause_us));
+    consume(&c, 80);
+}
+
+void sim_kafka_mix(struct sim_tenant *t) {
+    if (sim_tenant_one_in(t, 2)) {
+        sim_kafka_beat_mixed(t);
+        return;
     }
-    struct kafka_leaving_member member = {id_of(&c), c.instance, {0}};
-    if (sim_tenant_one_in(t, 2))
-        (void)sim_kafka_call(&c.k, "LeaveGroup",
-                             &(struct kafka_leave_group_request){c.group, {0}, {&member, 1}});
-    end(&c);
+    struct consumer_of_group c;
+    char instance[16]; /* as with the other protocol */
+    const struct slice name = slice_of_text(sim_log_name(SIM_LASTING_TOPIC));
+    struct kafka_stored_topic topic = {
+        name, 0, {&(struct kafka_stored_partition){0, PARTITION_ASSIGNED, 0}, 1}};
+    const struct kafka_stored_consumer m = {.names = {name.data, name.size_bytes + 1},
+                                            .topics = {&topic, 1}};
+    begin(&c, t, SIM_MIXED_GROUP, SESSION_MS);
+    (void)snprintf(instance, sizeof instance, "m%u", (unsigned)t->number);
+    if (t->number % 2) c.instance = slice_of_text(instance);
+    subscription_encode(&m, &c.subscription);
+    assignment_encode(&m, PARTITION_ASSIGNED, &c.assignment);
+    consume(&c, 20);
 }
 
 /* It is static, so that an attempt whose reply was lost leaves no second member. */

@@ -2,13 +2,14 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "kafka/groups/assignment.h"
 #include "kafka/groups/txn_record.h"
 #include "record/levels.h"
 #include "sim_oracle_impl.h"
 #include "sim_oracle_kafka.h"
 #include "sim_oracle_txns.h"
 
-enum { MAX_KEYS = 32, MAX_OWNED = 2 };
+enum { MAX_KEYS = 48, MAX_OWNED = 2 };
 
 /* One committed assignment or offset. */
 struct fact {
@@ -23,6 +24,8 @@ struct oracle_groups {
         int64_t assigned_generation; /* for the key of a group: the last one that was stable */
         uint64_t assignments_hash;   /* of that generation */
         uint64_t owned[MAX_OWNED]; /* for a consumer: hashes of its group and each topic; 0: none */
+        /* For the key of a stable group of consumers: a partition as in `owned`, and its reader. */
+        uint64_t partition, reader;
     } keys[MAX_KEYS];
     struct fact *facts;
     size_t n, capacity;
@@ -49,17 +52,47 @@ static void add_fact(struct oracle_groups *g, struct fact fact) {
     g->facts[g->n++] = fact;
 }
 
+static struct fact grant_of(uint64_t seq, struct slice group, int64_t epoch, struct slice member,
+                            int64_t log_id) {
+    return (struct fact){seq, key_hash(group, member), epoch, log_id, 1};
+}
+
+/* Returns the hash of the group and the only topic of an assignment; 0: it has no partition. */
+static uint64_t assigned_partition(struct slice group, struct slice assignment) {
+    struct assignments all = {0};
+    (void)assignments_add(&all, assignment);
+    uint64_t hash = all.n ? key_hash(group, all.items->topic) : 0;
+    free(all.items);
+    return hash;
+}
+
+/* A static member stays the same reader when it restarts. */
+static uint64_t reader_of(struct slice id, struct slice instance) {
+    return key_hash(instance.size_bytes ? instance : id, (struct slice){0});
+}
+
 static void note_group(struct oracle *o, struct group_key *k, uint64_t seq,
-                       const struct kafka_stored_group *group) {
+                       const struct group_record *r) {
+    const struct kafka_stored_group *group = &r->group;
     uint64_t sum = 0;
     if (group->generation < k->assigned_generation)
         sim_fail(o->sim, "[group] seq %" PRIu64 " returns to an earlier generation", seq);
+    k->partition = 0;
+    /* After an upgrade, a downgrade may write the same generation in other bytes. */
+    if (group->state == GROUP_EMPTY && group->generation == k->assigned_generation)
+        k->assigned_generation--;
     if (group->state != GROUP_STABLE) return;
     for (size_t i = 0; i < group->members.n; i++) {
         const struct kafka_stored_member *m = &group->members.items[i];
         sum += hash64(m->assignment.data, m->assignment.size_bytes);
         add_fact(o->groups, (struct fact){seq, k->hash, group->generation, 0,
                                           sim_entry_hash(m->id, 0, m->assignment) | 1});
+        uint64_t partition =
+            group_has_consumers(group->type) ? assigned_partition(r->name, m->assignment) : 0;
+        if (!partition) continue;
+        k->partition = partition;
+        k->reader = reader_of(m->id, m->instance);
+        add_fact(o->groups, grant_of(seq, r->name, group->generation, m->id, (int64_t)partition));
     }
     if (group->generation == k->assigned_generation && sum != k->assignments_hash)
         sim_fail(o->sim, "[group] seq %" PRIu64 " gives a generation a second assignment", seq);
@@ -83,11 +116,6 @@ static void note_offset(struct oracle *o, const struct part *part, uint64_t seq,
              (struct fact){seq, key_hash(r->name, r->log), generation, r->offset.offset, 0});
 }
 
-static struct fact grant_of(uint64_t seq, struct slice group, int64_t epoch, struct slice member,
-                            int64_t log_id) {
-    return (struct fact){seq, key_hash(group, member), epoch, log_id, 1};
-}
-
 /* Follows a key of KIP-848. A deleted one has no topics, and each topic has one partition. */
 static void note_consumer(struct oracle *o, struct group_key *k, uint64_t seq,
                           const struct group_record *r) {
@@ -101,9 +129,14 @@ static void note_consumer(struct oracle *o, struct group_key *k, uint64_t seq,
         for (size_t at = 0; at < (size_t)MAX_KEYS * MAX_OWNED; at++)
             if (o->groups->keys[at / MAX_OWNED].owned[at % MAX_OWNED] == partition)
                 sim_fail(o->sim, "[group] seq %" PRIu64 " gives a partition a second owner", seq);
+        const struct group_key *classic = find_key(o->groups, key_hash(r->name, (struct slice){0}));
+        if (classic->partition == partition && classic->reader != reader_of(m->id, m->instance))
+            sim_fail(o->sim, "[group] seq %" PRIu64 " takes a partition from a classic member",
+                     seq);
         k->owned[i] = partition;
         if (t->partitions.items->roles & PARTITION_ASSIGNED)
-            add_fact(o->groups, grant_of(seq, r->name, m->epoch, m->id, t->log_id));
+            add_fact(o->groups, grant_of(seq, r->name, m->epoch, m->id,
+                                         consumer_is_classic(m) ? (int64_t)partition : t->log_id));
     }
 }
 
@@ -126,11 +159,12 @@ static void note_record(struct oracle *o, struct oracle_log *log, const struct p
         note_consumer(o, k, record->seq, &r);
     } else if (!is_put) {
         k->assigned_generation = 0;
+        k->partition = 0;
         add_fact(o->groups, (struct fact){record->seq, k->hash, 0, -1, 0});
     } else if (r.log.size_bytes) {
         note_offset(o, part, record->seq, &r);
     } else {
-        note_group(o, k, record->seq, &r.group);
+        note_group(o, k, record->seq, &r);
     }
     kafka_arena_free(&arena);
 }
@@ -183,6 +217,14 @@ void sim_oracle_assigned(struct sim *sim, struct slice group, int64_t generation
           (struct fact){0, key_hash(group, (struct slice){0}), generation, 0,
                         sim_entry_hash(member, 0, assignment) | 1},
           "a member gets an assignment that is not committed");
+}
+
+void sim_oracle_reads(struct sim *sim, struct slice group, int64_t generation, struct slice member,
+                      struct slice assignment) {
+    uint64_t partition = assigned_partition(group, assignment);
+    if (partition)
+        check(sim, grant_of(0, group, generation, member, (int64_t)partition),
+              "a classic consumer gets a partition that no committed record gives it");
 }
 
 void sim_oracle_granted(struct sim *sim, struct slice group, int64_t epoch, struct slice member,

@@ -35,6 +35,9 @@ void sim_oracle_partition(struct sim *sim, const struct sim_partition *answer);
 /* Checks that the result of a SyncGroup is committed. */
 void sim_oracle_assigned(struct sim *sim, struct slice group, int64_t generation,
                          struct slice member, struct slice assignment);
+/* Does the same in SIM_MIXED_GROUP, where either kind of record may have the partition. */
+void sim_oracle_reads(struct sim *sim, struct slice group, int64_t generation, struct slice member,
+                      struct slice assignment);
 /* Checks that a committed record gives a member of KIP-848 the partition with that log. */
 void sim_oracle_granted(struct sim *sim, struct slice group, int64_t epoch, struct slice member,
                         int64_t log_id);

@@ -7,7 +7,7 @@
 #include "server/kafka/groups/members.h"
 #include "server/kafka/topics/partitions.h"
 
-enum { MEMBER_TYPE_CONSUMER = 1 };
+enum { MEMBER_TYPE_CLASSIC, MEMBER_TYPE_CONSUMER };
 
 static void refuse(struct request *r, enum kafka_error error) {
     const struct kafka_consumer_group_describe_request *in = r->in;
@@ -37,7 +37,7 @@ static bool describe_member(struct request *r, const struct kafka_stored_consume
             m->pattern.data ? kafka_text_copy(&r->arena, m->pattern, INT16_MAX) : slice_of_text(""),
         .assignment = {both, 1},
         .target_assignment = {both ? both + 1 : NULL, 1},
-        .member_type = MEMBER_TYPE_CONSUMER};
+        .member_type = consumer_is_classic(m) ? MEMBER_TYPE_CLASSIC : MEMBER_TYPE_CONSUMER};
     if (!both || !KAFKA_FILL(&r->arena, out->subscribed_topic_names, n)) return false;
     for (size_t i = 0; i < n; i++) {
         struct slice *name = &out->subscribed_topic_names.items[i].name;

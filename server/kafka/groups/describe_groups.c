@@ -5,6 +5,7 @@
 #include "server/kafka/connections/rights.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
+#include "server/kafka/groups/members.h"
 
 static void refuse(struct request *r, enum kafka_error error) {
     const struct kafka_describe_groups_request *in = r->in;
@@ -37,14 +38,6 @@ static void describe(struct request *r, const struct kafka_group *g,
     }
 }
 
-/* Returns a copy of the buffer, and frees the buffer. */
-static struct slice take_bytes(struct request *r, struct buffer *b) {
-    const struct slice copy = request_copy(r, (struct slice){b->data, b->size_bytes});
-    r->arena.failed |= b->failed;
-    buffer_free(b);
-    return copy;
-}
-
 /* Shows a group of KIP-848 like a classic one, for older monitors. Kafka reports it as dead. */
 static void describe_consumers(struct request *r, const struct consumer_group *g,
                                struct kafka_described_group *out) {
@@ -57,11 +50,11 @@ static void describe_consumers(struct request *r, const struct consumer_group *g
         const struct kafka_stored_consumer s = consumer_group_describe(g, m, &r->arena);
         struct buffer subscription = {0}, assignment = {0};
         subscription_encode(&s, &subscription);
-        assignment_encode(&s, &assignment);
+        assignment_encode(&s, PARTITION_OWNED, &assignment);
         *to++ = (struct kafka_described_member){
-            coordinator_copy_name(r, s.id),     coordinator_copy_name(r, s.instance),
-            coordinator_copy_name(r, s.client), request_copy(r, s.host),
-            take_bytes(r, &subscription),       take_bytes(r, &assignment)};
+            coordinator_copy_name(r, s.id),       coordinator_copy_name(r, s.instance),
+            coordinator_copy_name(r, s.client),   request_copy(r, s.host),
+            members_take_bytes(r, &subscription), members_take_bytes(r, &assignment)};
     }
 }
 
@@ -91,9 +84,9 @@ static void hide_topics(struct request *r, struct kafka_described_group *group) 
     }
     for (size_t i = 0; i < group->members.n && hides; i++) {
         (void)filter(r, first[i].member_metadata, true, &b);
-        first[i].member_metadata = take_bytes(r, &b);
+        first[i].member_metadata = members_take_bytes(r, &b);
         (void)filter(r, first[i].member_assignment, false, &b);
-        first[i].member_assignment = take_bytes(r, &b);
+        first[i].member_assignment = members_take_bytes(r, &b);
     }
 }
 

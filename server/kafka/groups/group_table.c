@@ -50,10 +50,12 @@ static void write_consumers(struct group_table *t, struct named_group *g) {
     c->stored = epochs;
 }
 
-/* Makes an empty group a classic one. */
+/* Makes a group a classic one. */
 static void forget_consumers(struct group_table *t, struct named_group *g) {
-    CHECK(g->consumers.n_members == 0);
     if (group_is_classic(g)) return;
+    for (size_t i = 0; i < g->consumers.n_seats; i++)
+        if (g->consumers.seats[i].bytes || g->consumers.seats[i].is_dirty)
+            write_record(t, g, (struct group_record){RECORD_CONSUMER, .seat = i + 1}, false);
     write_record(t, g, (struct group_record){.kind = RECORD_CONSUMER_GROUP}, false);
     consumer_group_free(&g->consumers);
 }
@@ -188,24 +190,44 @@ bool group_table_guard(struct group_table *t, struct slice name, struct slice me
 void group_table_note(struct group_table *t, struct named_group *g) {
     const struct consumer_group *c = &g->consumers;
     if (g->group.is_dirty) write_record(t, g, (struct group_record){.kind = RECORD_GROUP}, true);
+    if (g->group.n > 0) forget_consumers(t, g);
     if (!group_is_classic(g)) write_consumers(t, g);
     size_t size_bytes =
         g->group.size_bytes + c->members_bytes + c->topics_bytes + c->n_seats * sizeof *c->seats;
     t->size_bytes += size_bytes - g->counted_bytes;
     g->counted_bytes = size_bytes;
-    t->needs_review |= g->group.has_resumed;
+    t->needs_review |= g->group.has_resumed || (c->n_classic > 0 && !c->is_reviewed);
 }
 
+void group_table_note_consumers(struct group_table *t, struct named_group *g, uint64_t now_ms) {
+    (void)mixed_group_downgrade(&g->consumers, &g->group, now_ms);
+    group_table_note(t, g);
+}
+
+/* An upgrade takes effect with its last record, the empty stored_group. */
 void group_table_note_join(struct group_table *t, struct named_group *g, uint64_t now_ms) {
     g->guarded_ms = 0;
     g->used_ms = now_ms;
-    if (g->group.n > 0) {
-        forget_consumers(t, g);
-    } else if (g->group.idle_hours || !group_has_consumers(group_text_slice(&g->group.type))) {
-        g->group.type = (struct group_text){sizeof "consumer" - 1, "consumer"};
-        g->group.idle_hours = 0;
-        g->group.is_dirty = true;
+    if (g->consumers.n_members == 0) return;
+    bool upgrades = g->group.n > 0;
+    if (upgrades) write_consumers(t, g);
+    if (upgrades || g->group.idle_hours || !group_has_consumers(group_text_slice(&g->group.type))) {
+        kafka_group_free(&g->group);
+        g->group = (struct kafka_group){.generation = g->group.generation,
+                                        .type = {sizeof "consumer" - 1, "consumer"},
+                                        .is_dirty = true};
     }
+}
+
+static size_t find_topic(const void *topics, struct slice name, uint64_t *log_id) {
+    const struct topic_log *first = topics_is_name(name) ? topics_find(topics, name) : NULL;
+    if (first) *log_id = first->id;
+    return first ? min_u64(topics_count_partitions(first), REPLOG_MAX_LOGS) : 0;
+}
+
+struct topic_catalog group_table_catalog(const struct group_table *t, const struct topics *topics) {
+    return (struct topic_catalog){find_topic, topics, topics->version,
+                                  t->size_bytes > GROUPS_MAX_BYTES};
 }
 
 static void remove_group(struct group_table *t, size_t at) {
@@ -302,7 +324,8 @@ void group_table_release(struct group_table *t, const struct kafka_pending_offse
 /* ---- The table's type */
 
 static void init(void *table, struct journal *journal, uint64_t cluster_id) {
-    *(struct group_table *)table = (struct group_table){journal, cluster_id, .retention_ms = UINT64_MAX};
+    *(struct group_table *)table =
+        (struct group_table){journal, cluster_id, .retention_ms = UINT64_MAX};
 }
 
 static void free_groups(void *table) {
@@ -331,7 +354,7 @@ static bool tick(void *table, uint64_t now_ms) {
         if (has_idled) g->used_ms = now_ms;
         g->group.idle_hours += has_idled;
         g->group.is_dirty |= has_idled;
-        group_table_note(t, g);
+        group_table_note_consumers(t, g, now_ms);
     }
     return t->needs_review;
 }
@@ -348,8 +371,7 @@ static void prune(struct group_table *t, const struct topics *topics, uint64_t s
 }
 
 static size_t count_partitions(const void *topics, struct slice name) {
-    const struct topic_log *first = topics_is_name(name) ? topics_find(topics, name) : NULL;
-    return first ? topics_count_partitions(first) : 0;
+    return find_topic(topics, name, &(uint64_t){0});
 }
 
 static void review(void *table, const struct topics *topics, uint64_t seq, uint64_t now_ms) {
@@ -357,8 +379,12 @@ static void review(void *table, const struct topics *topics, uint64_t seq, uint6
     prune(t, topics, seq);
     t->needs_review = false;
     for (size_t i = 0; i < t->n; i++) {
-        kafka_group_review(&t->groups[i]->group, count_partitions, topics, now_ms);
-        group_table_note(t, t->groups[i]);
+        struct named_group *g = t->groups[i];
+        const struct topic_catalog catalog = group_table_catalog(t, topics);
+        kafka_group_review(&g->group, count_partitions, topics, now_ms);
+        /* Classic members send nothing that follows the topics. */
+        if (g->consumers.n_classic > 0) consumer_group_review(&g->consumers, &catalog, now_ms);
+        group_table_note(t, g);
     }
 }
 
@@ -369,6 +395,7 @@ static bool load_record(struct group_table *t, const struct group_record *r, uin
     if (!g) return false;
     if (r->kind == RECORD_OFFSET) return set_offset(t, g, r->log, &r->offset);
     if (r->kind == RECORD_GROUP && !kafka_group_load(&g->group, &r->group, now_ms)) return false;
+    if (g->group.n > 0) forget_consumers(t, g);
     if (r->kind == RECORD_GROUP ? kafka_group_drop_foreign(&g->group, t->cluster_id, now_ms)
                                 : !consumer_group_load(&g->consumers, r, t->cluster_id, now_ms))
         g->guarded_ms = now_ms + GROUPS_GUARD_MS;

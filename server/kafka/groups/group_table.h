@@ -2,8 +2,7 @@
 #ifndef SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 #define SERVER_KAFKA_GROUPS_GROUP_TABLE_H
 
-#include "kafka/groups/consumer_group.h"
-#include "kafka/groups/group.h"
+#include "kafka/groups/mixed_group.h"
 #include "server/kafka/groups/table_type.h"
 
 enum {
@@ -11,7 +10,7 @@ enum {
     GROUPS_MAX_BYTES = 64 << 20,
     GROUPS_OFFSETS_BYTES = 48 << 20,   /* above it, offsets cannot grow, but members can join */
     GROUPS_MAX_METADATA_LENGTH = 4096, /* of an offset, in characters */
-    GROUPS_GUARD_MS = 45000 /* the usual session of a member */
+    GROUPS_GUARD_MS = 45000            /* the usual session of a member */
 };
 #define GROUPS_ARE_FULL                                                                            \
     "the cluster has 16384 groups, or 48 MiB of their members and offsets: delete unused groups"
@@ -59,11 +58,11 @@ static inline enum group_state group_state_of(const struct named_group *g) {
 struct group_table {
     struct journal *journal;
     uint64_t cluster_id;
-    uint64_t retention_ms; /* of an idle group with offsets; set by the owner */
+    uint64_t retention_ms;       /* of an idle group with offsets; set by the owner */
     struct named_group **groups; /* sorted by their names */
     size_t n, capacity, size_bytes;
     struct group_marks deleted; /* the highest marks of all deleted groups */
-    bool needs_review;          /* a static member has resumed */
+    bool needs_review;          /* a static member has resumed, or a mixed group needs one */
 };
 extern const struct table_type group_table_type;
 
@@ -79,6 +78,10 @@ bool group_table_guard(struct group_table *t, struct slice name, struct slice me
                        uint64_t now_ms);
 /* Queues the changed records of a group, and counts its size. Call it after changing members. */
 void group_table_note(struct group_table *t, struct named_group *g);
+/* Calls group_table_note, after it has made a group classic if only such members remain. */
+void group_table_note_consumers(struct group_table *t, struct named_group *g, uint64_t now_ms);
+/* Returns the catalog for the groups of KIP-848. It borrows `topics`. */
+struct topic_catalog group_table_catalog(const struct group_table *t, const struct topics *topics);
 /* Ends the guard after a join, and gives the group the protocol of its members. Call it before
  * group_table_note. */
 void group_table_note_join(struct group_table *t, struct named_group *g, uint64_t now_ms);

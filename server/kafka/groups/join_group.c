@@ -3,25 +3,29 @@
  * fails between the commit of that result and the reply, the member stays until its session
  * ends. */
 #include "base/clock.h"
+#include "kafka/groups/assignment.h"
 #include "kafka/groups/member_id.h"
 #include "kafka/text.h"
+#include "record/levels.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
 #include "server/kafka/groups/members.h"
 
-/* Other assignors, such as that of Streams, may need data of their own in each assignment. */
-static bool takes_empty_assignment(struct slice protocol) {
-    return slice_is(protocol, "range") || slice_is(protocol, "roundrobin") ||
-           slice_is(protocol, "sticky") || slice_is(protocol, "cooperative-sticky");
-}
+struct joining {
+    struct waiting waiting; /* must be the first field */
+    bool has_joined;        /* a classic group has got the member */
+    bool is_read;           /* the next two fields are set */
+    struct mixed_join mixed;
+    enum kafka_error refusal; /* of the subscription */
+};
 
 /* Returns true if it has answered the JoinGroup with INTERIM_ID. */
 static bool join_interim(struct request *r, struct group_table *t) {
     const struct kafka_join_group_request *in = r->in;
     if (!group_table_guard(t, in->group_id, in->member_id, r->c->now_ms) ||
         !group_has_consumers(in->protocol_type) || in->protocols.n == 0 ||
-        !takes_empty_assignment(in->protocols.items->name))
+        !classic_is_usual_assignor(in->protocols.items->name))
         return false;
     *(struct kafka_join_group_reply *)r->out =
         (struct kafka_join_group_reply){.generation_id = 1,
@@ -38,64 +42,111 @@ static void refuse(struct request *r, enum kafka_error error) {
         .error_code = error, .generation_id = -1, .member_id = in->member_id};
 }
 
-static struct group_join describe_join(struct request *r, const struct buffer *protocols,
-                                       uint64_t cluster_id) {
+/* Fills in the join, with an id for a new member. */
+static enum kafka_error describe_join(struct request *r, uint64_t cluster_id) {
     const struct kafka_join_group_request *in = r->in;
-    struct slice client = r->header.client_id,
-                 name = in->group_instance_id.size_bytes ? in->group_instance_id : client;
-    struct group_join j = {
-        .member = {.id = in->member_id,
-                   .instance =
-                       in->group_instance_id.size_bytes ? in->group_instance_id : (struct slice){0},
-                   .client = kafka_text_cut(client, GROUP_MAX_NAME_BYTES),
-                   .host = members_host(r),
-                   .session_ms = in->session_timeout_ms,
-                   .rebalance_ms = in->rebalance_timeout_ms > 0 ? in->rebalance_timeout_ms
-                                                                : in->session_timeout_ms,
-                   .protocols = {protocols->data, protocols->size_bytes}},
-        .is_id_new = in->member_id.size_bytes == 0,
-        .type = in->protocol_type,
-        .waiter = coordinator_waiter(r)};
-    if (j.is_id_new)
-        j.member.id = request_text(r, "%s", member_id_make(name, random_u64(), cluster_id).text);
-    return j;
-}
-
-static enum kafka_error join(struct request *r, struct group_table *t) {
-    const struct kafka_join_group_request *in = r->in;
-    struct waiting *w = r->state = REQUEST_NEW(r, struct waiting);
+    struct joining *x = r->state = REQUEST_NEW(r, struct joining);
     struct buffer protocols = {0};
-    if (!w) return KAFKA_COORDINATOR_NOT_AVAILABLE;
-    if (in->group_instance_id.size_bytes > GROUP_MAX_NAME_BYTES)
+    struct slice client = r->header.client_id, id = in->member_id,
+                 instance =
+                     in->group_instance_id.size_bytes ? in->group_instance_id : (struct slice){0};
+    if (!x) return KAFKA_COORDINATOR_NOT_AVAILABLE;
+    if (instance.size_bytes > GROUP_MAX_NAME_BYTES)
         return members_explain(r, KAFKA_INVALID_REQUEST);
     if (in->protocols.n > GROUP_MAX_PROTOCOLS)
         return members_explain(r, KAFKA_INCONSISTENT_GROUP_PROTOCOL);
     for (size_t i = 0; i < in->protocols.n; i++)
         if (!group_is_name(in->protocols.items[i].name))
             return members_explain(r, KAFKA_INCONSISTENT_GROUP_PROTOCOL);
-    struct named_group *g = group_table_find(t, in->group_id);
-    bool is_new = !g;
-    if (!g && in->member_id.size_bytes) return KAFKA_UNKNOWN_MEMBER_ID;
-    if (g && g->consumers.n_members > 0) {
-        request_log_refusal(
-            r, NULL,
-            "the group has members with group.protocol=consumer: use that setting, or stop them all first");
-        return KAFKA_INCONSISTENT_GROUP_PROTOCOL;
-    }
-    if (!members_have_room(r, t) || (!g && !(g = group_table_add(t, in->group_id, r->c->now_ms))))
-        return members_refuse_as_full(r);
     for (size_t i = 0; i < in->protocols.n; i++)
         kafka_encode(&kafka_named_bytes_type, 0, &in->protocols.items[i], &protocols);
-    struct group_join j = describe_join(r, &protocols, t->cluster_id);
-    j.skips_delay = r->c->now_ms < g->guarded_ms; /* after a restore, members return one by one */
+    if (!id.size_bytes)
+        id = request_text(
+            r, "%s",
+            member_id_make(instance.data ? instance : client, random_u64(), cluster_id).text);
+    x->waiting = (struct waiting){in->group_id, id, instance, false};
+    x->mixed.cluster_id = cluster_id;
+    x->mixed.classic = (struct group_join){
+        .member = {.id = id,
+                   .instance = instance,
+                   .client = kafka_text_cut(client, GROUP_MAX_NAME_BYTES),
+                   .host = members_host(r),
+                   .session_ms = in->session_timeout_ms,
+                   .rebalance_ms = in->rebalance_timeout_ms > 0 ? in->rebalance_timeout_ms
+                                                                : in->session_timeout_ms,
+                   .protocols = members_take_bytes(r, &protocols)},
+        .is_id_new = in->member_id.size_bytes == 0,
+        .type = in->protocol_type,
+        .waiter = coordinator_waiter(r)};
+    return r->arena.failed ? KAFKA_COORDINATOR_NOT_AVAILABLE : KAFKA_OK;
+}
+
+/* ---- A group of KIP-848 */
+
+/* Runs outside the coordinator's lock, because each topic needs a search in all grants. */
+static enum step read_subscription(struct request *r) {
+    struct joining *x = r->state;
+    struct kafka_classic_subscription *s = &x->mixed.subscription;
+    x->is_read = true;
+    x->refusal =
+        classic_decode(&kafka_classic_subscription_type,
+                       kafka_first_protocol(x->mixed.classic.member.protocols).bytes, &r->arena, s)
+            ? members_take_names(r, s->topics.items, s->topics.n, &x->mixed.names)
+            : KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    return r->arena.failed ? STEP_DONE : coordinator_confirm(r);
+}
+
+static enum kafka_error join_mixed(struct request *r, struct group_table *t,
+                                   struct named_group *g) {
+    const struct joining *x = r->state;
+    const struct topic_catalog catalog = group_table_catalog(t, r->topics);
+    struct group_consumer *m;
+    if (!members_have_room(r, t)) return members_refuse_as_full(r);
+    enum kafka_error error =
+        x->refusal ? x->refusal
+                   : mixed_group_join(&g->consumers, &x->mixed, &catalog, r->c->now_ms, &m);
+    if (error) return members_explain(r, error);
+    *(struct kafka_join_group_reply *)r->out = (struct kafka_join_group_reply){
+        .generation_id = m->stored.epoch,
+        .protocol_type = x->mixed.classic.type,
+        .protocol_name = kafka_first_protocol(x->mixed.classic.member.protocols).name,
+        .member_id = x->waiting.id};
+    group_table_note_join(t, g, r->c->now_ms);
+    group_table_note_consumers(t, g, r->c->now_ms);
+    return KAFKA_OK;
+}
+
+/* Also continues a request that has waited in the group before its upgrade. */
+static enum step serve_mixed(struct request *r, struct group_table *t, struct named_group *g) {
+    struct joining *x = r->state;
+    x->has_joined = false;
+    if (coordinator_view(r)->level < LEVEL_LAST) {
+        request_log_refusal(r, NULL, MEMBERS_CANNOT_MIX("consumer"));
+        refuse(r, KAFKA_INCONSISTENT_GROUP_PROTOCOL);
+        return STEP_DONE;
+    }
+    if (!x->is_read) return request_continue(r, read_subscription);
+    enum kafka_error error = join_mixed(r, t, g);
+    if (error) refuse(r, error);
+    return STEP_DONE;
+}
+
+/* ---- A classic group. `g` is NULL if it does not exist. */
+
+static enum kafka_error join(struct request *r, struct group_table *t, struct named_group *g) {
+    struct joining *x = r->state;
+    struct group_join *j = &x->mixed.classic;
+    bool is_new = !g;
+    x->has_joined = true;
+    if (!g && !j->is_id_new) return KAFKA_UNKNOWN_MEMBER_ID;
+    if (!members_have_room(r, t) ||
+        (!g && !(g = group_table_add(t, x->waiting.group, r->c->now_ms))))
+        return members_refuse_as_full(r);
+    j->skips_delay = r->c->now_ms < g->guarded_ms; /* after a restore, members return one by one */
     int32_t generation = g->group.generation;
-    enum kafka_error error = protocols.failed || r->arena.failed
-                                 ? KAFKA_COORDINATOR_NOT_AVAILABLE
-                                 : kafka_group_join(&g->group, &j, r->c->now_ms);
-    *w = (struct waiting){in->group_id, j.member.id, j.member.instance,
-                          j.is_id_new && g->group.state == GROUP_STABLE &&
-                              g->group.generation == generation};
-    buffer_free(&protocols);
+    enum kafka_error error = kafka_group_join(&g->group, j, r->c->now_ms);
+    x->waiting.has_resumed =
+        j->is_id_new && g->group.state == GROUP_STABLE && g->group.generation == generation;
     if (!error) group_table_note_join(t, g, r->c->now_ms);
     group_table_note(t, g);
     if (is_new && g->group.n == 0) group_table_delete(t, g); /* the member was refused */
@@ -125,10 +176,14 @@ static void answer_join(struct request *r, const struct kafka_group *g,
 
 static enum step serve(struct request *r, struct tables *all) {
     struct group_table *t = &all->groups;
-    struct named_group *g = NULL;
     struct group_member *m = NULL;
     if (join_interim(r, t)) return STEP_DONE;
-    enum kafka_error error = r->state ? members_review_rights(r, t) : join(r, t);
+    enum kafka_error error =
+        r->state ? members_review_rights(r, t) : describe_join(r, t->cluster_id);
+    const struct joining *x = r->state;
+    struct named_group *g = error ? NULL : group_table_find(t, x->waiting.group);
+    if (g && g->consumers.n_members > 0) return serve_mixed(r, t, g);
+    if (!error && !x->has_joined) error = join(r, t, g);
     if (!error) error = members_find(r, t, &g, &m);
     if (!error && m->waiter != coordinator_waiter(r)) error = KAFKA_REBALANCE_IN_PROGRESS;
     if (error) {

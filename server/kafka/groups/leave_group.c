@@ -38,7 +38,7 @@ static enum step serve(struct request *r, struct tables *all) {
             (struct kafka_left_member){m->member_id, m->group_instance_id,
                                        remove_one(r, g, m->member_id, m->group_instance_id)};
     }
-    if (g) group_table_note(t, g);
+    if (g) group_table_note_consumers(t, g, r->c->now_ms);
     return STEP_DONE;
 }
 

@@ -1,7 +1,9 @@
 #include "server/kafka/groups/members.h"
 
+#include "kafka/groups/assignment.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
+#include "server/kafka/topics/partitions.h"
 
 enum { REVIEW_MS = 1000 }; /* between two checks of the rights of a request that waits */
 
@@ -28,6 +30,26 @@ struct kafka_described_assignment members_partitions(struct request *r,
                 kafka_topic_id(t->name, (uint64_t)t->log_id), request_copy(r, t->name), {items, n}};
     }
     return (struct kafka_described_assignment){{topics, n_topics}};
+}
+
+enum kafka_error members_take_names(struct request *r, struct kafka_name *topics, size_t n,
+                                    struct slice *names) {
+    if (n > CONSUMER_MAX_TOPICS) return KAFKA_GROUP_MAX_SIZE_REACHED;
+    *names = subscription_names(topics, n, &r->arena);
+    for (size_t i = 0; i < n; i++)
+        if (!topics_is_name(topics[i].name))
+            request_log_topic(r, topics[i].name, TOPICS_NAME_RULES);
+    for (struct slice rest = *names, name; group_next_name(&rest, &name);)
+        if (!partitions_permit(r, (const char *)name.data, ACL_DESCRIBE))
+            return KAFKA_TOPIC_AUTHORIZATION_FAILED;
+    return KAFKA_OK;
+}
+
+struct slice members_take_bytes(struct request *r, struct buffer *b) {
+    const struct slice copy = request_copy(r, (struct slice){b->data, b->size_bytes});
+    r->arena.failed |= b->failed;
+    buffer_free(b);
+    return copy;
 }
 
 enum kafka_error members_find(const struct request *r, struct group_table *t,

@@ -13,6 +13,16 @@ struct kafka_described_assignment members_partitions(struct request *r,
                                                      const struct kafka_stored_consumer *m,
                                                      enum partition_role role);
 
+/* Sets *names to the subscription_names of the topics, if the client may know them all. */
+enum kafka_error members_take_names(struct request *r, struct kafka_name *topics, size_t n,
+                                    struct slice *names);
+/* Returns a copy of the buffer, and frees the buffer. */
+struct slice members_take_bytes(struct request *r, struct buffer *b);
+
+#define MEMBERS_CANNOT_MIX(protocol)                                                               \
+    "the group has members with group.protocol=" protocol ", and version 0.8 cannot read a group " \
+    "with both kinds: run 'replog upgrade', or stop them all first"
+
 /* ---- Classic groups */
 
 /* Both log the reason for an error, and return the error. */

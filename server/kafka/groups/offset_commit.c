@@ -27,11 +27,12 @@ static enum kafka_error check_consumer(struct request *r, const struct consumer_
     struct group_consumer *m;
     if (consumer_group_find(g, in->member_id, (struct slice){0}, &m))
         return KAFKA_UNKNOWN_MEMBER_ID;
-    if (r->version < 9 && !in_txn) return KAFKA_UNSUPPORTED_VERSION;
+    bool has_generation = in_txn || consumer_is_classic(&m->stored);
+    if (r->version < 9 && !has_generation) return KAFKA_UNSUPPORTED_VERSION;
     for (struct partition *p = list->items; p < list->items + list->n; p++)
         if (partitions_find_log(r, p) &&
             !consumer_group_may_commit(g, m, in->generation_id_or_member_epoch, p->topic, p->index))
-            return in_txn ? KAFKA_ILLEGAL_GENERATION : KAFKA_STALE_MEMBER_EPOCH;
+            return has_generation ? KAFKA_ILLEGAL_GENERATION : KAFKA_STALE_MEMBER_EPOCH;
     return KAFKA_OK;
 }
 

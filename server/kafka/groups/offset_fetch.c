@@ -134,7 +134,8 @@ static enum kafka_error check_member(const struct named_group *g,
         return KAFKA_OK;
     if (consumer_group_find(&g->consumers, in->member_id, (struct slice){0}, &m))
         return KAFKA_UNKNOWN_MEMBER_ID;
-    return in->member_epoch == m->stored.epoch ? KAFKA_OK : KAFKA_STALE_MEMBER_EPOCH;
+    if (in->member_epoch == m->stored.epoch) return KAFKA_OK;
+    return consumer_is_classic(&m->stored) ? KAFKA_ILLEGAL_GENERATION : KAFKA_STALE_MEMBER_EPOCH;
 }
 
 static enum step serve(struct request *r, struct tables *all) {

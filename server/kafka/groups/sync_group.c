@@ -1,4 +1,5 @@
 /* SyncGroup. */
+#include "kafka/groups/assignment.h"
 #include "server/kafka/connections/request.h"
 #include "server/kafka/groups/coordinator.h"
 #include "server/kafka/groups/handlers.h"
@@ -31,8 +32,31 @@ static enum kafka_error assign(struct request *r, struct group_table *t, struct 
     return members_explain(r, error);
 }
 
+/* After a downgrade, the group may have no protocol yet. */
 static bool differs(struct slice sent, const struct group_text *own) {
-    return sent.data && slice_compare(sent, group_text_slice(own)) != 0;
+    return sent.data && own->size_bytes && slice_compare(sent, group_text_slice(own)) != 0;
+}
+
+static enum step sync_mixed(struct request *r, const struct consumer_group *g) {
+    const struct kafka_sync_group_request *in = r->in;
+    struct group_consumer *m;
+    enum kafka_error error = mixed_group_hear(g, in->member_id, in->group_instance_id,
+                                              in->generation_id, r->c->now_ms, &m);
+    if (!error && ((in->protocol_type.data && !group_has_consumers(in->protocol_type)) ||
+                   (in->protocol_name.data &&
+                    !kafka_find_protocol(m->stored.protocols, in->protocol_name).data)))
+        error = KAFKA_INCONSISTENT_GROUP_PROTOCOL;
+    if (!error) error = mixed_group_sync(g, m, r->c->now_ms);
+    refuse(r, error);
+    if (error) return STEP_DONE;
+    const struct kafka_stored_consumer stored = consumer_group_describe(g, m, &r->arena);
+    struct buffer assignment = {0};
+    assignment_encode(&stored, PARTITION_ASSIGNED, &assignment);
+    *(struct kafka_sync_group_reply *)r->out =
+        (struct kafka_sync_group_reply){.protocol_type = in->protocol_type,
+                                        .protocol_name = in->protocol_name,
+                                        .assignment = members_take_bytes(r, &assignment)};
+    return STEP_DONE;
 }
 
 static enum step serve(struct request *r, struct tables *all) {
@@ -46,6 +70,7 @@ static enum step serve(struct request *r, struct tables *all) {
     *(struct waiting *)r->state =
         (struct waiting){in->group_id, in->member_id, in->group_instance_id, false};
     enum kafka_error error = has_waited ? members_review_rights(r, t) : KAFKA_OK;
+    if (!error && g && !group_is_classic(g)) return sync_mixed(r, &g->consumers);
     if (!error)
         error = g ? kafka_group_hear(&g->group, in->member_id, in->group_instance_id,
                                      in->generation_id, r->c->now_ms, &m)

@@ -61,20 +61,25 @@ static void put_number(struct buffer *out, size_t number) {
     kafka_encode(&kafka_int32_type, 0, &(struct kafka_int32){(int64_t)number}, out);
 }
 
-void assignment_encode(const struct kafka_stored_consumer *m, struct buffer *out) {
-    buffer_append(out, (uint8_t[2]){0}, 2);
-    put_number(out, m->topics.n);
+void assignment_encode(const struct kafka_stored_consumer *m, enum partition_role role,
+                       struct buffer *out) {
+    size_t count_at = out->size_bytes + 2;
+    int64_t n_topics = 0;
+    buffer_append(out, (uint8_t[6]){0}, 6);
     for (size_t i = 0; i < m->topics.n; i++) {
         const struct kafka_stored_topic *t = &m->topics.items[i];
         const struct kafka_stored_partition *p = t->partitions.items;
         size_t n = 0;
-        for (size_t k = 0; k < t->partitions.n; k++) n += (p[k].roles & PARTITION_OWNED) != 0;
+        for (size_t k = 0; k < t->partitions.n; k++) n += (p[k].roles & role) != 0;
+        if (n == 0) continue;
+        n_topics++;
         kafka_encode(&kafka_name_type, 0, &(struct kafka_name){t->name}, out);
         put_number(out, n);
         for (size_t k = 0; k < t->partitions.n; k++)
-            if (p[k].roles & PARTITION_OWNED) put_number(out, (size_t)p[k].index);
+            if (p[k].roles & role) put_number(out, (size_t)p[k].index);
     }
     put_number(out, 0);
+    if (!out->failed) kafka_put(out->data + count_at, 4, n_topics);
 }
 
 void subscription_encode(const struct kafka_stored_consumer *m, struct buffer *out) {
@@ -85,6 +90,45 @@ void subscription_encode(const struct kafka_stored_consumer *m, struct buffer *o
     while (group_next_name(&names, &topic.name) || group_next_name(&matches, &topic.name))
         kafka_encode(&kafka_name_type, 0, &topic, out);
     put_number(out, 0);
+}
+
+/* ---- Members of the classic protocol */
+
+/* Later versions only append fields. */
+bool classic_decode(const struct kafka_type *type, struct slice bytes, struct kafka_arena *arena,
+                    void *message) {
+    struct cursor c = {.data = bytes.data, .size_bytes = bytes.size_bytes};
+    const uint8_t *head = cursor_bytes(&c, 2);
+    int64_t version = head ? kafka_get(head, 2) : -1;
+    return version >= 0 &&
+           kafka_decode(type, (int)min_u64((uint64_t)version, INT8_MAX - 1), &c, arena, message);
+}
+
+static int compare_names(const void *a, const void *b) {
+    return slice_compare(((const struct kafka_name *)a)->name,
+                         ((const struct kafka_name *)b)->name);
+}
+
+struct slice subscription_names(struct kafka_name *topics, size_t n, struct kafka_arena *arena) {
+    size_t size_bytes = n;
+    if (n > 0) qsort(topics, n, sizeof *topics, compare_names);
+    for (size_t i = 0; i < n; i++)
+        size_bytes += min_u64(topics[i].name.size_bytes, TOPICS_MAX_NAME_BYTES);
+    uint8_t *bytes = kafka_allocate(arena, size_bytes, 1);
+    struct slice names = {bytes, 0};
+    for (size_t i = 0; bytes && i < n; i++) {
+        const struct slice name = topics[i].name;
+        if (!topics_is_name(name) || (i > 0 && !compare_names(&topics[i - 1], &topics[i])))
+            continue;
+        memcpy(bytes + names.size_bytes, name.data, name.size_bytes);
+        names.size_bytes += name.size_bytes + 1;
+    }
+    return names;
+}
+
+bool classic_is_usual_assignor(struct slice protocol) {
+    return slice_is(protocol, "range") || slice_is(protocol, "roundrobin") ||
+           slice_is(protocol, "sticky") || slice_is(protocol, "cooperative-sticky");
 }
 
 /* ---- Filters */

@@ -26,9 +26,18 @@ void assignments_sort(struct assignments *all);
 const struct assigned_partition *assignments_find(const struct assignments *all,
                                                   struct assigned_partition wanted);
 
-/* Appends the classic form of the partitions that a member of KIP-848 owns, or of its topics. */
-void assignment_encode(const struct kafka_stored_consumer *member, struct buffer *out);
+/* Appends the classic form of a member's partitions with that role, or of its topics. */
+void assignment_encode(const struct kafka_stored_consumer *member, enum partition_role role,
+                       struct buffer *out);
 void subscription_encode(const struct kafka_stored_consumer *member, struct buffer *out);
+
+/* Decodes a classic_subscription or a classic_assignment, like kafka_decode. */
+bool classic_decode(const struct kafka_type *type, struct slice bytes, struct kafka_arena *arena,
+                    void *message);
+/* Sorts the topics. Returns them as `names` of a stored_consumer, without the invalid ones. */
+struct slice subscription_names(struct kafka_name *topics, size_t n, struct kafka_arena *arena);
+/* Returns false if an assignor, such as that of Streams, may need data in each assignment. */
+bool classic_is_usual_assignor(struct slice protocol);
 
 struct topic_filter {
     bool (*keeps)(const void *user, struct slice topic);

@@ -94,14 +94,14 @@ enum kafka_error consumer_group_find(const struct consumer_group *g, struct slic
     return KAFKA_UNKNOWN_MEMBER_ID;
 }
 
-enum { N_TEXTS = 8 };
+enum { N_TEXTS = 9 };
 struct texts {
     struct slice *at[N_TEXTS];
 };
 
 static struct texts texts_of(struct kafka_stored_consumer *s) {
     return (struct texts){{&s->id, &s->instance, &s->rack, &s->client, &s->host, &s->names,
-                           &s->pattern, &s->matches}};
+                           &s->pattern, &s->matches, &s->protocols}};
 }
 
 static size_t size_of(struct kafka_stored_consumer s) {
@@ -125,6 +125,7 @@ static struct group_consumer *fill_seat(struct consumer_group *g, size_t seat,
     }
     struct group_consumer *m = &g->seats[seat - 1];
     g->n_members += !m->bytes;
+    g->n_classic += (size_t)consumer_is_classic(&s) - consumer_is_classic(&m->stored);
     g->members_bytes += size_of(s) - size_of(m->stored);
     free(m->bytes);
     m->bytes = bytes;
@@ -153,6 +154,7 @@ void consumer_group_remove(struct consumer_group *g, struct group_consumer *m) {
     }
     g->members_bytes -= size_of(m->stored);
     g->n_members--;
+    g->n_classic -= consumer_is_classic(&m->stored);
     free(m->bytes);
     free(m->claims);
     *m = (struct group_consumer){.is_dirty = true};
@@ -168,11 +170,17 @@ void consumer_group_free(struct consumer_group *g) {
     *g = (struct consumer_group){0};
 }
 
+void consumer_group_renew(struct group_consumer *m, uint64_t now_ms) {
+    m->session_end_ms = now_ms + (consumer_is_classic(&m->stored) ? (uint64_t)m->stored.session_ms
+                                                                  : CONSUMER_SESSION_MS);
+}
+
 void consumer_group_tick(struct consumer_group *g, uint64_t now_ms) {
     bool is_spent = g->stored.epoch >= LAST_EPOCH;
     for (struct group_consumer *m = NULL; (m = consumer_group_next(g, m));)
         if (is_spent || now_ms >= m->session_end_ms ||
-            (m->revocation_end_ms && now_ms >= m->revocation_end_ms))
+            (m->revocation_end_ms && now_ms >= m->revocation_end_ms) ||
+            (m->request_end_ms && now_ms >= m->request_end_ms))
             consumer_group_remove(g, m);
     if (is_spent) g->stored = (struct kafka_stored_consumer_group){1, 1};
 }
@@ -283,6 +291,12 @@ static bool is_due(const struct consumer_group *g, const struct topic_catalog *c
            catalog->version >= g->catalog_version && now_ms >= g->next_assignment_ms;
 }
 
+void consumer_group_review(struct consumer_group *g, const struct topic_catalog *catalog,
+                           uint64_t now_ms) {
+    g->is_reviewed &= catalog->version <= g->catalog_version;
+    if (is_due(g, catalog, now_ms)) assign(g, catalog, now_ms);
+}
+
 /* ---- Heartbeats */
 
 /* Counts the partitions of a member that its heartbeat lists: the revoked ones, or the others. */
@@ -355,11 +369,16 @@ static enum kafka_error identify(const struct consumer_group *g, const struct co
     enum kafka_error error = consumer_group_find(g, sent->id, sent->instance, member);
     struct group_consumer *m = *member, *namesake;
     if (sent->epoch == EPOCH_JOINS && error) {
-        if (m && m->stored.epoch != EPOCH_PAUSES) return KAFKA_UNRELEASED_INSTANCE_ID;
+        /* The classic protocol has no pause: a new instance fences the old one. */
+        if (m && m->stored.epoch != EPOCH_PAUSES && !consumer_is_classic(&m->stored) &&
+            !consumer_is_classic(sent))
+            return KAFKA_UNRELEASED_INSTANCE_ID;
         (void)consumer_group_find(g, sent->id, (struct slice){0}, &namesake);
         if (!m) *member = namesake;
         return m && namesake ? KAFKA_FENCED_INSTANCE_ID : KAFKA_OK;
     }
+    if (!error && sent->epoch != EPOCH_JOINS && consumer_is_classic(&m->stored))
+        return KAFKA_UNKNOWN_MEMBER_ID;
     if (error || sent->epoch <= EPOCH_JOINS || sent->epoch == m->stored.epoch) return error;
     bool has_missed_reply =
         sent->epoch == m->stored.previous_epoch &&
@@ -370,7 +389,8 @@ static enum kafka_error identify(const struct consumer_group *g, const struct co
 static bool has_room(const struct consumer_group *g, const struct group_consumer *m,
                      const struct kafka_stored_consumer *next) {
     return (m || g->n_members < GROUP_MAX_MEMBERS) &&
-           next->names.size_bytes + next->matches.size_bytes <= CONSUMER_MAX_NAMES_BYTES &&
+           next->names.size_bytes + next->matches.size_bytes + next->protocols.size_bytes <=
+               CONSUMER_MAX_NAMES_BYTES &&
            group_count_names(next->names) + group_count_names(next->matches) <=
                CONSUMER_MAX_TOPICS &&
            g->members_bytes + size_of(*next) <=
@@ -384,7 +404,9 @@ static enum kafka_error update(struct consumer_group *g, struct kafka_stored_con
     struct kafka_stored_consumer old = m ? m->stored : sent, next = old;
     if (sent.rebalance_ms >= 0) next.rebalance_ms = sent.rebalance_ms;
     if (sent.assignor || sent.epoch == EPOCH_JOINS) next.assignor = sent.assignor;
-    bool differs = !m || next.rebalance_ms != old.rebalance_ms || next.assignor != old.assignor;
+    next.session_ms = sent.session_ms;
+    bool differs = !m || next.rebalance_ms != old.rebalance_ms || next.assignor != old.assignor ||
+                   next.session_ms != old.session_ms;
     for (size_t i = 0; i < N_TEXTS; i++) {
         const struct slice text = *texts_of(&sent).at[i];
         if (!text.data && sent.epoch != EPOCH_JOINS) continue;
@@ -414,7 +436,8 @@ enum kafka_error consumer_group_heartbeat(struct consumer_group *g,
     *member = NULL;
     if (!error && epoch >= EPOCH_JOINS) error = update(g, h->member, &m);
     if (error) return error;
-    m->session_end_ms = now_ms + CONSUMER_SESSION_MS;
+    consumer_group_renew(m, now_ms);
+    m->request_end_ms = 0;
     if (epoch == EPOCH_PAUSES) {
         end_revocation(g, m);
         m->stored.epoch = m->stored.previous_epoch = EPOCH_PAUSES;
@@ -422,8 +445,7 @@ enum kafka_error consumer_group_heartbeat(struct consumer_group *g,
     if (epoch == EPOCH_LEAVES) consumer_group_remove(g, m);
     if (epoch < EPOCH_JOINS) return KAFKA_OK;
     m->is_informed &= epoch == m->stored.epoch;
-    g->is_reviewed &= catalog->version <= g->catalog_version;
-    if (is_due(g, catalog, now_ms)) assign(g, catalog, now_ms);
+    consumer_group_review(g, catalog, now_ms);
     reconcile(g, m, h, now_ms);
     if (is_due(g, catalog, now_ms)) { /* a topic that was given up may have a successor */
         assign(g, catalog, now_ms);
@@ -431,6 +453,35 @@ enum kafka_error consumer_group_heartbeat(struct consumer_group *g,
     }
     *member = m;
     return KAFKA_OK;
+}
+
+/* ---- The members of a classic group */
+
+enum kafka_error consumer_group_adopt(struct consumer_group *g, struct kafka_stored_consumer member,
+                                      uint64_t now_ms) {
+    struct group_consumer *m = NULL;
+    enum kafka_error error = update(g, member, &m);
+    if (!error) consumer_group_renew(m, now_ms);
+    return error;
+}
+
+/* A partition that no longer exists has an owner, too: its topic may be created again. */
+int64_t consumer_group_give(struct consumer_group *g, const struct group_consumer *m,
+                            const struct kafka_numbered_topic *topic,
+                            const struct topic_catalog *catalog) {
+    int64_t n_given = 0;
+    for (size_t i = 0; i < topic->partitions.n && topics_is_name(topic->name); i++) {
+        uint64_t index = (uint64_t)topic->partitions.items[i].partition_index;
+        if (index >= REPLOG_MAX_LOGS) continue;
+        struct group_topic *t = provide_topic(g, topic->name, index + 1);
+        if (!t || g->n_partitions > MAX_PARTITIONS) return -1;
+        if (!t->log_id) (void)catalog->find(catalog->user, t->name, &t->log_id);
+        if (t->partitions[index].owner) continue;
+        t->partitions[index] = (struct group_partition){seat_of(g, m), seat_of(g, m),
+                                                        .epoch = (int32_t)m->stored.epoch};
+        n_given++;
+    }
+    return n_given;
 }
 
 /* ---- Questions */
@@ -459,6 +510,19 @@ bool consumer_group_subscribes(const struct consumer_group *g, struct slice topi
     for (const struct group_consumer *m = NULL; (m = consumer_group_next(g, m));)
         if (has_name(m->stored.names, topic) || has_name(m->stored.matches, topic)) return true;
     return false;
+}
+
+bool consumer_group_has_news(const struct consumer_group *g, const struct group_consumer *m) {
+    for (size_t i = 0; i < m->n_claims; i++) {
+        const struct group_partition *p = partition_of(m->claims[i]);
+        if (p->target == seat_of(g, m) ? !p->owner : p->owner == seat_of(g, m)) return true;
+    }
+    return m->revocation_end_ms != 0;
+}
+
+uint64_t consumer_group_topic_id(const struct consumer_group *g, struct slice topic) {
+    const struct group_topic *t = find_topic(g, topic, &(size_t){0});
+    return t ? t->log_id : 0;
 }
 
 enum group_state consumer_group_state(const struct consumer_group *g) {
@@ -528,7 +592,7 @@ bool consumer_group_load(struct consumer_group *g, const struct group_record *r,
     if (r->kind == RECORD_CONSUMER_GROUP) g->stored = r->consumer_group;
     struct group_consumer *m = r->kind == RECORD_CONSUMER ? fill_seat(g, r->seat, *s) : NULL;
     if (!m) return true;
-    m->session_end_ms = now_ms + CONSUMER_SESSION_MS;
+    consumer_group_renew(m, now_ms);
     if (!g->stored.epoch) g->stored = (struct kafka_stored_consumer_group){1, 1};
     /* The record of the group follows those of its members, and so may be older. */
     if (s->group_epoch > g->stored.assignment_epoch && s->group_epoch >= g->stored.epoch)

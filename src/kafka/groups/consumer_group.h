@@ -8,6 +8,8 @@
  *   2. When it has confirmed that, it takes the epoch of the assignment.
  *   3. It gets each partition of its target as soon as that has no owner.
  *
+ * Members of the classic protocol can have seats, too (mixed_group.h).
+ *
  * After each call, the caller stores the dirty seats and then the group, and sends no reply before
  * they are committed. Every prefix of these records can be loaded. */
 #ifndef KAFKA_GROUPS_CONSUMER_GROUP_H
@@ -19,7 +21,7 @@
 enum {
     CONSUMER_SESSION_MS = 45000,
     CONSUMER_MAX_TOPICS = 4096,        /* of one subscription, so that one record has room */
-    CONSUMER_MAX_NAMES_BYTES = 200000, /* likewise */
+    CONSUMER_MAX_NAMES_BYTES = 200000, /* likewise; includes the `protocols` of a classic member */
     CONSUMER_GROUP_MAX_BYTES = 8 << 20 /* of all members, without their partitions */
 };
 enum { EPOCH_JOINS = 0, EPOCH_LEAVES = -1, EPOCH_PAUSES = -2 /* a static member will return */ };
@@ -33,6 +35,7 @@ struct group_consumer {
     } * claims; /* sorted; at least the partitions with this member as owner or target */
     size_t n_claims, capacity;
     uint64_t session_end_ms, revocation_end_ms; /* the latter is 0 without a pending revocation */
+    uint64_t request_end_ms;  /* a classic member owes a JoinGroup or SyncGroup; 0: it does not */
     uint64_t matched_version; /* for the caller: identifies the source of `matches` */
     bool is_dirty;
     bool is_informed; /* this coordinator has sent the member its present assignment */
@@ -42,7 +45,7 @@ struct group_consumer {
 struct consumer_group {
     struct kafka_stored_consumer_group stored; /* epoch 0: no member has ever joined */
     struct group_consumer *seats;              /* seat 1 is the first */
-    size_t n_seats, seats_capacity, n_members;
+    size_t n_seats, seats_capacity, n_members, n_classic;
     struct group_topic **topics; /* sorted by their names */
     size_t n_topics, topics_capacity, n_partitions;
     size_t members_bytes, topics_bytes;
@@ -77,7 +80,11 @@ enum kafka_error consumer_group_heartbeat(struct consumer_group *g,
                                           const struct topic_catalog *catalog, uint64_t now_ms,
                                           struct group_consumer **member);
 void consumer_group_remove(struct consumer_group *g, struct group_consumer *m);
-/* Removes the members whose session or time for a revocation is over. */
+/* Follows the catalog without a heartbeat. is_reviewed stays false if that is not due yet. */
+void consumer_group_review(struct consumer_group *g, const struct topic_catalog *catalog,
+                           uint64_t now_ms);
+void consumer_group_renew(struct group_consumer *m, uint64_t now_ms);
+/* Removes the members whose session, or time for a revocation or a request, is over. */
 void consumer_group_tick(struct consumer_group *g, uint64_t now_ms);
 
 /* Finds a member, by `instance` unless that is empty. Returns UNKNOWN_MEMBER_ID, or else
@@ -94,9 +101,22 @@ bool consumer_group_may_commit(const struct consumer_group *g, const struct grou
 bool consumer_group_has_predecessor(const struct consumer_group *g, struct slice topic,
                                     uint64_t log_id);
 bool consumer_group_subscribes(const struct consumer_group *g, struct slice topic);
+/* Returns true if the member's next heartbeat would give it a partition, or take one. */
+bool consumer_group_has_news(const struct consumer_group *g, const struct group_consumer *m);
+/* Returns the log id by which the group knows a topic, or 0. */
+uint64_t consumer_group_topic_id(const struct consumer_group *g, struct slice topic);
 enum group_state consumer_group_state(const struct consumer_group *g);
 /* Returns the assignor that most members ask for. */
 enum assignor consumer_group_assignor(const struct consumer_group *g);
+
+/* The next two fill a new group. A heartbeat that joins must follow. */
+enum kafka_error consumer_group_adopt(struct consumer_group *g, struct kafka_stored_consumer member,
+                                      uint64_t now_ms);
+/* Makes a member the owner and the target of the partitions that have no owner. Returns their
+ * number, or -1 at a limit. */
+int64_t consumer_group_give(struct consumer_group *g, const struct group_consumer *m,
+                            const struct kafka_numbered_topic *topic,
+                            const struct topic_catalog *catalog);
 
 /* Returns the stored form of a member. Its arrays are in the arena, which may fail. */
 struct kafka_stored_consumer consumer_group_describe(const struct consumer_group *g,

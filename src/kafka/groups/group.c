@@ -24,15 +24,21 @@ static struct cursor cursor_of(struct slice s) {
     return (struct cursor){.data = s.data, .size_bytes = s.size_bytes};
 }
 
-static struct slice find_protocol(struct slice protocols, struct slice name) {
+struct slice kafka_find_protocol(struct slice protocols, struct slice name) {
     struct kafka_named_bytes p;
     for (struct cursor c = cursor_of(protocols); next_protocol(&c, &p);)
         if (slice_equals(p.name, name)) return p.bytes.data ? p.bytes : slice_of_text("");
     return (struct slice){0};
 }
 
+struct kafka_named_bytes kafka_first_protocol(struct slice protocols) {
+    struct cursor c = cursor_of(protocols);
+    struct kafka_named_bytes p;
+    return next_protocol(&c, &p) ? p : (struct kafka_named_bytes){0};
+}
+
 struct slice kafka_group_metadata(const struct kafka_group *g, const struct group_member *m) {
-    return find_protocol(m->stored.protocols, group_text_slice(&g->protocol));
+    return kafka_find_protocol(m->stored.protocols, group_text_slice(&g->protocol));
 }
 
 /* Lists the `protocols` that all members other than `except` have, and returns their number. */
@@ -45,7 +51,7 @@ static size_t list_common(const struct kafka_group *g, struct slice protocols,
          n < GROUP_MAX_PROTOCOLS && next_protocol(&c, &p);) {
         size_t i = 0;
         while (i < g->n && (&g->members[i] == except ||
-                            find_protocol(g->members[i].stored.protocols, p.name).data))
+                            kafka_find_protocol(g->members[i].stored.protocols, p.name).data))
             i++;
         if (i == g->n) names[n++] = p.name;
     }

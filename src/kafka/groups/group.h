@@ -104,6 +104,9 @@ void kafka_group_review(struct kafka_group *g, count_partitions_fn *count, const
 /* Checks the timers. */
 void kafka_group_tick(struct kafka_group *g, uint64_t now_ms);
 
+/* Both read the `protocols` of a member. The first returns a NULL pointer for a missing name. */
+struct slice kafka_find_protocol(struct slice protocols, struct slice name);
+struct kafka_named_bytes kafka_first_protocol(struct slice protocols);
 /* Returns what a member has sent for the protocol of the group; a NULL pointer if it lacks that. */
 struct slice kafka_group_metadata(const struct kafka_group *g, const struct group_member *m);
 /* Returns true unless it is certain that no member has subscribed to the topic. */

@@ -90,7 +90,7 @@ static bool keep_early(struct lag_walk *w, const struct group_record *r) {
     e->group.n_members++;
     e->group.state = group_state_with(e->group.state, &e->epochs, &r->consumer);
     buffer_u32(out, 0);
-    assignment_encode(&r->consumer, out);
+    assignment_encode(&r->consumer, PARTITION_OWNED, out);
     if (!out->failed) put_u32(out->data + at, (uint32_t)(out->size_bytes - at - 4));
     return !out->failed;
 }
@@ -120,7 +120,8 @@ static bool take_members(struct lag_walk *w, const struct kafka_stored_group *g)
     if (w->bytes.failed) return false;
     ARRAY_SKIP_WHILE(w->n_used, w->n_early,
                      strcmp(w->early[w->n_used].group.name, w->group.name) < 0);
-    if (w->n_used < w->n_early && strcmp(w->early[w->n_used].group.name, w->group.name) == 0) {
+    if (!g->members.n && w->n_used < w->n_early &&
+        strcmp(w->early[w->n_used].group.name, w->group.name) == 0) {
         w->group = w->early[w->n_used].group;
         buffer_free(&w->bytes);
         w->bytes = w->early[w->n_used].assignments;

@@ -72,7 +72,7 @@ void group_record_put_key(struct buffer *out, const struct group_record *r) {
 
 void group_record_put_value(struct buffer *out, const struct group_record *r) {
     if (r->kind >= RECORD_CONSUMER_GROUP) buffer_u8(out, CONSUMER_VERSION);
-    kafka_encode(values[r->kind].type, r->offset.rank != 0,
+    kafka_encode(values[r->kind].type, r->offset.rank != 0 || consumer_is_classic(&r->consumer),
                  (const char *)r + values[r->kind].offset, out);
 }
 
@@ -116,7 +116,11 @@ bool group_record_decode(struct slice key, struct slice value, struct kafka_aren
     if (r->kind >= RECORD_CONSUMER_GROUP &&
         (!cursor_bytes(&in, 1) || value.data[0] != CONSUMER_VERSION))
         return false;
+    struct cursor again = in;
     if (!kafka_decode(values[r->kind].type, 0, &in, arena, (char *)r + values[r->kind].offset))
+        return false;
+    if (r->kind == RECORD_CONSUMER && in.offset < in.size_bytes &&
+        !kafka_decode(&kafka_stored_consumer_type, 1, &again, arena, &r->consumer))
         return false;
     const uint8_t *rank = r->kind == RECORD_OFFSET ? cursor_bytes(&in, RANK_BYTES) : NULL;
     if (rank) r->offset.rank = kafka_get(rank, RANK_BYTES);

@@ -5,8 +5,9 @@
  *   0 'g' GROUP 0        stored_consumer_group (KIP-848). The group also has an empty stored_group
  *   0 'g' GROUP 0 SEAT   stored_consumer. SEAT has two bytes, the high one first
  *
- * A group that has only offsets is empty. In keys that begin with NUL, the second byte is a
- * type, and their values begin with one byte for a version. */
+ * If a stored_group has members, the keys of KIP-848 are void: a change of the protocol was stored
+ * in part. A group that has only offsets is empty. In keys that begin with NUL, the second byte is
+ * a type, and their values begin with one byte for a version. */
 #ifndef KAFKA_GROUPS_GROUP_RECORD_H
 #define KAFKA_GROUPS_GROUP_RECORD_H
 
@@ -40,6 +41,10 @@ enum group_state group_state_with(enum group_state state,
                                   const struct kafka_stored_consumer *member);
 static inline bool slice_equals(struct slice a, struct slice b) {
     return slice_compare(a, b) == 0;
+}
+/* Returns true if a member of a group of KIP-848 uses the classic protocol. */
+static inline bool consumer_is_classic(const struct kafka_stored_consumer *member) {
+    return member->session_ms > 0;
 }
 /* Returns Kafka's name for a state. */
 const char *group_state_name(enum group_state state);

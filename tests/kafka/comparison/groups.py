@@ -320,8 +320,40 @@ class Moves(Sequence):
         if case == USUAL:
             old.leave()
         new.enter(case)
-        for step in new.fetch, new.describe, new.list:
+        for step in new.fetch, (new if case == USUAL else modern).describe, new.list:
             step()
+
+
+class Mixed(Consumers):
+    """A classic member stays while one of KIP-848 comes and goes. The ranges of their topic
+    follow the order of their instances."""
+
+    n_steps = 60
+
+    def __init__(self, pair):
+        super().__init__(pair)
+        self.classic, self.assignor, self.odd_share = Classic(pair), "range", 0
+        self.classic.members, self.members = [Member("i0")], [Member("i1")]
+        self.classic.odd_share = 0.2
+
+    def steps(self):
+        return [self.beat, self.beat, self.commit, self.describe, self.list, self.come_and_go,
+                self.classic.beat, self.classic.commit, self.rejoin]
+
+    def rejoin(self):
+        (m,) = self.classic.members
+        self.classic.send_join(m, "mixed", self.version("JoinGroup", 5), {})
+        self.ask("SyncGroup", "mixed", version=self.version("SyncGroup", 3), group_id=NAME,
+                 generation_id=m.epoch, member_id=m.id, group_instance_id=m.instance,
+                 protocol_type="consumer", protocol_name="range",
+                 assignments=[{"member_id": m.id, "assignment": assignment(a=[0, 1])}])
+
+    def come_and_go(self):
+        (m,) = self.members
+        if m.epoch > 0:
+            self.rejoin()
+            self.heartbeat(m, "leaves", {"member_epoch": -1, "instance_id": m.instance})
+            self.rejoin()
 
 
 class Patterns(Sequence):

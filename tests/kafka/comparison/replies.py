@@ -19,6 +19,8 @@ HOUR_MS = 3_600_000
 def plain(name, value):
     if name in LOCAL and value not in (None, "", -1):
         return "any"
+    if name == "assignment" and isinstance(value, bytes) and value.endswith(b"\xff" * 4):
+        return value[:-4] + bytes(4)  # to clients, null and empty data of an assignor are alike
     is_now = isinstance(value, int) and abs(value - time.time() * 1000) < HOUR_MS
     return "now" if is_now else value
 
