@@ -56,7 +56,8 @@ def stop_for_import(row):
     if row.name == "open":
         row.commit()
     if row.name == "groups":
-        row.consumer.k = row.stage.kafka()
+        row.consumer.k = row.classic.k = row.stage.kafka()
+        equal(row.classic.leave(), 0, "the departure of the classic member")
         equal(row.consumer.beat(member_epoch=-1), 0, "the departure of the member of KIP-848")
         row.beaten = -row.SESSION_S
 

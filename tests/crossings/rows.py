@@ -11,7 +11,7 @@ from kafka_clusters import ODD
 from kafka_codecs import LZ4
 from kafka_consumers import Consumer, settle
 from kafka_epochs import epoch_end, leader_epoch
-from kafka_groups import UNKNOWN_MEMBER, Group
+from kafka_groups import UNKNOWN_MEMBER, Group, subscription
 from kafka_messages import call
 from kafka_transactions import PRODUCER_FENCED, UNKNOWN_ID
 from kafka_wire import PAST, Record
@@ -411,15 +411,16 @@ class Timers(Row):
 
 
 class Groups(Topic):
-    """Has a group with a static member, one of KIP-848, and one that has only offsets. The commands
-    of this row's cells are for the log of all groups."""
+    """Has a group with a static member, one with members of both protocols, and one that has only
+    offsets. The commands of this row's cells are for the log of all groups."""
 
     name = "groups"
     LOGS = [Log("visits", p, retain_ms=2 * DAY_MS) for p in range(2)]
     MEMBER = {"group_instance_id": "first"}
     IDLE, NEW, NOTE = "idle", "new", "a note"
     SESSION_S = 40  # a little less than that of KIP-848
-    consumer, cluster_id, beaten = None, None, 0
+    MIXES = 17  # the feature level
+    consumer, classic, cluster_id, beaten = None, None, None, 0
 
     def write_history(self):
         k = self.stage.kafka()
@@ -434,14 +435,24 @@ class Groups(Topic):
         """The member keeps its epoch and its partitions, except in a new cluster."""
         cluster_id, began = call(k, "Metadata", 12, topics=[]).cluster_id, time.monotonic()
         self.check_group(k, self.NEW)
+        if self.classic:
+            self.classic.k = k
         if goes_on := self.NEW in self.log.commits and began < self.beaten + self.SESSION_S:
             m, goes_on = self.consumer, cluster_id == self.cluster_id
             m.k, before = k, (m.epoch, m.owned())
             equal((m.beat(), m.epoch, m.owned()), (0 if goes_on else UNKNOWN_MEMBER, *before),
                   "the member of KIP-848")
+            if self.classic:
+                equal(self.classic.heartbeat(), 0 if goes_on else UNKNOWN_MEMBER, "the classic one")
         if not goes_on:
-            self.consumer = Consumer(k, self.NEW, "x", [self.topic])
+            if self.classic:
+                self.classic.leave()  # its session is longer
+            self.consumer, self.classic = Consumer(k, self.NEW, "x", [self.topic]), None
             equal(settle(self.consumer), [len(self.logs)], "the partitions of a new member")
+        if not self.classic and call(k, "ApiVersions", 4).finalized_features_epoch >= self.MIXES:
+            self.classic = g = Group(k, self.NEW, "classic")
+            equal((g.join(subscription())[0], g.sync()[0], settle(self.consumer)),
+                  (0, 0, [len(self.logs)]), "a classic member without topics")
         self.cluster_id, self.beaten = cluster_id, began
         for log in self.logs:
             equal(self.consumer.commit(self.topic, log.partition, log.end), 0, "its commit")
