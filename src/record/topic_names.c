@@ -33,10 +33,26 @@ bool topics_split_name(const char *log, struct slice *topic, uint64_t *index) {
     return *end == '\0' && *index < REPLOG_MAX_LOGS && topics_is_name(*topic);
 }
 
-bool topics_split_mark(struct slice log, struct slice *topic) {
-    size_t n = strlen(TOPICS_COPY_SUFFIX);
+bool topics_split_suffix(struct slice log, const char *suffix, struct slice *topic) {
+    size_t n = strlen(suffix);
     if (log.size_bytes <= n) return false;
-    *topic = (struct slice){log.data, log.size_bytes - n};
-    return memcmp(log.data + topic->size_bytes, TOPICS_COPY_SUFFIX, n) == 0 &&
-           topics_is_name(*topic);
+    const struct slice name = {log.data, log.size_bytes - n};
+    if (memcmp(log.data + name.size_bytes, suffix, n) != 0 || !topics_is_name(name)) return false;
+    *topic = name;
+    return true;
+}
+
+/* The hash is MurmurHash2 with Kafka's seed. */
+uint64_t topics_partition_of(struct slice key, uint64_t n_partitions) {
+    const uint32_t factor = 0x5bd1e995;
+    uint32_t hash = 0x9747b28c ^ (uint32_t)key.size_bytes;
+    size_t at = 0;
+    for (; at + 4 <= key.size_bytes; at += 4) {
+        uint32_t word = get_u32(key.data + at) * factor;
+        hash = hash * factor ^ (word ^ word >> 24) * factor;
+    }
+    for (size_t i = at; i < key.size_bytes; i++) hash ^= (uint32_t)key.data[i] << 8 * (i - at);
+    if (at < key.size_bytes) hash *= factor;
+    hash = (hash ^ hash >> 13) * factor;
+    return ((hash ^ hash >> 15) & INT32_MAX) % n_partitions;
 }

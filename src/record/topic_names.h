@@ -1,5 +1,6 @@
 /* topic_names.h: the names of topics and of their logs. Partition 0 of the topic `orders` is the
- * log `orders`, and partition 3 is the log `orders#3`. */
+ * log `orders`, and partition 3 is the log `orders#3`. Those are the stored names. Requests have
+ * two more, which server/call/names.h resolves. */
 #ifndef RECORD_TOPIC_NAMES_H
 #define RECORD_TOPIC_NAMES_H
 
@@ -15,6 +16,11 @@ enum { TOPICS_MAX_NAME_BYTES = REPLOG_MAX_NAME_BYTES - 6 }; /* leaves room for "
  * the topic. Unlike a plain log with that name, it has a TOPIC_LAST_PARTITION above 0. */
 enum { TOPICS_COPY_MARK = REPLOG_MAX_LOGS };
 #define TOPICS_COPY_SUFFIX "#copy"
+#define TOPICS_UNFINISHED_TEXT                                                                     \
+    "topic %s is an unfinished copy: wait for 'replog topic copy' or replog-import, or repeat it if it has stopped"
+
+#define TOPICS_FIRST_SUFFIX "#0" /* in a request: partition 0 */
+#define TOPICS_ALL_SUFFIX   "#*" /* in a request: the whole topic. No log can have this name */
 
 bool topics_is_name(struct slice name);
 struct log_name {
@@ -25,7 +31,28 @@ struct log_name topics_log_name(struct slice topic, uint64_t index);
 /* Reverses topics_log_name; *topic points into `log`. Returns false if no partition can have that
  * log. */
 bool topics_split_name(const char *log, struct slice *topic, uint64_t *index);
-/* Returns true for the name of a TOPICS_COPY_MARK, and points *topic into it. */
-bool topics_split_mark(struct slice log, struct slice *topic);
+/* Returns true if a name is that of a topic with the suffix. Only then it points *topic into it. */
+bool topics_split_suffix(struct slice log, const char *suffix, struct slice *topic);
+static inline bool topics_split_mark(struct slice log, struct slice *topic) {
+    return topics_split_suffix(log, TOPICS_COPY_SUFFIX, topic);
+}
+static inline bool topics_split_all(struct slice log, struct slice *topic) {
+    return log.size_bytes && log.data[log.size_bytes - 1] == '*' &&
+           topics_split_suffix(log, TOPICS_ALL_SUFFIX, topic);
+}
+
+/* Returns the partition that Kafka's Java client chooses for a key. */
+uint64_t topics_partition_of(struct slice key, uint64_t n_partitions);
+/* Returns the offset from which a get searches a partition for a tombstone of its key. A search of
+ * all records takes long. So it is brief if the latest value is where topics_partition_of puts it:
+ * neither a widening nor a writer with that rule can have left a later tombstone elsewhere. */
+static inline uint64_t topics_search_offset(uint64_t end_offset, uint64_t n_partitions,
+                                            bool is_brief) {
+    enum { BRIEF_RECORDS = 10000 }; /* of all partitions together */
+    return is_brief ? end_offset - min_u64(end_offset, BRIEF_RECORDS / n_partitions + 1) : 0;
+}
+/* The error of that search. Takes the partition of the value, and that of the tombstone. */
+#define TOPICS_TOMBSTONE_TEXT                                                                      \
+    "the key has a value in partition %u, and a later tombstone in partition %u: write the key again, or delete it with 'replog topic produce --delete'"
 
 #endif
