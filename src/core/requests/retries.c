@@ -16,21 +16,33 @@ uint64_t retries_content(const struct core_append *a) {
     return hash | 1;
 }
 
-/* Finds the header of the block that begins at seq, in memory or on disk. */
-static replog_status find_header(const struct tail *tail, struct wal *wal, uint64_t seq,
-                                 struct block_header *h) {
-    struct blob_slice blocks;
+/* Returns a hash of the keys and values in a block that does not depend on their order. */
+static uint64_t sum_records(const uint8_t *bytes, const struct block_header *h) {
+    uint64_t sum = 0;
+    replog_record r;
+    for (struct block_walk at = {0}; block_next(bytes, h, &at, &r);)
+        if (r.op != REPLOG_OP_COMMIT)
+            sum += hash128(r.value, r.value_bytes, hash128(r.key, r.key_bytes, r.op).low).low;
+    return sum;
+}
+
+/* Finds the header of the block that begins at seq, in memory or on disk. Also sets *sum to its
+ * sum_records, unless `sum` is NULL or the block is packed. */
+static replog_status find_block(const struct tail *tail, struct wal *wal, uint64_t seq,
+                                struct block_header *h, uint64_t *sum) {
+    struct blob_slice blocks = {0};
     struct wal_reader *reader = NULL;
-    const uint8_t *bytes;
-    uint64_t last_seq;
-    if (tail_slice(tail, seq, UINT64_MAX, 1, &blocks, &last_seq)) {
-        replog_status status =
-            block_peek(blocks.blob->data + blocks.offset, blocks.size_bytes, h, NULL);
-        blob_unref(blocks.blob);
-        return status;
+    const uint8_t *bytes = NULL;
+    replog_status status;
+    if (tail_slice(tail, seq, UINT64_MAX, 1, &blocks, &(uint64_t){0})) {
+        bytes = blocks.blob->data + blocks.offset;
+        status = block_peek(bytes, blocks.size_bytes, h, NULL);
+    } else {
+        status = wal_reader_open(wal, seq, &reader, NULL);
+        if (status == REPLOG_OK) status = wal_reader_next(reader, UINT64_MAX, h, &bytes, NULL);
     }
-    replog_status status = wal_reader_open(wal, seq, &reader, NULL);
-    if (status == REPLOG_OK) status = wal_reader_next(reader, UINT64_MAX, h, &bytes, NULL);
+    if (status == REPLOG_OK && sum && !(h->flags & BLOCK_PACKED)) *sum = sum_records(bytes, h);
+    blob_unref(blocks.blob);
     wal_reader_close(reader);
     return status;
 }
@@ -39,9 +51,10 @@ static replog_status verdict(bool is_same) {
     return is_same ? REPLOG_OK : REPLOG_ALREADY_EXISTS;
 }
 
-replog_status retries_compare(const struct tail *tail, struct wal *wal, const struct core_append *a,
-                              const struct session_answer *before,
-                              const struct rejected_record *rejected) {
+static replog_status compare_exactly(const struct tail *tail, struct wal *wal,
+                                     const struct core_append *a,
+                                     const struct session_answer *before,
+                                     const struct rejected_record *rejected) {
     struct session_proof proof = before->proof;
     struct block_header h;
     if (rejected->condition)
@@ -49,7 +62,7 @@ replog_status retries_compare(const struct tail *tail, struct wal *wal, const st
                                   : rejected->condition <= a->n_conditions);
     if (before->last_seq - before->first_seq + 1 != a->n_records) return REPLOG_ALREADY_EXISTS;
     if (!proof.hash) {
-        replog_status status = find_header(tail, wal, before->first_seq, &h);
+        replog_status status = find_block(tail, wal, before->first_seq, &h, NULL);
         if (status) return before->first_seq < wal_first_seq(wal) ? REPLOG_OK : status;
         proof = session_proof_of(&h);
     }
@@ -65,4 +78,17 @@ replog_status retries_compare(const struct tail *tail, struct wal *wal, const st
                               .prev_chain = proof.prev_chain};
     return verdict(block_seal(a->block->data, &h) == proof.hash ||
                    block_content(a->block) == proof.hash);
+}
+
+replog_status retries_compare(const struct tail *tail, struct wal *wal, const struct core_append *a,
+                              const struct session_answer *before,
+                              const struct rejected_record *rejected) {
+    replog_status status = compare_exactly(tail, wal, a, before, rejected);
+    if (status != REPLOG_ALREADY_EXISTS || !a->naming || !a->naming->n_partitions) return status;
+    if (rejected->condition) return REPLOG_OK; /* no record is acknowledged */
+    struct block_header h = core_append_header(a);
+    uint64_t sum = sum_records(a->block->data, &h), earlier_sum = sum;
+    status = find_block(tail, wal, before->first_seq, &h, &earlier_sum);
+    if (status) return before->first_seq < wal_first_seq(wal) ? REPLOG_OK : status;
+    return verdict(sum == earlier_sum);
 }

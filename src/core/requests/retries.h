@@ -4,7 +4,10 @@
  *
  * Unpacked appends cost no further hash: the hash of their block is the proof (session.h). Below
  * LEVEL_PROOFS the proof is read from the log. If that block was trimmed, only the numbers of
- * records can be compared. */
+ * records can be compared.
+ *
+ * After a widening, the same append to a topic becomes another block. Its records are then compared
+ * with those in the log, in any order. If these were packed or trimmed, the number suffices. */
 #ifndef CORE_REQUESTS_RETRIES_H
 #define CORE_REQUESTS_RETRIES_H
 
