@@ -20,11 +20,6 @@ __attribute__((format(printf, 1, 2))) static void warn(const char *format, ...) 
 
 static void warn_of_place(const struct copy *c) {
     bool is_in_topic = c->partition.n_partitions > 1;
-    partition_warn(
-        is_in_topic ? &c->partition : &c->target_partition,
-        is_in_topic
-            ? "copy each one, or all with 'replog topic copy'. A group without an offset in the source needs 'replog group seek'"
-            : NULL);
     if (is_in_topic && c->target_partition.n_partitions < 2 &&
         strcmp(c->name, c->original.name) != 0)
         warn(
